@@ -141,13 +141,16 @@ pub struct Client {
     connected: Option<(String, Service)>,
     /// Start of the time in which no replica could be reached.
     unreachable_since: Option<Instant>,
+    /// Number of replicas that said one after the other that their disks are full.
+    full_count: usize,
 }
 
 impl Client {
     /// Returns a client that has not connected yet.
     #[must_use]
     pub fn new(config: Config) -> Self {
-        Self { config, at: 0, leader: None, connected: None, unreachable_since: None }
+        let (at, full_count) = (0, 0);
+        Self { config, at, leader: None, connected: None, unreachable_since: None, full_count }
     }
 
     /// Returns the maximum time for an answer.
@@ -173,6 +176,7 @@ impl Client {
         attempt: impl Fn(Service) -> F,
     ) -> Result<T, Error> {
         let give_up = Instant::now() + self.config.timeout;
+        self.full_count = 0;
         loop {
             let left = give_up.saturating_duration_since(Instant::now());
             let trouble = match self.service().await {
@@ -220,6 +224,8 @@ impl Client {
                 Instant::now()
             }
         };
+        let is_full = matches!(trouble, Trouble::Unserved(Unserved::DiskFull));
+        self.full_count = if is_full { self.full_count + 1 } else { 0 };
         match trouble {
             Trouble::Rejected(rejected) => Err(Error::Rejected(rejected)),
             Trouble::Malformed(error) => Err(Error::Failed(format!(
@@ -236,7 +242,11 @@ impl Client {
                 Ok(Next::Same(AGAIN.max(Duration::from_millis(ms.into()))))
             }
             Trouble::Unserved(it @ Unserved::DiskFull) => {
-                Err(Error::Failed(format!("{}: {it}", self.address())))
+                // A replica without room does not lead for long, and another one may take over.
+                match self.leader.is_none() && self.full_count >= self.config.cell.len() {
+                    true => Err(Error::Failed(format!("{}: {it}", self.address()))),
+                    false => Ok(Next::Other),
+                }
             }
             Trouble::Unserved(it @ Unserved::NotInLog { .. }) => Err(Error::NotInLog(it)),
             Trouble::Unreachable(why) => {

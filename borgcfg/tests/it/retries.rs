@@ -57,6 +57,18 @@ async fn a_full_disk_is_said_and_a_silence_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn one_full_disk_ends_no_request_that_another_replica_can_serve() {
+    let (full, other) = (Fake::default(), Fake::default());
+    let cell = format!("{},{}", full.serve().await, other.serve().await);
+    let is_full = Trouble::Unserved(Unserved::DiskFull);
+    *full.troubles.lock().unwrap() = vec![is_full.clone(); 9];
+    run(cell.clone(), &["machines", "drain", "m-1"]).await.out();
+    *other.troubles.lock().unwrap() = vec![is_full; 9];
+    let said = run(cell, &["machines", "drain", "m-1"]).await.failure(1);
+    assert!(said.contains("disk") && said.contains("full"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_checkpoint_is_whole_or_not_there() {
     let fake = Fake::default();
     let at = fake.serve().await.to_string();
