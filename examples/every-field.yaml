@@ -17,10 +17,13 @@ run:
   restart: always
   failures_max: 5
   grace_seconds: 30
+  drain_seconds: 5
   every_machine: false
   start_after: [migrate]
   update_max_down: 1
   healthy_seconds: 10
+  canary: 1
+  give_up_seconds: 600
   latency_sensitive: true
   stop_after_disconnect_seconds: 60
 container:
@@ -32,6 +35,7 @@ container:
       from: /srv/tools.tar.gz
       sha256: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
   kept: { db: 10GiB }
+  kept_at: { db: /var/lib/db }
   secrets: { key: { from: /etc/cell-secrets/ann/key } }
   health:
     start_up: { command: [test, -e, /tmp/ready], every_ms: 100, timeout_ms: 500, failures_max: 300 }
@@ -56,3 +60,39 @@ container:
   bundle: /srv/report
   ports: { admin: 8080 }
   health: { live: { tcp: admin } }
+---
+name: front-blue
+group: shop
+priority: 200
+limit: { cpu: 500m, ram: 256MiB }
+container:
+  image: registry.example/front:7
+  arguments: [--verbose]
+  ports: { http: 0 }
+  hosts: { db: shop-db }
+  metric: { port: http, path: /load }
+  health: { ready: { tcp: http } }
+service:
+  name: front
+  ports: { http: 8000 }
+  public: { http: 8080 }
+  affinity: true
+  with_unready: false
+  headless: false
+scale:
+  min: 2
+  max: 20
+  cpu: 60%
+  ram: 200MiB
+  metric: 100
+  every_seconds: 15
+  up: { window_seconds: 60, tasks: 2, percent: 50, period_seconds: 60 }
+  down: { window_seconds: 600 }
+  advise_only: false
+auto: ram
+auto_rules:
+  min: { cpu: 100m, ram: 64MiB }
+  max: { ram: 2GiB }
+  tolerance: low
+  every_seconds: 300
+  advise_only: true

@@ -3,8 +3,14 @@
 use std::error::Error;
 use std::path::PathBuf;
 
-const FILES: [&str; 5] =
-    ["cell.proto", "borglet.proto", "client.proto", "node.proto", "replica.proto"];
+const FILES: [&str; 6] = [
+    "cell.proto",
+    "borglet.proto",
+    "client.proto",
+    "directory.proto",
+    "node.proto",
+    "replica.proto",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=wire");

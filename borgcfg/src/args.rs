@@ -3,9 +3,9 @@
 use clap::{Parser, Subcommand};
 
 use crate::command::{
-    apply, capabilities, change, completions, dev, events, exec, file, fits, logs, machines,
-    members, quota, render, replicas, restart, scale, schema, security, settings, status, top,
-    wait_for, why,
+    apply, capabilities, change, completions, dev, events, exec, file, fits, history, logs,
+    machines, members, quota, render, replicas, restart, scale, schema, security, services,
+    settings, status, top, wait_for, why,
 };
 use crate::options::Options;
 
@@ -54,9 +54,11 @@ pub(crate) enum Command {
     Update(change::UpdateArgs),
     /// Bring the cell to what files say: submit the jobs that it lacks, and update those that differ
     ///
-    /// Jobs that no file has are left alone. Applying the same files again does nothing.
+    /// Jobs that no file has are left alone, unless --prune is given. Applying the same files again does nothing.
     ///
     /// Example: borgcfg apply shop/ --wait
+    ///
+    /// Example: borgcfg apply shop/ --group shop --prune --plan
     Apply(apply::ApplyArgs),
     /// Show in which fields the jobs of files differ from those of the cell
     ///
@@ -84,6 +86,26 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg scale web 5 --wait
     Scale(scale::ScaleArgs),
+    /// Explain the autoscaler's last decision: what was measured, what was proposed, and which rule held
+    ///
+    /// Example: borgcfg why-scale web
+    WhyScale(scale::WhyScaleArgs),
+    /// List the last specs of a job: who changed what, and when
+    ///
+    /// Example: borgcfg history web
+    History(history::HistoryArgs),
+    /// Let an update go on from its canaries to all tasks
+    ///
+    /// Example: borgcfg promote web --wait
+    Promote(history::PromoteArgs),
+    /// List the jobs that others can reach by name, with their ports
+    ///
+    /// Example: borgcfg services
+    Services,
+    /// Show where the tasks of a service listen, and which of them are ready
+    ///
+    /// Example: borgcfg endpoints web --follow
+    Endpoints(services::EndpointsArgs),
     /// Explain why a task is where it is, or why it is pending and what would place it
     ///
     /// Example: borgcfg why hello/0

@@ -1,6 +1,6 @@
 //! The command line.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// End every task of a machine whose borglet is not running, and remove its control groups
+    /// End every task and the proxy of a machine whose borglet is not running, and remove its control groups
     ///
     /// Example: borglet clean --data /var/lib/borglet
     Clean(Place),
@@ -46,6 +46,12 @@ pub(crate) enum Command {
     Hash {
         /// Tarball or folder
         path: PathBuf,
+    },
+    /// Run the machine's proxy; a borglet does that by itself
+    #[command(hide = true)]
+    Proxy {
+        /// Folder of the proxy
+        folder: PathBuf,
     },
 }
 
@@ -95,6 +101,15 @@ pub(crate) struct RunArgs {
     /// Address under which the master reaches this borglet [default: the address of --listen]
     #[arg(long, value_name = "HOST:PORT")]
     pub address: Option<String>,
+    /// Address at which other machines reach this one's tasks and public ports [default: that of the borglet]
+    #[arg(long, value_name = "IP")]
+    pub task_address: Option<IpAddr>,
+    /// Answer DNS questions for borg.internal at this address
+    #[arg(long, value_name = "IP:PORT")]
+    pub dns: Option<SocketAddr>,
+    /// Run no proxy, and leave the /etc/hosts of tasks alone: they then find no service by name
+    #[arg(long, conflicts_with = "dns")]
+    pub no_proxy: bool,
     /// Allow --listen on an address that other machines can reach, although callers need not prove who
     /// they are
     #[arg(long, conflicts_with = "security")]

@@ -9,6 +9,8 @@
 //!                          stdout, stderr, and their marks (written by the first process, too)
 //! DIR/ended/INCARNATION/   logs of tasks that no master wants any more, kept for a while
 //! DIR/packages/SHA256/     unpacked packages
+//! DIR/hosts/               the hosts files of tasks
+//! DIR/proxy/               the socket of the machine's proxy, and its addresses
 //! DIR/kept/                directories of tasks that stay, whatever happens to the tasks
 //! ```
 //!

@@ -1,29 +1,39 @@
-//! Health checks of tasks, by HTTP, by TCP, or by a command inside the container.
+//! Health checks of tasks, and the number that they serve for scaling.
 //!
-//! The start-up check is repeated until it passes, then the liveness check for as long as the task
-//! runs. A task that fails a check as many times in a row as its job allows is killed.
+//! The start-up check is repeated until it passes, then the live and ready checks for as long as the task runs. A
+//! task is healthy while no check speaks against it. One that fails its start-up or live check as many times in a
+//! row as its job allows is killed.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
-use std::net::Ipv4Addr;
-use std::process::Stdio;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
 use borglet_agent::{Input, TaskEvent};
-use cell::borglet::{ExitCause, Incarnation};
+use cell::borglet::{ExitCause, WantedTask};
 use cell::container::{HttpProbeSpec, ProbeSpec};
-use http_body_util::Empty;
-use hyper::Request;
-use hyper::body::Bytes;
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::container::Contained;
-use crate::enter;
 use crate::machine::{Event, Events, Host};
+use crate::probe;
+
+/// Longest time between two ready checks of a task that has never been ready, so that it gets traffic soon.
+const FIRST_READY_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Check {
+    StartUp,
+    Live,
+    Ready,
+}
+
+/// Returns whether a task has to pass a check before it counts as healthy.
+pub(crate) fn begins_unhealthy(task: &WantedTask) -> bool {
+    let health = task.container.as_ref().and_then(|it| it.health.as_ref());
+    health.is_some_and(|it| it.start_up.is_some() || it.ready.is_some())
+}
 
 /// Checks a running task for as long as the future is polled.
 pub(crate) async fn watch(
@@ -31,181 +41,102 @@ pub(crate) async fn watch(
     contained: Arc<Contained>,
     events: Events,
 ) -> Infallible {
-    let spec = contained.record.task.container.as_ref().and_then(|it| it.health.clone());
-    let Some(spec) = spec else { return pending().await };
-    let mut task = Checked {
-        host,
-        contained: Arc::clone(&contained),
-        events,
-        is_healthy: true,
-        failed_check: None,
-    };
-    if let Some(start_up) = &spec.start_up {
-        task.say(false);
-        if !task.check("start-up check", start_up, Until::ItPasses).await {
-            return task.condemn().await;
-        }
-        task.say(true);
-    }
-    match &spec.live {
-        None => pending().await,
-        Some(live) => {
-            if spec.start_up.is_none() {
+    let Some(container) = contained.record.task.container.clone() else { return pending().await };
+    let spec = container.health.clone().unwrap_or_default();
+    let against = [(Check::StartUp, &spec.start_up), (Check::Ready, &spec.ready)];
+    let against =
+        against.into_iter().filter(|(_, it)| it.is_some()).map(|(check, _)| (check, None));
+    let task = Checked { host, contained, events, against: Mutex::new(against.collect()) };
+    if task.repeat(Check::StartUp, spec.start_up.as_ref()).await {
+        let live = async {
+            if let (None, Some(live)) = (&spec.start_up, &spec.live) {
                 // A server needs a moment before it listens.
                 sleep(Duration::from_millis(live.every_ms.into())).await;
             }
-            task.check("live check", live, Until::ItFails).await;
-            task.condemn().await
-        }
+            task.repeat(Check::Live, spec.live.as_ref()).await
+        };
+        tokio::join!(
+            live,
+            task.repeat(Check::Ready, spec.ready.as_ref()),
+            task.measure(container.metric.as_ref())
+        );
     }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Until {
-    ItPasses,
-    ItFails,
+    pending().await
 }
 
 struct Checked {
     host: Arc<Host>,
     contained: Arc<Contained>,
     events: Events,
-    is_healthy: bool,
-    /// Check that failed last, and how, as far as it was told.
-    failed_check: Option<String>,
+    /// Checks that speak against the task, each with how it failed; `None`: it was not tried yet.
+    against: Mutex<BTreeMap<Check, Option<String>>>,
 }
 
 impl Checked {
-    fn incarnation(&self) -> Incarnation {
-        self.contained.record.task.incarnation
-    }
-
-    /// Repeats a check until it passes (with [`Until::ItPasses`] only) or has failed `failures_max`
-    /// times in a row. Returns whether it passed.
-    async fn check(&mut self, name: &str, probe: &ProbeSpec, until: Until) -> bool {
-        let mut failures = 0;
-        let every = Duration::from_millis(probe.every_ms.into());
+    /// Repeats a check, if the job has it, until it is over. Returns whether the task lives on.
+    async fn repeat(&self, check: Check, probe: Option<&ProbeSpec>) -> bool {
+        let Some(probe) = probe else { return true };
+        let task = &self.contained.record.task;
+        let (mut failures, mut has_passed) = (0_u32, false);
         loop {
-            let patience = Duration::from_millis(probe.timeout_ms.into());
-            let tried = timeout(patience, self.attempt(probe)).await;
-            match tried
-                .map_err(|_| anyhow::anyhow!("no answer within {patience:?}"))
-                .and_then(|it| it)
+            let failure = probe::check(&self.host, &self.contained, probe).await.err();
+            failures = if failure.is_some() { failures.saturating_add(1) } else { 0 };
+            has_passed |= failures == 0;
+            if check != Check::Ready || !has_passed || !(1..probe.failures_max).contains(&failures)
             {
-                Ok(()) => {
-                    failures = 0;
-                    self.tell(None);
-                    if until == Until::ItPasses {
-                        return true;
-                    }
-                    self.say(true);
-                }
-                Err(why) => {
-                    failures += 1;
-                    let task = &self.contained.record.task.name;
-                    let why = format!("{name} {}: {why:#}", self.target(probe));
-                    tracing::debug!(task, failures, why, "health check failed");
-                    self.tell(Some(why));
-                    if until == Until::ItFails {
-                        self.say(false);
-                    }
-                    if failures >= probe.failures_max {
-                        return false;
-                    }
-                }
+                self.tell(check, failure);
             }
-            sleep(every).await;
-        }
-    }
-
-    /// Names what a check asks, for people.
-    fn target(&self, probe: &ProbeSpec) -> String {
-        let ports = &self.contained.record.given.ports;
-        let at = |port: &String| match ports.get(port) {
-            Some(number) => format!("{port} ({number})"),
-            None => port.clone(),
-        };
-        match (&probe.http, &probe.tcp) {
-            (Some(http), _) => format!("of {} on port {}", http.path, at(&http.port)),
-            (None, Some(port)) => format!("of port {}", at(port)),
-            (None, None) => format!("`{}`", probe.command.join(" ")),
-        }
-    }
-
-    /// Reports a failed check, or that the check passes again.
-    fn tell(&mut self, failed_check: Option<String>) {
-        if self.failed_check != failed_check {
-            self.failed_check.clone_from(&failed_check);
-            let _ = self.events.send(Event::Checked(self.incarnation(), failed_check));
-        }
-    }
-
-    async fn attempt(&self, probe: &ProbeSpec) -> anyhow::Result<()> {
-        match (&probe.http, &probe.tcp) {
-            (Some(http), _) => self.http(http).await,
-            (None, Some(port)) => self.connect(port).await.map(drop),
-            (None, None) => self.command(&probe.command).await,
-        }
-    }
-
-    async fn connect(&self, port: &str) -> anyhow::Result<TcpStream> {
-        let number = self
-            .contained
-            .record
-            .given
-            .ports
-            .get(port)
-            .context("the task has no port of this name")?;
-        Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, *number)).await?)
-    }
-
-    async fn http(&self, probe: &HttpProbeSpec) -> anyhow::Result<()> {
-        let stream = TokioIo::new(self.connect(&probe.port).await?);
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-        let request = Request::get(&probe.path)
-            .header("host", "localhost")
-            .header("user-agent", "borglet")
-            .body(Empty::<Bytes>::new())?;
-        let answer = async {
-            let answer = sender.send_request(request).await?;
-            match answer.status().as_u16() {
-                200..=399 => Ok(()),
-                status => bail!("status {status}"),
+            if check == Check::StartUp && has_passed {
+                return true;
             }
+            if check != Check::Ready && failures >= probe.failures_max {
+                tracing::info!(task = task.name, "health check failed too often: killing a task");
+                let _ = self.events.send(Event::Condemned(task.incarnation, ExitCause::Unhealthy));
+                return false;
+            }
+            let every = Duration::from_millis(probe.every_ms.into());
+            sleep(if check == Check::Ready && !has_passed {
+                every.min(FIRST_READY_EVERY)
+            } else {
+                every
+            })
+            .await;
+        }
+    }
+
+    /// Reports the result of a check, if it is another one than before.
+    fn tell(&self, check: Check, failure: Option<String>) {
+        let name = match check {
+            Check::StartUp => "start-up",
+            Check::Live => "live",
+            Check::Ready => "ready",
         };
-        // A server may close the connection together with its answer, and the connection then ends
-        // first. Without an answer `send_request` fails.
-        let driven = async {
-            let _ = connection.await;
-            pending::<Infallible>().await
-        };
-        tokio::select! {
-            answer = answer => answer,
-            never = driven => match never {},
+        let mut against = self.against.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = against.remove(&check);
+        against.extend(failure.map(|how| (check, Some(format!("{name} check {how}")))));
+        if before.as_ref() != against.get(&check) {
+            let failed_check = against.values().flatten().next().cloned();
+            let _ = self
+                .events
+                .send(Event::Checked(self.contained.record.task.incarnation, failed_check));
+            self.say(TaskEvent::Health { healthy: against.is_empty() });
         }
     }
 
-    async fn command(&self, words: &[String]) -> anyhow::Result<()> {
-        let mut child = enter::start(&self.host, &self.contained, words, Stdio::null).await?;
-        match child.wait().await?.code() {
-            Some(0) => Ok(()),
-            Some(code) => bail!("exit code {code}"),
-            None => bail!("killed by a signal"),
+    /// Asks the task for its number, if it serves one, as often as its usage is sampled.
+    async fn measure(&self, at: Option<&HttpProbeSpec>) {
+        let Some(at) = at else { return };
+        loop {
+            let patience = self.host.sample_every.max(Duration::from_secs(1));
+            let number = timeout(patience, probe::number(&self.contained, at)).await;
+            self.say(TaskEvent::Metric(number.ok().and_then(Result::ok)));
+            sleep(self.host.sample_every).await;
         }
     }
 
-    fn say(&mut self, healthy: bool) {
-        if self.is_healthy != healthy {
-            self.is_healthy = healthy;
-            let event = TaskEvent::Health { healthy };
-            let _ = self.events.send(Event::Agent(Input::Task(self.incarnation(), event)));
-        }
-    }
-
-    async fn condemn(&self) -> Infallible {
-        let name = &self.contained.record.task.name;
-        tracing::info!(task = name, "health check failed too often: killing a task");
-        let _ = self.events.send(Event::Condemned(self.incarnation(), ExitCause::Unhealthy));
-        pending().await
+    fn say(&self, event: TaskEvent) {
+        let _ = self
+            .events
+            .send(Event::Agent(Input::Task(self.contained.record.task.incarnation, event)));
     }
 }

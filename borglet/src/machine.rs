@@ -22,7 +22,9 @@ use crate::cgroup::{Appetite, Group, Hierarchy, Limits, Sample};
 use crate::container::{self, Contained, Containers, Spares};
 use crate::folder::{Folder, Grants, Record};
 use crate::grants::{Granter, is_port_free};
+use crate::health;
 use crate::kept;
+use crate::names::Names;
 use crate::oom::{self, Candidate, Expected};
 use crate::packages::Packages;
 use crate::secrets::Secrets;
@@ -80,6 +82,8 @@ pub(crate) struct Host {
     pub cri: Arc<dyn Containers>,
     pub packages: Packages,
     pub secrets: Secrets,
+    /// Hosts files of tasks; `None`: the borglet follows no services.
+    pub names: Option<Arc<Names>>,
     pub name: String,
     pub capacity: MachineCapacity,
     pub sample_every: Duration,
@@ -193,7 +197,7 @@ impl Machine {
         tracing::info!(running, known = found.len(), term = fence.term, "recovered tasks");
         machine.agent = Agent::recover(config, 0, fence, found);
         let running: Vec<Incarnation> = machine.live.keys().copied().collect();
-        running.into_iter().for_each(|incarnation| machine.checked(incarnation, None));
+        running.into_iter().for_each(|incarnation| machine.unchecked(incarnation));
         Ok(machine)
     }
 
@@ -316,7 +320,7 @@ impl Machine {
 
     fn step(&mut self, input: Input) {
         if let Input::Task(incarnation, event) = &input {
-            self.has_news |= !matches!(event, TaskEvent::Sampled(_));
+            self.has_news |= !matches!(event, TaskEvent::Sampled(_) | TaskEvent::Metric(_));
             match event {
                 TaskEvent::Health { healthy } => {
                     if let Some(live) = self.live.get_mut(incarnation) {
@@ -333,7 +337,10 @@ impl Machine {
                     self.share_cpus();
                     self.protect_ram();
                 }
-                TaskEvent::Started | TaskEvent::Sampled(_) | TaskEvent::Details(_) => {}
+                TaskEvent::Started
+                | TaskEvent::Sampled(_)
+                | TaskEvent::Metric(_)
+                | TaskEvent::Details(_) => {}
             }
         }
         for action in self.agent.step(self.now_ms(), input) {
@@ -500,6 +507,8 @@ impl Machine {
 
     fn adjust(&mut self, task: &WantedTask) {
         let Some(live) = self.live.get_mut(&task.incarnation) else { return };
+        // A task keeps the container that it was started with, checks included, while its job has a newer one.
+        let task = WantedTask { container: live.record.task.container.clone(), ..task.clone() };
         live.record = Arc::new(Record { task: task.clone(), ..(*live.record).clone() });
         (live.is_adjusted, live.has_new_limits) = (true, true);
         // A start in progress may still write the old record and set the old limits, so wait until
@@ -738,8 +747,16 @@ impl Machine {
             }
         }
         self.settle(incarnation);
-        self.checked(incarnation, None);
+        self.unchecked(incarnation);
         self.step(Input::Task(incarnation, TaskEvent::Started));
+    }
+
+    /// Tells of a running task that this borglet has not checked yet. No report may show it as ready too early.
+    fn unchecked(&mut self, incarnation: Incarnation) {
+        if self.live.get(&incarnation).is_some_and(|it| health::begins_unhealthy(&it.record.task)) {
+            self.step(Input::Task(incarnation, TaskEvent::Health { healthy: false }));
+        }
+        self.checked(incarnation, None);
     }
 
     /// Tells the ports of a running task, and how its last health check failed.

@@ -23,7 +23,8 @@
 //! - `container`: the trait `Containers` and its kinds: the machine's own programs, OCI bundles,
 //!   and images run by a container runtime. Spare containers of the first kind are prepared in
 //!   advance, so that tasks start sooner.
-//! - `health`: health checks by HTTP, TCP or command.
+//! - `health`: health checks, which `probe` tries by HTTP, TCP or command.
+//! - `names`: lets tasks find services, by their hosts files and the machine's proxy.
 //! - `packages`: unpacks packages, once for each hash.
 //! - `secrets`: copies secrets to where a single task can read them.
 //! - `members`: this machine's key, and who commands it.
@@ -44,8 +45,10 @@ mod journal;
 mod kept;
 mod machine;
 mod members;
+mod names;
 mod oom;
 mod packages;
+mod probe;
 mod pty;
 mod register;
 mod secrets;
@@ -54,6 +57,7 @@ mod task_lifecycle;
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -61,7 +65,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use callers::{Door, Incoming};
-use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE};
+use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE, TASK_ADDRESS_ATTRIBUTE};
 use cell::quantity::Scalar;
 use cell::spec::MachineSpec;
 use cell::{Bytes, MilliCpu};
@@ -81,6 +85,7 @@ use crate::folder::Folder;
 use crate::grants::{Granter, usable_cpus};
 use crate::machine::{Host, Machine};
 use crate::members::Members;
+use crate::names::Names;
 use crate::packages::Packages;
 use crate::register::Registration;
 use crate::secrets::Secrets;
@@ -116,6 +121,7 @@ fn main() -> ExitCode {
         .init();
     let done = match &cli.command {
         Some(Command::Hash { path }) => packages::hash(path).map(|hash| say(&hash)),
+        Some(Command::Proxy { folder }) => names::proxy::run(folder),
         Some(Command::Clean(place)) => clean(place),
         None => match cli.run.check().and_then(|()| cli.run.place()) {
             Ok(place) => run(cli.run, place),
@@ -143,6 +149,7 @@ fn fail(error: &anyhow::Error, code: u8) -> ExitCode {
 fn clean(place: &Place) -> anyhow::Result<()> {
     let machine = place.machine()?;
     let folder = Folder::open(&place.data, &machine)?;
+    names::proxy::end(&place.data)?;
     let opened = Hierarchy::open(&machine, place.cgroup_parent.as_deref());
     let hierarchy = match opened {
         // The borglet of this folder never started, because another borglet has its name: the
@@ -231,6 +238,11 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
     let granter = Granter::new(args.ports.clone(), is_root.then(|| args.uids.clone()), cpus);
     let (events, receiver) = mpsc::unbounded_channel();
     let spares = Spares::new(args.spares.into(), is_root, &hierarchy)?;
+    let masters =
+        if args.master.is_empty() { members.masters.clone() } else { args.master.clone() };
+    let names = (!masters.is_empty() && !args.no_proxy).then(|| Names::open(&place.data));
+    let names =
+        names.transpose().context("cannot make the folders for hosts files and the proxy")?;
     let surroundings = Host {
         hierarchy,
         spares,
@@ -238,6 +250,7 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
         containers: Arc::new(Shim::new(settings)),
         packages,
         secrets,
+        names: names.map(Arc::new),
         name: name.clone(),
         capacity,
         sample_every: args.sample_every(),
@@ -266,9 +279,8 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
     let keep = Duration::from_secs(args.log_keep_seconds);
     tokio::spawn(drop_old_logs(Arc::clone(&host), keep));
     tokio::spawn(keep_spares(Arc::clone(&host)));
-    let masters =
-        if args.master.is_empty() { members.masters.clone() } else { args.master.clone() };
     if !masters.is_empty() {
+        let task_address = task_address(&args, &address).await;
         let spec = MachineSpec {
             name,
             count: None,
@@ -281,6 +293,7 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
                 .iter()
                 .cloned()
                 .chain([(FORMAT_ATTRIBUTE.to_owned(), FORMAT.to_string())])
+                .chain(task_address.map(|ip| (TASK_ADDRESS_ATTRIBUTE.to_owned(), ip.to_string())))
                 .map(|(name, value)| (name, Scalar(value)))
                 .collect(),
             rack: args.rack.clone(),
@@ -289,6 +302,15 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
         };
         let registration =
             Registration { masters, user: args.user.clone(), spec, address, members };
+        if let Some(names) = host.names.clone() {
+            let settings = borglet_proxy::Settings {
+                version: env!("CARGO_PKG_VERSION").to_owned(),
+                machine: host.name.clone(),
+                public: args.task_address.unwrap_or(args.listen.ip()),
+                dns: args.dns,
+            };
+            tokio::spawn(names.keep(registration.client(), settings));
+        }
         tokio::spawn(register::keep(registration, package_names));
     }
     let links = BorgletServer::new(service.clone())
@@ -308,6 +330,25 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
         _ = terminated.recv() => Ok(()),
         done = tokio::signal::ctrl_c() => done.context("cannot wait for SIGINT"),
     }
+}
+
+/// Returns the IP address of this machine's tasks, unless the borglet's own `address` says it.
+async fn task_address(args: &RunArgs, address: &str) -> Option<IpAddr> {
+    if args.task_address.is_some() || address.parse::<SocketAddr>().is_ok() {
+        return args.task_address;
+    }
+    if !args.listen.ip().is_unspecified() {
+        return Some(args.listen.ip());
+    }
+    let found = tokio::net::lookup_host(address).await.into_iter().flatten();
+    let found = found.map(|it| it.ip()).find(|ip| !ip.is_loopback());
+    if found.is_none() {
+        tracing::warn!(
+            address,
+            "cannot tell at which IP address others reach the tasks; name it with --task-address"
+        );
+    }
+    found
 }
 
 /// Keeps the spare containers filled up. Each one takes a set-up permit, so that starts that are

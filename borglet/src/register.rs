@@ -76,9 +76,14 @@ pub(crate) async fn keep(
 }
 
 impl Registration {
-    fn client(&self) -> Client {
+    /// Returns a client of the cell. Machines begin at different replicas, so that these share the watches.
+    pub(crate) fn client(&self) -> Client {
         let connector = Connector::new(Arc::clone(&self.members.trust));
-        Client::new(Config { connector, ..Config::patient(&self.masters) })
+        let mut masters = self.masters.clone();
+        masters.rotate_left(
+            self.spec.name.bytes().map(usize::from).sum::<usize>() % self.masters.len(),
+        );
+        Client::new(Config { connector, ..Config::patient(&masters) })
     }
 
     /// Registers the machine, under its own name or that of the user who vouches for it.

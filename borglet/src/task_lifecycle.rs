@@ -100,6 +100,10 @@ impl Start {
             let _gone = earlier.changed().await;
         }
         let host = Arc::clone(&self.host);
+        let _hosts = match &host.names {
+            Some(names) => Some(names.prepare(&self.record.task).await.context("hosts file")?),
+            None => None,
+        };
         let _permit = host.setups.acquire().await.map_err(anyhow::Error::from)?;
         let packages = self.packages().await?;
         // Do the rest in one thread: each change of threads costs time.
@@ -256,6 +260,7 @@ impl Host {
             packages,
             kept,
             secrets,
+            hosts: self.names.as_ref().map(|names| names.file_of(&record.task)),
             env,
         })
     }

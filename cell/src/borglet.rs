@@ -99,15 +99,24 @@ pub struct WantedTask {
 /// that contains such a task.
 pub const FORMAT_ATTRIBUTE: &str = "borglet";
 
+/// Attribute by which a borglet tells the IP address of its tasks, if that is not the one of the borglet.
+pub const TASK_ADDRESS_ATTRIBUTE: &str = "task-address";
+
+/// Largest number that a task can serve, in thousandths. The sum over a million tasks fits into 64 bits.
+pub const METRIC_MILLI_MAX: u64 = 1 << 43;
+
 /// The value of [`FORMAT_ATTRIBUTE`] of this version's borglet.
 pub const FORMAT: i64 = 2;
 
-/// A request to end: SIGTERM now, SIGKILL at the deadline.
+/// A request to end: SIGTERM after the drain, SIGKILL at the deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stop {
     /// Time from the borglet's first receipt of the request to SIGKILL, in milliseconds. Repeating
     /// the request can shorten the time, but never extends it.
     pub deadline_in_ms: u64,
+    /// Time from the first receipt to SIGTERM, in milliseconds, in which clients learn that the task goes.
+    #[serde(default)]
+    pub drain_ms: u64,
 }
 
 /// Master to borglet: what the machine should run.
@@ -193,6 +202,8 @@ pub struct TaskReport {
     pub age_ms: u64,
     /// Facts that only the borglet knows; `None`: there are none.
     pub details: Option<Arc<Details>>,
+    /// Number that the task served last ([`ContainerSpec::metric`]), in thousandths; `None`: it served none.
+    pub metric_milli: Option<u64>,
 }
 
 /// Facts about a running task that only its borglet knows.
@@ -314,7 +325,7 @@ mod tests {
             latency_sensitive: true,
             stop_after_disconnect_ms: Some(60_000),
             container: None,
-            stop: Some(Stop { deadline_in_ms: 500 }),
+            stop: Some(Stop { deadline_in_ms: 500, drain_ms: 100 }),
         };
         let fence = Fence { term: 2, generation: 77 };
         let wanted =
@@ -330,6 +341,7 @@ mod tests {
             usage: Usage { cpu_milli: 1200, ram_bytes: 1 << 29 },
             healthy: false,
             age_ms: 12,
+            metric_milli: Some(1_500),
             details: Some(Arc::new(Details {
                 ports: [("web".to_owned(), 20_001)].into(),
                 failed_check: Some("live check: status 503".to_owned()),

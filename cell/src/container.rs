@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::resources::Bytes;
-use crate::spec::{SpecError, check_name, truth};
+use crate::spec::{SpecError, check_label, check_name, truth};
 
 /// Maximum number of processes and threads of a task whose job does not set one.
 pub const PROCESSES_DEFAULT: u32 = 1024;
@@ -43,6 +43,9 @@ pub struct ContainerSpec {
     /// Image, by the name under which the machine's container runtime (CRI) has or pulls it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// Arguments for the image's own entry point, in place of those that the image has.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub arguments: Vec<String>,
     /// Environment variables, in addition to those that every task has.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
@@ -50,6 +53,13 @@ pub struct ContainerSpec {
     /// port `web` in the variable `PORT_WEB`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ports: BTreeMap<String, u16>,
+    /// More host names for the program, each with the service that it stands for: `NAME`, or `NAME.USER` for
+    /// that of another user. The user's own services are known by their names anyway.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub hosts: BTreeMap<String, String>,
+    /// HTTP GET that a task answers with one number, for `scale.metric`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metric: Option<HttpProbeSpec>,
     /// Packages by name. The program finds the folder of the package `tools` in `PACKAGE_TOOLS`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub packages: BTreeMap<String, PackageSpec>,
@@ -58,6 +68,9 @@ pub struct ContainerSpec {
     /// the limit.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub kept: BTreeMap<String, Bytes>,
+    /// Absolute paths in a bundle or an image at which directories of `kept` appear too, by their names.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub kept_at: BTreeMap<String, String>,
     /// Secrets by name. The program finds the path of a file with the secret `db` in `SECRET_DB`; no other
     /// task can read that file.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -120,6 +133,10 @@ pub struct HealthSpec {
     /// Check that is repeated from then on, as long as the task runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live: Option<ProbeSpec>,
+    /// Check that never kills: the task gets traffic once it passes, and none after too many failures in a
+    /// row.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ready: Option<ProbeSpec>,
 }
 
 /// A health check: exactly one of `http`, `tcp` and `command`.
@@ -141,7 +158,7 @@ pub struct ProbeSpec {
     /// Time after which a try has failed, in milliseconds, 1..=3600000.
     #[serde(default = "timeout_ms")]
     pub timeout_ms: u32,
-    /// Number of failures in a row that kill the task, 1..=1000000.
+    /// Number of failures in a row that kill the task, or for `ready` take it out of traffic, 1..=1000000.
     #[serde(default = "failures_max")]
     pub failures_max: u32,
 }
@@ -229,7 +246,26 @@ impl ContainerSpec {
         if self.image.as_ref().is_some_and(String::is_empty) {
             return Err(SpecError::new("container.image", "must not be empty"));
         }
+        if !self.arguments.is_empty() && self.image.is_none() {
+            let problem = "only an image has an entry point: put them into `run.command`";
+            return Err(SpecError::new("container.arguments", problem));
+        }
+        for (name, service) in &self.hosts {
+            let field = format!("container.hosts.{name}");
+            let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+            if !(1..=253).contains(&name.len()) || !name.chars().all(is_plain) {
+                return Err(SpecError::new(
+                    field,
+                    "host names have letters, digits, `-`, `_` and `.`",
+                ));
+            }
+            service.splitn(2, '.').try_for_each(|part| check_label(&field, part))?;
+        }
+        if let Some(metric) = &self.metric {
+            self.check_http("container.metric", metric)?;
+        }
         let sizes = [
+            ("container.hosts", self.hosts.len()),
             ("container.env", self.env.len()),
             ("container.ports", self.ports.len()),
             ("container.packages", self.packages.len()),
@@ -269,17 +305,36 @@ impl ContainerSpec {
             // Sums of a few stay exact wherever they are added up.
             in_range(&field, size.0, 1, 1 << 50)?;
         }
+        for (name, path) in &self.kept_at {
+            let field = format!("container.kept_at.{name}");
+            if !self.kept.contains_key(name) || (self.bundle.is_none() && self.image.is_none()) {
+                return Err(SpecError::new(
+                    field,
+                    "needs this name in `kept`, and a bundle or an image",
+                ));
+            }
+            absolute(&field, path)?;
+            // The runtime trusts what it finds in these places while it still has the machine's rights.
+            let mut parts = path.split('/').filter(|part| !["", "."].contains(part));
+            let top = parts.next().filter(|top| !["dev", "proc", "sys", ".."].contains(top));
+            if top.is_none() || parts.any(|part| part == "..") {
+                return Err(SpecError::new(
+                    field,
+                    "must not be `/`, have `..`, or be in /dev, /proc or /sys",
+                ));
+            }
+        }
         for (name, secret) in &self.secrets {
             let field = format!("container.secrets.{name}");
             variable_part(&field, name)?;
             absolute(&format!("{field}.from"), &secret.from)?;
         }
-        if let Some(HealthSpec { start_up, live }) = &self.health {
-            if start_up.is_none() && live.is_none() {
+        if let Some(HealthSpec { start_up, live, ready }) = &self.health {
+            if start_up.is_none() && live.is_none() && ready.is_none() {
                 let problem = "says neither `start_up` nor `live`";
                 return Err(SpecError::new("container.health", problem));
             }
-            for (name, probe) in [("start_up", start_up), ("live", live)] {
+            for (name, probe) in [("start_up", start_up), ("live", live), ("ready", ready)] {
                 if let Some(probe) = probe {
                     self.check_probe(&format!("container.health.{name}"), probe)?;
                 }
@@ -303,22 +358,50 @@ impl ContainerSpec {
         if count.into_iter().filter(|&is_there| is_there).count() != 1 {
             return Err(SpecError::new(field, "needs one of `http`, `tcp` and `command`"));
         }
-        let http_port = http.as_ref().map(|http| ("http.port", &http.port));
-        for (part, port) in http_port.into_iter().chain(tcp.as_ref().map(|port| ("tcp", port))) {
-            if !self.ports.contains_key(port) {
-                let problem = format!("the container has no port called {port:?}");
-                return Err(SpecError::new(format!("{field}.{part}"), problem));
-            }
-        }
-        if let Some(path) = http.as_ref().map(|http| &http.path)
-            && (!path.starts_with('/') || path.contains(|c: char| c.is_control() || c == ' '))
-        {
-            let problem = "must begin with `/`, and have neither spaces nor control characters";
-            return Err(SpecError::new(format!("{field}.http.path"), problem));
-        }
+        http.iter().try_for_each(|http| self.check_http(&format!("{field}.http"), http))?;
+        tcp.iter().try_for_each(|port| self.check_port(&format!("{field}.tcp"), port))?;
         in_range(&format!("{field}.every_ms"), (*every_ms).into(), 10, 3_600_000)?;
         in_range(&format!("{field}.timeout_ms"), (*timeout_ms).into(), 1, 3_600_000)?;
         in_range(&format!("{field}.failures_max"), (*failures_max).into(), 1, 1_000_000)
+    }
+
+    fn check_http(&self, field: &str, http: &HttpProbeSpec) -> Result<(), SpecError> {
+        self.check_port(&format!("{field}.port"), &http.port)?;
+        if !http.path.starts_with('/') || http.path.contains(|c: char| c.is_control() || c == ' ') {
+            let problem = "must begin with `/`, and have neither spaces nor control characters";
+            return Err(SpecError::new(format!("{field}.path"), problem));
+        }
+        Ok(())
+    }
+
+    fn check_port(&self, field: &str, port: &str) -> Result<(), SpecError> {
+        if self.ports.contains_key(port) {
+            return Ok(());
+        }
+        Err(SpecError::new(field, format!("the container has no port called {port:?}")))
+    }
+
+    /// Returns the first field that the first released version does not know.
+    #[must_use]
+    pub fn new_field(&self) -> Option<&'static str> {
+        let fields = [
+            ("container.kept", !self.kept.is_empty()),
+            ("container.secrets", !self.secrets.is_empty()),
+            ("container.arguments", !self.arguments.is_empty()),
+            ("container.hosts", !self.hosts.is_empty()),
+            ("container.metric", self.metric.is_some()),
+            ("container.health.ready", self.health.as_ref().is_some_and(|it| it.ready.is_some())),
+        ];
+        fields.into_iter().find_map(|(field, is_there)| is_there.then_some(field))
+    }
+
+    /// Returns the container without the fields that the first released version does not know.
+    #[must_use]
+    pub fn without_new_fields(&self) -> Self {
+        let Self { kept, kept_at, secrets, arguments, hosts, metric, .. } = Self::default();
+        let health = self.health.clone().map(|health| HealthSpec { ready: None, ..health });
+        let health = health.filter(|health| *health != HealthSpec::default());
+        Self { kept, kept_at, secrets, arguments, hosts, metric, health, ..self.clone() }
     }
 
     /// Returns the ports that are the same on every machine, by name.
@@ -365,7 +448,7 @@ fn absolute(field: &str, path: &str) -> Result<(), SpecError> {
     Ok(())
 }
 
-fn in_range(field: &str, value: u64, min: u64, max: u64) -> Result<(), SpecError> {
+pub(crate) fn in_range(field: &str, value: u64, min: u64, max: u64) -> Result<(), SpecError> {
     if (min..=max).contains(&value) {
         return Ok(());
     }

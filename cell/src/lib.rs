@@ -20,6 +20,7 @@
 //! Cells, machines and jobs as users write them:
 //! - [`spec`]: the schema of machines and jobs in YAML and JSON (the `cell:DIR` format). Errors
 //!   name the field.
+//! - [`directory`]: the services of a cell, and where their tasks listen.
 //! - [`container`]: the part of a job's spec that only borglets read: environment, ports, packages,
 //!   health checks and resource controls.
 //! - [`quantity`]: amounts such as `500m` or `1.5GiB`.
@@ -42,6 +43,7 @@ mod cell;
 mod constraint;
 pub mod container;
 mod cow;
+pub mod directory;
 pub mod file;
 mod id;
 mod job;

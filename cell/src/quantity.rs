@@ -116,8 +116,8 @@ impl Bytes {
 }
 
 /// Reads a quantity that is a number or a text in YAML or JSON.
-struct QuantityVisitor {
-    expects: &'static str,
+pub(crate) struct QuantityVisitor {
+    pub expects: &'static str,
 }
 
 impl Visitor<'_> for QuantityVisitor {

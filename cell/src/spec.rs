@@ -7,8 +7,11 @@
 //! The folder `examples/` has an example of each part. The documentation of the fields below is the
 //! reference.
 
+mod auto;
 mod builder;
 mod run;
+mod scale;
+mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,8 +21,12 @@ use schemars::JsonSchema;
 use serde::de::{self, Deserializer, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
+pub use self::auto::{Auto, AutoBound, AutoRules, Tolerance};
 pub use self::builder::CellBuilder;
 pub use self::run::{RestartPolicy, RunSpec, ScheduleSpec};
+pub use self::scale::{PaceSpec, ScaleSpec, UseTarget};
+pub(crate) use self::service::check_label;
+pub use self::service::{ServiceSpec, is_label};
 use crate::band::Priority;
 use crate::constraint::{Constraint, Predicate, Strength};
 use crate::container::ContainerSpec;
@@ -236,6 +243,21 @@ pub struct JobSpec {
     /// Environment of the program; used only by a live cell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<Arc<ContainerSpec>>,
+    /// Name and ports by which others reach the tasks; a job with ports is a service without it, too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<Box<ServiceSpec>>,
+    /// Lets the number of tasks follow the load; `count` then holds only at submission.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scale: Option<Box<ScaleSpec>>,
+    /// Limits that follow what the tasks use; their values in `limit` then hold only at submission.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto: Option<Auto>,
+    /// Bounds and pace of `auto`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_rules: Option<Box<AutoRules>>,
+    /// Group of jobs that are applied and pruned together; `borgcfg apply --group` sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 /// Reads a truth value, which may be written as in YAML 1.1 (`yes`, `off`). Readers of files accept
@@ -359,6 +381,14 @@ pub fn read_job(
         ports.extend(container.fixed_ports().map(|(_, port)| port));
         ports.sort_unstable();
     }
+    if kind == JobKind::AllocSet && (spec.scale.is_some() || spec.auto.is_some()) {
+        let field = if spec.scale.is_some() { "scale" } else { "auto" };
+        return Err(SpecError::new(field, "an alloc runs no program whose load it could follow"));
+    }
+    spec.service.iter().try_for_each(|service| service.check(spec))?;
+    spec.scale.iter().try_for_each(|scale| scale.check(spec))?;
+    spec.check_auto()?;
+    spec.group.iter().try_for_each(|group| check_name("group", group))?;
     Ok(Job {
         name: spec.name.clone(),
         kind,

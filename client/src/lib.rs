@@ -3,10 +3,11 @@
 //! when one does not answer.
 //!
 //! In: requests. Out: answers, or an [`Error`] once it is clear that there will be none. Changes are
-//! made in a [`Session`]. New members of a cell join by a [`Ticket`].
+//! made in a [`Session`]. New members of a cell join by a [`Ticket`]. [`Services`] follows where tasks listen.
 
 mod error;
 mod membership;
+mod services;
 mod session;
 
 use std::time::Duration;
@@ -32,6 +33,7 @@ use tonic::{Code, Response, Status};
 
 pub use crate::error::{Error, wrong_answer};
 pub use crate::membership::{Membership, Ticket, keep, newest_roster, read};
+pub use crate::services::Services;
 pub use crate::session::Session;
 
 /// gRPC client of one replica.

@@ -34,7 +34,7 @@ where
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((kind, bytes)) = bytes.split_first() else { return };
-    match kind % 12 {
+    match kind % 16 {
         0 => check::<wire::MutateRequest, Mutation>(bytes),
         1 => check::<wire::StatusRequest, StatusQuery>(bytes),
         2 => check::<wire::Status, Status>(bytes),
@@ -46,6 +46,10 @@ fuzz_target!(|bytes: &[u8]| {
         8 => check::<wire::ToMachine, ToMachine>(bytes),
         9 => check::<wire::FromMachine, FromMachine>(bytes),
         10 => check::<wire::ExecInput, ExecInput>(bytes),
+        11 => check::<wire::News, cell::directory::News>(bytes),
+        12 => check::<wire::ServicesRequest, proto::directory::ServicesQuery>(bytes),
+        13 => check::<wire::PlanRequest, proto::plan::PlanQuery>(bytes),
+        14 => check::<wire::Plan, cell::live::view::Plan>(bytes),
         _ => check::<wire::ExecOutput, ExecOutput>(bytes),
     }
 });

@@ -52,6 +52,7 @@ impl Told {
             What::Machine { machine, .. } => Some(*machine),
             What::Submitted { .. }
             | What::Updated { .. }
+            | What::Scaled { .. }
             | What::Ended { .. }
             | What::Restored { .. } => None,
         };
@@ -93,9 +94,16 @@ impl TryFrom<Told> for wire::Event {
             What::Submitted { job, uid } => {
                 To::Submitted(to::Submitted { job: job_name("submitted.job", job)?, uid })
             }
-            What::Updated { job, version } => {
-                To::Updated(to::Updated { job: job_name("updated.job", job)?, version })
-            }
+            What::Updated { job, version } => To::Updated(to::Updated {
+                job: job_name("updated.job", job)?,
+                version,
+                scaled: None,
+            }),
+            What::Scaled { job, version, how } => To::Updated(to::Updated {
+                job: job_name("updated.job", job)?,
+                version,
+                scaled: Some(cut(how)),
+            }),
             What::Ended { job, end } => {
                 To::Ended(to::Ended { job: job_name("ended.job", job)?, end: end.code() })
             }
@@ -134,7 +142,11 @@ impl TryFrom<wire::Event> for Told {
                 What::Submitted { job: job_name("submitted.job", it.job)?, uid: it.uid }
             }
             From::Updated(it) => {
-                What::Updated { job: job_name("updated.job", it.job)?, version: it.version }
+                let (job, version) = (job_name("updated.job", it.job)?, it.version);
+                match it.scaled {
+                    Some(how) => What::Scaled { job, version, how: words("updated.scaled", how)? },
+                    None => What::Updated { job, version },
+                }
             }
             From::Ended(it) => What::Ended {
                 job: job_name("ended.job", it.job)?,

@@ -1,6 +1,7 @@
-//! Explanations: why a task is where it is or is pending, and how many more tasks would fit.
+//! Explanations: why a task is where it is or is pending, how many more tasks would fit, and why a job
+//! was scaled.
 
-use cell::live::view::{Fits, NextPass, Reason, Why};
+use cell::live::view::{Fits, Measure, NextPass, Reason, Why, WhyScale};
 use cell::spec::JobSpec;
 
 use crate::field::{List, Names, Text, message};
@@ -28,6 +29,16 @@ pub struct FitsQuery {
     pub consistency: Consistency,
 }
 
+/// Question about one job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobQuery {
+    /// Name of the job.
+    pub job: String,
+    /// Required consistency of the answer.
+    pub consistency: Consistency,
+}
+
+reply!(WhyScaleReply, wire::why_scale_reply::Result { WhyScale, "why_scale" }, WhyScale);
 reply!(WhyReply, wire::why_reply::Result { Why, "why" }, Why);
 reply!(FitsReply, wire::fits_reply::Result { Fits, "fits" }, Fits);
 
@@ -66,3 +77,7 @@ message!(
         index,
     }
 );
+
+message!(JobQuery = wire::JobRequest { job, consistency });
+message!(WhyScale = wire::WhyScale { count, measures: List, decisions: Text; at = at_ms });
+message!(Measure = wire::Measure { field, target: Text, measured: Text, proposed: Text });

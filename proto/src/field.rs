@@ -171,6 +171,16 @@ field!(Priority as u32 {
         crate::error::required(field, Self::new(priority))
     }
 });
+// A port.
+field!(Option<u16> as Option<u32> {
+    |_, own| Ok(own.map(u32::from)),
+    |field, wire| wire.map(|port| at_most(field, port.into(), u16::MAX.into())).transpose()
+});
+// A part of a spec.
+field!(serde_json::Value as String {
+    |_, own| Ok(own.to_string()),
+    |field, wire| serde_json::from_str(&wire).map_err(|_| WireError::new(field, "is no JSON"))
+});
 // The hash of a state.
 field!(u128 as Vec<u8> {
     |_, own| Ok(own.to_be_bytes().to_vec()),

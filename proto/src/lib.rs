@@ -9,7 +9,9 @@
 //! The service `Cell`, for clients of a master:
 //! - [`mutate`]: requests that change the cell.
 //! - [`status`]: questions about the cell, its jobs, tasks, machines and quota.
-//! - [`explain`]: why a task is pending, and how many more tasks would fit.
+//! - [`explain`]: why a task is pending, how many more tasks would fit, and why a job was scaled.
+//! - [`plan`]: what job files would change, and the last specs of a job.
+//! - [`directory`]: services and their tasks.
 //! - [`event`]: events of the cell.
 //! - [`operate`]: cell files, and the replicas of the master.
 //! - [`members`]: who belongs to the cell; also how new members join (`Entrance`).
@@ -31,6 +33,7 @@
 //! bytes of an example of every message, field and value. Its lines never change, and
 //! `tests/it/stored.rs` fails if a message has other bytes than before, or no line yet.
 
+pub mod directory;
 pub mod event;
 pub mod explain;
 pub mod limits;
@@ -40,6 +43,7 @@ pub mod mutate;
 pub mod node;
 pub mod operate;
 pub mod peer;
+pub mod plan;
 pub mod reply;
 pub mod status;
 

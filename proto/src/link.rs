@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use cell::borglet::{
-    Details, ExitCause, Fence, Incarnation, MachineCapacity, Poll, Refusal, RefusalReason, Report,
-    ReportedState, Stop, TaskKey, TaskReport, Usage, Wanted, WantedTask,
+    Details, ExitCause, Fence, Incarnation, METRIC_MILLI_MAX, MachineCapacity, Poll, Refusal,
+    RefusalReason, Report, ReportedState, Stop, TaskKey, TaskReport, Usage, Wanted, WantedTask,
 };
 use cell::{GPU_DEVICE_COUNT_MAX, Priority};
 
@@ -229,6 +229,7 @@ impl TryFrom<WantedTask> for wire::WantedTask {
             grace_ms: own.grace_ms,
             latency_sensitive: own.latency_sensitive,
             stop_after_disconnect_ms: own.stop_after_disconnect_ms,
+            stop_drain_ms: own.stop.map_or(0, |stop| stop.drain_ms),
             stop_deadline_in_ms: own.stop.map(|stop| stop.deadline_in_ms),
             container: own.container.map(|it| write_container("container", &it)).transpose()?,
             user: text("user", own.user, NAME_BYTES_MAX)?,
@@ -254,7 +255,9 @@ impl TryFrom<wire::WantedTask> for WantedTask {
             latency_sensitive: message.latency_sensitive,
             stop_after_disconnect_ms: message.stop_after_disconnect_ms,
             container: message.container.map(|it| read_container("container", it)).transpose()?,
-            stop: message.stop_deadline_in_ms.map(|deadline_in_ms| Stop { deadline_in_ms }),
+            stop: message
+                .stop_deadline_in_ms
+                .map(|deadline_in_ms| Stop { deadline_in_ms, drain_ms: message.stop_drain_ms }),
         })
     }
 }
@@ -311,6 +314,7 @@ impl TryFrom<TaskReport> for wire::TaskReport {
             state: state.into(),
             cpu_milli: at_most("cpu_milli", own.usage.cpu_milli, AMOUNT_MAX)?,
             ram_bytes: at_most("ram_bytes", own.usage.ram_bytes, AMOUNT_MAX)?,
+            metric_milli: own.metric_milli,
             unhealthy: !own.healthy,
             age_ms: own.age_ms,
             exit,
@@ -339,6 +343,10 @@ impl TryFrom<wire::TaskReport> for TaskReport {
             key: TaskKey { job: message.job, index: message.index },
             incarnation: Incarnation(message.incarnation),
             state,
+            metric_milli: message
+                .metric_milli
+                .map(|it| at_most("metric_milli", it, METRIC_MILLI_MAX))
+                .transpose()?,
             usage: Usage {
                 cpu_milli: at_most("cpu_milli", message.cpu_milli, AMOUNT_MAX)?,
                 ram_bytes: at_most("ram_bytes", message.ram_bytes, AMOUNT_MAX)?,

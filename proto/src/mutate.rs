@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use cell::live::{Done, MemberChange, Op, Quota, Request};
+use cell::live::{Done, MemberChange, Op, Quota, ReleaseStep, Request};
 
 use crate::error::{Inside, WireError, required};
 use crate::field::{Field, message, part};
@@ -83,6 +83,15 @@ impl TryFrom<Op> for wire::Op {
                 job: name("restart.job", job)?,
                 tasks: indexes.map(write_indexes).transpose().inside("restart.tasks")?,
             }),
+            Op::Scale { job, count, why: _ } => {
+                To::Scale(to::Scale { job: name("scale.job", job)?, count })
+            }
+            Op::Release { job, step: ReleaseStep::Promote } => {
+                To::Promote(to::Promote { job: name("promote.job", job)? })
+            }
+            Op::Release { job, step: ReleaseStep::BackTo(version) } => {
+                To::BackTo(to::BackTo { job: name("back_to.job", job)?, version })
+            }
             Op::SetQuota(quota) => To::SetQuota(quota.try_into().inside("set_quota")?),
             Op::SetCapabilities { user, capabilities } => {
                 To::SetCapabilities(to::SetCapabilities {
@@ -124,6 +133,8 @@ impl TryFrom<Op> for wire::Op {
             | Op::Expire
             | Op::Adopt { .. }
             | Op::Schedule { .. }
+            | Op::SetLimits { .. }
+            | Op::Release { step: ReleaseStep::Pass(_) | ReleaseStep::GiveUp(_), .. }
             | Op::RestorePart { .. }
             | Op::RestoreFinish { .. } => {
                 return Err(WireError::new(
@@ -157,6 +168,16 @@ impl TryFrom<wire::Op> for Op {
                 leaves_data: it.leaves_data,
                 job: name("restart.job", it.job)?,
                 indexes: it.tasks.map(read_indexes).transpose().inside("restart.tasks")?,
+            },
+            From::Scale(it) => {
+                Self::Scale { job: name("scale.job", it.job)?, count: it.count, why: String::new() }
+            }
+            From::Promote(it) => {
+                Self::Release { job: name("promote.job", it.job)?, step: ReleaseStep::Promote }
+            }
+            From::BackTo(it) => Self::Release {
+                job: name("back_to.job", it.job)?,
+                step: ReleaseStep::BackTo(it.version),
             },
             From::SetQuota(it) => Self::SetQuota(Quota::try_from(it).inside("set_quota")?),
             From::SetCapabilities(it) => {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cell::borglet::{ExitCause, TaskKey};
 use cell::container::ContainerSpec;
+use cell::live::view::Action;
 use cell::live::view::PhaseKind;
 use cell::live::{Amounts, Capability, EvictCause, JobEnd, MachineStep, Settings};
 use cell::spec::{JobSpec, MachineSpec};
@@ -60,6 +61,13 @@ coded!(Band = wire::Band {
     Mid = Mid,
     Production = Production,
     Monitoring = Monitoring,
+});
+coded!(Action = wire::Action {
+    None = None,
+    New = New,
+    Update = Update,
+    Stray = Stray,
+    Prune = Prune,
 });
 coded!(Capability = wire::Capability {
     AnyJob = AnyJob,

@@ -231,13 +231,15 @@ impl From<wire::PhaseCounts> for PhaseCounts {
 
 message!(JobStatus = wire::JobStatus {
     name, uid, user, priority, kind, version, counts, rollout, waits_for: Names, backing_off_count,
-    unhealthy_count;
+    unhealthy_count, autoscaled: Names;
     submitted_at = submitted_at_ms,
     ended = end,
     waiting_since = waiting_since_ms,
     next_run = next_run_ms,
 });
-same_fields!(Rollout = wire::job_status::Rollout { done, total, failed_task, is_held });
+same_fields!(
+    Rollout = wire::job_status::Rollout { done, total, failed_task, is_held, needs_promotion }
+);
 
 impl Field<Option<wire::job_status::End>> for Option<(Timestamp, JobEnd)> {
     fn write(self, _: &str) -> Result<Option<wire::job_status::End>, WireError> {

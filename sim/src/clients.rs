@@ -2,7 +2,7 @@
 //! and repeats the request under the same number until it is answered.
 
 use borgmaster_replica::replica::Answer;
-use cell::live::{Done, Op, Request};
+use cell::live::{Done, Op, ReleaseStep, Request};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -125,6 +125,7 @@ impl Client {
                 let is_alloc_set = name.starts_with("service") && is_admin;
                 if is_alloc_set {
                     spec.count = spec.count.min(2);
+                    (spec.scale, spec.auto, spec.auto_rules) = (None, None, None);
                 }
                 if self.random.random_range(0..8) == 0 {
                     spec.run.start_after = vec![names[0].clone()];
@@ -135,7 +136,19 @@ impl Client {
                 let spec = tasks::spec(&mut self.random, &name, self.user);
                 Some(Op::Update { spec: Box::new(spec) })
             }
-            50..=54 => Some(Op::Undo { job: name }),
+            50..=54 => Some(match self.random.random_range(0..6) {
+                0 => Op::Release { job: name, step: ReleaseStep::Promote },
+                1 => Op::Release {
+                    job: name,
+                    step: ReleaseStep::BackTo(self.random.random_range(1..4)),
+                },
+                2 | 3 => Op::Scale {
+                    job: name,
+                    count: self.random.random_range(0..6),
+                    why: String::new(),
+                },
+                _ => Op::Undo { job: name },
+            }),
             55..=71 => {
                 let indexes = (self.random.random_range(0..4) == 0)
                     .then(|| std::iter::once(self.random.random_range(0..3)).collect());

@@ -52,7 +52,7 @@ pub struct Coverage {
 }
 
 /// Rows for the operations in the log.
-pub const OPS: [&str; 22] = [
+pub const OPS: [&str; 24] = [
     "op open session",
     "op submit",
     "op update",
@@ -75,10 +75,12 @@ pub const OPS: [&str; 22] = [
     "op restore part",
     "op restore finish",
     "op members",
+    "op scale",
+    "op release",
 ];
 
 /// Rows for messages and timers.
-const OTHERS: [&str; 22] = [
+const OTHERS: [&str; 26] = [
     "rpc mutate",
     "rpc read",
     "rpc answer",
@@ -89,6 +91,10 @@ const OTHERS: [&str; 22] = [
     "rpc refusal",
     "rpc why",
     "rpc fits",
+    "rpc plan",
+    "rpc history",
+    "rpc why scale",
+    "rpc services",
     "rpc events",
     "rpc checkpoint",
     "rpc restore",
@@ -132,6 +138,8 @@ pub(crate) const fn op_row(op: &Op) -> &'static str {
         // The jobs of the simulation have no schedule.
         Op::Schedule { .. } => "op schedule",
         Op::Members(_) => "op members",
+        Op::Scale { .. } | Op::SetLimits { .. } => "op scale",
+        Op::Release { .. } => "op release",
     }
 }
 
@@ -146,7 +154,8 @@ pub(crate) fn op_name(op: &Op) -> &'static str {
 pub fn reason(row: &str, column: Column) -> Option<&'static str> {
     let is_timer = row.starts_with("timer");
     match row {
-        "rpc why" | "rpc fits" | "rpc events" | "rpc checkpoint" => {
+        "rpc why" | "rpc fits" | "rpc events" | "rpc checkpoint" | "rpc plan" | "rpc history"
+        | "rpc why scale" | "rpc services" => {
             return Some("one replica answers it from its own state, and it changes nothing");
         }
         "rpc restore" => return Some("in the log it is `op restore part` and `op restore finish`"),

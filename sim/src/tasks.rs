@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use cell::container::ContainerSpec;
 use cell::live::{Amounts, Op, Quota, Timestamp};
-use cell::spec::{JobSpec, LimitSpec, RestartPolicy, RunSpec, SpreadSpec};
+use cell::spec::{
+    Auto, AutoBound, AutoRules, JobSpec, LimitSpec, RestartPolicy, RunSpec, SpreadSpec,
+};
 use cell::{Band, Bytes, DomainKind, MilliCpu};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -43,6 +45,9 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
         healthy_seconds: random.random_range(0..3),
         stop_after_disconnect_seconds: is_one_in(random, 10).then_some(20),
         every_machine: is_on_every_machine(name),
+        drain_seconds: is_one_in(random, 4).then_some(1),
+        canary: is_one_in(random, 6).then_some(1),
+        give_up_seconds: is_one_in(random, 4).then_some(15),
         ..RunSpec::default()
     };
     // Half of the specs of a name have the same size, so that some updates need not restart tasks.
@@ -50,6 +55,8 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
         true => 1 + name.bytes().map(u64::from).sum::<u64>() % 8,
         false => random.random_range(1..9),
     };
+    let is_scaled = name.starts_with("batch") || name.starts_with("service");
+    let auto = (is_scaled && is_one_in(random, 4)).then_some(Auto::Limits);
     JobSpec {
         name: name.to_owned(),
         user: user.to_owned(),
@@ -74,6 +81,17 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
         max_disrupted: is_one_in(random, 3).then(|| random.random_range(0..3)),
         tasks: Vec::new(),
         run,
+        service: None,
+        scale: (is_scaled && is_one_in(random, 4)).then(|| {
+            let scale = serde_json::json!({ "max": 5, "cpu": "300m", "every_seconds": 5, "down": { "window_seconds": 20 } });
+            serde_json::from_value(scale).expect("these are its fields")
+        }),
+        auto,
+        auto_rules: auto.map(|_| {
+            let max = AutoBound { cpu: Some(MilliCpu(2_500)), ram: Some(Bytes(1_280)) };
+            Box::new(AutoRules { max, every_seconds: 3, ..AutoRules::default() })
+        }),
+        group: None,
         container: keeps_data(name).then(|| {
             Arc::new(ContainerSpec {
                 kept: [("db".to_owned(), Bytes(1))].into(),

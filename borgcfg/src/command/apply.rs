@@ -1,86 +1,138 @@
 //! `apply` and `diff`: bring the cell to what files say, or show what they say otherwise.
 //!
-//! A file holds the whole spec of a job, so nothing is merged: a job is new, has another spec, or is left alone. Fields
-//! count by what they mean, so `1` and `1000m` are the same CPU, and a default need not be written out.
+//! A file holds the whole spec of a job, so nothing is merged: a job is new, has another spec, or is left alone. The
+//! master tries all changes on a copy of its state first, and none is made if it would refuse one.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+mod files;
+mod saved;
 
-use cell::live::{Op, Rejected};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cell::live::Op;
+use cell::live::view::{Action, Difference, JobPlan, Plan};
 use clap::Args;
-use client::{Client, Error};
+use client::{Client, Repeat, Session};
 use jobfile::{Job, owned};
-use serde::Serialize;
+use proto::plan::{PlanQuery, PlannedJob};
+use proto::wire;
 use serde_json::Value;
 
-use super::change::{Wish, change, check_runs};
-use super::wait::{WaitArgs, wait};
+use self::saved::SavedPlan;
+use super::change::{Wish, change, check_runs, refusal};
+use super::wait::{WaitArgs, wait, wait_for_end};
 use crate::failure::Failure;
-use crate::jsonnet::{Libraries, read_jobs};
+use crate::jsonnet::Libraries;
 use crate::options::Options;
-use crate::output::{answer, say};
+use crate::output::{answer, note, say};
 use crate::show;
 
-/// Endings of the files that a folder of jobs has.
-const ENDINGS: [&str; 4] = ["json", "jsonnet", "yaml", "yml"];
+/// Longest time that pruned jobs take to end: the longest grace period, and a minute.
+const END_MAX: Duration = Duration::from_secs(3_660);
 
-/// Exit code of `diff --exit-code` if there are differences.
+/// Exit code with `--exit-code` if there are differences.
 const DIFFERENT: i32 = 3;
-
-/// Files with jobs.
-#[derive(Args, Debug)]
-struct Files {
-    /// Files with jobs, or folders of such files
-    #[arg(value_name = "FILE|DIR", required = true)]
-    paths: Vec<PathBuf>,
-    #[command(flatten)]
-    libraries: Libraries,
-}
 
 #[derive(Args, Debug)]
 pub(crate) struct ApplyArgs {
+    /// Files with jobs, or folders of such files
+    #[arg(value_name = "FILE|DIR", required_unless_present = "from_plan")]
+    paths: Vec<PathBuf>,
     #[command(flatten)]
-    files: Files,
+    libraries: Libraries,
+    /// Mark the jobs as this group, and name your jobs of the group that no file has
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// Kill your jobs of the group that no file has
+    #[arg(long, requires = "group")]
+    prune: bool,
+    /// Prune although none of the group's jobs would stay, if they are this many
+    #[arg(long, value_name = "COUNT")]
+    yes: Option<usize>,
+    /// Only say what would change, restart or find no room
+    #[arg(long)]
+    plan: bool,
+    /// Save the plan in this file
+    #[arg(long, value_name = "FILE", requires = "plan")]
+    out: Option<PathBuf>,
+    /// End with exit code 3 if the plan changes anything
+    #[arg(long, requires = "plan")]
+    exit_code: bool,
+    /// Apply a saved plan, unless one of its jobs was changed since
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["paths", "group"])]
+    from_plan: Option<PathBuf>,
     #[command(flatten)]
     wait: WaitArgs,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct DiffArgs {
+    /// Files with jobs, or folders of such files
+    #[arg(value_name = "FILE|DIR", required = true)]
+    paths: Vec<PathBuf>,
     #[command(flatten)]
-    files: Files,
+    libraries: Libraries,
+    /// Compare as `apply --group` would
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
     /// End with exit code 3 if there are differences
     #[arg(long)]
     exit_code: bool,
 }
 
-/// Change of a job that `apply` would make.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-enum Change {
-    New,
-    Update,
-    None,
+/// The jobs that the cell should have.
+struct Wanted {
+    jobs: Vec<Job>,
+    group: Option<String>,
+    prunes: bool,
 }
 
-/// A job of the files beside that of the cell: the answer of `diff` in JSON.
-#[derive(Debug, Serialize)]
-struct Compared {
-    name: String,
-    change: Change,
-    fields: Vec<Difference>,
-    #[serde(skip)]
-    job: Job,
-}
+impl Wanted {
+    fn new(mut jobs: Vec<Job>, group: Option<String>, prunes: bool) -> Self {
+        for job in jobs.iter_mut().filter(|_| group.is_some()) {
+            job.spec.group.clone_from(&group);
+        }
+        Self { jobs, group, prunes }
+    }
 
-/// A field that a file has otherwise than the cell.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct Difference {
-    field: String,
-    /// Value in the cell; null if it has none.
-    before: Value,
-    /// Value in the file; null if it has none.
-    after: Value,
+    /// Asks the cell what would change; with `places`, also whether there is room.
+    async fn plan(
+        &self,
+        user: &str,
+        places: bool,
+        client: &mut Client,
+    ) -> Result<Vec<JobPlan>, Failure> {
+        check_runs(&self.jobs, client).await?;
+        let jobs = self
+            .jobs
+            .iter()
+            .map(|job| PlannedJob { spec: job.spec.clone(), is_alloc_set: job.is_alloc_set });
+        let (user, group) = (user.to_owned(), self.group.clone());
+        let message = wire::PlanRequest::try_from(PlanQuery {
+            user,
+            jobs: jobs.collect(),
+            group,
+            prunes: self.prunes,
+            places,
+        })?;
+        let plan = client.ask(Repeat::Patiently, |mut service| {
+            let message = message.clone();
+            async move { client::answer::<_, Plan>(service.plan(message).await) }
+        });
+        Ok(plan.await?.jobs)
+    }
+
+    /// Fails with the first change that the cell would refuse.
+    async fn check(&self, plan: &[JobPlan], client: &mut Client) -> Result<(), Failure> {
+        let Some((name, rejected)) =
+            plan.iter().find_map(|it| Some((&it.name, it.refused.clone()?)))
+        else {
+            return Ok(());
+        };
+        let place =
+            self.jobs.iter().find(|job| job.spec.name == *name).map(|job| job.place.clone());
+        Err(refusal(rejected, name, place, client).await.and("nothing was applied"))
+    }
 }
 
 pub(crate) async fn apply(
@@ -88,34 +140,102 @@ pub(crate) async fn apply(
     options: &Options,
     client: &mut Client,
 ) -> Result<(), Failure> {
-    let user = options.user()?;
-    let all = compare(&args.files, client).await?;
-    let names: Vec<String> = all.iter().map(|it| it.name.clone()).collect();
-    let mut wishes = Vec::new();
-    for Compared { name, change, job, .. } in all {
-        let Job { spec, is_alloc_set, place, .. } = job;
-        let op = match change {
-            Change::New => Op::Submit { spec: Box::new(owned(*spec, user)), is_alloc_set },
-            Change::Update => Op::Update { spec },
-            Change::None if options.json => continue,
-            Change::None => {
-                say(&format!("{name}: nothing to do"))?;
-                continue;
-            }
-        };
-        let text = move |uid, version| match change {
-            Change::New => format!("submitted as job {uid}"),
-            Change::Update | Change::None => format!("updated to version {version}"),
-        };
-        wishes.push(Wish { name, op, place: Some(place), text });
+    let saved = args.from_plan.as_deref().map(SavedPlan::read).transpose()?;
+    let wanted = match &saved {
+        Some(saved) => saved.wanted(),
+        None => Wanted::new(
+            files::read(&args.paths, &args.libraries).await?,
+            args.group.clone(),
+            args.prune,
+        ),
+    };
+    let plan = wanted.plan(options.user()?, args.plan, client).await?;
+    saved.iter().try_for_each(|saved| saved.check(&plan))?;
+    if args.plan {
+        answer(options.json, &plan, |all| {
+            lines(all, |job| [differences(job), effects(job)].concat())
+        })?;
+        wanted.check(&plan, client).await?;
+        args.out.iter().try_for_each(|out| SavedPlan::write(out, &wanted, &plan))?;
+        end_if_different(args.exit_code, &plan);
+        return Ok(());
     }
-    if !wishes.is_empty() || options.json {
-        change(wishes, "applied", &WaitArgs { most: None }, options, client).await?;
-    }
+    wanted.check(&plan, client).await?;
+    prune(&plan, args.yes, options, client).await?;
+    let names: Vec<String> = wanted.jobs.iter().map(|it| it.spec.name.clone()).collect();
+    carry_out(wanted.jobs, &plan, options, client).await?;
     match args.wait.most {
         Some(most) => wait(client, &names, most, options.json).await,
         None => Ok(()),
     }
+}
+
+/// Kills the jobs that the plan prunes, and waits for their end: their successors may need their ports or quota.
+async fn prune(
+    plan: &[JobPlan],
+    yes: Option<usize>,
+    options: &Options,
+    client: &mut Client,
+) -> Result<(), Failure> {
+    let names: Vec<&str> =
+        plan.iter().filter(|it| it.change == Action::Prune).map(|it| &*it.name).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let stays = |job: &JobPlan| {
+        matches!(job.change, Action::None | Action::Update)
+            && job.fields.iter().all(|it| it.field != "group")
+    };
+    if !plan.iter().any(stays) && yes != Some(names.len()) {
+        return Err(Failure::Failed(format!(
+            "the files have none of the group's jobs ({}); `--yes {}` kills them all; nothing was applied",
+            names.join(", "),
+            names.len()
+        )));
+    }
+    let mut session = Session::open(&mut *client, options.user()?).await?;
+    for &name in &names {
+        session.change(Op::Kill { job: name.to_owned(), indexes: None }).await?;
+        let text = format!("{name}: killed, because no file has it");
+        if options.json { note(&text) } else { say(&text)? }
+    }
+    wait_for_end(client, &names.iter().map(|&name| (name.to_owned(), None)).collect(), END_MAX)
+        .await
+}
+
+async fn carry_out(
+    jobs: Vec<Job>,
+    plan: &[JobPlan],
+    options: &Options,
+    client: &mut Client,
+) -> Result<(), Failure> {
+    let (others, planned) = plan.split_at(plan.len().saturating_sub(jobs.len()));
+    for stray in others.iter().filter(|it| it.change == Action::Stray) {
+        note(&lines(std::slice::from_ref(stray), differences));
+    }
+    let mut wishes = Vec::new();
+    for (Job { spec, is_alloc_set, place, .. }, plan) in jobs.into_iter().zip(planned) {
+        let (name, is_new) = (spec.name.clone(), plan.change == Action::New);
+        if plan.change == Action::None {
+            if !options.json {
+                say(&format!("{name}: nothing to do"))?;
+            }
+            continue;
+        }
+        let op = match is_new {
+            true => Op::Submit { spec: Box::new(owned(*spec, options.user()?)), is_alloc_set },
+            false => Op::Update { spec },
+        };
+        let text = move |uid, version| match is_new {
+            true => format!("submitted as job {uid}"),
+            false => format!("updated to version {version}"),
+        };
+        wishes.push(Wish { name, op, place: Some(place), text });
+    }
+    if wishes.is_empty() && !options.json {
+        return Ok(());
+    }
+    change(wishes, "applied", &WaitArgs { most: None }, options, client).await
 }
 
 pub(crate) async fn diff(
@@ -123,154 +243,69 @@ pub(crate) async fn diff(
     options: &Options,
     client: &mut Client,
 ) -> Result<(), Failure> {
-    let all = compare(&args.files, client).await?;
-    answer(options.json, &all, |all| {
-        all.iter().map(Compared::text).collect::<Vec<String>>().join("\n")
-    })?;
-    if args.exit_code && all.iter().any(|it| it.change != Change::None) {
-        std::process::exit(DIFFERENT);
-    }
+    let wanted =
+        Wanted::new(files::read(&args.paths, &args.libraries).await?, args.group.clone(), false);
+    let user = options.user()?;
+    let plan = wanted.plan(user, false, client).await?;
+    let drift = |job: &JobPlan| {
+        job.changed_by
+            .iter()
+            .filter(|by| *by != user)
+            .map(|by| format!("last changed by {by}"))
+            .collect()
+    };
+    answer(options.json, &plan, |all| lines(all, |job| [differences(job), drift(job)].concat()))?;
+    end_if_different(args.exit_code, &plan);
     Ok(())
 }
 
-impl Compared {
-    fn text(&self) -> String {
-        let Self { name, change, fields, job } = self;
-        match change {
-            Change::New => format!("{name}: new, {}", show::count(job.spec.count, "task")),
-            Change::None => format!("{name}: the same"),
-            Change::Update => {
-                let value = |value: &Value| match value.is_null() {
-                    true => "nothing".to_owned(),
-                    false => value.to_string(),
-                };
-                let line = |it: &Difference| {
-                    format!("{name}: {}: {} → {}", it.field, value(&it.before), value(&it.after))
-                };
-                fields.iter().map(line).collect::<Vec<String>>().join("\n")
-            }
-        }
+fn end_if_different(is_asked: bool, plan: &[JobPlan]) {
+    if is_asked && plan.iter().any(|it| !matches!(it.change, Action::None | Action::Stray)) {
+        std::process::exit(DIFFERENT);
     }
 }
 
-/// Reads files, and compares each job with the cell's.
-async fn compare(files: &Files, client: &mut Client) -> Result<Vec<Compared>, Failure> {
-    let mut jobs = Vec::new();
-    for path in &files.paths {
-        for file in files_of(path)? {
-            jobs.extend(read_jobs(&file, &files.libraries).await?);
-        }
-    }
-    let mut places: BTreeMap<&str, &str> = BTreeMap::new();
-    for job in &jobs {
-        if let Some(first) = places.insert(&job.spec.name, &job.place) {
-            return Err(Failure::BadInput(format!("{}: it is also at {first}", job.place)));
-        }
-    }
-    check_runs(&jobs, client).await?;
-    let mut all = Vec::new();
-    for job in in_order(jobs) {
-        all.push(compare_one(job, client).await?);
-    }
-    Ok(all)
+/// Returns the lines about all jobs, each with its job's name before it.
+fn lines(plan: &[JobPlan], about: impl Fn(&JobPlan) -> Vec<String>) -> String {
+    let lines = plan
+        .iter()
+        .flat_map(|job| about(job).into_iter().map(|line| format!("{}: {line}", job.name)));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Returns the job files of a folder, or the path itself if it is none.
-fn files_of(path: &Path) -> Result<Vec<PathBuf>, Failure> {
-    if !path.is_dir() {
-        return Ok(vec![path.to_owned()]);
-    }
-    let bad = |problem: &str| Failure::BadInput(format!("{}: {problem}", path.display()));
-    let entries = path.read_dir().and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let entries = entries.map_err(|error| bad(&error.to_string()))?;
-    let is_job_file = |path: &PathBuf| {
-        let ending = path.extension().and_then(|ending| ending.to_str());
-        let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes()[0] == b'.');
-        ending.is_some_and(|ending| ENDINGS.contains(&ending)) && !is_hidden && path.is_file()
+pub(super) fn difference(it: &Difference) -> String {
+    let value =
+        |value: &Value| if value.is_null() { "nothing".to_owned() } else { value.to_string() };
+    format!("{}: {} → {}", it.field.escape_debug(), value(&it.before), value(&it.after))
+}
+
+fn differences(job: &JobPlan) -> Vec<String> {
+    let mut lines = match job.change {
+        Action::New if job.refused.is_some() => Vec::new(),
+        Action::New => vec![format!("new, {}", show::count(job.task_count, "task"))],
+        Action::None => vec!["the same".to_owned()],
+        Action::Update => job.fields.iter().map(difference).collect(),
+        Action::Stray => {
+            vec!["is in the group and in no file; `apply --prune` kills it".to_owned()]
+        }
+        Action::Prune => vec!["would be killed, because no file has it".to_owned()],
     };
-    let mut files: Vec<PathBuf> =
-        entries.into_iter().map(|entry| entry.path()).filter(is_job_file).collect();
-    files.sort();
-    if files.is_empty() {
-        return Err(bad("the folder has no job file (.yaml, .yml, .json or .jsonnet)"));
-    }
-    Ok(files)
+    lines.extend(job.refused.iter().map(|why| format!("would be refused: {why}")));
+    lines
 }
 
-/// Puts alloc sets first, and each job after those that it waits for, since these have to exist before it.
-fn in_order(jobs: Vec<Job>) -> Vec<Job> {
-    let (mut ordered, mut left): (Vec<Job>, Vec<Job>) =
-        jobs.into_iter().partition(|job| job.is_alloc_set);
-    while !left.is_empty() {
-        let names: BTreeSet<String> = left.iter().map(|job| job.spec.name.clone()).collect();
-        let waits = |job: &Job| job.spec.run.start_after.iter().any(|name| names.contains(name));
-        let (waiting, ready): (Vec<Job>, Vec<Job>) = left.into_iter().partition(waits);
-        // Jobs that wait for each other are the cell's to refuse.
-        let is_stuck = ready.is_empty();
-        ordered.extend(ready);
-        left = waiting;
-        if is_stuck {
-            ordered.append(&mut left);
-        }
-    }
-    ordered
-}
-
-async fn compare_one(mut job: Job, client: &mut Client) -> Result<Compared, Failure> {
-    let name = job.spec.name.clone();
-    let present = match client.job(&name).await {
-        Ok(present) => Some(present).filter(|present| present.ended.is_none()),
-        Err(Error::Rejected(Rejected::Unknown { .. })) => None,
-        Err(error) => return Err(error.into()),
-    };
-    let Some(present) = present else {
-        return Ok(Compared { name, change: Change::New, fields: Vec::new(), job });
-    };
-    if job.spec.user.is_empty() {
-        job.spec.user = present.user;
-    }
-    let now = client.spec(&name).await?;
-    if job.spec.run.every_machine {
-        job.spec.count = now.count;
-    }
-    let mut fields = Vec::new();
-    if *now != *job.spec {
-        let json = |spec| serde_json::to_value(spec).map_err(|it| Failure::Failed(it.to_string()));
-        differences("", &json(&now)?, &json(&job.spec)?, &mut fields);
-    }
-    let change = if fields.is_empty() { Change::None } else { Change::Update };
-    Ok(Compared { name, change, fields, job })
-}
-
-/// Lists the fields that differ, by their paths.
-fn differences(path: &str, before: &Value, after: &Value, into: &mut Vec<Difference>) {
-    if let (Value::Object(old), Value::Object(new)) = (before, after) {
-        let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-        for name in names {
-            let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
-            let of = |object: &serde_json::Map<String, Value>| object.get(name).cloned();
-            differences(&path, &of(old).unwrap_or_default(), &of(new).unwrap_or_default(), into);
-        }
-    } else if before != after {
-        let (before, after) = (before.clone(), after.clone());
-        into.push(Difference { field: path.to_owned(), before, after });
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn jobs_come_after_those_that_they_wait_for() {
-        let text = "alloc_sets: [{name: set, priority: 1, limit: {}}]\njobs:\n\
-                    - {name: c, priority: 1, limit: {}, run: {start_after: [b]}}\n\
-                    - {name: b, priority: 1, limit: {}, run: {start_after: [a, elsewhere]}}\n\
-                    - {name: x, priority: 1, limit: {}, run: {start_after: [y]}}\n\
-                    - {name: y, priority: 1, limit: {}, run: {start_after: [x]}}\n\
-                    - {name: a, priority: 1, limit: {}}\n";
-        let jobs = jobfile::jobs_in("test", text).unwrap();
-        let names: Vec<String> = in_order(jobs).into_iter().map(|job| job.spec.name).collect();
-        assert_eq!(names, ["set", "a", "b", "c", "x", "y"]);
-    }
+fn effects(job: &JobPlan) -> Vec<String> {
+    let tasks = |count| show::count(count, "task");
+    let is_in_place =
+        job.change == Action::Update && job.refused.is_none() && job.restart_count == 0;
+    let all = [
+        is_in_place.then(|| "changes in place, without a restart".to_owned()),
+        (job.restart_count > 0).then(|| {
+            format!("restarts {}, {} at a time", tasks(job.restart_count), job.at_once_count)
+        }),
+        (job.victim_count > 0)
+            .then(|| format!("preempts {} of lower priority", tasks(job.victim_count))),
+        (job.no_room_count > 0).then(|| format!("finds no room for {}", tasks(job.no_room_count))),
+    ];
+    all.into_iter().flatten().collect()
 }

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use cell::live::view::{Filter, MachineStatus};
-use cell::live::{Done, Op, Rejected};
+use cell::live::{Done, Op, Rejected, ReleaseStep};
+use cell::spec::is_label;
 use clap::Args;
 use client::{Client, Session, wrong_answer};
 use jobfile::{Job, owned};
@@ -19,7 +20,7 @@ use crate::failure::Failure;
 use crate::jsonnet::{Libraries, read_jobs};
 use crate::nearest;
 use crate::options::Options;
-use crate::output::say;
+use crate::output::{note, say};
 use crate::show;
 
 /// Maximum number of jobs to name as not done.
@@ -46,6 +47,9 @@ pub(crate) struct UpdateArgs {
     /// Return to the spec that this job had before its last update
     #[arg(long, value_name = "JOB", conflicts_with = "file")]
     undo: Option<String>,
+    /// Return to this version of `borgcfg history`, with as many tasks as the job has now
+    #[arg(long, value_name = "VERSION", requires = "undo", conflicts_with = "file")]
+    to: Option<u32>,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -184,6 +188,7 @@ async fn change_one<F: Fn(u64, u32) -> String>(
     {
         spec.user = session.client().job(&name).await?.user;
     }
+    let remark = remark(&op);
     let (uid, version) = match session.change(op).await.map_err(Failure::from) {
         Ok(Done::Job { uid, version }) => (uid, version),
         Ok(_) => return Err(wrong_answer().into()),
@@ -192,13 +197,31 @@ async fn change_one<F: Fn(u64, u32) -> String>(
         }
         Err(failure) => return Err(failure),
     };
+    remark.inspect(|remark| note(&format!("{name}: {remark}")));
     let text = format!("{name}: {}", text(uid, version));
     report.add(Changed { name, uid, version }, &text)
 }
 
+/// Says what a change does otherwise than its file lets one expect.
+fn remark(op: &Op) -> Option<&'static str> {
+    if let Op::Submit { spec, .. } = op {
+        let is_nameless = spec.has_ports() && !is_label(spec.service_name());
+        return is_nameless.then_some(
+            "nobody finds it by this name, which is no DNS label; `service.name` gives it one",
+        );
+    }
+    let Op::Update { spec } = op else { return None };
+    match (spec.scaled().is_some(), spec.moving_limits() != (false, false)) {
+        (true, true) => Some("its count and its limits stay as the autoscaler has set them"),
+        (true, false) => Some("its count stays as the autoscaler has set it"),
+        (false, true) => Some("its limits under `auto` stay as the autoscaler has set them"),
+        (false, false) => None,
+    }
+}
+
 /// Says why the cell refuses a change of a job. If a field in the user's file is wrong, that is bad
 /// input like any other, although only the cell can tell.
-async fn refusal(
+pub(super) async fn refusal(
     rejected: Rejected,
     name: &str,
     place: Option<String>,
@@ -233,7 +256,10 @@ pub(crate) async fn update(
     let text = |_, version| format!("updated to version {version}");
     let wishes = match (&args.undo, &args.file) {
         (Some(job), _) => {
-            let op = Op::Undo { job: job.clone() };
+            let op = match args.to {
+                Some(to) => Op::Release { job: job.clone(), step: ReleaseStep::BackTo(to) },
+                None => Op::Undo { job: job.clone() },
+            };
             vec![Wish { name: job.clone(), op, place: None, text }]
         }
         (None, Some(file)) => {

@@ -74,7 +74,7 @@ struct UpArgs {
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=64))]
     borglets: u16,
     /// First port of the replicas for clients; their ports for each other begin 100 above it, those
-    /// of borglets 200
+    /// of borglets 200, and the name server is 53 above it
     #[arg(long, value_name = "PORT", default_value_t = 7100, value_parser = clap::value_parser!(u16).range(1024..=60000))]
     port: u16,
     /// CPU of each borglet, in cores [default: an equal share of this machine's]
@@ -322,6 +322,9 @@ impl Local {
             command.args(["--sample-ms", &args.sample_ms.to_string()]);
             command.args(["--uids", &format!("{uid}-{}", uid + 1023)]);
             command.args(["--ports", &format!("{task_port}-{}", task_port + 511)]);
+            if self.borglets.is_empty() {
+                command.args(["--dns", &format!("127.0.0.1:{}", port + 53)]);
+            }
             self.borglets.push(Machine { name: name.clone(), address, data });
             self.spawn(folder, self.processes.len(), &name, command)?;
         }

@@ -56,9 +56,10 @@ impl About {
 
     fn includes(&self, what: &What) -> bool {
         match what {
-            What::Submitted { job, .. } | What::Updated { job, .. } | What::Ended { job, .. } => {
-                self.index.is_none() && **job == *self.job
-            }
+            What::Submitted { job, .. }
+            | What::Updated { job, .. }
+            | What::Scaled { job, .. }
+            | What::Ended { job, .. } => self.index.is_none() && **job == *self.job,
             What::Task { job, task, .. } => {
                 **job == *self.job && self.index.is_none_or(|index| index == task.index)
             }
@@ -228,6 +229,10 @@ impl Line {
         match event.what {
             What::Submitted { job, .. } => {
                 line.what = "submitted";
+                line.job = Some(job.to_string());
+            }
+            What::Scaled { job, .. } => {
+                line.what = "scaled";
                 line.job = Some(job.to_string());
             }
             What::Updated { job, .. } => {

@@ -13,6 +13,7 @@ pub(crate) mod events;
 pub(crate) mod exec;
 pub(crate) mod file;
 pub(crate) mod fits;
+pub(crate) mod history;
 pub(crate) mod invite;
 pub(crate) mod logs;
 pub(crate) mod machines;
@@ -24,6 +25,7 @@ pub(crate) mod restart;
 pub(crate) mod scale;
 pub(crate) mod schema;
 pub(crate) mod security;
+pub(crate) mod services;
 pub(crate) mod settings;
 pub(crate) mod status;
 pub(crate) mod top;
@@ -53,6 +55,11 @@ pub(crate) async fn run(
         Command::Kill(args) => change::kill(&args, options, client).await,
         Command::Restart(args) => restart::run(&args, options, client).await,
         Command::Scale(args) => scale::run(&args, options, client).await,
+        Command::WhyScale(args) => scale::why(&args, options, client).await,
+        Command::History(args) => history::show(&args, options, client).await,
+        Command::Promote(args) => history::promote(&args, options, client).await,
+        Command::Services => services::list(options, client).await,
+        Command::Endpoints(args) => services::endpoints(&args, options, client).await,
         Command::Why(args) => why::run(&args, options, client).await,
         Command::Fits(args) => fits::run(&args, options, client).await,
         Command::Machines(args) => machines::run(args, options, client).await,

@@ -268,6 +268,9 @@ fn state(job: &JobStatus) -> String {
             let progress = format!("updating {}/{}", rollout.done, rollout.total);
             match rollout.failed_task {
                 Some(index) => format!("{progress}, stopped: {}/{index} fails", job.name),
+                None if rollout.needs_promotion => {
+                    format!("{progress}, waits for `borgcfg promote`")
+                }
                 None if rollout.is_held => format!("{progress}, held by max_disrupted"),
                 None => progress,
             }
@@ -308,6 +311,13 @@ fn job_text(report: &JobReport) -> String {
             "{head}\nits `max_disrupted` lets no more of its tasks be down, so the update waits"
         ),
         _ => head,
+    };
+    let head = match job.autoscaled.join(", ") {
+        none if none.is_empty() => head,
+        fields => format!(
+            "{head}\nthe autoscaler sets its {fields}; `borgcfg why-scale {}` says why",
+            job.name
+        ),
     };
     if job.counts.total() == 0 {
         return format!("{head}\n`borgcfg scale {} 1` gives it a task", job.name);

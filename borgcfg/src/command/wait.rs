@@ -57,13 +57,20 @@ pub(crate) async fn wait(
     }
     for name in names {
         bar.set_message(name.clone());
+        let mut version = None;
         loop {
             let job = client.job(name).await?;
+            check_not_given_up(client, &job, &mut version).await?;
             bar.set_length(job.counts.total().into());
             bar.set_position((job.counts.total() - unsettled(&job)).into());
             if is_settled(&job)? && has_run_well(client, &job).await? {
                 if !is_quiet {
-                    bar.suspend(|| note(&format!("{name}: {}", counts(&job))));
+                    let next = job
+                        .rollout
+                        .map(|_| format!("; the canaries wait for `borgcfg promote {name}`"));
+                    bar.suspend(|| {
+                        note(&format!("{name}: {}{}", counts(&job), next.unwrap_or_default()))
+                    });
                 }
                 break;
             }
@@ -79,6 +86,24 @@ pub(crate) async fn wait(
         }
     }
     bar.finish_and_clear();
+    Ok(())
+}
+
+/// Fails if the cell has taken an update back since the job had the version that was `seen` last.
+pub(super) async fn check_not_given_up(
+    client: &mut Client,
+    job: &JobStatus,
+    seen: &mut Option<u32>,
+) -> Result<(), Failure> {
+    let name = &job.name;
+    if seen.replace(job.version).is_some_and(|seen| seen != job.version)
+        && let Ok(history) = super::history::versions(name, client).await
+        && history.versions.last().is_some_and(|it| it.by.is_none() && it.version == job.version)
+    {
+        return Err(Failure::Failed(format!(
+            "{name}: the update made no progress, and the cell has taken it back"
+        )));
+    }
     Ok(())
 }
 
@@ -184,7 +209,7 @@ fn is_settled(job: &JobStatus) -> Result<bool, Failure> {
         ))),
         Some((_, JobEnd::Killed)) => Err(Failure::Failed(format!("job {} was killed", job.name))),
         None if is_asleep(job) => Ok(true),
-        None => Ok(job.rollout.is_none() && unsettled(job) == 0),
+        None => Ok(job.rollout.is_none_or(|it| it.needs_promotion) && unsettled(job) == 0),
     }
 }
 

@@ -48,6 +48,7 @@ pub(crate) async fn run(args: &WaitForArgs, client: &mut Client) -> Result<(), F
     let WaitForArgs { names, goal, within, appear } = args;
     let give_up = Instant::now() + *within;
     for name in names {
+        let mut version = None;
         loop {
             let job = match client.job(name).await {
                 Ok(job) => Some(job),
@@ -56,6 +57,9 @@ pub(crate) async fn run(args: &WaitForArgs, client: &mut Client) -> Result<(), F
                 Err(error) => return Err(error.into()),
             };
             if let Some(job) = &job {
+                if *goal == Goal::Updated {
+                    super::wait::check_not_given_up(client, job, &mut version).await?;
+                }
                 if goal.is_reached(job)? {
                     break;
                 }

@@ -40,14 +40,15 @@ fn files_are_applied_once_and_only_where_they_differ() {
     let said = cell.borgcfg(&["apply", folder]);
     assert_eq!(said.out(), "after: nothing to do\nweb: updated to version 2\n");
 
-    // The cell refuses one of several: what was done before stays, and the rest is named.
+    // The cell would refuse one of several, so none is applied.
     let bad = WEB.replace("priority: 50", "priority: 200");
     file("web.yaml", &format!("{}---\n{bad}", WEB.replace("web", "first")));
     let refused = cell.borgcfg(&["apply", folder]);
     assert_eq!(refused.code, Some(2), "{refused:?}");
-    let is_told =
-        refused.out.contains("first: submitted") && refused.err.contains("job web: field");
+    let is_told = refused.out.is_empty() && refused.err.contains("job web: field");
     assert!(is_told, "{refused:?}");
+
+    cell.borgcfg(&["status", "first"]).failure(1);
 
     let twice = cell.borgcfg(&["apply", &web, &file("x.yaml", WEB)]).failure(2);
     assert!(twice.contains("x.yaml:1: job web: it is also at "), "{twice}");
@@ -74,4 +75,96 @@ fn waiting_ends_when_it_has_become_pointless() {
     let killed = cell.borgcfg(&["wait", "web"]).failure(1);
     assert!(killed.contains("job web was killed"), "{killed}");
     cell.borgcfg(&["wait", "web", "--for", "gone"]).out();
+}
+
+/// Returns a cell that has adopted the newest rules.
+fn newest(machine_count: usize) -> Cell {
+    let cell = Cell::alone().with_machines(machine_count);
+    let grouped = cell.file("probe.txt", &format!("{WEB}group: any\n"));
+    let is_known = || (cell.borgcfg(&["apply", &grouped, "--plan"]).code == Some(0)).then_some(());
+    crate::process::until("the cell knows groups", is_known);
+    cell
+}
+
+#[test]
+fn a_plan_says_what_would_happen_and_is_applied_only_to_the_jobs_that_it_met() {
+    let cell = newest(2);
+    let (web, saved) = (cell.file("web.yaml", WEB), cell.file("saved.plan", ""));
+    assert_eq!(
+        cell.borgcfg(&["apply", &web, "--plan", "--out", &saved]).out(),
+        "web: new, 2 tasks\n"
+    );
+    cell.borgcfg(&["apply", "--from-plan", &saved, "--wait"]).out();
+    let twice = cell.borgcfg(&["apply", "--from-plan", &saved]).failure(1);
+    assert!(twice.contains("job web has changed"), "{twice}");
+
+    cell.file("web.yaml", &WEB.replace("cpu: 1,", "cpu: 999,"));
+    let plan = cell.borgcfg(&["apply", &web, "--plan", "--out", &saved, "--exit-code"]);
+    let effects = "web: restarts 2 tasks, 1 at a time\nweb: finds no room for 2 tasks\n";
+    assert!(plan.code == Some(3) && plan.out.ends_with(effects), "{plan:?}");
+    cell.borgcfg(&["update", &cell.file("web.yaml", &WEB.replace("50", "60"))]).out();
+    let late = cell.borgcfg(&["apply", "--from-plan", &saved]).failure(1);
+    assert!(late.contains("its last update is by "), "{late}");
+    cell.borgcfg(&["apply", "--from-plan", &web]).failure(2);
+
+    cell.borgcfg(&["update", "--undo", "web", "--to", "1"]).out();
+    let history = cell.borgcfg(&["history", "web"]).out();
+    assert!(
+        history.contains("\nversion 3, ") && history.ends_with("  priority: 60 → 50\n"),
+        "{history}"
+    );
+}
+
+#[test]
+fn pruning_kills_what_the_files_lack_but_never_a_whole_group_by_mistake() {
+    let cell = newest(1);
+    let [a, b, c] =
+        ["a", "b", "c"].map(|it| cell.file(&format!("{it}.yaml"), &WEB.replace("web", it)));
+    cell.borgcfg(&["apply", &a, &b, "--group", "shop"]).out();
+    cell.borgcfg(&["apply", &c]).out();
+    let named = cell.borgcfg(&["apply", &a, "--group", "shop"]);
+    assert!(named.err.contains("b: is in the group and in no file"), "{named:?}");
+    let all = cell.borgcfg(&["apply", &c, "--group", "shop", "--prune"]).failure(1);
+    assert!(all.contains("(a, b); `--yes 2`"), "{all}");
+    let pruned = cell.borgcfg(&["apply", &a, "--group", "shop", "--prune"]).out();
+    assert_eq!(pruned, "b: killed, because no file has it\na: nothing to do\n");
+    cell.borgcfg(&["wait", "b", "--for", "gone"]).out();
+}
+
+#[test]
+fn the_count_of_a_scaled_job_is_left_to_the_autoscaler() {
+    let cell = newest(1);
+    let web = cell.file("web.yaml", &WEB.replace("count: 2", "scale: {min: 2, max: 20, cpu: 50%}"));
+    cell.borgcfg(&["apply", &web]).out();
+    cell.borgcfg(&["scale", "web", "12"]).out();
+    assert_eq!(cell.borgcfg(&["apply", &web]).out(), "web: nothing to do\n");
+    assert!(cell.borgcfg(&["status", "web"]).out().contains("the autoscaler sets its count"));
+    assert!(cell.borgcfg(&["why-scale", "web"]).out().starts_with("web has 12 tasks"));
+    assert!(cell.borgcfg(&["events"]).out().contains("web scaled from 2 to 12 tasks"));
+}
+
+#[test]
+fn wrong_services_and_targets_are_named_by_file_line_and_field() {
+    let cell = newest(1);
+    let twice = format!(
+        "---\n{}container: {{ports: {{a: 0}}}}\nservice: {{name: web}}",
+        WEB.replace("web", "b")
+    );
+    let cases = [
+        ("service: {name: Web_2}", "service.name"),
+        ("service: {ports: {http: 70000}}", "service.ports.http"),
+        ("service: {public: {http: 22}}", "service.public.http"),
+        ("scale: {min: 3, max: 2, cpu: 60%}", "scale.min"),
+        ("scale: {max: 2, cpu: lots%}", "scale.cpu"),
+        ("scale: {max: 2, metric: 5}", "scale.metric"),
+        ("scale: {max: 2, cpu: 60%}\nauto: limits", "scale.cpu"),
+        (&twice, "service.name"),
+    ];
+    for (more, field) in cases {
+        let file =
+            cell.file("bad.yaml", &format!("{WEB}container: {{ports: {{http: 0}}}}\n{more}\n"));
+        let said = cell.borgcfg(&["apply", &file]).failure(2);
+        assert!(said.contains("bad.yaml:") && said.contains(&format!("`{field}`")), "{said}");
+    }
+    cell.borgcfg(&["status", "web"]).failure(1);
 }

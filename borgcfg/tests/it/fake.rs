@@ -81,6 +81,36 @@ impl Cell for Fake {
         not_scripted()
     }
 
+    async fn plan(
+        &self,
+        _: Request<wire::PlanRequest>,
+    ) -> Result<Response<wire::PlanReply>, Status> {
+        not_scripted()
+    }
+
+    async fn history(
+        &self,
+        _: Request<wire::JobRequest>,
+    ) -> Result<Response<wire::HistoryReply>, Status> {
+        not_scripted()
+    }
+
+    async fn why_scale(
+        &self,
+        _: Request<wire::JobRequest>,
+    ) -> Result<Response<wire::WhyScaleReply>, Status> {
+        not_scripted()
+    }
+
+    async fn services(
+        &self,
+        _: Request<wire::ServicesRequest>,
+    ) -> Result<Response<Self::ServicesStream>, Status> {
+        not_scripted()
+    }
+
+    type ServicesStream = tokio_stream::Empty<Result<wire::News, Status>>;
+
     async fn why(&self, _: Request<wire::WhyRequest>) -> Result<Response<wire::WhyReply>, Status> {
         not_scripted()
     }

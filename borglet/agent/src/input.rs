@@ -32,6 +32,8 @@ pub enum TaskEvent {
     Exited(ExitCause),
     /// A sample of the task's usage.
     Sampled(Usage),
+    /// The number that the task served, in thousandths; `None`: it served none.
+    Metric(Option<u64>),
     /// The result of a health check. If an unhealthy task has to die, whoever checks it also kills
     /// it, and its exit follows as [`ExitCause::Unhealthy`].
     Health {

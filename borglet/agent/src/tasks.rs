@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cell::borglet::{
-    Details, ExitCause, GIVEN_UP_MS_MAX, Incarnation, RefusalReason, ReportedState, TaskKey,
+    Details, ExitCause, GIVEN_UP_MS_MAX, Incarnation, RefusalReason, ReportedState, Stop, TaskKey,
     TaskReport, Usage, Wanted, WantedTask,
 };
 
@@ -46,6 +46,7 @@ struct Known {
     usage: Usage,
     healthy: bool,
     details: Option<Arc<Details>>,
+    metric_milli: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +66,8 @@ enum Phase {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Stopping {
+    /// Time of SIGTERM, while the task drains; `None`: it was sent.
+    terminate_at_ms: Option<u64>,
     /// Time of the first or next SIGKILL.
     kill_at_ms: u64,
     /// The cause that is reported if the task ends because of this stop.
@@ -154,7 +157,7 @@ impl Tasks {
             Phase::Alive { .. } if known.wanted => {
                 known.wanted = false;
                 let grace_ms = known.task.grace_ms.min(GIVEN_UP_MS_MAX - GIVEN_UP_MARGIN_MS);
-                known.stop(now_ms, grace_ms, ExitCause::Stopped, out);
+                known.stop(now_ms, at_once(grace_ms), ExitCause::Stopped, out);
             }
             // The task is already being stopped for this reason.
             Phase::Alive { .. } => {}
@@ -174,7 +177,7 @@ impl Tasks {
             }
         }
         if let Some(stop) = stop {
-            known.stop(now_ms, stop.deadline_in_ms, ExitCause::Stopped, out);
+            known.stop(now_ms, stop, ExitCause::Stopped, out);
         }
     }
 
@@ -203,6 +206,7 @@ impl Tasks {
                 running_since_ms.get_or_insert(now_ms);
             }
             TaskEvent::Sampled(usage) => known.usage = usage,
+            TaskEvent::Metric(milli) => known.metric_milli = milli,
             TaskEvent::Health { healthy } => known.healthy = healthy,
             TaskEvent::Details(details) => {
                 known.details = (details != Details::default()).then(|| Arc::new(details));
@@ -229,8 +233,9 @@ impl Tasks {
     pub(crate) fn tick(&mut self, now_ms: u64, contact_ms: u64, out: &mut Vec<Action>) {
         for (&incarnation, known) in &mut self.known {
             if known.disconnected_at_ms(contact_ms).is_some_and(|at_ms| at_ms <= now_ms) {
-                known.stop(now_ms, known.task.grace_ms, ExitCause::Disconnected, out);
+                known.stop(now_ms, at_once(known.task.grace_ms), ExitCause::Disconnected, out);
             }
+            known.end_drain(now_ms, out);
             if let Phase::Alive { stopping: Some(stopping), .. } = &mut known.phase
                 && stopping.kill_at_ms <= now_ms
             {
@@ -243,7 +248,9 @@ impl Tasks {
     /// Returns the earliest time at which [`Self::tick`] has something to do.
     pub(crate) fn next_deadline_ms(&self, contact_ms: u64) -> Option<u64> {
         let deadline = |known: &Known| match &known.phase {
-            Phase::Alive { stopping: Some(stopping), .. } => Some(stopping.kill_at_ms),
+            Phase::Alive { stopping: Some(stopping), .. } => {
+                Some(stopping.terminate_at_ms.unwrap_or(stopping.kill_at_ms))
+            }
             Phase::Alive { .. } | Phase::Waiting => known.disconnected_at_ms(contact_ms),
             Phase::Exited { .. } => None,
         };
@@ -273,6 +280,7 @@ impl Tasks {
                 healthy: *healthy,
                 age_ms,
                 details: details.clone(),
+                metric_milli: known.metric_milli,
             }
         };
         self.known.iter().map(report).collect()
@@ -282,7 +290,7 @@ impl Tasks {
 impl Known {
     fn new(task: Arc<WantedTask>) -> Self {
         let (phase, usage) = (Phase::Waiting, Usage::default());
-        Self { task, wanted: true, phase, usage, healthy: true, details: None }
+        Self { task, wanted: true, phase, usage, healthy: true, details: None, metric_milli: None }
     }
 
     /// Returns when the task has to stop for lack of a master; `None` if it never does or is
@@ -297,22 +305,38 @@ impl Known {
         }
     }
 
-    /// Stops a task: SIGTERM at once, unless it was sent before, and SIGKILL after `grace_ms`. An
-    /// earlier deadline for SIGKILL stays. A task that waits to be started never will be.
-    fn stop(&mut self, now_ms: u64, grace_ms: u64, cause: ExitCause, out: &mut Vec<Action>) {
-        let kill_at_ms = now_ms.saturating_add(grace_ms);
+    /// Stops a task: SIGTERM after the drain, unless it was sent before, and SIGKILL at the deadline.
+    /// Earlier times for both stay. A task that waits to be started never will be.
+    fn stop(&mut self, now_ms: u64, stop: Stop, cause: ExitCause, out: &mut Vec<Action>) {
+        let kill_at_ms = now_ms.saturating_add(stop.deadline_in_ms);
+        let terminate_at_ms = Some(now_ms.saturating_add(stop.drain_ms).min(kill_at_ms));
         match &mut self.phase {
             Phase::Waiting => self.phase = Phase::Exited { cause, age_ms: 0 },
             Phase::Alive { stopping: Some(stopping), .. } => {
                 stopping.kill_at_ms = stopping.kill_at_ms.min(kill_at_ms);
+                stopping.terminate_at_ms = stopping.terminate_at_ms.min(terminate_at_ms);
             }
             Phase::Alive { stopping, .. } => {
-                *stopping = Some(Stopping { kill_at_ms, cause });
-                out.push(Action::Terminate(self.task.incarnation));
+                *stopping = Some(Stopping { terminate_at_ms, kill_at_ms, cause });
             }
             Phase::Exited { .. } => {}
         }
+        self.end_drain(now_ms, out);
     }
+
+    /// Sends SIGTERM to a stopping task if its time has come.
+    fn end_drain(&mut self, now_ms: u64, out: &mut Vec<Action>) {
+        if let Phase::Alive { stopping: Some(stopping), .. } = &mut self.phase
+            && stopping.terminate_at_ms.take_if(|at_ms| *at_ms <= now_ms).is_some()
+        {
+            out.push(Action::Terminate(self.task.incarnation));
+        }
+    }
+}
+
+/// Returns a stop without a drain.
+const fn at_once(grace_ms: u64) -> Stop {
+    Stop { deadline_in_ms: grace_ms, drain_ms: 0 }
 }
 
 /// Returns whether the exit of a stopped task counts as the result of the stop.

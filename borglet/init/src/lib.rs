@@ -116,6 +116,9 @@ pub struct Process {
     /// Folder with the program's secrets; it appears read-only as `/tmp/secrets`.
     #[serde(default)]
     pub secrets: Option<PathBuf>,
+    /// File that appears read-only as `/etc/hosts`.
+    #[serde(default)]
+    pub hosts: Option<PathBuf>,
     /// Maximum number of open files.
     pub files_max: u64,
 }

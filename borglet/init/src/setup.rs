@@ -88,6 +88,12 @@ pub(crate) fn enter(process: &Process, cgroups: &[PathBuf], program: Pid) -> Ste
         let flags = flags | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | NO_DEVICES;
         mount(none, &to, none, flags, none).at(&to.to_string_lossy())?;
     }
+    let hosts = Path::new("/etc/hosts");
+    if let Some(from) = process.hosts.as_ref().filter(|_| hosts.is_file()) {
+        bind(from, hosts)?;
+        let flags = no_programs | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | NO_DEVICES;
+        mount(none, hosts, none, flags, none).at("/etc/hosts")?;
+    }
     bind(&process.home, Path::new("/tmp"))?;
     for shared in ["/var/tmp", "/dev/shm"] {
         if Path::new(shared).is_dir() {

@@ -34,6 +34,7 @@ pub(crate) use self::shim::{Settings, Shim, oom_score_adj};
 pub(crate) use self::spare::{Spare, Spares};
 use crate::cgroup::{Group, Limits};
 use crate::folder::Record;
+use crate::names::HostsFile;
 
 /// A task with everything that its container needs to know.
 #[derive(Clone, Debug)]
@@ -50,6 +51,8 @@ pub(crate) struct Contained {
     pub kept: Vec<(String, PathBuf)>,
     /// Folder with copies of the task's secrets; `None`: it has none.
     pub secrets: Option<PathBuf>,
+    /// File that becomes the task's `/etc/hosts`; `None`: it keeps the one that it has.
+    pub hosts: Option<Arc<HostsFile>>,
     /// The complete environment of the program.
     pub env: Vec<(String, String)>,
 }
@@ -67,6 +70,14 @@ pub(crate) enum Found {
 /// the machine's programs, and can use spare containers.
 pub(crate) fn has_own_files(task: &WantedTask) -> bool {
     task.container.as_ref().is_some_and(|it| it.bundle.is_some() || it.image.is_some())
+}
+
+/// Returns the paths at which a directory that stays appears in a container with its own files.
+fn kept_paths(task: &WantedTask, name: &str) -> Vec<String> {
+    let usual = format!("/kept/{name}");
+    let asked =
+        task.container.as_ref().and_then(|it| it.kept_at.get(name)).filter(|it| **it != usual);
+    asked.cloned().into_iter().chain([usual]).collect()
 }
 
 /// A write to disk that has to succeed before a program runs. It may be done while the container is

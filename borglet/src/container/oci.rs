@@ -79,6 +79,7 @@ pub(super) fn prepare(task: &Contained, bundle: &Path, runtime: &Path) -> Result
         packages: &packages,
         kept: &kept,
         secrets: task.secrets.as_deref(),
+        hosts: task.hosts.as_ref().map(|file| &*file.path),
         tmp: &tmp,
         cgroup: &groups.path.join(CONTAINER_GROUP),
     };

@@ -70,6 +70,7 @@ impl Shim {
                     packages: task.packages.clone(),
                     kept: task.kept.clone(),
                     secrets: task.secrets.clone(),
+                    hosts: task.hosts.as_ref().map(|file| file.path.clone()),
                     files_max: files_max.unwrap_or(FILES_DEFAULT).into(),
                 };
                 if wanted.command.is_empty() {

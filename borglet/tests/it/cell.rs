@@ -263,6 +263,19 @@ impl Cell {
 
     /// Submits a job. Its priority is in the free band, unless `job` has another.
     pub(crate) fn submit(&self, job: &Value) {
+        self.send("submit", job);
+    }
+
+    /// Waits until the cell has adopted the rules that know services and scaling.
+    pub(crate) fn wait_for_newest_rules(&self) {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/service.yaml");
+        until("the cell has the newest rules", || {
+            (self.borgcfg(&["apply", file, "--plan"]).code == Some(0)).then_some(())
+        });
+    }
+
+    /// Gives a command of `borgcfg` a job, with usual values for the fields that it lacks.
+    pub(crate) fn send(&self, command: &str, job: &Value) {
         let name = job["name"].as_str().unwrap();
         let file = self.folder.path().join(format!("{name}.json"));
         let mut spec =
@@ -271,7 +284,7 @@ impl Cell {
             spec[key] = value.clone();
         }
         std::fs::write(&file, spec.to_string()).unwrap();
-        self.borgcfg(&["submit", file.to_str().unwrap()]).out();
+        self.borgcfg(&[command, file.to_str().unwrap()]).out();
     }
 
     /// Returns the tasks of a job in the format of `status --json`.

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use crate::address::free_address;
 use crate::cell::{Cell, SILENT_AFTER_MS, can, can_run, is_alive, said, until};
+use crate::containerd::Containerd;
 
 /// A kind of container: the job's settings for it, and the borglet's arguments.
 struct Kind {
@@ -224,7 +225,7 @@ fn the_fake_machine() {
     assert_eq!(before[3..], [ReportedState::Running, ReportedState::Running]);
     // One task ends on SIGTERM, the other has to be killed.
     for task in &mut tasks[3..] {
-        task.stop = Some(Stop { deadline_in_ms: 1_000 });
+        task.stop = Some(Stop { deadline_in_ms: 1_000, drain_ms: 0 });
     }
     want(&mut borglet, 300, &tasks);
     borglet.advance(310, &does);
@@ -310,53 +311,14 @@ fn bundles_by_crun() {
     bundles("crun");
 }
 
-/// A containerd that only this test uses, with its image.
-struct Containerd {
-    folder: tempfile::TempDir,
-}
-
-impl Drop for Containerd {
-    fn drop(&mut self) {
-        let pid = fs::read_to_string(self.folder.path().join("containerd.pid")).unwrap_or_default();
-        said(Command::new("kill").arg(pid.trim()));
-        until("it has ended", || (!pid.trim().parse().is_ok_and(is_alive)).then_some(()));
-        // Unmount everything in its folder, so that the folder can be removed.
-        let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-        let own = self.folder.path().to_str().unwrap();
-        for mount in
-            mounts.lines().filter_map(|it| it.split(' ').nth(1)).filter(|it| it.starts_with(own))
-        {
-            said(Command::new("umount").args(["-l", mount]));
-        }
-    }
-}
-
 #[test]
 fn images_by_containerd() {
     if !can_run() {
         return;
     }
-    let needed = ["containerd", "ctr", "runc", "busybox", "python3"];
-    let is_there = needed.iter().all(|it| installed(it).is_some());
-    if !can("containerd, runc and a static busybox", is_there) {
-        return;
-    }
-    let containerd = Containerd { folder: tempfile::tempdir().unwrap() };
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/containerd.sh");
-    let log = fs::File::create(containerd.folder.path().join("up.log")).unwrap();
-    let mut up = Command::new("sh");
-    up.arg(script).arg(containerd.folder.path()).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
-    // Use a file for the output: containerd goes on running with the script's streams, and a pipe
-    // would never end.
-    let status = up.stdout(log.try_clone().unwrap()).stderr(log).status().unwrap();
-    assert!(
-        status.success(),
-        "{}",
-        fs::read_to_string(containerd.folder.path().join("up.log")).unwrap()
-    );
-    let socket = containerd.folder.path().join("containerd.sock");
+    let Some(containerd) = Containerd::start(&[]) else { return };
     conforms(&Kind {
         container: json!({ "image": "local/busybox:1" }),
-        arguments: vec!["--cri".to_owned(), socket.to_str().unwrap().to_owned()],
+        arguments: vec!["--cri".to_owned(), containerd.socket()],
     });
 }

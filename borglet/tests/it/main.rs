@@ -9,10 +9,12 @@
 mod address;
 mod cell;
 mod conformance;
+mod containerd;
 mod dev;
 mod guest;
 mod kept;
 mod limits;
+mod load;
 mod members;
 #[path = "../../../borgmaster/store/tests/mount/mod.rs"]
 mod mount;
@@ -24,6 +26,7 @@ mod released;
 mod restart;
 mod rootless;
 mod secrets;
+mod services;
 mod soak;
 mod tasks;
 mod users;

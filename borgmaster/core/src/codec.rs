@@ -17,7 +17,16 @@ fn is_new(op: &Op) -> bool {
     if let Op::SetCapabilities { capabilities, .. } = op {
         return !capabilities.iter().all(|it| it.is_old());
     }
-    matches!(op, Op::Adopt { .. } | Op::Restart { .. } | Op::Schedule { .. } | Op::Members(_))
+    matches!(
+        op,
+        Op::Adopt { .. }
+            | Op::Restart { .. }
+            | Op::Schedule { .. }
+            | Op::Members(_)
+            | Op::Scale { .. }
+            | Op::SetLimits { .. }
+            | Op::Release { .. }
+    )
 }
 
 /// Returns the first format that has all operations of an entry.

@@ -33,7 +33,8 @@
 //! Periodic rounds of the leader:
 //! - `health`: marks machines up or down, and evicts tasks from lost machines.
 //! - `drain`: moves tasks off machines that are taken out of service.
-//! - `rollout`: restarts tasks that run an older version of their job.
+//! - `rollout`: restarts tasks that run an older version of their job. `trial` gives up updates that stall.
+//! - `autoscale`: lets the number of tasks and their limits follow the load.
 //! - `schedule`: sets the next times of scheduled jobs.
 //! - `reclaim`: lowers reservations to what tasks use, so that the rest can be lent.
 //! - `evictions`: the evictions of these rounds as a function of the state, for replays of a saved
@@ -42,6 +43,7 @@
 //! Machines:
 //! - `link`: the link shard, which polls machines, sends them their wanted tasks and passes on only
 //!   the differences between reports.
+//! - `publisher`: the directory of services, which machines and users follow.
 //! - `wanted`: the tasks that a machine has to run, all of them or the changes.
 //! - `observations`: reported changes of tasks on their way into the log, each proposed once.
 //!
@@ -51,6 +53,7 @@
 //! Source: Borg (EuroSys '15) §3.1 to §3.4, §4 and §5.5.
 
 pub mod ask;
+mod autoscale;
 mod backlog;
 mod clock;
 mod codec;
@@ -61,12 +64,14 @@ mod link;
 mod observations;
 mod occupancy;
 mod plan;
+mod publisher;
 mod reclaim;
 mod request;
 mod rollout;
 mod schedule;
 mod single_replica;
 mod stats;
+mod trial;
 mod wanted;
 
 use std::collections::BTreeMap;
@@ -84,14 +89,17 @@ pub use evictions::evictions;
 pub use link::{Heard, LinkShard, ShardInput, ShardOutput};
 pub use occupancy::LiveOccupancy;
 pub use plan::{PlanRequest, PlanResult, Planned};
+pub use publisher::Published;
 pub use request::check_settings;
 pub use schedule::check_schedule;
 pub use single_replica::{Machines, SingleReplica};
 
+use self::autoscale::Autoscale;
 use self::clock::Clock;
 use self::health::Contacts;
 use self::observations::SeenTasks;
 use self::plan::Planner;
+use self::publisher::Publisher;
 use self::reclaim::Estimates;
 
 /// Identifies a client's request in the shell that received it.
@@ -201,6 +209,7 @@ pub struct WantedSet {
 pub struct Core {
     state: State,
     planner: Planner,
+    publisher: Publisher,
     leader: Option<Leader>,
     config: Config,
 }
@@ -240,6 +249,8 @@ struct Leader {
     asked: BTreeMap<(u64, u64), Vec<Token>>,
     contacts: Contacts,
     estimates: Estimates,
+    autoscale: Autoscale,
+    trials: trial::Trials,
     seen: SeenTasks,
     rounds: Rounds,
     /// Counts of passes; replica and term are not filled in.
@@ -274,7 +285,13 @@ impl Core {
     /// Creates a master with this state. It does not lead yet.
     #[must_use]
     pub fn new(state: State, config: Config) -> Self {
-        Self { state, planner: Planner::default(), leader: None, config }
+        Self {
+            state,
+            planner: Planner::default(),
+            publisher: Publisher::default(),
+            leader: None,
+            config,
+        }
     }
 
     /// Returns the replicated state, as far as it is applied.
@@ -318,6 +335,7 @@ impl Core {
             Input::Restored(state) => {
                 self.state = *state;
                 self.planner.start_over();
+                self.publisher.start_over();
                 out.push(Output::Machines);
             }
             Input::Heard(heard) => self.heard(now, heard, &mut out),
@@ -338,6 +356,8 @@ impl Core {
             asked: BTreeMap::new(),
             contacts: Contacts::new(now, self.state.cell().machines.len()),
             estimates: Estimates::default(),
+            autoscale: Autoscale::default(),
+            trials: trial::Trials::new(),
             seen: SeenTasks::default(),
             rounds: Rounds::default(),
             stats: PlanningStatus::default(),
@@ -361,6 +381,7 @@ impl Core {
         self.rollout_round(now, out);
         self.schedule_round(now, out);
         self.reclaim_round(now, out);
+        self.autoscale_round(now, out);
         self.expire_round(now, out);
     }
 
@@ -404,6 +425,7 @@ impl Core {
         };
         let applied = self.state.apply(index, &entry);
         self.planner.follow(&self.state, &applied.changes);
+        self.publisher.follow(&self.state, &entry, &applied);
         if let Some(leader) = &mut self.leader {
             stats::count_entry(&mut leader.stats, &entry, &applied);
             for (request, outcome) in &applied.answers {
@@ -416,6 +438,7 @@ impl Core {
             let count = self.config.scheduler_count.max(1);
             self.planner.entry_applied(&self.state, &entry, &applied, count);
             leader.seen.entry_applied(&entry);
+            leader.autoscale.follow(&applied.events);
         }
         let is_configured = |command: &Command| matches!(command.op, Op::Configure(_));
         let mut has_machines = entry.commands.iter().any(is_configured);
@@ -472,6 +495,9 @@ impl Core {
             return;
         }
         leader.contacts.heard(machine, now);
+        // Clients of a service should not wait for the next tick to hear of its tasks.
+        let is_urgent =
+            changed.iter().any(|it| it.details.as_ref().is_some_and(|it| !it.ports.is_empty()));
         for report in changed {
             if let Some(observation) = link::told(&self.state, &report) {
                 leader.seen.note(&self.state, observation);
@@ -486,7 +512,7 @@ impl Core {
             leader.seen.note(&self.state, observation);
         }
         leader.estimates.sample(&self.state, now, &usages);
-        if leader.seen.new_count() >= OBSERVATION_COUNT_DUE {
+        if is_urgent || leader.seen.new_count() >= OBSERVATION_COUNT_DUE {
             self.propose_seen(now, out);
         }
     }
@@ -505,6 +531,6 @@ impl Core {
     }
 }
 
-/// Usage of a task in its machine's last report, and for how long the task has run, in
-/// milliseconds.
-pub type UsageSample = (TaskKey, Incarnation, Usage, u64);
+/// Usage of a task in its machine's last report, for how long the task has run, in milliseconds, and the
+/// number that it serves, in thousandths.
+pub type UsageSample = (TaskKey, Incarnation, Usage, u64, Option<u64>);

@@ -212,7 +212,13 @@ impl LinkShard {
         let before = std::mem::take(&mut link.reported);
         for task in &report.tasks {
             if task.state == ReportedState::Running {
-                heard.usages.push((task.key, task.incarnation, task.usage, task.age_ms));
+                heard.usages.push((
+                    task.key,
+                    task.incarnation,
+                    task.usage,
+                    task.age_ms,
+                    task.metric_milli,
+                ));
             }
             let seen = (task.state.clone(), task.healthy, task.details.clone());
             if before.get(&task.incarnation) != Some(&seen) {
@@ -337,12 +343,13 @@ pub(crate) fn told(state: &State, report: &TaskReport) -> Option<Observation> {
 }
 
 /// Returns a number for the kind of an observation. Of each kind only the newest observation is
-/// kept. The observations of a task go into the log in the order of these numbers.
+/// kept. The observations of a task go into the log in the order of these numbers: its ports make it
+/// an endpoint, so they follow its health.
 pub(crate) const fn kind(seen: &Seen) -> u8 {
     match seen {
         Seen::Started => 0,
-        Seen::Details(_) => 1,
-        Seen::Health(_) => 2,
+        Seen::Health(_) => 1,
+        Seen::Details(_) => 2,
         Seen::Exited(_) => 3,
     }
 }

@@ -39,6 +39,7 @@ struct Estimate {
     at: Timestamp,
     /// Usage in the last sample.
     used: Usage,
+    metric_milli: Option<u64>,
 }
 
 impl Estimates {
@@ -48,7 +49,7 @@ impl Estimates {
             hold_ms: state.settings().reservation_hold_ms,
             margin_permille: state.settings().reservation_margin_permille.into(),
         };
-        for &(key, incarnation, usage, age_ms) in samples {
+        for &(key, incarnation, usage, age_ms, metric_milli) in samples {
             let Some(id) = state.task_id(key) else { continue };
             let record = state.record(id);
             let Phase::Running { place, .. } = record.phase else { continue };
@@ -57,17 +58,30 @@ impl Estimates {
             }
             let limit = record.limit;
             let known = record.reservation.unwrap_or(limit);
-            let fresh = Estimate { key, cpu: known.cpu.0, ram: known.ram.0, at: now, used: usage };
+            let fresh = Estimate {
+                key,
+                cpu: known.cpu.0,
+                ram: known.ram.0,
+                at: now,
+                used: usage,
+                metric_milli,
+            };
             let estimate = self.of.entry(incarnation).or_insert(fresh);
             let elapsed = now.since_ms(estimate.at);
             estimate.at = now;
             estimate.used = usage;
+            estimate.metric_milli = metric_milli;
             let next = |current: u64, used: u64, limit: u64| {
                 estimator.next(current, used, limit, age_ms, elapsed)
             };
             estimate.cpu = next(estimate.cpu, usage.cpu_milli, limit.cpu.0);
             estimate.ram = next(estimate.ram, usage.ram_bytes, limit.ram.0);
         }
+    }
+
+    /// Returns the number that a placement served when its machine last reported, in thousandths.
+    pub(crate) fn metric_milli(&self, incarnation: Incarnation) -> Option<u64> {
+        self.of.get(&incarnation)?.metric_milli
     }
 
     /// Returns what a placement used when its machine last reported.

@@ -23,6 +23,7 @@ impl Core {
         for tasks in outdated_tasks(&self.state, now) {
             self.propose(now, Op::Evict { tasks, cause: EvictCause::Updated }, out);
         }
+        self.trial_round(now, out);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cell::borglet::{Incarnation, Stop, WantedTask};
+use cell::borglet::{FORMAT_ATTRIBUTE, Incarnation, Stop, WantedTask};
 use cell::live::{Phase, State};
 use cell::{JobKind, MachineId, TaskId};
 
@@ -42,9 +42,9 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
     }
     let job = state.job_at(id.job);
     let task = state.record(id);
-    let (place, is_stopping) = match &task.phase {
-        Phase::Running { place, .. } => (place, false),
-        Phase::Stopping { place, .. } => (place, true),
+    let (place, drain_ms) = match &task.phase {
+        Phase::Running { place, .. } => (place, None),
+        Phase::Stopping { place, then, .. } => (place, Some(job.drain_ms(*then))),
         Phase::Assigned(_) | Phase::Waiting { .. } | Phase::Dead { .. } => return None,
     };
     if job.kind == JobKind::AllocSet || place.incarnation != incarnation {
@@ -56,6 +56,12 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
     // outlast at least two intervals of silence.
     let heard_within_ms = 2 * state.settings().poll_interval_ms;
     let stop_after = run.stop_after_disconnect_seconds;
+    // An update may bring fields for which an old borglet would refuse the whole message, the stop included.
+    let is_old = || !state.machine_at(place.machine).spec.attributes.contains_key(FORMAT_ATTRIBUTE);
+    let container = match &job.spec.container {
+        Some(it) if it.new_field().is_some() && is_old() => Some(it.without_new_fields().into()),
+        container => container.clone(),
+    };
     Some(WantedTask {
         key: state.key(id),
         incarnation,
@@ -69,7 +75,7 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
         latency_sensitive: run.latency_sensitive,
         stop_after_disconnect_ms: stop_after
             .map(|seconds| (u64::from(seconds) * 1000).max(heard_within_ms)),
-        container: job.spec.container.clone(),
-        stop: is_stopping.then_some(Stop { deadline_in_ms: grace_ms }),
+        container,
+        stop: drain_ms.map(|drain_ms| Stop { deadline_in_ms: drain_ms + grace_ms, drain_ms }),
     })
 }

@@ -1,6 +1,6 @@
 //! Names what clients ask for, and what came of it, for the audit log.
 
-use cell::live::{Done, MemberChange, Op};
+use cell::live::{Done, MemberChange, Op, ReleaseStep};
 use proto::reply::Reply;
 use proto::wire;
 use tonic::{Response, Status};
@@ -11,7 +11,11 @@ pub(super) fn of(op: &Op) -> Option<(&'static str, String)> {
         Op::OpenSession => return None,
         Op::Submit { spec, .. } => ("submit", spec.name.clone()),
         Op::Update { spec } => ("update", spec.name.clone()),
-        Op::Undo { job } => ("undo", job.clone()),
+        Op::Undo { job } | Op::Release { job, step: ReleaseStep::BackTo(_) } => {
+            ("undo", job.clone())
+        }
+        Op::Release { job, step: ReleaseStep::Promote } => ("promote", job.clone()),
+        Op::Scale { job, .. } => ("scale", job.clone()),
         Op::Kill { job, .. } => ("kill", job.clone()),
         Op::Restart { job, .. } => ("restart", job.clone()),
         Op::SetQuota(quota) => ("quota", quota.user.clone()),
@@ -39,6 +43,8 @@ pub(super) fn of(op: &Op) -> Option<(&'static str, String)> {
         | Op::RestorePart { .. }
         | Op::RestoreFinish { .. }
         | Op::Adopt { .. }
+        | Op::SetLimits { .. }
+        | Op::Release { step: ReleaseStep::Pass(_) | ReleaseStep::GiveUp(_), .. }
         | Op::Schedule { .. } => ("master", String::new()),
     })
 }

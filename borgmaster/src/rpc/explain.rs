@@ -1,4 +1,5 @@
-//! Says why a task is where it is, and how many more tasks of a job would fit.
+//! Says why a task is where it is, how many more tasks of a job would fit, what job files would change, and why
+//! a job was scaled.
 //!
 //! The answers are worked out on a copy of the state, outside of the replica's thread. This module
 //! limits how many questions wait and how many are worked on.
@@ -6,10 +7,12 @@
 use std::sync::Arc;
 
 use borgmaster_core::ask;
+use borgmaster_replica::replica::Answer;
 use cell::JobKind;
-use cell::live::view::{Fits, Why};
+use cell::live::view::{Fits, Plan, Why, WhyScale};
 use cell::live::{Rejected, State};
-use proto::explain::{FitsQuery, WhyQuery};
+use proto::explain::{FitsQuery, JobQuery, WhyQuery};
+use proto::plan::PlanQuery;
 use proto::reply::Reply;
 use proto::status::Consistency;
 use scheduler::Policy;
@@ -17,7 +20,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 use tonic::Status;
 
-use super::{Service, WAIT_MAX, busy, stopping};
+use super::{Service, WAIT_MAX, busy, invalid, stopping};
 use crate::replica_thread::{ReplicaThread, now};
 
 /// Seed of passes that are tried out for an answer: the default of `fauxmaster load`, which so gives
@@ -29,17 +32,64 @@ const SEED: u64 = 1;
 /// tries more.
 const COPY_COUNT_MAX: u32 = 100_000;
 
+/// Maximum number of tasks in the files of one plan, which bounds the memory of its copy of the state.
+const PLAN_TASK_COUNT_MAX: u64 = 1_000_000;
+
 impl Service {
-    /// Explains a task. Questions wait here for their turn.
+    /// Explains a task.
     pub(super) async fn explain(&self, query: WhyQuery) -> Result<Reply<Why>, Status> {
         let WhyQuery { task, consistency } = query;
+        self.in_turn(consistency, move |state, policy| {
+            ask::why_at(&state, now(), &task, policy, SEED)
+        })
+        .await
+    }
+
+    /// Says what applying job files would change.
+    pub(super) async fn plan_files(&self, query: PlanQuery) -> Result<Reply<Plan>, Status> {
+        let PlanQuery { user, jobs, group, prunes, places } = query;
+        let task_count: u64 = jobs
+            .iter()
+            .map(|job| u64::from(job.spec.count.max(job.spec.scaled().map_or(0, |it| it.min))))
+            .sum();
+        if task_count > PLAN_TASK_COUNT_MAX {
+            let problem = format!(
+                "the files have more than {PLAN_TASK_COUNT_MAX} tasks: apply them in parts"
+            );
+            return Ok(Ok(Err(invalid("count", &problem))));
+        }
+        let jobs = jobs.into_iter().map(|job| (job.spec, job.is_alloc_set)).collect();
+        let files = ask::Files { user, jobs, group, prunes };
+        let answer = move |state, policy: &Policy| {
+            Ok(ask::plan(state, files, places.then_some((policy, SEED))))
+        };
+        self.in_turn(Consistency::Linearizable, answer).await
+    }
+
+    /// Explains the autoscaler's decisions, or names the leader, which alone knows them.
+    pub(super) async fn explain_scale(&self, query: JobQuery) -> Result<Reply<WhyScale>, Status> {
+        let answer =
+            self.ask(query.consistency, move |thread| match thread.replica.core().term() {
+                Some(_) => Ok(thread.replica.core().why_scale(&query.job)),
+                None => Err(Answer::NotLeader { leader: thread.replica.node().leader() }),
+            });
+        Ok(match answer.await? {
+            Ok(Ok(why)) => Ok(why),
+            Ok(Err(not_leader)) => Err(self.unserved(not_leader).await?),
+            Err(unserved) => Err(unserved),
+        })
+    }
+
+    /// Works out an answer once it is the question's turn.
+    async fn in_turn<T: Send + 'static>(
+        &self,
+        consistency: Consistency,
+        answer: impl FnOnce(State, &Policy) -> Result<T, Rejected> + Send + 'static,
+    ) -> Result<Reply<T>, Status> {
         let Ok(_place) = self.whys_waiting.try_acquire() else { return Ok(Err(busy())) };
         let turn = Arc::clone(&self.whys).acquire_owned();
         let Ok(turn) = timeout(WAIT_MAX, turn).await else { return Ok(Err(busy())) };
-        let turn = turn.map_err(|_| stopping())?;
-        let answer =
-            move |state: &State, policy: &Policy| ask::why_at(state, now(), &task, policy, SEED);
-        self.work_out(consistency, turn, answer).await
+        self.work_out(consistency, turn.map_err(|_| stopping())?, answer).await
     }
 
     /// Counts how many more tasks of a job would fit.
@@ -47,8 +97,8 @@ impl Service {
         let FitsQuery { spec, is_alloc_set, consistency } = query;
         let Ok(turn) = Arc::clone(&self.long).try_acquire_owned() else { return Ok(Err(busy())) };
         let kind = if is_alloc_set { JobKind::AllocSet } else { JobKind::Job };
-        let answer = move |state: &State, policy: &Policy| {
-            ask::fits(state, &spec, kind, policy, SEED, COPY_COUNT_MAX).map_err(Rejected::from)
+        let answer = move |state: State, policy: &Policy| {
+            ask::fits(&state, &spec, kind, policy, SEED, COPY_COUNT_MAX).map_err(Rejected::from)
         };
         self.work_out(consistency, turn, answer).await
     }
@@ -59,7 +109,7 @@ impl Service {
         &self,
         consistency: Consistency,
         turn: OwnedSemaphorePermit,
-        answer: impl FnOnce(&State, &Policy) -> Result<T, Rejected> + Send + 'static,
+        answer: impl FnOnce(State, &Policy) -> Result<T, Rejected> + Send + 'static,
     ) -> Result<Reply<T>, Status> {
         let turn = Arc::new(turn);
         let held = Arc::clone(&turn);
@@ -73,7 +123,7 @@ impl Service {
         };
         let answer = tokio::task::spawn_blocking(move || {
             let _turn = turn;
-            answer(&state, &policy)
+            answer(state, &policy)
         });
         answer.await.map(Ok).map_err(|error| Status::internal(error.to_string()))
     }

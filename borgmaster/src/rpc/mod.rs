@@ -16,6 +16,7 @@
 //!   it, and says so.
 //! - `explain`: says why a task is where it is, and how many more tasks of a job would fit, outside
 //!   of the replica's thread.
+//! - `services`: streams the directory of services.
 //! - `members`: lists who belongs to the cell, and lets new members in.
 //! - `replicas`: lists and changes the set of replicas. Without a leader it fails at once.
 
@@ -26,6 +27,7 @@ mod explain;
 mod members;
 mod replicas;
 mod restore;
+mod services;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -35,10 +37,11 @@ use borgmaster_replica::replica::Answer;
 use callers::{Audit, Caller, Connector, Deed, Trust, caller_of};
 use cell::live::{Capability, Member, MemberChange, Rejected, State};
 use crossbeam_channel::Sender;
-use proto::explain::FitsQuery;
+use proto::explain::{FitsQuery, JobQuery};
 use proto::limits::MESSAGE_BYTES_MAX;
 use proto::members::MembersQuery;
 use proto::mutate::Mutation;
+use proto::plan::PlanQuery;
 use proto::reply::{Reply, Unserved};
 use proto::status::{Consistency, StatusQuery};
 use proto::wire;
@@ -105,6 +108,7 @@ pub(crate) struct Service {
     /// Places for long questions ([`LONG_COUNT_MAX`]).
     long: Arc<Semaphore>,
     joins: Arc<Semaphore>,
+    watches: Arc<services::Watches>,
     channels: Arc<Mutex<BTreeMap<String, Channel>>>,
 }
 
@@ -142,6 +146,7 @@ impl Service {
             whys_waiting: places(WHY_COUNT_MAX + WHY_WAITING_COUNT_MAX),
             long: places(LONG_COUNT_MAX),
             joins: places(JOIN_COUNT_MAX),
+            watches: Arc::default(),
             channels: Arc::default(),
         }
     }
@@ -397,6 +402,50 @@ impl Cell for Service {
         wire::FitsReply::try_from(reply).map(Response::new).map_err(too_large)
     }
 
+    async fn plan(
+        &self,
+        request: Request<wire::PlanRequest>,
+    ) -> Result<Response<wire::PlanReply>, Status> {
+        let caller = person(&request)?;
+        let query = PlanQuery::try_from(request.into_inner()).map_err(malformed)?;
+        self.check_speaker(&caller, &query.user).await?;
+        self.plan_files(query).await?.try_into().map(Response::new).map_err(too_large)
+    }
+
+    async fn history(
+        &self,
+        request: Request<wire::JobRequest>,
+    ) -> Result<Response<wire::HistoryReply>, Status> {
+        let caller = person(&request)?;
+        let JobQuery { job, consistency } = request.into_inner().try_into().map_err(malformed)?;
+        let answer = self.ask(consistency, move |thread| {
+            let state = thread.replica.state();
+            let slot = state.slot_named(&job)?;
+            check_reader(state, &caller, Some(&state.job_at(slot).spec.user))
+                .map(|()| state.versions(slot))
+        });
+        answer.await?.try_into().map(Response::new).map_err(too_large)
+    }
+
+    async fn why_scale(
+        &self,
+        request: Request<wire::JobRequest>,
+    ) -> Result<Response<wire::WhyScaleReply>, Status> {
+        person(&request)?;
+        let query = request.into_inner().try_into().map_err(malformed)?;
+        self.explain_scale(query).await?.try_into().map(Response::new).map_err(too_large)
+    }
+
+    type ServicesStream = Streamed<wire::News>;
+
+    async fn services(
+        &self,
+        request: Request<wire::ServicesRequest>,
+    ) -> Result<Response<Self::ServicesStream>, Status> {
+        let query = request.into_inner().try_into().map_err(malformed)?;
+        self.watch_services(query).await.map(Response::new)
+    }
+
     type EventsStream = Streamed<wire::EventsReply>;
 
     async fn events(
@@ -454,11 +503,12 @@ impl Cell for Service {
     }
 }
 
-/// Returns who asks, unless it is a machine: these may only ask to be added.
+/// Returns who asks, unless it is a machine: these may only ask to be added, and for services.
 fn person<T>(request: &Request<T>) -> Result<Caller, Status> {
     match caller_of(request) {
         Caller::Machine(name) => {
-            let problem = format!("machine {name} may ask for nothing but to be added");
+            let problem =
+                format!("machine {name} may ask for nothing but to be added, and for services");
             Err(Status::permission_denied(problem))
         }
         caller @ (Caller::Unknown | Caller::User(_) | Caller::Replica(_) | Caller::Trusted) => {

@@ -10,9 +10,9 @@ use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{DataOf, Invitation, JobRecord, Member, Roster, State, TaskRecord};
+use super::{DataOf, History, Invitation, JobRecord, Member, Roster, State, TaskRecord};
 use crate::borglet::Details;
-use crate::id::{MachineId, TaskId};
+use crate::id::{JobId, MachineId, TaskId};
 
 /// A sum of hashes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,6 +47,7 @@ enum Kind {
     Key,
     Invitation,
     Proof,
+    History,
 }
 
 fn of(kind: Kind, record: &impl Serialize) -> u128 {
@@ -126,6 +127,11 @@ pub(super) fn of_details(uid: u64, index: u32, details: &Details) -> u128 {
     of(Kind::Details, &(uid, index, details))
 }
 
+/// Returns the hash of a job's history.
+pub(super) fn of_history(slot: JobId, history: &History) -> u128 {
+    of(Kind::History, &(slot, history))
+}
+
 /// Returns the hash of data that stays on a machine.
 pub(super) fn of_kept(of_task: &DataOf, machine: MachineId) -> u128 {
     of(Kind::Kept, &(of_task, machine))
@@ -190,6 +196,9 @@ impl State {
         for (id, details) in &self.details {
             sum.add(of_details(self.job_at(id.job).uid, id.position, details));
         }
+        for (&slot, history) in &self.histories {
+            sum.add(of_history(slot, history));
+        }
         for (of, &machine) in &self.kept {
             sum.add(of_kept(of, machine));
         }
@@ -240,7 +249,7 @@ impl State {
     /// Changes a job's record except for its tasks, and the hash with it.
     pub(super) fn change_job<T>(
         &mut self,
-        slot: crate::id::JobId,
+        slot: JobId,
         change: impl FnOnce(&mut JobRecord) -> T,
     ) -> T {
         let job = self.jobs[slot.index()].as_mut().expect("a job has the slot");

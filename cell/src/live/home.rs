@@ -31,9 +31,11 @@ pub struct DataOf {
     pub index: u32,
 }
 
-/// Keeps tasks with data that stays, or with secrets, off machines whose borglet does not know of these.
+/// Keeps tasks off machines whose borglet does not know all fields of their container, tells no ports,
+/// or does not drain.
 pub(super) fn with_format(spec: &JobSpec, mut job: Job) -> Job {
-    if keeps_data(spec) || has_secrets(spec) {
+    let has_new = spec.container.as_ref().is_some_and(|container| container.new_field().is_some());
+    if has_new || spec.service.is_some() || spec.run.drain_seconds.is_some() {
         job.constraints.push(Constraint {
             attribute: FORMAT_ATTRIBUTE.to_owned(),
             predicate: Predicate::Greater(1),
@@ -46,11 +48,6 @@ pub(super) fn with_format(spec: &JobSpec, mut job: Job) -> Job {
 /// Returns whether data of a job's tasks stays on their machines.
 pub(super) fn keeps_data(spec: &JobSpec) -> bool {
     spec.container.as_ref().is_some_and(|container| !container.kept.is_empty())
-}
-
-/// Returns whether a job's tasks have secrets.
-pub(super) fn has_secrets(spec: &JobSpec) -> bool {
-    spec.container.as_ref().is_some_and(|container| !container.secrets.is_empty())
 }
 
 impl JobRecord {

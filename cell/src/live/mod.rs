@@ -13,6 +13,7 @@
 //!   restored.
 //! - `record`, `quota`, `session`, `settings`, `members`: the records that a state consists of.
 //! - `details`: what borglets tell about single tasks.
+//! - `history`: earlier specs of jobs, and canaries. `services`: where the tasks of jobs listen.
 //! - `schedule`: jobs that run at given times. `home`: tasks that belong to a machine.
 //! - `rules`: which version of the rules holds, so that old logs give their old states.
 //! - [`account`], `ports`, `disruption`: what fits on a host, which ports are taken there, and how many
@@ -34,6 +35,7 @@ mod disruption;
 pub mod estimate;
 mod export;
 mod hash;
+mod history;
 mod home;
 mod members;
 mod op;
@@ -44,6 +46,7 @@ mod record;
 mod rules;
 mod saved;
 mod schedule;
+mod services;
 mod session;
 mod settings;
 mod staged;
@@ -55,14 +58,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+pub use apply::TryOut;
 pub use blob::Blob;
 pub use check::{Fault, KnownSpecs};
 pub use disruption::DisruptionsLeft;
+pub use history::{History, Release, Trial};
 pub use home::DataOf;
 pub use members::{Invitation, KEY_CHAR_COUNT, Member, MemberChange, Roster};
 pub use op::{
-    Assignment, Command, Entry, EvictCause, Needs, Observation, Op, Request, Seen, Target,
-    Timestamp,
+    Assignment, Command, Entry, EvictCause, Needs, Observation, Op, ReleaseStep, Request, Seen,
+    Target, Timestamp,
 };
 pub use outcome::{
     Applied, Change, Done, Event, MachineStep, Outcome, Refusal, Rejected, TaskStep, What,
@@ -144,6 +149,8 @@ pub struct State {
     /// Users to whom sessions belong. Sessions that were opened under version 1 of the rules have none.
     session_users: BTreeMap<u64, String>,
     roster: Arc<Roster>,
+    /// Histories of the jobs that were updated.
+    histories: BTreeMap<JobId, Arc<History>>,
 
     // The fields below are derived from those above, and are not saved.
     cell: Cell,
@@ -216,6 +223,7 @@ impl State {
             kept: BTreeMap::new(),
             session_users: BTreeMap::new(),
             roster: Arc::default(),
+            histories: BTreeMap::new(),
             cell: Cell::default(),
             slots: BTreeMap::new(),
             job_names: BTreeMap::new(),
@@ -351,6 +359,15 @@ impl State {
         self.job_names.get(name).map(|&slot| self.job_at(slot))
     }
 
+    /// Returns the slot of the job with this name, ended or not.
+    ///
+    /// # Errors
+    /// If there is no such job.
+    pub fn slot_named(&self, name: &str) -> Result<JobId, Rejected> {
+        let unknown = || Rejected::Unknown { kind: "job".to_owned(), name: name.to_owned() };
+        self.job_names.get(name).copied().ok_or_else(unknown)
+    }
+
     /// Returns the job with this number, ended or not.
     #[must_use]
     pub fn job_of(&self, uid: u64) -> Option<&JobRecord> {
@@ -444,13 +461,8 @@ impl State {
         if self.update_failure(slot).is_some() {
             return 0;
         }
-        let healthy_ms = u64::from(job.spec.run.healthy_seconds) * 1000;
         let is_down = |task: &TaskRecord| match &task.phase {
-            Phase::Running { started_at, is_healthy, .. } => {
-                let does_well =
-                    *is_healthy && started_at.is_some_and(|at| now.since_ms(at) >= healthy_ms);
-                !job.is_outdated(task) && !does_well
-            }
+            Phase::Running { .. } => !job.is_outdated(task) && !job.does_well(task, now),
             Phase::Waiting { .. } | Phase::Assigned(_) | Phase::Stopping { .. } => true,
             Phase::Dead { .. } => false,
         };
@@ -462,7 +474,8 @@ impl State {
         let tasks = (0..job.spec.count).zip(&job.tasks);
         let down = tasks.filter(|(position, task)| is_down(task) && !is_away(*position)).count();
         let down = u32::try_from(down).unwrap_or(u32::MAX);
-        job.spec.run.update_max_down.saturating_sub(down)
+        let left = job.spec.run.update_max_down.saturating_sub(down);
+        self.canaries_left(slot).map_or(left, |canaries| canaries.min(left))
     }
 
     /// Returns the index of a task whose failures stop the update of its job: it runs the new version,

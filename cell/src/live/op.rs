@@ -209,6 +209,47 @@ pub enum Op {
     },
     /// Changes who belongs to the cell. Needs version 2 of the rules.
     Members(MemberChange),
+    /// Changes the number of a job's tasks, without a new version. Needs version 2 of the rules.
+    Scale {
+        /// The job's name.
+        job: String,
+        /// New number of tasks; those with the highest indexes end.
+        count: u32,
+        /// Reason of the autoscaler, for the event; empty if a user asks.
+        why: String,
+    },
+    /// Changes the limits that a job leaves to the autoscaler, without a new version. Needs version 2 of the
+    /// rules.
+    SetLimits {
+        /// The job's name.
+        job: String,
+        /// New limit of CPU; `None`: it stays.
+        cpu_milli: Option<u64>,
+        /// New limit of RAM; `None`: it stays.
+        ram_bytes: Option<u64>,
+        /// The change and its reason, for the event.
+        why: String,
+    },
+    /// Lets an update go on, or goes back to an earlier spec. Needs version 2 of the rules.
+    Release {
+        /// The job's name.
+        job: String,
+        /// The step.
+        step: ReleaseStep,
+    },
+}
+
+/// Step in the release of a job's spec.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReleaseStep {
+    /// Lets the update go beyond its canaries.
+    Promote,
+    /// Puts back the spec of this version.
+    BackTo(u32),
+    /// Ends the trial of this version, because all tasks run well. Only the master does that.
+    Pass(u32),
+    /// Takes this version back, because it makes no progress. Only the master does that.
+    GiveUp(u32),
 }
 
 /// Permission that an operation needs.
@@ -234,6 +275,8 @@ impl Op {
             | Self::Undo { .. }
             | Self::Kill { .. }
             | Self::Restart { .. }
+            | Self::Scale { .. }
+            | Self::Release { step: ReleaseStep::Promote | ReleaseStep::BackTo(_), .. }
             | Self::Members(MemberChange::Admit { .. }) => Needs::Nothing,
             Self::SetQuota(_) | Self::SetCapabilities { .. } => {
                 Needs::Capability(Capability::Quota)
@@ -253,6 +296,8 @@ impl Op {
             | Self::Reserve { .. }
             | Self::Expire
             | Self::Adopt { .. }
+            | Self::SetLimits { .. }
+            | Self::Release { step: ReleaseStep::Pass(_) | ReleaseStep::GiveUp(_), .. }
             | Self::Schedule { .. } => Needs::Master,
         }
     }

@@ -203,6 +203,15 @@ pub enum What {
         /// Version of the new spec.
         version: u32,
     },
+    /// A job got another number of tasks, or other limits, and kept its version.
+    Scaled {
+        /// Name of the job.
+        job: Arc<str>,
+        /// Version of the job's spec.
+        version: u32,
+        /// The change and its reason, in words.
+        how: String,
+    },
     /// A job ended.
     Ended {
         /// Name of the job.

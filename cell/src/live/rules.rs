@@ -17,6 +17,7 @@
 //! - A cell knows its members by their keys, and a machine with a key may add itself.
 //! - The capability `machines` no longer includes `cell` and `read-all`.
 //! - What one user may have at most, in sessions and tasks, is limited.
+//! - Jobs may have a service, drain, be scaled without a new version, and have canaries and a history.
 //! - Machines that a task avoids are forgiven after a good run, or if no other is left.
 //!
 //! [`Op::Adopt`]: super::Op::Adopt

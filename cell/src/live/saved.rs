@@ -17,16 +17,15 @@ use super::rules::RULES_NEWEST;
 use super::session::Session;
 use super::settings::Settings;
 use super::staged::Staged;
-use super::{DataOf, Envelope, Roster, State};
+use super::{DataOf, Envelope, History, Roster, State};
 use crate::borglet::Details;
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind, Task, TaskState};
 use crate::resources::Resources;
 use crate::spec::{read_job, read_machine};
 
-/// Empty lists of [`Saved::details`], [`Saved::kept`] and [`Saved::session_users`], and an empty
-/// [`Saved::roster`], as bytes. The first format ends before them.
-const NOTHING_NEW: [u8; 6] = [0; 6];
+/// The fields from [`Saved::details`] on, all empty, as bytes. The first format ends before them.
+const NOTHING_NEW: [u8; 7] = [0; 7];
 
 /// State as it is read.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -59,6 +58,9 @@ pub struct Saved {
     /// Missing in the first format.
     #[serde(default)]
     pub(crate) roster: Roster,
+    /// Missing in the first format.
+    #[serde(default)]
+    pub(crate) histories: Vec<(JobId, Arc<History>)>,
 }
 
 /// State as it is written: the fields of [`Saved`], borrowed.
@@ -82,6 +84,7 @@ pub(crate) struct Saving<'a> {
     pub(crate) kept: Vec<(&'a DataOf, MachineId)>,
     pub(crate) session_users: Vec<(u64, &'a String)>,
     pub(crate) roster: &'a Roster,
+    pub(crate) histories: Vec<(JobId, &'a History)>,
 }
 
 /// Reason why a state cannot be read.
@@ -147,6 +150,7 @@ impl State {
             kept,
             session_users,
             roster,
+            histories,
             sum,
             cell: _,
             slots: _,
@@ -184,6 +188,7 @@ impl State {
             kept: kept.clone(),
             session_users: session_users.clone(),
             roster: Arc::clone(roster),
+            histories: histories.clone(),
             sum: *sum,
             ..Self::new(settings.clone())
         })
@@ -255,6 +260,7 @@ impl State {
             kept: self.kept_data().collect(),
             session_users: self.session_users.iter().map(|(&id, user)| (id, user)).collect(),
             roster: &self.roster,
+            histories: self.histories.iter().map(|(&slot, it)| (slot, &**it)).collect(),
         }
     }
 
@@ -313,6 +319,12 @@ impl State {
                 return Err(wrong("it tells about a task that is not there".to_owned()));
             }
             state.put_details(id, Some(details));
+        }
+        for (slot, history) in saved.histories {
+            if state.jobs.get(slot.index()).is_none_or(Option::is_none) {
+                return Err(wrong("it has the history of a job that is not there".to_owned()));
+            }
+            state.put_history(slot, Some(history));
         }
         if format!("{:032x}", state.hash()) != saved.hash {
             return Err(wrong(format!("its hash is {:032x}, not {}", state.hash(), saved.hash)));

@@ -20,6 +20,10 @@ pub struct RunSpec {
     /// Time from the notice (SIGTERM) to the kill (SIGKILL) of a task that is preempted, updated or
     /// killed, in seconds, 0..=3600.
     pub grace_seconds: u32,
+    /// Time in which a task gets no new connections before its notice, when it is updated, drained or scaled
+    /// away, in seconds, 0..=3600; left out: none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drain_seconds: Option<u32>,
     /// Times at which the tasks run; left out: once, as soon as there is room. A task that is still
     /// running at the next time goes on, and that time is left out. A time at which the cell could not
     /// start the task is made up for, once.
@@ -38,6 +42,14 @@ pub struct RunSpec {
     /// Time that a task must run well before an update continues with the next, in seconds,
     /// 0..=86400.
     pub healthy_seconds: u32,
+    /// Number of tasks that an update restarts before it waits for `borgcfg promote`, at least 1; left out: it
+    /// does not wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub canary: Option<u32>,
+    /// Time without progress after which the cell takes an update back, in seconds, 1..=86400; left out:
+    /// never.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub give_up_seconds: Option<u32>,
     /// Whether the tasks are latency-sensitive: their threads run before those of batch tasks.
     #[serde(deserialize_with = "truth")]
     pub latency_sensitive: bool,
@@ -54,11 +66,14 @@ impl Default for RunSpec {
             restart: RestartPolicy::OnFailure,
             failures_max: None,
             grace_seconds: 10,
+            drain_seconds: None,
             schedule: None,
             every_machine: false,
             start_after: Vec::new(),
             update_max_down: 1,
             healthy_seconds: 5,
+            canary: None,
+            give_up_seconds: None,
             latency_sensitive: false,
             stop_after_disconnect_seconds: None,
         }
@@ -111,6 +126,18 @@ impl RunSpec {
         in_range("healthy_seconds", self.healthy_seconds, 0..=86_400)?;
         if let Some(seconds) = self.stop_after_disconnect_seconds {
             in_range("stop_after_disconnect_seconds", seconds, 1..=86_400)?;
+        }
+        in_range("drain_seconds", self.drain_seconds.unwrap_or(0), 0..=3600)?;
+        in_range("canary", self.canary.unwrap_or(1), 1..=JOB_TASK_COUNT_MAX)?;
+        if let Some(seconds) = self.give_up_seconds {
+            in_range("give_up_seconds", seconds, 1..=86_400)?;
+            let one_task = self.healthy_seconds + self.drain_seconds.unwrap_or(0);
+            if seconds <= one_task {
+                let problem = format!(
+                    "one task takes longer: `drain_seconds` and `healthy_seconds` add up to {one_task}"
+                );
+                return Err(SpecError::new("run.give_up_seconds", problem));
+            }
         }
         if let Some(max) = self.failures_max {
             in_range("failures_max", max, 1..=1_000_000)?;

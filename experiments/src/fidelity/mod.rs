@@ -303,7 +303,10 @@ fn moment(event: &Event) -> Option<Moment> {
             };
             (what, job, Some(task.index))
         }
-        What::Updated { .. } | What::Machine { .. } | What::Restored { .. } => return None,
+        What::Updated { .. }
+        | What::Scaled { .. }
+        | What::Machine { .. }
+        | What::Restored { .. } => return None,
     };
     let task = index.map(|index| format!("{job}/{index}"));
     Some(Moment { at_ms: event.at.0, what: what.to_owned(), job: job.to_string(), task })

@@ -13,6 +13,7 @@ mod etcd;
 mod failover;
 mod rate;
 mod report;
+mod services;
 mod submit;
 mod sustain;
 
@@ -76,6 +77,8 @@ enum What {
     /// Real borglet: starts of tasks, its own cost, and how exactly limits hold. Needs root, and
     /// runs only if it is named
     Borglet,
+    /// News of a ready task to 1,000 watchers, and a plan for 1,000 jobs. Runs only if it is named
+    Services,
 }
 
 const ALL: [What; 3] = [What::Rate, What::Submit, What::Sustain];
@@ -100,6 +103,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
             What::Rate => rate::run(&args, &folder, &mut report).await,
             What::Submit => submit::run(&args, &folder, &mut report).await,
             What::Borglet => borglet::run(&args, &folder, &mut report).await,
+            What::Services => services::run(&args, &folder, &mut report).await,
             What::Sustain => sustain::run(&args, &folder, &mut report).await,
         }
         .with_context(|| format!("{what:?}").to_lowercase())?;

@@ -119,7 +119,9 @@ fn wanted_task() -> BoxedStrategy<WantedTask> {
             latency_sensitive: numbers.3,
             stop_after_disconnect_ms: may_be.0,
             container: may_be.2.map(Arc::new),
-            stop: may_be.1.map(|deadline_in_ms| Stop { deadline_in_ms }),
+            stop: may_be
+                .1
+                .map(|deadline_in_ms| Stop { deadline_in_ms, drain_ms: deadline_in_ms / 2 }),
         })
         .boxed()
 }
@@ -156,6 +158,7 @@ fn task_report() -> BoxedStrategy<TaskReport> {
                     healthy,
                     age_ms,
                     details,
+                    metric_milli: (cpu_milli % 2 == 0).then_some(cpu_milli >> 10),
                 }
             },
         )
@@ -394,6 +397,7 @@ fn job_status() -> BoxedStrategy<JobStatus> {
         total,
         failed_task,
         is_held,
+        needs_promotion: done % 2 == 0,
     }));
     let ended = option::of((time(), end()));
     let times = (option::of(time()), option::of(time()));
@@ -415,6 +419,7 @@ fn job_status() -> BoxedStrategy<JobStatus> {
             waiting_since: waits.2.0,
             next_run: waits.2.1,
             unhealthy_count: waits.3,
+            autoscaled: vec!["count".to_owned(); waits.3 as usize % 2],
         })
         .boxed()
 }
@@ -658,6 +663,11 @@ fn what() -> BoxedStrategy<What> {
     prop_oneof![
         (job(), any::<u64>()).prop_map(|(job, uid)| What::Submitted { job, uid }),
         (job(), any::<u32>()).prop_map(|(job, version)| What::Updated { job, version }),
+        (job(), any::<u32>(), "[a-z ]{0,9}").prop_map(|(job, version, how)| What::Scaled {
+            job,
+            version,
+            how
+        }),
         (job(), end()).prop_map(|(job, end)| What::Ended { job, end }),
         (job(), key(), place, step).prop_map(|(job, task, (incarnation, machine), step)| {
             What::Task { job, task, incarnation, machine, step }

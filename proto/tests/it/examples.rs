@@ -53,6 +53,9 @@ macro_rules! examples {
     };
 }
 
+// After the macro, which it uses.
+mod services;
+
 /// Returns all examples.
 pub(crate) fn all() -> Vec<Example> {
     let mut all = links();
@@ -61,6 +64,7 @@ pub(crate) fn all() -> Vec<Example> {
     all.extend(statuses());
     all.extend(others());
     all.extend(nodes());
+    all.extend(services::all());
     all
 }
 
@@ -124,7 +128,7 @@ fn links() -> Vec<Example> {
         latency_sensitive: true,
         stop_after_disconnect_ms: Some(60_000),
         container: None,
-        stop: Some(Stop { deadline_in_ms: 0 }),
+        stop: Some(Stop { deadline_in_ms: 0, drain_ms: 0 }),
     };
     let container = r#"{"env": {"MODE": "test"}, "ports": {"web": 0},
         "health": {"live": {"tcp": "web", "every_ms": 5000, "timeout_ms": 1000, "failures_max": 3}}}"#;
@@ -134,6 +138,8 @@ fn links() -> Vec<Example> {
         ..task.clone()
     };
     let contained = Wanted { fence, base: None, tasks: vec![contained], gone: Vec::new() };
+    let draining =
+        WantedTask { stop: Some(Stop { deadline_in_ms: 9, drain_ms: 5 }), ..task.clone() };
     let whole = Wanted { fence, base: None, tasks: vec![task], gone: Vec::new() };
     let gone = vec![Incarnation(8), Incarnation(300)];
     let difference = Wanted { fence, base: Some(0), tasks: Vec::new(), gone };
@@ -147,6 +153,7 @@ fn links() -> Vec<Example> {
         healthy: index != 1,
         age_ms: 30_000,
         details: None,
+        metric_milli: None,
     });
     let told = TaskReport {
         key: key(1),
@@ -159,6 +166,7 @@ fn links() -> Vec<Example> {
             ports: [(text("web"), 20_001)].into(),
             failed_check: some("live check: status 503"),
         })),
+        metric_milli: None,
     };
     let report = Report {
         machine: text("m-17"),
@@ -173,6 +181,7 @@ fn links() -> Vec<Example> {
         },
         tasks: tasks.collect(),
     };
+    let served = TaskReport { metric_milli: Some(1_500), ..told.clone() };
     let details = Report { tasks: vec![told], ..report.clone() };
     examples! {
         "wanted-whole": ToMachine = to(MasterMessage::Wanted(whole)),
@@ -180,6 +189,8 @@ fn links() -> Vec<Example> {
         "wanted-difference": ToMachine = to(MasterMessage::Wanted(difference)),
         "poll": ToMachine = to(MasterMessage::Poll(Poll { fence })),
         "report": FromMachine = FromMachine::Report(report),
+        "task-draining": WantedTask = draining,
+        "task-metric": TaskReport = served,
         "report-details": FromMachine = FromMachine::Report(details),
         "refusal-older": FromMachine = refusal(RefusalReason::Older),
         "refusal-busy": FromMachine = refusal(RefusalReason::Busy),
@@ -450,11 +461,18 @@ fn job(kind: JobKind, end: JobEnd) -> JobStatus {
         submitted_at: Timestamp(1000),
         counts: counts(),
         ended: Some((Timestamp(2000), end)),
-        rollout: Some(Rollout { done: 1, total: 3, failed_task: None, is_held: false }),
+        rollout: Some(Rollout {
+            done: 1,
+            total: 3,
+            failed_task: None,
+            is_held: false,
+            needs_promotion: false,
+        }),
         waits_for: vec![text("api")],
         backing_off_count: 0,
         waiting_since: None,
         unhealthy_count: 0,
+        autoscaled: Vec::new(),
         next_run: None,
     }
 }
@@ -550,14 +568,31 @@ fn statuses() -> Vec<Example> {
     let waits =
         JobStatus { backing_off_count: 1, waiting_since, ..job(JobKind::Job, JobEnd::Failed) };
     let stopped = JobStatus {
-        rollout: Some(Rollout { done: 1, total: 3, failed_task: Some(2), is_held: false }),
+        rollout: Some(Rollout {
+            done: 1,
+            total: 3,
+            failed_task: Some(2),
+            is_held: false,
+            needs_promotion: false,
+        }),
         unhealthy_count: 1,
         ..job(JobKind::Job, JobEnd::Failed)
     };
     let held = JobStatus {
         next_run: Some(Timestamp(9000)),
-        rollout: Some(Rollout { done: 0, total: 3, failed_task: None, is_held: true }),
+        rollout: Some(Rollout {
+            done: 0,
+            total: 3,
+            failed_task: None,
+            is_held: true,
+            needs_promotion: false,
+        }),
         ..job(JobKind::Job, JobEnd::Failed)
+    };
+    let canary = JobStatus {
+        rollout: held.rollout.map(|it| Rollout { needs_promotion: true, ..it }),
+        autoscaled: vec![text("count")],
+        ..held.clone()
     };
     let ports = [(text("admin"), 8080), (text("web"), 20_001)].into();
     let told = TaskStatus { host: some("10.0.0.17"), ports, ..task(PhaseKind::Running) };
@@ -578,6 +613,7 @@ fn statuses() -> Vec<Example> {
         "status-job": StatusReply = status(Answer::Job(job(JobKind::Job, JobEnd::Failed))),
         "status-job-waits": StatusReply = status(Answer::Job(waits)),
         "status-job-stopped": StatusReply = status(Answer::Job(stopped)),
+        "status-job-canary": StatusReply = status(Answer::Job(canary)),
         "status-job-held": StatusReply = status(Answer::Job(held)),
         "status-task-ports": StatusReply = status(Answer::Tasks(page(vec![told]))),
         "status-task-usage": StatusReply = status(Answer::Tasks(page(vec![busy]))),
@@ -645,8 +681,7 @@ fn events() -> Events {
     Events { events: told.collect(), next_index: 200 }
 }
 
-fn restored_event() -> Events {
-    let what = What::Restored { from_index: 4000, kept_count: 12, pending_count: 3 };
+fn one_event(what: What) -> Events {
     let event = Event { index: 4711, at: Timestamp(5000), what };
     let told = Told { event, machine: None, text: "words".to_owned() };
     Events { events: vec![told], next_index: 4712 }
@@ -734,7 +769,10 @@ fn others() -> Vec<Example> {
         "fits-busy": FitsReply = Err(Unserved::Busy { retry_after_ms: 250 }),
         "ask-events": EventsRequest = Watch { from_index: 100, follow: true },
         "events": EventsReply = events(),
-        "event-restored": EventsReply = restored_event(),
+        "event-restored": EventsReply =
+            one_event(What::Restored { from_index: 4000, kept_count: 12, pending_count: 3 }),
+        "events-scaled": EventsReply =
+            one_event(What::Scaled { job: "web".into(), version: 2, how: text("from 1 to 2 tasks") }),
         "ask-checkpoint": CheckpointRequest = Checkpoint { until_index: Some(0) },
         "checkpoint": CheckpointReply = chunk(),
         "restore-start": RestoreRequest = RestorePart::Start {

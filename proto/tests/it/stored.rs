@@ -20,7 +20,9 @@ const STORED: &str = include_str!("../wire.hex");
 /// Examples with words for people, or with the text of a spec or of settings. These texts are not
 /// part of the wire format: a newer version may use other words or add a field, and still reads what
 /// was stored.
-const TEXTS: [&str; 16] = [
+const TEXTS: [&str; 18] = [
+    "ask-plan",
+    "history",
     "answered",
     "forbidden",
     "replicas-forbidden",
@@ -147,6 +149,7 @@ fn a_running_task_takes_few_bytes_of_a_report() {
         age_ms: 86_400_000,
         exit: None,
         details: None,
+        metric_milli: None,
     };
     // Seven numbers with their tags take 4 + 3 + 5 + 2 + 3 + 6 + 5 bytes.
     assert_eq!(prost::Message::encoded_len(&task), 28);

@@ -26,7 +26,12 @@ impl Invariant for NoTaskLost {
         let brings_back = |op: &Op| {
             matches!(
                 op,
-                Op::Update { .. } | Op::Undo { .. } | Op::Restart { .. } | Op::AddMachines { .. }
+                Op::Update { .. }
+                    | Op::Undo { .. }
+                    | Op::Restart { .. }
+                    | Op::AddMachines { .. }
+                    | Op::Scale { .. }
+                    | Op::Release { .. }
             )
         };
         if step.entry.is_some_and(|entry| entry.commands.iter().any(|it| brings_back(&it.op))) {
@@ -61,7 +66,9 @@ impl Invariant for NoTaskLost {
         let mut counts = BTreeMap::new();
         for (_, job) in step.state.jobs() {
             counts.insert(job.uid, (job.tasks.len(), job.ended.is_some()));
+            let is_paused = job.spec.count == 0 && !job.is_killed;
             if job.ended.is_none()
+                && !is_paused
                 && !job.is_on_every_machine()
                 && job.tasks.iter().all(|task| matches!(task.phase, Phase::Dead { .. }))
             {

@@ -32,7 +32,11 @@ fn asks(job: &JobRecord) -> Option<(Band, Amounts)> {
 
 /// Returns the name of the job whose spec an operation changes.
 fn given(op: &Op) -> Option<&str> {
-    if let Op::Undo { job } = op {
+    if let Op::Undo { job }
+    | Op::Scale { job, .. }
+    | Op::SetLimits { job, .. }
+    | Op::Release { job, .. } = op
+    {
         return Some(job);
     }
     let (Op::Submit { spec, .. } | Op::Update { spec }) = op else { return None };

@@ -131,6 +131,7 @@ impl World {
             "op repair",
             "op remove machine",
             "op configure",
+            "op release",
         ];
         let ops: Vec<&str> = coverage::OPS.into_iter().filter(can_meet).chain(rare).collect();
         let rows = if self.random.random_range(0..3) == 0 { &others[..] } else { &ops[..] };

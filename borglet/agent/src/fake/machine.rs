@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cell::borglet::{ExitCause, Incarnation, Usage, WantedTask};
+use cell::borglet::{Details, ExitCause, Incarnation, Usage, WantedTask};
 
 use crate::input::{Action, Found, FoundState, Input, TaskEvent};
 
@@ -192,6 +192,16 @@ impl FakeMachine {
                 let mut events = vec![TaskEvent::Started, TaskEvent::Sampled(record.usage)];
                 if !record.is_healthy {
                     events.push(TaskEvent::Health { healthy: false });
+                }
+                if let Some(container) = &record.task.container {
+                    let given = 20_000 + (incarnation.0 % 4_000) as u16;
+                    let mut ports = container.ports.clone();
+                    ports
+                        .values_mut()
+                        .filter(|port| **port == 0)
+                        .zip(given..)
+                        .for_each(|(port, given)| *port = given);
+                    events.push(TaskEvent::Details(Details { ports, failed_check: None }));
                 }
                 events
             }

@@ -41,7 +41,7 @@ fn task(index: u32, incarnation: u64) -> WantedTask {
 }
 
 fn stopped(task: WantedTask, deadline_in_ms: u64) -> WantedTask {
-    WantedTask { stop: Some(Stop { deadline_in_ms }), ..task }
+    WantedTask { stop: Some(Stop { deadline_in_ms, drain_ms: 0 }), ..task }
 }
 
 fn fence(term: u64, generation: u64) -> Fence {

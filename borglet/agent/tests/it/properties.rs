@@ -167,7 +167,7 @@ impl World {
             }
             Op::Stop(index, deadline_in_ms) => self.change(|state| {
                 for task in state.values_mut().filter(|task| task.key.index == index) {
-                    task.stop = Some(Stop { deadline_in_ms });
+                    task.stop = Some(Stop { deadline_in_ms, drain_ms: 0 });
                 }
             }),
             Op::Drop(index) => self.change(|state| state.retain(|_, old| old.key.index != index)),

@@ -72,9 +72,12 @@ pub(super) fn container(
     let tmp = (tmp(task), "/tmp".to_owned(), false);
     let packages = task.packages.iter();
     let packages = packages.map(|(name, from)| (from.clone(), format!("/packages/{name}"), true));
-    let kept = task.kept.iter().map(|(name, from)| (from.clone(), format!("/kept/{name}"), false));
+    let kept = task.kept.iter().flat_map(|(name, from)| {
+        crate::container::kept_paths(wanted, name).into_iter().map(|to| (from.clone(), to, false))
+    });
+    let hosts = task.hosts.iter().map(|file| (file.path.clone(), "/etc/hosts".to_owned(), true));
     let secrets = task.secrets.iter().map(|from| (from.clone(), "/secrets".to_owned(), true));
-    let mounts = std::iter::once(tmp).chain(packages).chain(kept).chain(secrets);
+    let mounts = std::iter::once(tmp).chain(packages).chain(kept).chain(secrets).chain(hosts);
     let mounts = mounts.map(|(from, to, readonly)| {
         // Everybody in the container can read the secrets, and older kernels cannot map ids in memory.
         let users = users.filter(|_| to != "/secrets");
@@ -92,6 +95,7 @@ pub(super) fn container(
         metadata: Some(wire::ContainerMetadata { name: "task".to_owned(), attempt: 0 }),
         image: Some(wire::ImageSpec { image: image.to_owned() }),
         command: filled(wanted, value_of),
+        args: wanted.container.as_ref().map(|it| it.arguments.clone()).unwrap_or_default(),
         envs,
         mounts: mounts.collect::<Result<_, String>>()?,
         labels: labels(machine, task),

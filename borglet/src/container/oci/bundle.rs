@@ -115,6 +115,7 @@ pub(super) struct Additions<'a> {
     pub packages: &'a [(String, PathBuf)],
     pub kept: &'a [(String, PathBuf)],
     pub secrets: Option<&'a Path>,
+    pub hosts: Option<&'a Path>,
     /// The folder that becomes the container's `/tmp`.
     pub tmp: &'a Path,
     /// The container's control group, from the top of the hierarchies.
@@ -260,7 +261,11 @@ fn own_mounts(
         mounts.push(bind(from.clone(), Path::new("/packages").join(name), &["ro"]));
     }
     for (name, from) in additions.kept {
-        mounts.push(bind(from.clone(), Path::new("/kept").join(name), &["rw"]));
+        let paths = crate::container::kept_paths(additions.task, name).into_iter();
+        mounts.extend(paths.map(|to| bind(from.clone(), to.into(), &["rw"])));
+    }
+    if let Some(from) = additions.hosts.filter(|_| !is_given("/etc/hosts") && !is_given("/etc")) {
+        mounts.push(bind(from.to_owned(), "/etc/hosts".into(), &["ro"]));
     }
     if let Some(from) = additions.secrets {
         mounts.push(bind(from.to_owned(), "/secrets".into(), &["ro", "noexec"]));
@@ -459,6 +464,7 @@ mod tests {
             packages: &[("data".to_owned(), "/cell/packages/12".into())],
             kept: &[("db".to_owned(), "/cell/kept/ann.user/web.0/db".into())],
             secrets: None,
+            hosts: None,
             tmp: Path::new("/cell/tasks/7/home/tmp"),
             cgroup: Path::new("/cell-manager/m/7/box"),
         };
@@ -667,6 +673,7 @@ mod tests {
                 packages: &[],
                 kept: &[],
                 secrets: None,
+                hosts: None,
                 tmp: nowhere,
                 cgroup: nowhere,
             };

@@ -1,10 +1,11 @@
-//! Answers questions about a cell: its status, why a task is where it is, and how many more tasks
-//! of a job would fit.
+//! Answers questions about a cell: its status, why a task is where it is, how many more tasks
+//! of a job would fit, and what job files would change.
 //!
 //! In: a [`State`], of a running cell or from its file, and the policy to plan by. Out: answers of
 //! [`cell::live::view`]. The same state gives the same answer, wherever it is asked.
 
 mod fits;
+mod plan;
 mod status;
 mod why;
 
@@ -13,6 +14,7 @@ use cell::live::view::Reason;
 use scheduler::{PassOptions, Policy, Snapshot, Speed};
 
 pub use fits::fits;
+pub use plan::{Files, plan};
 pub use why::{why, why_at};
 
 use crate::occupancy::present_occupancy;

@@ -297,6 +297,7 @@ fn every_eviction_is_an_event_with_its_cause() {
             What::Task { .. }
             | What::Submitted { .. }
             | What::Updated { .. }
+            | What::Scaled { .. }
             | What::Ended { .. }
             | What::Machine { .. }
             | What::Restored { .. } => None,

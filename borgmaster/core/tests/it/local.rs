@@ -1,11 +1,12 @@
 //! A master, its link shard and fake borglets, in virtual time.
 
 use borglet_agent::fake::{Behaviour, FakeBorglet, OnSigterm};
-use borglet_agent::{Action, Input as AgentInput};
+use borglet_agent::{Action, Input as AgentInput, TaskEvent};
 use borgmaster_core::{Config, Input, Machines, ShardInput, ShardOutput, SingleReplica};
 use cell::MachineId;
 use cell::borglet::{ExitCause, MachineCapacity, TaskKey, Usage, WantedTask};
-use cell::live::{Done, Op, Outcome, Quota, Settings, Timestamp};
+use cell::live::{Done, JobRecord, Op, Outcome, Quota, RULES_NEWEST, Settings, Timestamp};
+use serde_json::{Value, json};
 
 /// Returns what a task does, by its job's name: `crash…` fails at once, `short…` finishes after a
 /// second, `stubborn…` ignores SIGTERM, `idle…` uses a tenth of its limit, and the rest runs for
@@ -81,7 +82,9 @@ impl Local {
             now,
         };
         let machine = |i| {
-            let text = format!(r#"{{"name": "m{i}", "cpu": 4, "ram": 4096}}"#);
+            let text = format!(
+                r#"{{"name": "m{i}", "cpu": 4, "ram": 4096, "attributes": {{"borglet": 2}}}}"#
+            );
             (serde_json::from_str(&text).expect("a machine"), format!("m{i}:1"))
         };
         local
@@ -100,6 +103,50 @@ impl Local {
         }
         local.run_ms(3_000);
         local
+    }
+
+    /// Creates a cell of four machines under the newest rules.
+    pub(crate) fn newest() -> Self {
+        let mut local =
+            Self::new(4, Settings { admins: vec!["ann".to_owned()], ..Settings::default() });
+        local.own(Op::Adopt { rules: RULES_NEWEST });
+        local
+    }
+
+    /// Carries out an operation of the master itself.
+    pub(crate) fn own(&mut self, op: Op) {
+        self.master.take(Timestamp(self.now), Input::Own(op), &mut self.machines);
+    }
+
+    /// Submits or updates a job of ann's with these fields, and usual ones for the rest.
+    pub(crate) fn apply(&mut self, name: &str, fields: Value) -> Outcome {
+        let mut job = json!({ "name": name, "user": "ann", "priority": 200, "limit": { "cpu": "500m", "ram": 256 } });
+        job.as_object_mut()
+            .expect("an object")
+            .extend(fields.as_object().expect("an object").clone());
+        let spec = serde_json::from_value(job).expect("a job");
+        match self.master.core.state().job(name) {
+            Some(_) => self.ask(Op::Update { spec }),
+            None => self.ask(Op::Submit { spec, is_alloc_set: false }),
+        }
+    }
+
+    pub(crate) fn job(&self, name: &str) -> &JobRecord {
+        self.master.core.state().job(name).expect("the job is there")
+    }
+
+    /// Lets the borglets of these running tasks see something.
+    pub(crate) fn happens(
+        &mut self,
+        name: &str,
+        indexes: std::ops::Range<usize>,
+        event: &TaskEvent,
+    ) {
+        let tasks = self.job(name).tasks.iter().take(indexes.end).skip(indexes.start);
+        for place in tasks.filter_map(|task| task.phase.place().copied()).collect::<Vec<_>>() {
+            let input = AgentInput::Task(place.incarnation, event.clone());
+            self.machines.all[place.machine.index()].input(self.now, input, &behaviour);
+        }
     }
 
     /// Elects another leader, whose clock is ahead by `ahead_ms`.

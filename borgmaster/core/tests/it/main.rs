@@ -2,3 +2,6 @@
 
 mod life;
 mod local;
+mod releases;
+mod scaling;
+mod services;

@@ -36,8 +36,9 @@ impl State {
         job: Option<Job>,
     ) -> Outcome {
         let kind = if is_alloc_set { JobKind::AllocSet } else { JobKind::Job };
-        let spec = &*self.sized(spec);
-        let job = self.read(spec, kind, job.filter(|_| !spec.run.every_machine))?;
+        let spec = &*self.in_effect(spec);
+        let job =
+            self.read(spec, kind, job.filter(|job| job.tasks.len() == spec.count as usize))?;
         let (waits_for, asked) = self.check_submit(user, spec, &job)?;
         let job = Job { user: self.user_id(&spec.user), ..job };
         let band = band_of(spec);
@@ -105,6 +106,7 @@ impl State {
         }
         self.may_change(user, &spec.user)?;
         self.may_use_band(user, spec)?;
+        self.check_service(user, spec)?;
         let mut waits_for = BTreeSet::new();
         for (i, name) in spec.run.start_after.iter().enumerate() {
             // An ended job of the same name is no exception: this job replaces it.
@@ -280,8 +282,7 @@ impl State {
 
     /// Returns the slot of a job that has not ended.
     fn living(&self, name: &str) -> Result<JobId, Rejected> {
-        let unknown = || Rejected::Unknown { kind: "job".to_owned(), name: name.to_owned() };
-        let slot = *self.job_names.get(name).ok_or_else(unknown)?;
+        let slot = self.slot_named(name)?;
         match self.job_at(slot).ended {
             None => Ok(slot),
             Some(_) => Err(Rejected::Ended(name.to_owned())),
@@ -386,6 +387,7 @@ impl State {
         for id in told {
             self.put_details(id, None);
         }
+        self.put_history(slot, None);
         let Some(job) = self.jobs[slot.index()].take() else { return };
         self.sum.remove(hash::of_job(&job));
         for task in &job.tasks {

@@ -6,13 +6,16 @@ mod limits;
 mod machine;
 mod members;
 mod observe;
+mod release;
 mod restart;
 mod restore;
+mod scale;
 mod task;
+mod try_out;
 mod update;
 mod user;
 
-use super::home::{has_secrets, keeps_data};
+pub use self::try_out::TryOut;
 use super::op::{Command, Entry, EvictCause, Needs, Op, Request, Timestamp};
 use super::outcome::{Applied, Change, Done, Event, Outcome, Rejected, What};
 use super::record::{Phase, Place};
@@ -21,6 +24,7 @@ use super::staged::check_part;
 use super::{Capability, Member, State};
 use crate::id::{TaskId, UserId};
 use crate::job::{Job, JobKind};
+use crate::resources::{Bytes, MilliCpu};
 use crate::spec::{JobSpec, SpecError, check_name, read_job, read_machine};
 
 /// Results of an entry while it is being applied.
@@ -91,6 +95,10 @@ impl State {
             new_field(spec)
         } else if let Op::SetCapabilities { capabilities, .. } = op {
             (!capabilities.iter().all(|it| it.is_old())).then_some("capabilities")
+        } else if let Op::Scale { .. } | Op::SetLimits { .. } = op {
+            Some("scale")
+        } else if let Op::Release { .. } = op {
+            Some("release")
         } else {
             let members = matches!(op, Op::Members(_)).then_some("members");
             matches!(op, Op::Restart { .. }).then_some("restart").or(members)
@@ -205,6 +213,11 @@ impl State {
             }
             Op::Schedule { job, at } => self.schedule(context, *job, *at),
             Op::Members(change) => self.change_members(user, change),
+            Op::Scale { job, count, why } => self.scale(context, user, job, *count, why),
+            Op::SetLimits { job, cpu_milli, ram_bytes, why } => {
+                self.set_limits(context, job, (cpu_milli.map(MilliCpu), ram_bytes.map(Bytes)), why)
+            }
+            Op::Release { job, step } => self.step_release(context, user, job, *step),
         }
     }
 
@@ -225,7 +238,11 @@ impl State {
     }
 
     /// Checks that a user has a capability. The master itself (`None`) may do anything.
-    fn require(&self, user: Option<&str>, capability: Capability) -> Result<(), Rejected> {
+    pub(super) fn require(
+        &self,
+        user: Option<&str>,
+        capability: Capability,
+    ) -> Result<(), Rejected> {
         match user {
             Some(user) if !self.may(user, capability) => Err(forbidden(user, capability.name())),
             _ => Ok(()),
@@ -300,7 +317,12 @@ fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
             return Ok(Some(read_job(spec, kind, UserId(0), None)?));
         }
         Op::Update { spec } => return Ok(Some(read_job(spec, JobKind::Job, UserId(0), None)?)),
-        Op::Undo { job } | Op::Kill { job, .. } | Op::Restart { job, .. } => {
+        Op::Undo { job }
+        | Op::Kill { job, .. }
+        | Op::Restart { job, .. }
+        | Op::Scale { job, .. }
+        | Op::SetLimits { job, .. }
+        | Op::Release { job, .. } => {
             check_name("job", job)?;
         }
         Op::SetQuota(quota) => check_name("user", &quota.user)?,
@@ -335,10 +357,16 @@ fn new_field(spec: &JobSpec) -> Option<&'static str> {
     let fields = [
         ("run.schedule", spec.run.schedule.is_some()),
         ("run.every_machine", spec.run.every_machine),
-        ("container.kept", keeps_data(spec)),
-        ("container.secrets", has_secrets(spec)),
+        ("run.drain_seconds", spec.run.drain_seconds.is_some()),
+        ("run.canary", spec.run.canary.is_some()),
+        ("run.give_up_seconds", spec.run.give_up_seconds.is_some()),
+        ("service", spec.service.is_some()),
+        ("scale", spec.scale.is_some()),
+        ("auto", spec.auto.is_some()),
+        ("group", spec.group.is_some()),
     ];
-    fields.into_iter().find_map(|(field, is_there)| is_there.then_some(field))
+    let field = fields.into_iter().find_map(|(field, is_there)| is_there.then_some(field));
+    field.or_else(|| spec.container.as_ref()?.new_field())
 }
 
 fn forbidden(user: &str, capability: &str) -> Rejected {

@@ -132,6 +132,9 @@ impl State {
             state.put_kept(of.clone(), Some(machine));
         }
         state.enter_jobs(slot_count, jobs)?;
+        for (slot, history) in saved.histories {
+            state.put_history(slot, Some(history));
+        }
         state.share_ports(|_| true);
         state.enter_places()?;
         state.settle_on_machines(index);

@@ -152,10 +152,15 @@ impl State {
                 self.leave(context, id, place, false);
                 self.after_stop(context, id, place, then, false);
             }
-            Phase::Running { place, .. } => {
+            Phase::Running { place, is_healthy, .. } => {
+                // A stopping task with ports counts as serving.
+                if !is_healthy {
+                    self.forget_ports(id);
+                }
                 self.stop_inside(context, id, then);
-                let grace = self.job_at(id.job).spec.run.grace_seconds;
-                let deadline = self.now.plus_ms(u64::from(grace) * 1000);
+                let job = self.job_at(id.job);
+                let grace_ms = u64::from(job.spec.run.grace_seconds) * 1000;
+                let deadline = self.now.plus_ms(job.drain_ms(then) + grace_ms);
                 let need = self.need(id, place.gpu_devices);
                 self.accounts_mut(place.on).1.remove(&need);
                 self.change_task(id, |record| {

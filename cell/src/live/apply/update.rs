@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::Context;
+use super::release::Way;
 use super::user::{band_of, charge_of, charge_of_living};
 use crate::borglet::TaskKey;
 use crate::id::{JobId, TaskId};
@@ -25,10 +26,7 @@ impl State {
         job: Option<Job>,
     ) -> Outcome {
         let slot = self.check_change(user, &spec.name)?;
-        let spec = &*self.sized(spec);
-        let job = job.filter(|_| !spec.run.every_machine);
-        let job = self.check_spec(user, slot, spec, job)?;
-        self.change_spec(context, slot, spec, job, false)
+        self.release(context, user, slot, (spec, job), Way::Forward)
     }
 
     pub(super) fn undo(
@@ -40,9 +38,7 @@ impl State {
         let slot = self.check_change(user, name)?;
         let previous = self.job_at(slot).previous.clone();
         let previous = previous.ok_or_else(|| Rejected::NothingToUndo(name.to_owned()))?;
-        let previous = self.sized(&previous);
-        let job = self.check_spec(user, slot, &previous, None)?;
-        self.change_spec(context, slot, &previous, job, false)
+        self.release(context, user, slot, (&previous, None), Way::Back)
     }
 
     /// Checks whether a job can be given another spec, and returns the job as it would be.
@@ -78,6 +74,7 @@ impl State {
             return Err(SpecError::new("count", problem).into());
         }
         self.may_use_band(user, spec)?;
+        self.check_service(user, spec)?;
         let before = charge_of_living(self.job_at(slot));
         let after = self.charge_after(slot, spec);
         let more = if band == old_band { after.minus(before) } else { after };
@@ -213,7 +210,7 @@ impl State {
     }
 
     /// Adds tasks, or ends those beyond the new count, and applies the new priority and rules.
-    fn resize(
+    pub(super) fn resize(
         &mut self,
         context: &mut Context,
         slot: JobId,
@@ -337,7 +334,7 @@ impl State {
 }
 
 /// Returns whether tasks must be restarted to match the new spec.
-fn needs_restart(old: &JobSpec, new: &JobSpec) -> bool {
+pub(super) fn needs_restart(old: &JobSpec, new: &JobSpec) -> bool {
     let of = |spec: &JobSpec| {
         let limits: Vec<_> = spec.tasks.iter().map(|task| (task.index, task.limit)).collect();
         (

@@ -11,6 +11,7 @@ pub fn describe(state: &State, event: &Event) -> String {
     match &event.what {
         What::Submitted { job, uid } => format!("{job} submitted as job {uid}"),
         What::Updated { job, version } => format!("{job} updated to version {version}"),
+        What::Scaled { job, how, .. } => format!("{job} scaled {how}"),
         What::Ended { job, end } => match end {
             JobEnd::Finished => format!("{job} finished"),
             JobEnd::Failed => format!("{job} failed: one of its tasks failed for good"),

@@ -245,12 +245,14 @@ impl State {
             rollout: rollout(job).map(|rollout| Rollout {
                 failed_task: self.update_failure(slot),
                 is_held: self.disruptions_left(slot) == Some(0),
+                needs_promotion: self.canaries_left(slot) == Some(0),
                 ..rollout
             }),
             waits_for: waits_for.map(|job| job.name().to_owned()).collect(),
             backing_off_count: count(waits.clone().filter(|(_, until)| *until > self.now)),
             waiting_since: waits.map(|(since, _)| since).min(),
             next_run: self.next_run(slot),
+            autoscaled: super::scaling::autoscaled(&job.spec),
             unhealthy_count: count(
                 job.tasks
                     .iter()
@@ -408,7 +410,13 @@ fn rollout(job: &JobRecord) -> Option<Rollout> {
     }
     let done = alive()
         .filter(|task| is_new(task.version) && PhaseKind::of(&task.phase) == PhaseKind::Running);
-    Some(Rollout { done: count(done), total: count(alive()), failed_task: None, is_held: false })
+    Some(Rollout {
+        done: count(done),
+        total: count(alive()),
+        failed_task: None,
+        is_held: false,
+        needs_promotion: false,
+    })
 }
 
 /// Makes a page of the first items in a list that starts where the page does. Only these items are

@@ -13,9 +13,13 @@ mod ask;
 mod describe;
 mod json;
 mod list;
+mod plan;
+mod scaling;
 
 pub use ask::{Answer, Question};
 pub use describe::{describe, describe_death, describe_exit, describe_left};
+pub use plan::{Action, Difference, JobPlan, Plan, Version, Versions, differences};
+pub use scaling::{Measure, WhyScale};
 
 use std::collections::BTreeMap;
 
@@ -163,6 +167,9 @@ pub struct JobStatus {
     /// Next time at which a task of a scheduled job runs; `None`: the job has no schedule, or all its tasks
     /// are due.
     pub next_run: Option<Timestamp>,
+    /// Fields of the spec that the autoscaler sets, such as `count`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub autoscaled: Vec<String>,
 }
 
 impl JobStatus {
@@ -184,6 +191,8 @@ pub struct Rollout {
     pub failed_task: Option<u32>,
     /// Whether the job's `max_disrupted` lets no more of its tasks restart now.
     pub is_held: bool,
+    /// Whether the update has restarted its canaries, and goes on only once it is promoted.
+    pub needs_promotion: bool,
 }
 
 /// Status of a task or an alloc.

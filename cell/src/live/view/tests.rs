@@ -119,12 +119,30 @@ fn a_job_counts_its_phases_and_an_update() {
     let web = live.state.job_status("web").unwrap();
     assert_eq!(
         (web.version, web.rollout),
-        (2, Some(Rollout { done: 0, total: 3, failed_task: None, is_held: false }))
+        (
+            2,
+            Some(Rollout {
+                done: 0,
+                total: 3,
+                failed_task: None,
+                is_held: false,
+                needs_promotion: false
+            })
+        )
     );
     live.place(50, "web/1", 0);
     live.see(60, "web/1", Seen::Started);
     let web = live.state.job_status("web").unwrap();
-    assert_eq!(web.rollout, Some(Rollout { done: 1, total: 3, failed_task: None, is_held: false }));
+    assert_eq!(
+        web.rollout,
+        Some(Rollout {
+            done: 1,
+            total: 3,
+            failed_task: None,
+            is_held: false,
+            needs_promotion: false
+        })
+    );
     live.run(70, Op::Kill { job: "web".to_owned(), indexes: None });
     assert_eq!(live.state.task_status("web/0").unwrap().last_cause.as_deref(), Some("killed"));
     live.see(80, "web/0", Seen::Exited(ExitCause::Stopped));

@@ -204,6 +204,7 @@ impl<'a> Replay<'a> {
                 | What::Machine { .. }
                 | What::Submitted { .. }
                 | What::Updated { .. }
+                | What::Scaled { .. }
                 | What::Ended { .. }
                 | What::Restored { .. } => {}
             }
@@ -327,7 +328,9 @@ impl<'a> Replay<'a> {
                 let reservations: Vec<_> = reservations.collect();
                 (!reservations.is_empty()).then_some(Op::Reserve { reservations })
             }
-            Op::Expire | Op::Adopt { .. } => Some(op.clone()),
+            Op::Expire | Op::Adopt { .. } | Op::SetLimits { .. } | Op::Release { .. } => {
+                Some(op.clone())
+            }
             _ => None,
         }
     }

@@ -1,0 +1,105 @@
+//! Canaries, updates that are given up, and the history of a job.
+
+use cell::live::{Op, ReleaseStep, State};
+use serde_json::{Value, json};
+
+use crate::local::Local;
+
+fn web(command: &str) -> Value {
+    json!({ "count": 5, "run": { "command": [command], "canary": 1, "give_up_seconds": 30, "healthy_seconds": 1 } })
+}
+
+fn running() -> Local {
+    let mut local = Local::newest();
+    local.apply("web", web("one")).expect("admitted");
+    local.run_ms(5_000);
+    local
+}
+
+fn starts(local: &Local) -> Vec<u32> {
+    local.job("web").tasks.iter().map(|task| task.placed_count).collect()
+}
+
+fn step(step: ReleaseStep) -> Op {
+    Op::Release { job: "web".to_owned(), step }
+}
+
+#[test]
+fn a_good_canary_waits_for_its_promotion_however_long() {
+    let mut local = running();
+    assert!(local.ask(step(ReleaseStep::Promote)).is_err());
+    local.apply("web", web("two")).unwrap();
+    local.run_ms(60_000);
+    // One failed check is no reason to give up, although the update began long ago.
+    for healthy in [false, true] {
+        local.happens("web", 0..1, &borglet_agent::TaskEvent::Health { healthy });
+        local.run_ms(5_000);
+    }
+    assert_eq!(starts(&local), [2, 1, 1, 1, 1]);
+    local.ask(step(ReleaseStep::Promote)).unwrap();
+    local.run_ms(60_000);
+    assert_eq!((starts(&local), local.job("web").version), (vec![2; 5], 2));
+    assert_eq!(local.master.core.state().trials().count(), 0);
+}
+
+#[test]
+fn a_bad_canary_is_taken_back_and_the_other_tasks_never_notice() {
+    let mut local = running();
+    local.apply("web", web("sick")).unwrap();
+    local.run_ms(60_000);
+    assert_eq!(local.job("web").spec.run.command, ["one"]);
+    assert_eq!((starts(&local), local.count("web", "running")), (vec![3, 1, 1, 1, 1], 5));
+}
+
+#[test]
+fn giving_up_passes_over_versions_that_were_only_tried() {
+    let mut local = running();
+    for command in ["two", "sick"] {
+        local.apply("web", web(command)).unwrap();
+        local.run_ms(10_000);
+    }
+    local.run_ms(80_000);
+    assert_eq!(local.job("web").spec.run.command, ["one"]);
+    assert_eq!(local.count("web", "running"), 5);
+}
+
+#[test]
+fn the_files_from_before_take_a_canary_back_without_a_promotion() {
+    let mut local = running();
+    for command in ["two", "one"] {
+        local.apply("web", web(command)).unwrap();
+        local.run_ms(10_000);
+    }
+    assert_eq!(starts(&local), [3, 1, 1, 1, 1]);
+}
+
+#[test]
+fn an_undo_takes_back_a_release_and_no_scaling() {
+    let mut local = running();
+    local.apply("web", web("two")).unwrap();
+    local.apply("web", web("three")).unwrap();
+    let scale = |count| Op::Scale { job: "web".to_owned(), count, why: String::new() };
+    let steps = [
+        (scale(7), (3, "three", 7)),
+        (step(ReleaseStep::BackTo(1)), (4, "one", 7)),
+        (scale(2), (4, "one", 2)),
+        (Op::Undo { job: "web".to_owned() }, (5, "three", 2)),
+    ];
+    for (op, expected) in steps {
+        local.ask(op).unwrap();
+        let job = local.job("web");
+        assert_eq!((job.version, &*job.spec.run.command[0], job.spec.count), expected);
+    }
+}
+
+#[test]
+fn a_history_has_ten_specs_and_is_saved() {
+    let mut local = Local::newest();
+    for number in 1..=12 {
+        local.apply("web", json!({ "run": { "command": [number.to_string()] } })).unwrap();
+    }
+    assert!(local.ask(step(ReleaseStep::BackTo(2))).is_err());
+    let saved = State::from_bytes(&local.master.core.state().to_bytes()).unwrap();
+    let versions = saved.versions(saved.slot_named("web").unwrap()).versions;
+    assert!(versions.iter().map(|it| it.version).eq(3..=12));
+}
