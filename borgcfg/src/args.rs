@@ -3,7 +3,7 @@
 use clap::{Parser, Subcommand};
 
 use crate::command::{
-    apply, capabilities, change, completions, dev, events, exec, file, fits, history, logs,
+    apply, capabilities, change, completions, dev, events, exec, file, fits, history, import, logs,
     machines, members, quota, render, replicas, restart, scale, schema, security, services,
     settings, status, top, wait_for, why,
 };
@@ -64,6 +64,10 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg diff shop/
     Diff(apply::DiffArgs),
+    /// Write job files for what another system runs
+    ///
+    /// Example: borgcfg import compose compose.yaml
+    Import(import::ImportArgs),
     /// Wait until jobs run well, have finished, or are gone; fail once that cannot happen any more
     ///
     /// Example: borgcfg wait web --for updated

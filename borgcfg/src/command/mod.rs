@@ -14,6 +14,7 @@ pub(crate) mod exec;
 pub(crate) mod file;
 pub(crate) mod fits;
 pub(crate) mod history;
+pub(crate) mod import;
 pub(crate) mod invite;
 pub(crate) mod logs;
 pub(crate) mod machines;
@@ -79,6 +80,7 @@ pub(crate) async fn run(
         Command::Revoke(args) => members::revoke(args, options, client).await,
         Command::Security(args) => security::run(&args, options, client).await,
         Command::Completions(args) => completions::run(&args, options).await,
+        Command::Import(args) => import::run(args, options),
         Command::Schema(args) => schema::run(&args),
         Command::Render(args) => render::run(&args).await,
     }

@@ -168,3 +168,24 @@ fn wrong_services_and_targets_are_named_by_file_line_and_field() {
     }
     cell.borgcfg(&["status", "web"]).failure(1);
 }
+
+#[test]
+fn an_import_writes_nothing_impossible_and_replaces_no_edited_file() {
+    let cell = Cell::alone();
+    let file = cell.file(
+        "compose.yaml",
+        "name: shop\nservices:\n  db:\n    image: db\n    volumes: [./data:/data]\n",
+    );
+    let out = file.replace("compose.yaml", "jobs");
+    let import = |more: &[&str]| {
+        cell.borgcfg(
+            &[&["import", "compose", &file, "--out", &out, "--ram", "1GiB"], more].concat(),
+        )
+    };
+    let said = import(&[]).failure(2);
+    assert!(said.contains("compose.yaml:5: services.db.volumes"), "{said}");
+    assert!(!std::path::Path::new(&out).exists());
+    assert!(import(&["--drop-volumes"]).out().contains("wrote 1 job file"));
+    cell.file("jobs/shop-db.yaml", WEB);
+    assert!(import(&["--drop-volumes"]).failure(1).contains("--force"));
+}

@@ -11,6 +11,7 @@ mod cell;
 mod conformance;
 mod containerd;
 mod dev;
+mod from_compose;
 mod guest;
 mod kept;
 mod limits;

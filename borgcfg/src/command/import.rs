@@ -1,0 +1,135 @@
+//! `import compose`: writes job files for a Compose project, and says what became of each field.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use cell::{Bytes, MilliCpu};
+use clap::{Args, Subcommand};
+use compose::{Finding, JobFile, Level};
+use serde::Serialize;
+
+use crate::failure::Failure;
+use crate::options::Options;
+use crate::output::{answer, note};
+use crate::show;
+
+#[derive(Args, Debug)]
+pub(crate) struct ImportArgs {
+    #[command(subcommand)]
+    from: Source,
+}
+
+#[derive(Debug, Subcommand)]
+enum Source {
+    /// Write a job file for each service of a Compose project; nothing is submitted
+    ///
+    /// Example: borgcfg import compose examples/compose/compose.yaml
+    Compose(ComposeArgs),
+}
+
+#[derive(Args, Debug)]
+struct ComposeArgs {
+    /// Compose files, later ones overriding earlier ones, or their folder [default: the working directory]
+    #[arg(value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Folder for the job files [default: the project's name]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Name of the project, with which the names of its jobs begin [default: as Compose finds it]
+    #[arg(long, value_name = "NAME")]
+    project: Option<String>,
+    /// Profile that is active; may be repeated
+    #[arg(long, value_name = "NAME")]
+    profile: Vec<String>,
+    /// File with variables for the Compose files; may be repeated [default: the project's .env]
+    #[arg(long, value_name = "FILE")]
+    env_file: Vec<PathBuf>,
+    /// Priority of the jobs; from 100 on they need quota
+    #[arg(long, value_name = "NUMBER", default_value_t = 50)]
+    priority: u16,
+    /// CPU limit of services that state none
+    #[arg(long, value_name = "CORES", value_parser = MilliCpu::parse)]
+    cpu: Option<MilliCpu>,
+    /// RAM limit of services that state none
+    #[arg(long, value_name = "BYTES", value_parser = Bytes::parse)]
+    ram: Option<Bytes>,
+    /// Leave out the volumes that a cell cannot have, for a trial
+    #[arg(long)]
+    drop_volumes: bool,
+    /// Write the files although some fields are impossible in a cell
+    #[arg(long)]
+    lenient: bool,
+    /// Replace job files that are there and differ
+    #[arg(long)]
+    force: bool,
+}
+
+/// Answer in JSON.
+#[derive(Debug, Serialize)]
+struct Written {
+    project: String,
+    files: Vec<PathBuf>,
+    findings: Vec<Finding>,
+}
+
+pub(crate) fn run(
+    ImportArgs { from: Source::Compose(args) }: ImportArgs,
+    options: &Options,
+) -> Result<(), Failure> {
+    let variables = std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let imported = compose::import(&compose::Options {
+        files: args.files,
+        project: args.project,
+        profiles: args.profile,
+        env_files: args.env_file,
+        environment: variables.collect(),
+        user: options.user()?.to_owned(),
+        priority: args.priority,
+        cpu: args.cpu,
+        ram: args.ram,
+        drops_volumes: args.drop_volumes,
+    });
+    let compose::Imported { project, jobs, findings } =
+        imported.map_err(|it| Failure::BadInput(it.to_string()))?;
+    let impossible: Vec<&Finding> =
+        findings.iter().filter(|it| it.level == Level::Impossible).collect();
+    if let Some((last, others)) = impossible.split_last().filter(|_| !args.lenient) {
+        others.iter().for_each(|it| note(&it.to_string()));
+        return Err(Failure::BadInput(format!("{last}; nothing was written")));
+    }
+    let folder = args.out.unwrap_or_else(|| PathBuf::from(&project));
+    let files = write(&folder, &jobs, args.force)?;
+    answer(
+        options.json,
+        &Written { project, files, findings },
+        |Written { project, files, findings }| {
+            let lines: String =
+                findings.iter().map(|it| format!("{:<10} {it}\n", it.level.to_string())).collect();
+            let (count, folder) = (show::count(files.len(), "job file"), folder.display());
+            format!("{lines}wrote {count}; next: borgcfg apply {folder} --group {project} --plan")
+        },
+    )
+}
+
+/// Writes the files closed to other users, since they may hold passwords. Edited ones are replaced only by force.
+fn write(folder: &Path, jobs: &[JobFile], replaces: bool) -> Result<Vec<PathBuf>, Failure> {
+    let path = |job: &JobFile| folder.join(format!("{}.yaml", job.name));
+    let differs = |job: &&JobFile| fs::read(path(job)).is_ok_and(|old| old != job.text.as_bytes());
+    if let Some(job) = jobs.iter().find(differs).filter(|_| !replaces) {
+        let problem = "is there and differs; --force replaces it, --out names another folder";
+        return Err(Failure::Failed(format!("{}: {problem}", path(job).display())));
+    }
+    let write = |job: &JobFile| -> io::Result<PathBuf> {
+        fs::create_dir_all(folder)?;
+        let mut file = tempfile::NamedTempFile::new_in(folder)?;
+        file.write_all(job.text.as_bytes())?;
+        file.persist(path(job))?;
+        Ok(path(job))
+    };
+    let written = jobs.iter().map(write).collect::<io::Result<_>>();
+    written.map_err(|error| {
+        Failure::Failed(format!("{}: cannot write job files: {error}", folder.display()))
+    })
+}

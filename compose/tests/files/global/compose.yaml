@@ -1,0 +1,7 @@
+services:
+  collector:
+    image: collector
+    network_mode: host
+    restart: always
+    deploy:
+      mode: global

@@ -1,0 +1,4 @@
+services:
+  invoices:
+    image: invoices:${TAG}
+    expose: [7000]

@@ -1,0 +1,7 @@
+services:
+  router:
+    image: router
+    privileged: true
+    volumes:
+      - /var/run/docker.sock:/var/run/docker.sock:ro
+      - ./certificates:/certificates
