@@ -12,17 +12,23 @@
 //! 4. `horizontal` puts these together, and remembers what they need.
 //!
 //! Limits follow the rules of Autopilot, in `vertical`.
+//!
+//! Replays can choose two other rules: Autopilot's for the number, in `peak_count`, and Kubernetes' for limits, in `vpa`.
 
 mod horizontal;
 mod pace;
+mod peak_count;
 mod proposal;
 mod sample;
 mod vertical;
+mod vpa;
 
 pub use horizontal::{Behaviour, Scaler, Verdict};
 pub use pace::{Aged, Bounds, Held, Pace, Rule, Select, Step, Window, doubled, limit, steady};
+pub use peak_count::PeakCount;
 pub use proposal::{
     Proposal, Task, Unknown, Use, by_average, by_share, by_value, by_value_per_task, of_all,
 };
 pub use sample::{Patience, Seen, classify};
 pub use vertical::{Recommender, Statistic, after_out_of_memory};
+pub use vpa::Vpa;

@@ -594,3 +594,32 @@ fn a_replay_report_is_the_same_on_any_number_of_threads_and_can_be_verified() {
     fs::write(folder.join("one/results.csv"), "changed").unwrap();
     assert_eq!(experiments(folder, &["verify", "one"]).status.code(), Some(1));
 }
+
+#[test]
+fn an_autoscaled_replay_has_its_table_and_is_the_same_on_any_number_of_threads() {
+    let workplace = tempfile::tempdir().unwrap();
+    let folder = workplace.path();
+    recording(folder);
+    let [one, two] = ["1", "2"].map(|threads| {
+        let line = "replay --trace google-2011:events --seeds 1 --warm-up 0s --reclaim medium";
+        let mut arguments: Vec<&str> = line.split(' ').collect();
+        arguments.extend([
+            "--scale",
+            "--auto-limits=vpa",
+            "--quiet",
+            "--out",
+            threads,
+            "--threads",
+            threads,
+        ]);
+        assert!(succeeds(&experiments(folder, &arguments)).contains("machines saved"));
+        fs::read_to_string(folder.join(threads).join("results.json")).unwrap()
+    });
+    assert!(one == two && one.contains("shortages_per_task_day"));
+    let page = fs::read_to_string(folder.join("1/index.html")).unwrap();
+    for part in ["--scale hpa", "--auto-limits vpa", "relative slack", "Reservations follow use"] {
+        assert!(page.contains(part), "{part} is not on the page");
+    }
+    assert!(!page.contains("--accounting"));
+    assert!(succeeds(&experiments(folder, &["verify", "1"])).contains("all the same"));
+}

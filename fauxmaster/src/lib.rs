@@ -19,6 +19,7 @@
 //! - [`live`]: answers questions about a live cell from its cell file; [`live::virtual_cell`] runs
 //!   a whole cell under a virtual clock.
 //! - [`replay`]: options and tables of replays, which the crate `replay` runs.
+//! - [`autoscaling`]: options and tables of replays under the autoscaler.
 //! - [`work`]: what is replayed: a recorded history, or a synthetic one.
 //! - [`checkpoint`]: the state of a long replay in a file.
 //! - [`stats`]: differences of two policies, paired by trial.
@@ -30,6 +31,7 @@
 //! Source: Borg (EuroSys '15) §3.1 ("Fauxmaster"), §5.1 (cell compaction).
 
 pub mod args;
+pub mod autoscaling;
 pub mod checkpoint;
 pub mod cli;
 pub mod kube;

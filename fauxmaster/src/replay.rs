@@ -10,7 +10,8 @@ use clap::{Args, ValueEnum};
 use jiff::SignedDuration;
 use replay::what_if::{self, Factor};
 use replay::{
-    AfterEviction, Away, BackOff, BandReport, NeverRan, Options, Point, Quantiles, Report,
+    AfterEviction, Autoscaling, Away, BackOff, BandReport, NeverRan, Options, Point, Quantiles,
+    Report,
 };
 use scheduler::{Accounting, Policy};
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,7 @@ use traces::ReadOptions;
 use traces::history::HistoryOptions;
 use traces::sample::Sample;
 
+use crate::autoscaling::{LimitsName, ScaleName, of_autoscaled};
 use crate::work::Work;
 
 /// Effect of an eviction on the work of a task.
@@ -97,6 +99,14 @@ pub struct ReplayArgs {
     #[arg(long, value_enum, conflicts_with = "accounting")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaim: Option<ReclaimName>,
+    /// Let the number of each production job's tasks follow its use of CPU, and compare with the jobs as submitted.
+    #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "hpa")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scale: Option<ScaleName>,
+    /// Let each job's limits follow what its tasks use, and compare with the limits as submitted.
+    #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "autopilot")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_limits: Option<LimitsName>,
     /// Change the work that arrives: 1.2 is a fifth more, 0.5 half as much, drawn by whole jobs.
     #[arg(long, value_name = "FACTOR")]
     pub load: Option<FactorArg>,
@@ -157,10 +167,21 @@ impl ReplayArgs {
                 max_us: master.back_off_max_ms * 1000,
             }),
             away,
+            autoscaling: self.autoscaling(),
             warm_up_us: self.warm_up.micros(),
             sample_every_us: self.sample_every.micros(),
             ..Options::new(policy, accounting)
         })
+    }
+
+    /// Returns the rules of the autoscaler; `None` if the jobs stay as submitted.
+    #[must_use]
+    pub fn autoscaling(&self) -> Option<Autoscaling> {
+        let rules = Autoscaling {
+            scale: self.scale.map(Into::into),
+            limits: self.auto_limits.map(Into::into),
+        };
+        (rules != Autoscaling::default()).then_some(rules)
     }
 
     /// Returns what the options change about the recorded work, as written on the command line.
@@ -172,6 +193,8 @@ impl ReplayArgs {
                 changes += &format!(" {option} {value}");
             }
         };
+        add("--scale", self.scale.and_then(written));
+        add("--auto-limits", self.auto_limits.and_then(written));
         add("--load", self.load.map(|load| load.to_string()));
         add("--machines-fail", self.machines_fail.map(|factor| factor.to_string()));
         add("--cells", self.cells.map(|count| count.to_string()));
@@ -193,7 +216,7 @@ impl ReplayArgs {
         let of = HistoryOptions {
             until_us: self.until_us(),
             follows_parents: self.children == ChildrenName::Follow,
-            reads_usage: self.reclaim.is_some(),
+            reads_usage: self.reclaim.is_some() || self.autoscaling().is_some(),
         };
         let work = Work::read(trace, options, of)?;
         let (begin_us, end_us) = work.window_us();
@@ -207,6 +230,10 @@ impl ReplayArgs {
                 self.warm_up,
                 TimeArg(Duration::from_secs((end_us - begin_us) / 1_000_000))
             );
+        }
+        let last_window_us = end_us - end_us % Autoscaling::EVERY_US;
+        if self.autoscaling().is_some() && last_window_us <= begin_us + self.warm_up.micros() {
+            bail!("--scale and --auto-limits need five minutes after --warm-up {}", self.warm_up);
         }
         Ok(work)
     }
@@ -223,6 +250,11 @@ impl ReplayArgs {
             what_if::split_into_cells(&mut work.recording, cell_count, seed);
         }
     }
+}
+
+/// Returns a choice as written on the command line.
+fn written(choice: impl ValueEnum) -> Option<String> {
+    Some(choice.to_possible_value()?.get_name().to_owned())
 }
 
 /// A factor as written on the command line: `1.2` or `2x`.
@@ -408,7 +440,10 @@ pub fn of_replay(report: &Report) -> String {
          requests of running tasks over capacity: CPU {cpu}, memory {memory}; the policy placed {placed} of \
          the running CPU\n{shortages}\
          {begun} submissions: {ended} ended, {running} run, {waiting} wait, {held} are held back or wait \
-         for a machine of their own",
+         for a machine of their own{autoscaled}",
+        autoscaled = report
+            .autoscaling
+            .map_or(String::new(), |both| format!("\n{}", of_autoscaled("figure", &both))),
         policy = report.policy,
         accounting = match report.accounting {
             "usage" => "reservations that follow usage",

@@ -3,7 +3,10 @@
 use anyhow::{Context, bail};
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
-use replay::{Options, Paused, Report, Stretches, Unbalanced, Watch, Whole, replay_in_stretches};
+use replay::{
+    Options, Paused, Report, Stretches, Unbalanced, Watch, Whole, replay_autoscaled,
+    replay_in_stretches,
+};
 use traces::ReadOptions;
 use traces::history::{History, HistoryOptions};
 
@@ -72,7 +75,7 @@ impl Work {
     }
 
     /// Replays the work under a policy. With `pauses`, the observer now and then gets a state from
-    /// which the replay can go on, as `paused`.
+    /// which the replay can go on, as `paused`. A replay under the autoscaler has no such states, and begins anew.
     ///
     /// # Errors
     /// If tasks were lost or counted twice, which would be an error of this program.
@@ -83,6 +86,11 @@ impl Work {
         pauses: bool,
         paused: Option<Paused>,
     ) -> Result<Report, Unbalanced> {
+        if options.autoscaling.is_some() {
+            let (mut first, mut second) =
+                (self.stretches(false, None), self.stretches(false, None));
+            return replay_autoscaled([first.as_mut(), second.as_mut()], options, watch);
+        }
         let mut stretches = self.stretches(pauses, paused.as_ref());
         replay_in_stretches(stretches.as_mut(), options, watch, paused)
     }

@@ -485,3 +485,12 @@ fn a_replay_of_nothing_or_with_odd_times_is_refused() {
     let trace = format!("google-2011:{}", folder.path().display());
     is_refused(&["replay", "--trace", &trace], &["all events come after time 0", "first part"]);
 }
+
+#[test]
+fn an_autoscaled_replay_is_neither_saved_nor_written_down() {
+    for option in ["--scale", "--auto-limits"] {
+        is_refused(&["replay", option, "--checkpoint", "state"], &[option, "--checkpoint"]);
+        is_refused(&["replay", option, "--events", "events"], &[option, "--events"]);
+        is_refused(&["replay", option, "--recorded"], &[option, "--recorded"]);
+    }
+}

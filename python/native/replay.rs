@@ -127,6 +127,10 @@ pub(crate) fn replay(
             replayed(&shape, &work, options, &of_worker, None)
         })?;
     };
+    // The function would be asked by two replays in turn, and its clock follows only one.
+    if shape.replay.autoscaling().is_some() {
+        return Err(wrong(anyhow::anyhow!("--scale and --auto-limits need a built-in policy")));
+    }
     let policy = wish.policy(&judge);
     let options = shape.replay.options(policy, shape.policy.accounting()).map_err(wrong)?;
     let of_worker = shape.clone();

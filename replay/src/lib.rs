@@ -6,6 +6,7 @@
 //! [`scheduler::Session`]. The same input gives the same report on any machine.
 //!
 //! - `engine`: the events, in their order, and what follows from each for tasks and machines.
+//! - `engine::autoscale`: limits and numbers of tasks that the autoscaler sets.
 //! - `due`: events that follow from running, by their time.
 //! - `progress`: a task's way through its acts.
 //! - `tally`: counts and integrals by band.
@@ -34,6 +35,9 @@ mod usage;
 mod waits;
 pub mod what_if;
 
+pub use engine::autoscale::{
+    Autoscaled, Autoscaling, Efficiency, LimitsRule, ScaleRule, replay_autoscaled,
+};
 pub use engine::{Paused, Stretch, Stretches, Watch, Whole, replay, replay_in_stretches};
 pub use options::{AfterEviction, Away, BackOff, NeverRan, Options};
 pub use progress::Progress;

@@ -1,7 +1,9 @@
 //! The options of a replay.
 
 use cell::live::estimate::Estimator;
-use scheduler::{Accounting, Policy, QueueOrder, Speed};
+use scheduler::{Accounting, PassOptions, Policy, QueueOrder, Speed};
+
+use crate::Autoscaling;
 
 /// Effect of an eviction on the work of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +74,8 @@ pub struct Options {
     /// How reservations follow the tasks' usage. The accounting has to be [`Accounting::Recorded`].
     /// `None`: they are what the accounting says.
     pub reclaim: Option<Estimator>,
+    /// Rules of the autoscaler, for [`crate::replay_autoscaled`]. `None` for any other replay.
+    pub autoscaling: Option<Autoscaling>,
     /// Whether there is always room: every task gets a place in the next pass, and no policy takes
     /// part.
     pub is_unlimited: bool,
@@ -105,10 +109,22 @@ impl Options {
             never_ran: NeverRan::Hold,
             back_off: None,
             reclaim: None,
+            autoscaling: None,
             is_unlimited: false,
             away: None,
             warm_up_us: Self::WARM_UP_US,
             sample_every_us: Self::SAMPLE_EVERY_US,
+        }
+    }
+
+    /// Returns the options of the scheduler's passes.
+    pub(crate) fn of_passes<'a>(&self) -> PassOptions<'a> {
+        PassOptions {
+            policy: self.policy.clone(),
+            queue: self.queue,
+            seed: self.seed,
+            speed: self.speed,
+            pending_limit: None,
         }
     }
 

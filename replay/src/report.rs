@@ -10,6 +10,7 @@ use traces::sample::{
     ByBand, EventCounts, MachinesUp, NotUp, OverCapacity, Pair, ProjectUnits, Sample, Share, Spread,
 };
 
+use crate::Autoscaled;
 use crate::options::{AfterEviction, Options};
 use crate::tally::{Counts, Integral, Load, Tally};
 use crate::waits::Waits;
@@ -92,6 +93,9 @@ pub struct Report {
     /// memory than it has. Only if reservations follow usage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_shortages: Option<u64>,
+    /// Figures beside those of the same work as submitted. Only under the autoscaler.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub autoscaling: Option<Autoscaled>,
     /// Tasks at the end.
     pub tasks: TaskCounts,
     /// The state at regular times.
@@ -344,6 +348,7 @@ pub(crate) fn report(
             sum(|tally| tally.ran.milli_cpu_us),
         ),
         bands: bands.map(|band| of_band(band, &tallies[band], largest.unwrap_or(1))).collect(),
+        autoscaling: None,
         memory_shortages,
         tasks,
         samples,
@@ -392,7 +397,7 @@ fn share(amount: u64, largest: u64) -> Share {
 }
 
 /// Returns `part / whole`, or 0 if the whole is 0.
-fn ratio(part: u128, whole: u128) -> f64 {
+pub(crate) fn ratio(part: u128, whole: u128) -> f64 {
     if whole == 0 { 0.0 } else { wide(part) / wide(whole) }
 }
 

@@ -205,7 +205,7 @@ pub fn replay(flags: ReplayFlags, report: &ReportArgs) -> anyhow::Result<()> {
     let seconds = write(out, outputs, manifest, began, |manifest, folder| {
         replay::page::page(&results, &figures, manifest, folder)
     })?;
-    answer(*json, &results, || replay_summary(&results, out, seconds))
+    answer(*json, &results, || replay_summary(&results, &run.flags.replay, out, seconds))
 }
 
 /// Adds page and manifest to the files of a report, and writes them all. Returns the duration of the

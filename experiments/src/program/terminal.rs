@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use ::terminal::Table;
 use anyhow::Context;
+use fauxmaster::autoscaling::{caveats, of_autoscaled};
+use fauxmaster::replay::ReplayArgs;
 use indicatif::{HumanDuration, ProgressBar, ProgressState, ProgressStyle};
 
 use crate::answer::detail_of;
@@ -168,7 +170,12 @@ pub(crate) fn gpu_summary(results: &GpuResults, out: &Path, seconds: f64) -> Str
 }
 
 /// Writes the summary of the replay experiment.
-pub(crate) fn replay_summary(results: &ReplayResults, out: &Path, seconds: f64) -> String {
+pub(crate) fn replay_summary(
+    results: &ReplayResults,
+    args: &ReplayArgs,
+    out: &Path,
+    seconds: f64,
+) -> String {
     let mut shown = ::terminal::table([
         "band",
         "policy",
@@ -194,6 +201,13 @@ pub(crate) fn replay_summary(results: &ReplayResults, out: &Path, seconds: f64) 
             ]);
         }
     }
+    let mut parts = vec![shown.to_string()];
+    for report in &results.rows {
+        parts.extend(report.autoscaling.map(|both| of_autoscaled(&report.policy, &both)));
+    }
+    let accounting = results.rows.first().map_or("", |report| report.accounting);
+    parts.extend(caveats(args, accounting).into_iter().map(str::to_owned));
+    let shown = parts.join("\n");
     format!(
         "{shown}\n\nWith the recorded arrivals; {} for the intervals, {} s; the page: {}\n",
         number::counted(results.draw_count, "draw"),

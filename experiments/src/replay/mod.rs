@@ -8,6 +8,7 @@
 //! many jobs, with replacement: one trace is one sample, however many tasks it has. All policies get
 //! the same draws.
 
+mod autoscaling;
 pub mod output;
 pub mod page;
 pub mod results;

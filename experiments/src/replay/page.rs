@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::ReplayFlags;
+use super::autoscaling::AutoscalingView;
 use super::results::{Measure, ReplayResults};
 use crate::manifest::Manifest;
 use crate::number;
@@ -24,6 +25,7 @@ struct Context<'a> {
     style: String,
     results: &'a ReplayResults,
     policies: Vec<PolicyView<'a>>,
+    autoscaling: Option<AutoscalingView>,
     bands: Vec<BandView<'a>>,
     differences: Vec<DifferenceView<'a>>,
     figures: BTreeMap<&'a str, &'a str>,
@@ -169,6 +171,7 @@ pub fn page(
     let context = Context {
         style: format!("{}\n{STYLE}", colour_variables()),
         policies: policies.collect(),
+        autoscaling: AutoscalingView::of(&manifest.flags.replay, &results.rows),
         bands: bands.collect(),
         differences: differences.collect(),
         figures: figures.iter().map(|figure| (figure.name.as_str(), figure.svg.as_str())).collect(),
@@ -202,7 +205,10 @@ pub fn time(count: u64, seconds: Option<f64>) -> String {
 /// Returns the command that reproduces the report, with every flag that decides its results.
 fn command(flags: &ReplayFlags, folder: &str) -> String {
     let mut command = "experiments replay".to_owned();
-    let Ok(Value::Object(flags)) = serde_json::to_value(flags) else { return command };
+    let follows_use = flags.replay.reclaim.is_some();
+    let Ok(Value::Object(mut flags)) = serde_json::to_value(flags) else { return command };
+    // The command line refuses --accounting beside --reclaim.
+    flags.retain(|name, _| !(follows_use && name == "accounting"));
     for (name, value) in flags {
         let text = match value {
             Value::Null | Value::Bool(false) => continue,

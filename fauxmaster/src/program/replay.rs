@@ -24,6 +24,7 @@ use traces::{Doctor, ReadOptions};
 use super::NAME;
 use crate::QueueChoice;
 use crate::args::PolicyArgs;
+use crate::autoscaling::caveats;
 use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
 use crate::kube;
@@ -52,14 +53,15 @@ pub(crate) struct Arguments {
     /// Apply every row as it was recorded, without a scheduler, and describe the cell at each hour.
     #[arg(long, conflicts_with_all = [
         "policy", "accounting", "usage_ratio", "load", "cells", "machines_fail", "master_away", "reclaim", "back_off",
+        "scale", "auto_limits",
     ])]
     recorded: bool,
     /// Write what happens to this folder, as tables that `--trace google-2011:DIR` reads.
-    #[arg(long, value_name = "DIR", conflicts_with = "recorded")]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["recorded", "scale", "auto_limits"])]
     events: Option<PathBuf>,
     /// Save the state to this file about every minute, and go on from it if it is there. The file is
     /// removed at the end.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["recorded", "events"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["recorded", "events", "scale", "auto_limits"])]
     checkpoint: Option<PathBuf>,
     /// Print JSON instead of tables.
     #[arg(long)]
@@ -135,6 +137,9 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         false => format!("changed by{changes}\n{}", of_replay(&report)),
     };
     say(NAME, &text);
+    if !args.json {
+        caveats(&args.replay, report.accounting).into_iter().for_each(|line| say(NAME, line));
+    }
     match checkpoint {
         Some(checkpoint) if !is_interrupted => checkpoint.remove()?,
         Some(checkpoint) if checkpoint.is_written() => {

@@ -73,7 +73,7 @@ def replay(
 
     `options` are those of `fauxmaster replay --help`, with `_` for `-`: `after_eviction`, `never_ran`,
     `children`, `back_off`, `reclaim`, `load`, `cells`, `machines_fail`, `pass_every`, `master_away`,
-    `warm_up` and `sample_every`.
+    `warm_up` and `sample_every`; with a built-in policy also `scale` and `auto_limits`.
 
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """

@@ -135,6 +135,7 @@ impl<'a, 'w> Engine<'a, 'w> {
                 load: Load { count: 1, milli_cpu: task.limit.cpu.0, bytes: task.limit.ram.0 },
                 arrived_us: record.began_us,
                 is_changed: false,
+                is_spare: false,
                 failure_count: 0,
                 reserved: [0; 2],
             });

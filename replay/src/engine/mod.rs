@@ -4,6 +4,7 @@
 //! join or change, updates of tasks, submissions, a scheduling pass. So an end and a start in one
 //! instant never overlap.
 
+pub(crate) mod autoscale;
 mod begin;
 mod machines;
 mod passes;

@@ -15,11 +15,14 @@ use crate::usage::{self, WINDOW_US};
 use crate::what_if;
 
 impl Engine<'_, '_> {
-    /// Returns the time of the next comparison; `u64::MAX` if reservations are a fixed share.
+    /// Returns the time of the next comparison; `u64::MAX` if reservations are a fixed share, or if the
+    /// autoscaler's windows bring the comparisons.
     pub(super) fn next_review(&self) -> u64 {
         match self.options.reclaim {
-            Some(_) => (self.now_us / WINDOW_US + 1) * WINDOW_US,
-            None => u64::MAX,
+            Some(_) if self.options.autoscaling.is_none() => {
+                (self.now_us / WINDOW_US + 1) * WINDOW_US
+            }
+            Some(_) | None => u64::MAX,
         }
     }
 
@@ -40,13 +43,18 @@ impl Engine<'_, '_> {
 
     /// Compares the usage of all running tasks with their reservations.
     pub(super) fn review(&mut self) {
+        // The five minutes up to now.
+        self.review_by(|engine, number| engine.usage_of(number, engine.now_us - 1));
+    }
+
+    /// Does so with the usage that the caller knows.
+    pub(super) fn review_by(&mut self, usage_of: impl Fn(&Self, TaskNumber) -> [u64; 2]) {
         let Some(estimator) = self.options.reclaim else { return };
         let mut used_on = vec![[0; 2]; self.is_up.len()];
         let mut has_risen: Vec<MachineId> = Vec::new();
         for number in self.running() {
             let Phase::Running { since, on } = self.tasks[number as usize].phase else { continue };
-            // The five minutes up to now.
-            let used = self.usage_of(number, self.now_us - 1);
+            let used = usage_of(self, number);
             let limit = self.limit_of(number);
             let machine = &mut used_on[on.index()];
             *machine = [machine[0] + used[0], machine[1] + used[1]];
@@ -123,16 +131,26 @@ impl Engine<'_, '_> {
         (0..).take(self.tasks.len()).filter(is_running).collect()
     }
 
-    fn limit_of(&self, number: TaskNumber) -> [u64; 2] {
+    pub(super) fn limit_of(&self, number: TaskNumber) -> [u64; 2] {
         let load = self.tasks[number as usize].load;
         [load.milli_cpu, load.bytes]
     }
 
     fn usage_of(&self, number: TaskNumber, at_us: u64) -> [u64; 2] {
+        self.demand_of(number, self.limit_of(number), at_us)
+    }
+
+    /// Returns the CPU and the memory that a task wants which was submitted with these limits.
+    pub(super) fn demand_of(
+        &self,
+        number: TaskNumber,
+        submitted: [u64; 2],
+        at_us: u64,
+    ) -> [u64; 2] {
         let key = self.history.lives[number as usize].key;
         let measured = self.history.usage.as_ref();
         measured
             .and_then(|usage| usage.of(what_if::original(key), at_us))
-            .unwrap_or_else(|| usage::of(self.options.seed, key, self.limit_of(number), at_us))
+            .unwrap_or_else(|| usage::of(self.options.seed, key, submitted, at_us))
     }
 }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use scheduler::PassOptions;
 use serde::{Deserialize, Serialize};
 use traces::history::{History, TaskNumber};
 
@@ -125,20 +124,15 @@ pub fn replay(
 /// As [`replay`].
 ///
 /// # Panics
-/// If the history has no stretch left.
+/// If the history has no stretch left, or the options ask for autoscaling.
 pub fn replay_in_stretches(
     stretches: &mut dyn Stretches,
     options: &Options,
     watch: &mut dyn Watch,
     mut paused: Option<Paused>,
 ) -> Result<Report, Unbalanced> {
-    let pass_options = PassOptions {
-        policy: options.policy.clone(),
-        queue: options.queue,
-        seed: options.seed,
-        speed: options.speed,
-        pending_limit: None,
-    };
+    assert!(options.autoscaling.is_none(), "autoscaling needs `replay_autoscaled`");
+    let pass_options = options.of_passes();
     let mut stretch = stretches.next(paused.as_mut()).expect("there is a first stretch");
     loop {
         let is_last = stretch.until_us >= stretch.history.end_us;
@@ -159,7 +153,7 @@ pub fn replay_in_stretches(
 }
 
 impl Engine<'_, '_> {
-    fn pause(self) -> Paused {
+    pub(super) fn pause(self) -> Paused {
         let is_running = |number: &TaskNumber| {
             matches!(self.tasks[*number as usize].phase, Phase::Running { .. })
         };

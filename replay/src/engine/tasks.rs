@@ -52,6 +52,9 @@ pub(super) struct Task {
     pub(super) arrived_us: u64,
     /// Whether the task got other limits or another priority since it last waited.
     pub(super) is_changed: bool,
+    /// Whether scaling took the task away: it is [`Phase::Between`] until it is needed. Such replays are not saved.
+    #[serde(skip)]
+    pub(super) is_spare: bool,
     /// Number of failures in a row.
     pub(super) failure_count: u32,
     /// CPU and memory that are reserved for the running task, if reservations follow usage.
@@ -83,6 +86,8 @@ pub(super) enum Stop {
     MachineLeft,
     /// Reservations on its machine rose above the capacity.
     OutOfRoom,
+    /// The task wanted more memory than the limit that the autoscaler gave it.
+    OutOfMemory,
 }
 
 impl Engine<'_, '_> {
@@ -213,7 +218,10 @@ impl Engine<'_, '_> {
             tally.placed -= task.load;
         }
         task.is_placed = false;
-        let is_evicted = matches!(why, Stop::Preempted | Stop::MachineLeft | Stop::OutOfRoom);
+        let is_evicted = matches!(
+            why,
+            Stop::Preempted | Stop::MachineLeft | Stop::OutOfRoom | Stop::OutOfMemory
+        );
         if is_evicted && self.options.after_eviction == AfterEviction::Restart {
             let lost_us = task.progress.lose();
             if is_warm {
@@ -228,6 +236,7 @@ impl Engine<'_, '_> {
                 Stop::Preempted => tally.counts.preempted += 1,
                 Stop::MachineLeft => tally.counts.machine_left += 1,
                 Stop::OutOfRoom => tally.counts.out_of_room += 1,
+                Stop::OutOfMemory => tally.counts.failed += 1,
             }
         }
         let ran_us = task.progress.ran_in_all_us;
@@ -322,6 +331,14 @@ impl Engine<'_, '_> {
     }
 
     pub(super) fn kill(&mut self, number: TaskNumber) {
+        if self.tasks[number as usize].phase != Phase::Gone {
+            self.take_away(number);
+            self.is_gone(number);
+        }
+    }
+
+    /// Ends a task's run or wait as a kill does. The caller gives it its next phase.
+    pub(super) fn take_away(&mut self, number: TaskNumber) {
         let id = self.id(number);
         let is_warm = self.is_warm();
         let warm_us = self.warm_us();
@@ -354,7 +371,6 @@ impl Engine<'_, '_> {
         if !matches!(task.phase, Phase::Absent | Phase::Between) {
             self.count(number, TaskEventKind::Kill, machine);
         }
-        self.is_gone(number);
     }
 
     /// Gives a task other limits or another priority: those of its version `to`.

@@ -170,7 +170,7 @@ fn share(tenths: u64) -> String {
     format!("{}.{}", tenths / 10, tenths % 10)
 }
 
-fn save(folder: &std::path::Path, table: &str, mut rows: Vec<(u64, String)>) {
+pub(crate) fn save(folder: &std::path::Path, table: &str, mut rows: Vec<(u64, String)>) {
     rows.sort_by_key(|(at, _)| *at); // stable
     let mut text = String::new();
     for (_, row) in rows {

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "tests")]
 
 mod acts_and_facts;
+mod autoscale;
 mod conservation;
 mod describe;
 mod stretches;
