@@ -39,7 +39,13 @@ pub(crate) enum Command {
     /// End every task and the proxy of a machine whose borglet is not running, and remove its control groups
     ///
     /// Example: borglet clean --data /var/lib/borglet
-    Clean(Place),
+    Clean {
+        #[command(flatten)]
+        place: Place,
+        /// Socket of the container runtime that runs images (CRI)
+        #[arg(long, value_name = "SOCKET", default_value = crate::container::SOCKET_DEFAULT)]
+        cri: PathBuf,
+    },
     /// Print the SHA-256 of a package (a tarball or a folder)
     ///
     /// Example: borglet hash tools.tar.gz

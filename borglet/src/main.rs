@@ -32,9 +32,11 @@
 //! - `enter`: runs commands inside containers, for users and health checks; `pty` makes terminals for
 //!   them.
 //! - `service`: the gRPC services for masters and users.
+//! - `clean`: ends what a borglet has left.
 //! - `config`: the command line.
 
 mod cgroup;
+mod clean;
 mod config;
 mod container;
 mod enter;
@@ -78,7 +80,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tonic::service::interceptor::InterceptedService;
 
-use crate::cgroup::{Hierarchy, Unusable};
+use crate::cgroup::Hierarchy;
 use crate::config::{Cli, Command, Place, RunArgs};
 use crate::container::{Cri, SOCKET_DEFAULT, Settings, Shim, Spares};
 use crate::folder::Folder;
@@ -122,7 +124,7 @@ fn main() -> ExitCode {
     let done = match &cli.command {
         Some(Command::Hash { path }) => packages::hash(path).map(|hash| say(&hash)),
         Some(Command::Proxy { folder }) => names::proxy::run(folder),
-        Some(Command::Clean(place)) => clean(place),
+        Some(Command::Clean { place, cri }) => clean::run(place, cri),
         None => match cli.run.check().and_then(|()| cli.run.place()) {
             Ok(place) => run(cli.run, place),
             Err(error) => return fail(&error, BAD_INPUT),
@@ -143,30 +145,6 @@ fn say(what: &str) {
 fn fail(error: &anyhow::Error, code: u8) -> ExitCode {
     eprintln!("borglet: {error:#}");
     ExitCode::from(code)
-}
-
-/// Ends every task of a machine and removes its control groups.
-fn clean(place: &Place) -> anyhow::Result<()> {
-    let machine = place.machine()?;
-    let folder = Folder::open(&place.data, &machine)?;
-    names::proxy::end(&place.data)?;
-    let opened = Hierarchy::open(&machine, place.cgroup_parent.as_deref());
-    let hierarchy = match opened {
-        // The borglet of this folder never started, because another borglet has its name: the
-        // control groups are that one's.
-        Err(Unusable::Taken(_)) if folder.records()?.is_empty() => return Ok(()),
-        opened => opened?,
-    };
-    for name in hierarchy.names()? {
-        let group = hierarchy.group(&name);
-        group.end()?;
-        container::remove_groups(&group)?;
-    }
-    hierarchy.remove()?;
-    for record in folder.records()? {
-        folder.forget(record.task.incarnation)?;
-    }
-    Ok(())
 }
 
 fn init(args: &RunArgs) -> anyhow::Result<PathBuf> {
@@ -243,6 +221,9 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
     let names = (!masters.is_empty() && !args.no_proxy).then(|| Names::open(&place.data));
     let names =
         names.transpose().context("cannot make the folders for hosts files and the proxy")?;
+    if names.is_none() {
+        names::proxy::end(&place.data).await;
+    }
     let surroundings = Host {
         hierarchy,
         spares,

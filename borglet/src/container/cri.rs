@@ -244,6 +244,21 @@ impl Cri {
         }
     }
 
+    /// Removes the pods of all tasks of the borglet with this folder.
+    pub(crate) async fn remove_all(&self, data: &Path) -> Result<(), String> {
+        let data = data.canonicalize().map_err(|error| error.to_string())?;
+        let is_own = |folder: &String| {
+            Path::new(folder).canonicalize().is_ok_and(|it| it.starts_with(&data))
+        };
+        let pods = self.pods([(MACHINE_LABEL.to_owned(), self.machine.clone())].into()).await;
+        for pod in pods.map_err(|status| self.words(&status))? {
+            if pod.annotations.get(FOLDER_ANNOTATION).is_some_and(is_own) {
+                self.remove_pod(pod.id).await.map_err(|status| self.words(&status))?;
+            }
+        }
+        Ok(())
+    }
+
     async fn pods(
         &self,
         labels: BTreeMap<String, String>,

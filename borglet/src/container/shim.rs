@@ -22,7 +22,7 @@ use super::{Contained, Containers, Found, Keep, Spare, oci};
 use crate::cgroup::Limits;
 
 /// Settings for all containers.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Settings {
     /// The path of `borglet-init`.
     pub init: PathBuf,

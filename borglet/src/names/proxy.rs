@@ -104,11 +104,8 @@ impl Proxy {
 }
 
 /// Ends the proxy of a borglet's folder, if one runs.
-pub(crate) fn end(data: &Path) -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let _ = runtime
-        .block_on(async { timeout(PATIENCE, Control::connect(&data.join(FOLDER), None)).await });
-    Ok(())
+pub(crate) async fn end(data: &Path) {
+    let _ = timeout(PATIENCE, Control::connect(&data.join(FOLDER), None)).await;
 }
 
 /// Makes this process the proxy of a folder.

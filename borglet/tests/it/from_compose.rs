@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::cell::{Cell, can, can_run, said, until};
+use crate::cell::{Cell, Machine, can, can_run, program, said, until};
 use crate::containerd::Containerd;
 use crate::load::{Load, enter};
 use crate::networks::{HOSTS, Networks};
@@ -65,7 +65,13 @@ fn the_shop_answers_while_a_machine_dies_a_release_rolls_and_the_service_doubles
     apply(&cell);
     assert_eq!(cell.wait("shop-web", "running").len(), 4);
     load.saw_only(&["We have 12 apples", "Today only: 12 apples"]);
-    networks.drop_packets(victim, false, false);
-    cell.wait_for_machines();
-    cell.borgcfg(&["kill", "shop-web", "shop-stock", "--wait"]).out();
+
+    // As `borgcfg dev down` does, while the tasks run.
+    cell.machines.iter_mut().for_each(Machine::kill);
+    for (machine, socket) in cell.machines.iter().zip(runtimes.iter().map(Containerd::socket)) {
+        let clean = ["clean", "--name", &machine.name, "--cri", &socket, "--data"];
+        said(Command::new(program("borglet")).args(clean).arg(&machine.data)).out();
+        let list = ["--address", &socket, "-n", "k8s.io", "containers", "list", "--quiet"];
+        assert_eq!(said(Command::new("ctr").args(list)).out(), "");
+    }
 }

@@ -107,6 +107,25 @@ fn limits_hold_without_root_and_tasks_are_found_again() {
 }
 
 #[test]
+fn a_task_finds_another_by_name_without_root() {
+    if !can_delegate() {
+        return;
+    }
+    let group = format!("named-{}", std::process::id());
+    let cell = start(&group, &["--task-address", "127.0.0.1"]);
+    cell.wait_for_newest_rules();
+    let serve = "cd /tmp; echo found > index.html; exec busybox httpd -f -p 127.0.0.1:$PORT_HTTP";
+    let mut web = once("web", &["sh", "-c", serve]);
+    web["container"] = serde_json::json!({ "ports": { "http": 0 } });
+    web["service"] = serde_json::json!({ "ports": { "http": 18_080 } });
+    cell.submit(&web);
+    let fetch = "until grep -q ' web$' /etc/hosts && busybox wget -qO- http://web:18080; do sleep 0.5; done";
+    cell.submit(&once("client", &["sh", "-c", fetch]));
+    cell.wait_until_it_says("client", "found");
+    std::fs::write(format!("/sys/fs/cgroup/{group}/cgroup.kill"), "1").unwrap();
+}
+
+#[test]
 fn a_service_whose_tasks_have_another_group_can_be_started_again() {
     if !can_delegate() {
         return;

@@ -1,0 +1,48 @@
+//! `borglet clean`: removes what a borglet that no longer runs has left on its machine.
+
+use std::path::Path;
+
+use crate::cgroup::{Hierarchy, Unusable};
+use crate::config::Place;
+use crate::container::{self, Cri, Settings};
+use crate::folder::Folder;
+use crate::names;
+
+/// Ends the proxy and every task of a machine, and removes its control groups. `cri` is the runtime's socket.
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn run(place: &Place, cri: &Path) -> anyhow::Result<()> {
+    let machine = place.machine()?;
+    let folder = Folder::open(&place.data, &machine)?;
+    names::proxy::end(&place.data).await;
+    let opened = Hierarchy::open(&machine, place.cgroup_parent.as_deref());
+    let hierarchy = match opened {
+        // The borglet of this folder never started, because another borglet has its name: the
+        // control groups are that one's.
+        Err(Unusable::Taken(_)) if folder.records()?.is_empty() => return Ok(()),
+        opened => opened?,
+    };
+    // The runtime has groups inside those of its tasks, and would keep their pods for ever.
+    if folder
+        .records()?
+        .iter()
+        .any(|it| it.task.container.as_ref().is_some_and(|it| it.image.is_some()))
+    {
+        let removed = Cri::new(cri, &machine, &Settings::default())?.remove_all(&place.data).await;
+        if let Err(error) = removed {
+            tracing::warn!(
+                error,
+                "cannot remove the pods of tasks; --cri names the runtime's socket"
+            );
+        }
+    }
+    for name in hierarchy.names()? {
+        let group = hierarchy.group(&name);
+        group.end()?;
+        container::remove_groups(&group)?;
+    }
+    hierarchy.remove()?;
+    for record in folder.records()? {
+        folder.forget(record.task.incarnation)?;
+    }
+    Ok(())
+}
