@@ -73,25 +73,36 @@ for turn in range(41):
 print(f"median {sorted(times)[20]:.0f} ms, at most {max(times):.0f} ms")
 EOF
 
-echo "== requests a second and their median time, 32 connections =="
-for threads in 1 "$(nproc)"; do
-    printf '%s\n' global "nbthread $threads" 'maxconn 1000' 'listen web' 'mode tcp' 'timeout '{connect,client,server}' 9s' \
-        "bind 127.0.0.1:$((18000 + threads))" "server one 127.0.0.1:$port" >"haproxy-$threads.cfg"
-    setsid haproxy -q -f "haproxy-$threads.cfg" &
-done
-load() { wrk -t1 -c32 -d3s --latency "http://$1/" | awk '$1 == "50%" { p = $2 } /^Requests/ { printf "%d/s %s", $2, p } /errors|Non-2xx/'; }
-for _ in {1..7}; do
-    echo "proxy $(load "${proxies[0]}"), HAProxy with one thread $(load 127.0.0.1:18001), with all $(load "127.0.0.1:$((18000 + $(nproc)))")"
-done
+# Runs the function $1 for our server $2 and the other one $3, in turn. Prints for each of its figures both medians, and
+# the mean ratio with its 95 % interval.
+compare() {
+    for _ in {1..15}; do "$1" "$2" && "$1" "$3" && "$1" "$3" && "$1" "$2"; done | python3 -c '
+import math, statistics as s, sys
+for runs in zip(*(map(float, line.split()) for line in sys.stdin)):
+    own, other = runs[0::4] + runs[3::4], runs[1::4] + runs[2::4]
+    logs = [math.log(a / b) for a, b in zip(own, other)]
+    ratios = [math.exp(s.mean(logs) + side * 2.05 * s.stdev(logs) / len(logs) ** 0.5) for side in (0, -1, 1)]
+    print("%.0f beside %.0f: ratio %.2f (%.2f to %.2f)" % (s.median(own), s.median(other), *ratios))'
+}
 
-echo "== names a second =="
+echo "== requests a second, and their median time in microseconds: 32 connections, beside HAProxy with one thread =="
+printf '%s\n' global 'nbthread 1' 'maxconn 1000' 'listen web' 'mode tcp' 'timeout '{connect,client,server}' 9s' \
+    'bind 127.0.0.1:18001' "server one 127.0.0.1:$port" >haproxy.cfg
+setsid haproxy -q -f haproxy.cfg &
+load() {
+    wrk -t1 -c32 -d1s --latency "http://$1/" |
+        awk '$1 == "50%" { us = $2 * ($2 ~ /ms/ ? 1000 : 1) } /^Requests/ { print $2, us } /errors|Non-2xx/'
+}
+compare load "${proxies[0]}" 127.0.0.1:18001
+
+echo "== names a second, beside unbound =="
 zone=web.root.dev.borg.internal
 printf '%s\n' "$zone A" "0.$zone A" "$zone AAAA" "_http._tcp.$zone SRV" >questions
 printf '%s\n' server: 'interface: 127.0.0.1@17154' {username,chroot,pidfile}': ""' 'local-zone: "." static' \
     'local-data: "'{,0.}"$zone 5 A 127.0.0.1\"" "local-data: \"_http._tcp.$zone 5 SRV 0 1 $port 0.$zone\"" >unbound.conf
 setsid unbound -d -c "$work/unbound.conf" 2>/dev/null &
-ask() { dnsperf -s 127.0.0.1 -p "$1" -d questions -l 2 | awk '/per second/ { printf "%d/s", $4 } /Response codes/ { printf "%s %s ", $3, $5 }'; }
-for _ in {1..7}; do echo "cell $(ask 17153), unbound $(ask 17154)"; done
+ask() { dnsperf -s 127.0.0.1 -p "$1" -d questions -l 0.5 | awk '/per second/ { print $4 } /codes/ && !/NOERROR.*100.00/'; }
+compare ask 17153 17154
 
 for drain in 5 0; do
     echo "== an update of 10 tasks that drain for $drain s, with a connection for each request =="

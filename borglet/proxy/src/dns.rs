@@ -4,8 +4,9 @@
 //! answers until the zone changes: most questions come again and again.
 
 use std::collections::HashMap;
-use std::io;
+use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use hickory_server::proto::op::{
 use hickory_server::proto::serialize::binary::{BinEncodable, BinEncoder};
 use hickory_server::server::{Request, RequestHandler, ResponseHandler, ResponseInfo};
 use hickory_server::zone_handler::MessageResponseBuilder;
+use nix::sys::socket::{MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, sendmmsg};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -24,6 +26,9 @@ use crate::zone::Zone;
 
 /// Size of the largest message by UDP: what the smallest packet of IPv6 holds.
 const UDP_BYTES_MAX: u16 = 1232;
+
+/// Maximum number of messages in one system call.
+const BATCH_COUNT_MAX: usize = 32;
 
 /// Number of kept answers at which all are forgotten.
 const KEPT_COUNT_MAX: usize = 16_384;
@@ -100,23 +105,39 @@ fn reply_by_udp(zone: &Newest, request: &[u8]) -> Option<Vec<u8>> {
 
 fn serve_udp(socket: &UdpSocket, mut zone: Newest) {
     let mut kept: HashMap<Vec<u8>, Vec<u8>> = HashMap::new();
-    let mut buffer = [0; UDP_BYTES_MAX as usize];
+    let mut buffers = [[0; UDP_BYTES_MAX as usize]; BATCH_COUNT_MAX];
+    let headers = || MultiHeaders::<SockaddrStorage>::preallocate(BATCH_COUNT_MAX, None);
+    let (mut received, mut sent) = (headers(), headers());
     loop {
-        let Ok((length, from)) = socket.recv_from(&mut buffer) else { continue };
+        let mut slices = buffers.each_mut().map(|buffer| [IoSliceMut::new(buffer)]);
+        let batch = recvmmsg(
+            socket.as_raw_fd(),
+            &mut received,
+            &mut slices,
+            MsgFlags::MSG_WAITFORONE,
+            None,
+        );
+        let batch: Vec<_> = batch.into_iter().flatten().map(|it| (it.bytes, it.address)).collect();
         let Ok(has_changed) = zone.has_changed() else { return };
         if has_changed || kept.len() >= KEPT_COUNT_MAX {
             zone.mark_unchanged();
             kept.clear();
         }
-        let Some((id, question)) = buffer[..length].split_at_checked(2) else { continue };
+        // Each answer replaces its question, behind the two bytes of their id.
+        let answered = buffers.iter_mut().zip(batch).filter_map(|(buffer, (length, from))| {
+            let question = buffer.get(2..length)?;
+            let answer = match kept.get(question) {
+                Some(answer) => answer,
+                None => {
+                    kept.entry(question.to_vec()).or_insert(reply_by_udp(&zone, &buffer[..length])?)
+                }
+            };
+            buffer.get_mut(2..answer.len())?.copy_from_slice(&answer[2..]);
+            Some(([IoSlice::new(&buffer[..answer.len()])], from))
+        });
+        let (answers, clients): (Vec<_>, Vec<_>) = answered.unzip();
         // A client that misses its answer asks again.
-        if let Some(answer) = kept.get_mut(question) {
-            answer[..2].copy_from_slice(id);
-            let _ = socket.send_to(answer, from);
-        } else if let Some(answer) = reply_by_udp(&zone, &buffer[..length]) {
-            let _ = socket.send_to(&answer, from);
-            kept.insert(question.to_vec(), answer);
-        }
+        let _ = sendmmsg(socket.as_raw_fd(), &mut sent, &answers, clients, [], MsgFlags::empty());
     }
 }
 

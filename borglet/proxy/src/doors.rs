@@ -189,11 +189,15 @@ mod tests {
                 stream.write_all(&asked).await.unwrap();
             }
         });
+        // More than the kernel buffers, so that the proxy has to hold some back.
+        let sent = (0..251).collect::<Vec<u8>>().repeat(40_000);
         for _ in 0..8 {
             let mut client = TcpStream::connect((served.addresses["web.ann"], port)).await.unwrap();
-            client.write_all(&[7; 100_000]).await.unwrap();
+            client.write_all(&sent).await.unwrap();
             client.shutdown().await.unwrap();
-            assert_eq!(client.read_to_end(&mut Vec::new()).await.unwrap(), 100_000);
+            let mut received = Vec::new();
+            client.read_to_end(&mut received).await.unwrap();
+            assert!(received == sent, "{} bytes came", received.len());
         }
     }
 }

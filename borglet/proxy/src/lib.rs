@@ -6,7 +6,7 @@
 //! - `control`: the socket between the borglet and this process.
 //! - `addresses`: the fixed address of each service on this machine.
 //! - `doors`: the listening sockets. `steering` lets them share port numbers with tasks.
-//! - `pool`: chooses a task for each connection, and carries the bytes.
+//! - `pool`: chooses a task for each connection. `relay` carries the bytes.
 //! - `zone`: the answers for `borg.internal`. `dns` serves them.
 
 mod addresses;
@@ -14,6 +14,7 @@ mod control;
 mod dns;
 mod doors;
 mod pool;
+mod relay;
 mod steering;
 #[cfg(test)]
 mod testing;

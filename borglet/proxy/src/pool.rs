@@ -1,4 +1,4 @@
-//! The tasks behind one port: chooses one for each connection, and carries the bytes.
+//! The tasks behind one port: chooses one for each connection.
 //!
 //! Of two tasks drawn by chance, the one with fewer connections is taken. With affinity it is the one whose hash
 //! with the client's machine is highest, which needs no table and moves only the clients of a task that goes.
@@ -15,7 +15,9 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::relay::relay;
 
 /// Maximum number of tasks that are tried for one connection.
 const TRY_COUNT_MAX: usize = 3;
@@ -28,9 +30,6 @@ const CONNECT_MAX: Duration = Duration::from_secs(5);
 
 /// Time for which a task that failed is tried last. The cell needs about as long to notice a silent machine.
 const SUSPECT_FOR: Duration = Duration::from_secs(10);
-
-/// Size of the buffer for each direction of a connection.
-const BUFFER_BYTES: usize = 16 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Pool {
@@ -96,8 +95,7 @@ impl Pool {
         let task = if *has_affinity {
             let client =
                 if client.is_loopback() { self.machine.clone() } else { client.to_string() };
-            let rank =
-                |task: &Task| xxhash_rust::xxh3::xxh3_64_with_seed(client.as_bytes(), task.hash);
+            let rank = |task: &Task| xxh3_64_with_seed(client.as_bytes(), task.hash);
             untried.min_by_key(|task| (doubts(task), !rank(task)))
         } else {
             let draw = |_| {
@@ -141,13 +139,7 @@ impl Pool {
         let reset = |stream: &TcpStream| _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
         let Some((mut task, _counted)) = self.connect(from).await else { return reset(&client) };
         let _ = tune(&task);
-        let copied = tokio::io::copy_bidirectional_with_sizes(
-            &mut client,
-            &mut task,
-            BUFFER_BYTES,
-            BUFFER_BYTES,
-        );
-        if copied.await.is_err() {
+        if relay(&mut client, &mut task).await.is_err() {
             reset(&client);
             reset(&task);
         }

@@ -10,6 +10,7 @@ use cell::directory::Directory;
 use rustix::process::{Resource, Rlimit};
 use rustix::thread::{CapabilitySet, CapabilitySets};
 use tokio::process::Command;
+use tokio::runtime::Builder;
 use tokio::time::{sleep, timeout};
 
 /// Name of the proxy's folder in that of the borglet.
@@ -125,9 +126,10 @@ pub(crate) fn run(folder: &Path) -> anyhow::Result<()> {
         CapabilitySets { effective: kept, permitted: kept, inheritable: CapabilitySet::empty() },
     )?;
     let thread_count = std::thread::available_parallelism()?.get().div_ceil(CORES_PER_THREAD);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(thread_count)
-        .enable_all()
-        .build()?;
+    // A single thread saves the bookkeeping of sharing work.
+    let runtime = match thread_count {
+        1 => Builder::new_current_thread().enable_all().build()?,
+        _ => Builder::new_multi_thread().worker_threads(thread_count).enable_all().build()?,
+    };
     Ok(runtime.block_on(borglet_proxy::serve(folder, steering))?)
 }
