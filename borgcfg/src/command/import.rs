@@ -24,7 +24,7 @@ pub(crate) struct ImportArgs {
 enum Source {
     /// Write a job file for each service of a Compose project; nothing is submitted
     ///
-    /// Example: borgcfg import compose examples/compose/compose.yaml
+    /// Example: borgcfg import compose examples/compose.yaml
     Compose(ComposeArgs),
 }
 

@@ -34,7 +34,7 @@ fn the_shop_answers_while_a_machine_dies_a_release_rolls_and_the_service_doubles
     let folder = cell.folder.path().to_owned();
     let [shop, variables] = ["shop", "variables"].map(|it| folder.join(it).display().to_string());
     fs::write(&variables, "IMAGE=local/busybox:1\n").unwrap();
-    let file = format!("{ROOT}/examples/compose/compose.yaml");
+    let file = format!("{ROOT}/examples/compose.yaml");
     cell.borgcfg(&["import", "compose", &file, "--env-file", &variables, "--out", &shop]).out();
     let apply = |cell: &Cell| cell.borgcfg(&["apply", &shop, "--group", "shop", "--wait=4m"]).out();
     let manual = fs::read_to_string(format!("{ROOT}/docs/from-compose.md")).unwrap();
