@@ -1,4 +1,4 @@
-//! One decision about the number of a job's tasks after the other, with the memory between them.
+//! Decides how many tasks a job should have, and remembers past proposals and changes for the next decision.
 
 use crate::pace::{Aged, Bounds, Held, Pace, Window, limit, steady};
 use crate::proposal::of_all;

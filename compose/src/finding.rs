@@ -1,4 +1,4 @@
-//! What an import tells its user: findings and errors, each on one line.
+//! Findings and errors of an import, each on one line.
 
 use std::fmt;
 
@@ -29,7 +29,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// What became of one field. Shown as `FILE:LINE: FIELD: TEXT`, without the level.
+/// The outcome for one field of a Compose file. Shown as `FILE:LINE: FIELD: TEXT`, without the level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// How much of the field's meaning is left.

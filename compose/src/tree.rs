@@ -13,7 +13,7 @@ use crate::finding::one_line;
 use crate::variables::Variables;
 use crate::{Error, Finding, Level};
 
-/// What a node counts in the budget beside its text: about its size in memory.
+/// Bytes that a node takes from the budget beside its text: about its size in memory.
 pub(crate) const NODE_BYTES: usize = 200;
 
 /// Longest path of a field. Each node has a copy, so long keys must not multiply.
@@ -28,7 +28,7 @@ pub(crate) struct Source {
     pub(crate) scope: Scope,
 }
 
-/// What the paths and the variables of a file refer to.
+/// Context in which a file's paths and variables are resolved.
 #[derive(Clone)]
 pub(crate) struct Scope {
     pub(crate) folder: PathBuf,

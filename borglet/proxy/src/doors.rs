@@ -100,7 +100,7 @@ impl Doors {
     }
 }
 
-/// One of the numbers that a port has.
+/// Function that picks a port's number: the one at the service's address, or the public one.
 type Number = fn(&ServicePort) -> Option<u16>;
 
 /// Returns the addresses of the tasks that get the traffic of the port with this number.

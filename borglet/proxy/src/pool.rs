@@ -1,6 +1,6 @@
 //! The tasks behind one port: chooses one for each connection.
 //!
-//! Of two tasks drawn by chance, the one with fewer connections is taken. With affinity it is the one whose hash
+//! The pool draws two tasks and takes the one with fewer connections. With affinity it takes the task whose hash
 //! with the client's machine is highest, which needs no table and moves only the clients of a task that goes.
 
 use std::collections::BTreeMap;

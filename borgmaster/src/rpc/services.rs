@@ -1,6 +1,6 @@
 //! Streams the cell's services to machines and users: first the whole, then differences.
 //!
-//! One task fetches the directory from the replica's thread for all watchers. A slow watcher skips to the newest
+//! All watchers share a loop that fetches the directory from the replica's thread. A slow watcher skips to the newest
 //! one, so nothing piles up. A replica that has lost its leader ends all watches, and their clients go elsewhere.
 
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,4 @@
-//! What a program is told: `env_file`, `environment` and `secrets`.
+//! Translates a service's `env_file`, `environment` and `secrets`.
 //!
 //! Findings name variables and never their values. The files of secrets are never opened.
 

@@ -1,4 +1,4 @@
-//! What a task may use: CPU, RAM, GPUs, processes and open files.
+//! Translates a service's limits: CPU, RAM, GPUs, processes and open files.
 
 use cell::GPU_DEVICE_COUNT_MAX;
 use cell::container::{CPU_MILLI_MIN, FILES_DEFAULT, PROCESSES_DEFAULT, RAM_BYTES_MIN};

@@ -29,7 +29,7 @@ pub(super) struct Limits {
     pub told: Option<Told>,
 }
 
-/// One limit that is to be chosen.
+/// Rule and bounds by which the limit of CPU or of RAM is chosen.
 struct Choice {
     field: &'static str,
     text: fn(u64) -> String,

@@ -1,4 +1,4 @@
-//! What the autoscaler's decisions do to tasks.
+//! Applies the autoscaler's decisions to the tasks of a replay.
 
 use cell::{Bytes, MilliCpu, Resources};
 use traces::events::TaskEventKind;

@@ -74,7 +74,7 @@ pub fn replay_autoscaled(
     }
 }
 
-/// One of the two replays.
+/// A replay of the comparison: autoscaled, or as submitted.
 struct Side<'s> {
     stretches: &'s mut dyn Stretches,
     options: Options,
