@@ -30,5 +30,5 @@ pub use proposal::{
     Proposal, Task, Unknown, Use, by_average, by_share, by_value, by_value_per_task, of_all,
 };
 pub use sample::{Patience, Seen, classify};
-pub use vertical::{Recommender, Statistic, after_out_of_memory};
+pub use vertical::{Recommender, Statistic, after_out_of_memory, is_worth_changing};
 pub use vpa::Vpa;

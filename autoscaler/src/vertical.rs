@@ -55,6 +55,13 @@ pub fn after_out_of_memory(limit: u64) -> u64 {
     limit.saturating_add((limit / 5).max(100 << 20))
 }
 
+/// Returns whether a limit should change. A fall of up to a twentieth is not worth a message to every machine of the
+/// job.
+#[must_use]
+pub const fn is_worth_changing(present: u64, next: u64) -> bool {
+    next > present || next < present - present / 20
+}
+
 fn remember(all: &mut VecDeque<u64>, value: u64, count_max: usize) {
     all.push_front(value);
     all.truncate(count_max);

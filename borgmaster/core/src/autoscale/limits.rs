@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use autoscaler::{Recommender, Statistic, after_out_of_memory};
+use autoscaler::{Recommender, Statistic, after_out_of_memory, is_worth_changing};
 use cell::borglet::Incarnation;
 use cell::container::{CPU_MILLI_MIN, RAM_BYTES_MIN};
 use cell::live::view::Measure;
@@ -63,9 +63,7 @@ impl Choice {
             proposed: proposed.map(text),
         });
         let next = proposed?.min(most).max(least);
-        // A fall of less than a twentieth is not worth a message to every machine of the job.
-        let is_due =
-            next > present || next < present - present / 20 || (next < present && next == most);
+        let is_due = is_worth_changing(present, next) || (next < present && next == most);
         let bound = if Some(next) == proposed { "" } else { ", its bound" };
         is_due.then(|| {
             changes.push(format!("`{field}` from {} to {}{bound}", text(present), text(next)));

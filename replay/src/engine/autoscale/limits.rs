@@ -1,6 +1,6 @@
 //! The limits of a job's tasks, with the statistics and bounds that a live cell has unless told otherwise.
 
-use autoscaler::{Recommender, Statistic, Vpa, after_out_of_memory};
+use autoscaler::{Recommender, Statistic, Vpa, after_out_of_memory, is_worth_changing};
 use cell::container::{CPU_MILLI_MIN, RAM_BYTES_MIN};
 
 use super::window::{JobKey, Kind, Running};
@@ -80,10 +80,9 @@ impl Past {
 
     fn close(&mut self, present: u64) -> Option<u64> {
         match self {
-            // A live cell ignores a fall of less than a twentieth too.
-            Self::Autopilot(past, statistic) => past
-                .close(*statistic)
-                .filter(|&next| next > present || next < present - present / 20),
+            Self::Autopilot(past, statistic) => {
+                past.close(*statistic).filter(|&next| is_worth_changing(present, next))
+            }
             Self::Vpa(past) => past.close(present),
         }
     }
