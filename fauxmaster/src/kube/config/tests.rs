@@ -256,6 +256,7 @@ fn a_configuration_inside_of_something_else_is_found() {
     let wrong = one.replace("percentageOfNodesToScore", "percentage");
     check_wrong(&wrong, &["data.config.yaml: ", "unknown field `percentage`"]);
     check_wrong(&map("  a: 'x'\n"), &["this ConfigMap", "has no KubeSchedulerConfiguration"]);
+    check_wrong(&map(&format!("  a\tb: 'kind: {KIND}'\n")), &["data.a\\tb: "]);
     let twice = format!("{one}\n  other.yaml: |\n    {indented}\n");
     check_wrong(&twice, &["\"config.yaml\" and \"other.yaml\""]);
     let other = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: d}";

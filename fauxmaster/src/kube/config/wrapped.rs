@@ -35,7 +35,9 @@ pub(super) fn find(text: &str) -> Result<Option<(String, String)>, String> {
     };
     let mut found = maps.into_iter().flat_map(texts).filter(|(_, text)| is_configuration(text));
     match (found.next(), found.next()) {
-        (Some((key, text)), None) => Ok(Some((format!("data.{key}"), text.to_owned()))),
+        (Some((key, text)), None) => {
+            Ok(Some((format!("data.{}", key.escape_debug()), text.to_owned())))
+        }
         (None, _) => Err(format!("this {kind} has no {KIND} in its data")),
         (Some((first, _)), Some((second, _))) => Err(format!(
             "this {kind} has several configurations, {first:?} and {second:?}: put one of them \
