@@ -73,6 +73,16 @@ for turn in range(41):
 print(f"median {sorted(times)[20]:.0f} ms, at most {max(times):.0f} ms")
 EOF
 
+echo "== from kill -9 of a proxy until the next one answers, in milliseconds =="
+machine=$(borgcfg why idle/0 | awk 'NR == 1 { print $NF }')
+for _ in {1..9}; do
+    pid=$(pgrep -xf "borglet proxy $work/cell/$machine/proxy")
+    begin=${EPOCHREALTIME/./}
+    kill -9 "$pid"
+    until curl -so /dev/null --noproxy '*' "http://${proxies[0]}/"; do :; done
+    echo $(((${EPOCHREALTIME/./} - begin) / 1000))
+done | sort -n | xargs
+
 # Runs the function $1 for our server $2 and the other one $3, in turn. Prints for each of its figures both medians, and
 # the mean ratio with its 95 % interval.
 compare() {

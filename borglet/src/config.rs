@@ -113,6 +113,9 @@ pub(crate) struct RunArgs {
     /// Answer DNS questions for borg.internal at this address
     #[arg(long, value_name = "IP:PORT")]
     pub dns: Option<SocketAddr>,
+    /// Answer HTTP at this address with 200 once DNS has the cell's names, and with 503 before
+    #[arg(long, value_name = "IP:PORT", requires = "dns")]
+    pub dns_ready: Option<SocketAddr>,
     /// Run no proxy, and leave the /etc/hosts of tasks alone: they then find no service by name
     #[arg(long, conflicts_with = "dns")]
     pub no_proxy: bool,

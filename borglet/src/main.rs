@@ -289,6 +289,7 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
                 machine: host.name.clone(),
                 public: args.task_address.unwrap_or(args.listen.ip()),
                 dns: args.dns,
+                dns_ready: args.dns_ready,
             };
             tokio::spawn(names.keep(registration.client(), settings));
         }

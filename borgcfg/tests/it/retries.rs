@@ -113,3 +113,26 @@ async fn a_file_is_restored_only_if_it_is_whole_and_meant() {
     let last = fake.asked.lock().unwrap().last().cloned().unwrap();
     assert_eq!((last.session, last.sequence), (7, 1));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_apply_that_fails_halfway_says_what_was_done_and_what_was_not() {
+    use ::cell::live::{Done, Rejected};
+    let (fake, folder) = (Fake::default(), TempDir::new().unwrap());
+    // Somebody else takes the second name between the plan and the change.
+    let outcomes =
+        [Err(Rejected::NameTaken("second".to_owned())), Ok(Done::Job { uid: 8, version: 1 })];
+    *fake.troubles.lock().unwrap() = outcomes.map(Trouble::Outcome).into();
+    for name in ["first", "second", "third"] {
+        let job = format!(
+            "name: {name}\npriority: 50\nlimit: {{cpu: 1, ram: 64MiB}}\nrun: {{command: [go]}}\n"
+        );
+        std::fs::write(folder.path().join(format!("{name}.yaml")), job).unwrap();
+    }
+    let said =
+        run(fake.serve().await.to_string(), &["apply", folder.path().to_str().unwrap()]).await;
+    assert!(said.code == Some(1) && said.out.starts_with("first: submitted as job 8"), "{said:?}");
+    assert!(
+        said.err.contains("already a job called \"second\"") && said.err.contains("third"),
+        "{said:?}"
+    );
+}

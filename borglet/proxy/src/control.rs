@@ -34,6 +34,8 @@ pub struct Settings {
     pub public: IpAddr,
     /// Address of the name server; `None`: there is none.
     pub dns: Option<SocketAddr>,
+    /// Address at which HTTP tells whether the name server is ready.
+    pub dns_ready: Option<SocketAddr>,
 }
 
 /// The services that a proxy serves.
@@ -150,13 +152,13 @@ impl Proxy {
         };
         let mut follower = Follower::default();
         // A failure is tried again, and told, with the first directory.
-        let _ = self.dns.listen(settings.dns).await;
+        let _ = self.dns.listen(&settings).await;
         lines.send(&true).await?;
         loop {
             let Some(directory) = follower.take(lines.receive().await?) else { continue };
             let mut served = self.doors.settle(directory, &settings);
             if settings.dns.is_some() {
-                served.problems.extend(self.dns.listen(settings.dns).await.err());
+                served.problems.extend(self.dns.listen(&settings).await.err());
                 self.dns.answer_from(Zone::new(directory, served.addresses.clone()));
             }
             lines.send(&served).await?;

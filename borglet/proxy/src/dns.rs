@@ -3,9 +3,11 @@
 //! Hickory reads and writes all messages, and serves TCP. UDP has a thread of its own, which keeps the bytes of its
 //! answers until the zone changes: most questions come again and again.
 
+mod ready;
+
 use std::collections::HashMap;
 use std::io::{self, IoSlice, IoSliceMut};
-use std::net::{SocketAddr, UdpSocket};
+use std::net::UdpSocket;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +24,7 @@ use nix::sys::socket::{MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, sendmm
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use crate::Settings;
 use crate::zone::Zone;
 
 /// Size of the largest message by UDP: what the smallest packet of IPv6 holds.
@@ -43,15 +46,25 @@ type Newest = watch::Receiver<Option<Arc<Zone>>>;
 pub(crate) struct Dns {
     zone: watch::Sender<Option<Arc<Zone>>>,
     is_listening: bool,
+    tells_readiness: bool,
 }
 
 impl Dns {
     /// Begins to listen, if there is an address and that has not happened yet.
-    pub(crate) async fn listen(&mut self, at: Option<SocketAddr>) -> Result<(), String> {
-        let Some(at) = at.filter(|_| !self.is_listening) else { return Ok(()) };
-        let opened =
-            TcpListener::bind(at).await.and_then(|tcp| self.serve(UdpSocket::bind(at)?, tcp));
-        opened.map_err(|error| format!("cannot open {at} for DNS: {error}"))
+    pub(crate) async fn listen(&mut self, settings: &Settings) -> Result<(), String> {
+        if let Some(at) = settings.dns.filter(|_| !self.is_listening) {
+            let opened =
+                TcpListener::bind(at).await.and_then(|tcp| self.serve(UdpSocket::bind(at)?, tcp));
+            opened.map_err(|error| format!("cannot open {at} for DNS: {error}"))?;
+        }
+        if let Some(at) = settings.dns_ready.filter(|_| !self.tells_readiness) {
+            let listener = TcpListener::bind(at)
+                .await
+                .map_err(|error| format!("cannot open {at} for --dns-ready: {error}"))?;
+            tokio::spawn(ready::serve(listener, self.zone.subscribe()));
+            self.tells_readiness = true;
+        }
+        Ok(())
     }
 
     fn serve(&mut self, udp: UdpSocket, tcp: TcpListener) -> io::Result<()> {

@@ -179,6 +179,7 @@ mod tests {
             machine: "m".into(),
             public: [127, 0, 0, 1].into(),
             dns: None,
+            dns_ready: None,
         };
         let served = doors.settle(&directory([web, db]), &settings);
         assert_eq!(served.addresses.keys().collect::<Vec<_>>(), ["web.ann"], "{served:?}");

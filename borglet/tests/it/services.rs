@@ -184,3 +184,20 @@ async fn a_watcher_gets_the_whole_again_after_a_restore_and_never_goes_back() {
     }
     assert!(news.is_whole && news.index > first.index && news.services.len() == 1, "{news:?}");
 }
+
+#[test]
+fn no_request_fails_while_all_machines_are_silent() {
+    let Some((networks, cell)) = two_hosts() else { return };
+    let mut job = server("web", 2, 0, "here");
+    job["service"] = json!({ "public": { "http": 8080 } });
+    cell.submit(&job);
+    cell.borgcfg(&["wait", "web", "--for", "healthy", "--within", "4m"]).out();
+    let load = Load::start(format!("{}:8080", Networks::ip(0)), "here");
+    // The master no longer reaches the borglets, which still hear from it what their proxies should serve.
+    networks.drop_port(0, 7300);
+    until("both tasks are unsure", || {
+        (cell.borgcfg(&["endpoints", "web"]).out().matches("unsure").count() == 2).then_some(())
+    });
+    assert_eq!(get(TcpStream::connect((Networks::ip(0), 8080))), "here");
+    load.saw_only(&["here"]);
+}

@@ -1,3 +1,5 @@
+use std::net::SocketAddr;
+
 use hickory_server::proto::op::Query;
 use hickory_server::proto::rr::RecordType::{self, A, AAAA, PTR, SOA, SRV};
 use hickory_server::proto::rr::{Name, Record};
@@ -100,4 +102,19 @@ async fn the_server_fails_before_the_first_directory_and_sends_long_answers_by_t
     let mut whole = vec![0; stream.read_u16().await.unwrap().into()];
     stream.read_exact(&mut whole).await.unwrap();
     assert_eq!(Message::from_vec(&whole).unwrap().answers.len(), 100);
+}
+
+#[tokio::test]
+async fn the_server_is_ready_once_it_has_a_zone() {
+    let (dns, listener) = (Dns::default(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(ready::serve(listener, dns.zone.subscribe()));
+    for status in ["HTTP/1.1 503 ", "HTTP/1.1 200 "] {
+        let (mut stream, mut answer) =
+            (tokio::net::TcpStream::connect(address).await.unwrap(), String::new());
+        stream.write_all(b"GET /ready HTTP/1.1\r\nHost: dns\r\n\r\n").await.unwrap();
+        stream.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.starts_with(status), "{answer}");
+        dns.answer_from(zone(1));
+    }
 }
