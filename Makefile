@@ -62,6 +62,11 @@ optimize: ## prove how few machines the bundled cell's workload needs, and come 
 	cargo run --release --locked -p optimizer --bin optimizer -- pareto --trace $(TRACE) \
 	  --pending-allowance 0 --trials 3 --seed 1 --certificate out/optimize/certificate.json
 
+.PHONY: optimizer
+optimizer: ## build the optimiser, for `borgcfg dev up --optimize` and `optimizer replay`
+	@scripts/setup.sh optimizer
+	cargo build --release --locked -p optimizer
+
 # `borgcfg` is where cargo puts it; a user of it has it in the PATH.
 .PHONY: cell
 cell: ## start a local cell of 3 masters and 4 borglets that runs real tasks; `borgcfg dev down` ends it

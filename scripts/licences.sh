@@ -41,7 +41,7 @@ done <<<"$crates"
 cat <<END
 This is cell-manager. Its own code is under the Apache License 2.0.
 
-The programs fauxmaster, experiments and optimizer contain a trace of Google's:
+The programs fauxmaster, experiments, optimizer and loadgen contain a trace of Google's:
 
 $(sed -n '/^## Attribution/,/^## What is odd/{/^#/d;p}' traces/data/google-2011-t0/README.md)
 

@@ -4,7 +4,7 @@ use clap::{Parser, Subcommand};
 
 use crate::command::{
     apply, capabilities, change, completions, dev, events, exec, file, fits, history, import, logs,
-    machines, members, quota, render, replicas, restart, scale, schema, security, services,
+    machines, members, quota, render, repack, replicas, restart, scale, schema, security, services,
     settings, status, top, wait_for, why,
 };
 use crate::options::Options;
@@ -126,6 +126,13 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg machines drain m-3
     Machines(machines::MachinesArgs),
+    /// Move tasks, to free whole machines or stranded resources
+    ///
+    /// A moved task stops, and starts anew on the other machine. One task moves at a time, and ctrl-c is safe at any
+    /// moment.
+    ///
+    /// Example: borgcfg repack --plan --max-moves 20
+    Repack(repack::RepackArgs),
     /// List granted and used quota, or grant some
     ///
     /// Example: borgcfg quota set ann production --cpu 100 --ram 400GiB

@@ -9,7 +9,6 @@
 //! - `failure`: everything that can go wrong, as one line and an exit code. `nearest` adds the
 //!   existing name that the user may have meant.
 //! - `jsonnet`: job files that compute.
-//! - `login`: the user's key, and the cells that the user joined.
 //! - `node`: client of a machine's borglet, for `logs`, `exec` and `top`.
 //! - `output`, `show`: printing, and tables that are plain when a pipe reads them.
 //!
@@ -20,7 +19,6 @@ mod args;
 mod command;
 mod failure;
 mod jsonnet;
-mod login;
 mod nearest;
 mod node;
 mod options;
@@ -29,7 +27,7 @@ mod show;
 
 use std::process::ExitCode;
 
-use client::{self, Client};
+use client::{self, Client, login};
 
 use crate::args::Cli;
 use crate::failure::Failure;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use client::Config;
+pub(crate) use client::address;
 use proto::status::Consistency;
 
 use crate::command::dev;
@@ -98,16 +99,6 @@ impl Options {
             .map_err(|error| Failure::BadInput(error.to_string()))?;
         Ok(user)
     }
-}
-
-/// Parses `HOST:PORT`.
-pub(crate) fn address(text: &str) -> Result<String, String> {
-    let is_address = text.rsplit_once(':').is_some_and(|(host, port)| {
-        !host.is_empty()
-            && port.parse().is_ok_and(|port: u16| port > 0)
-            && !text.contains(|c: char| c.is_whitespace() || "/@?#".contains(c))
-    });
-    if is_address { Ok(text.to_owned()) } else { Err("expected HOST:PORT".to_owned()) }
 }
 
 /// Parses the name of a user.

@@ -3,9 +3,12 @@
 //! when one does not answer.
 //!
 //! In: requests. Out: answers, or an [`Error`] once it is clear that there will be none. Changes are
-//! made in a [`Session`]. New members of a cell join by a [`Ticket`]. [`Services`] follows where tasks listen.
+//! made in a [`Session`]. New members of a cell join by a [`Ticket`]. [`Services`] follows where tasks listen,
+//! and a [`Log`] the whole cell. [`login`] keeps a user's key.
 
 mod error;
+mod follow;
+pub mod login;
 mod membership;
 mod services;
 mod session;
@@ -32,6 +35,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
 pub use crate::error::{Error, wrong_answer};
+pub use crate::follow::Log;
 pub use crate::membership::{Membership, Ticket, keep, newest_roster, read};
 pub use crate::services::Services;
 pub use crate::session::Session;
@@ -462,6 +466,16 @@ where
 {
     let reply: Reply<T> = reply?.into_inner().try_into().map_err(Trouble::Malformed)?;
     reply.map_err(Trouble::Unserved)?.map_err(Trouble::Rejected)
+}
+
+/// Parses `HOST:PORT`.
+pub fn address(text: &str) -> Result<String, String> {
+    let is_address = text.rsplit_once(':').is_some_and(|(host, port)| {
+        !host.is_empty()
+            && port.parse().is_ok_and(|port: u16| port > 0)
+            && !text.contains(|c: char| c.is_whitespace() || "/@?#".contains(c))
+    });
+    if is_address { Ok(text.to_owned()) } else { Err("expected HOST:PORT".to_owned()) }
 }
 
 async fn connect(address: &str, connector: Connector) -> Result<Channel, Trouble> {

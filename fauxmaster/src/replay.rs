@@ -119,6 +119,11 @@ pub struct ReplayArgs {
     /// Time between two scheduling passes; 0s for a pass after each event.
     #[arg(long, value_name = "TIME", default_value = "1s")]
     pub pass_every: TimeArg,
+    /// Most trials of the optimiser in a pass, such as 500steps, for a policy whose name ends in `+optimizer`
+    /// [default: 2000steps]
+    #[arg(long, value_name = "STEPS", value_parser = steps)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<u64>,
     /// Let nobody schedule for some time, again and again: 10s/6h is 10 seconds every 6 hours.
     #[arg(long, value_name = "TIME/EVERY")]
     pub master_away: Option<AwayArg>,
@@ -172,6 +177,28 @@ impl ReplayArgs {
             sample_every_us: self.sample_every.micros(),
             ..Options::new(policy, accounting)
         })
+    }
+
+    /// Does the same as [`ReplayArgs::options`] for a name that may end in `+optimizer`. `policy` finds the policy by
+    /// the rest of the name.
+    ///
+    /// # Errors
+    /// If there is no such policy, the optimiser cannot improve it, or a time is out of range.
+    pub fn options_of(
+        &self,
+        name: &str,
+        policy: impl FnOnce(&str) -> anyhow::Result<Policy>,
+        accounting: Accounting,
+    ) -> anyhow::Result<Options> {
+        let base = name.strip_suffix(Options::OPTIMISED);
+        let policy = policy(base.unwrap_or(name))?;
+        if base.is_some() && matches!(policy.base, scheduler::Base::Kube(_)) {
+            bail!(
+                "{name}: the optimiser keeps Borg's rules of preemption, and so improves no policy of Kubernetes"
+            );
+        }
+        let search_steps = base.map(|_| self.budget.unwrap_or(Options::SEARCH_STEPS));
+        Ok(Options { search_steps, ..self.options(policy, accounting)? })
     }
 
     /// Returns the rules of the autoscaler; `None` if the jobs stay as submitted.
@@ -250,6 +277,12 @@ impl ReplayArgs {
             what_if::split_into_cells(&mut work.recording, cell_count, seed);
         }
     }
+}
+
+/// Reads a budget of work.
+fn steps(text: &str) -> Result<u64, &'static str> {
+    let number = text.trim().trim_end_matches("steps").trim_end();
+    number.parse().map_err(|_| "write a number of steps, such as 500steps: with a budget of time a replay would not repeat")
 }
 
 /// Returns a choice as written on the command line.

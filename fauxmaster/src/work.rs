@@ -1,6 +1,9 @@
 //! The work of a replay: a recorded history, or a synthetic one that is drawn from a recording.
 
+use std::sync::Arc;
+
 use anyhow::{Context, bail};
+use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
 use replay::{
@@ -19,6 +22,8 @@ pub struct Work {
     /// The recording.
     pub recording: History,
     synthetic: Option<Spec>,
+    /// The steady cell that `recording` is, with the recording that it was drawn from.
+    steady: Option<(Steady, Arc<History>)>,
     until_us: u64,
 }
 
@@ -26,7 +31,7 @@ impl Work {
     /// Takes a recording as it is, or as what a synthetic trace is drawn from.
     #[must_use]
     pub fn new(recording: History, synthetic: Option<Spec>) -> Self {
-        Self { recording, synthetic, until_us: u64::MAX }
+        Self { recording, synthetic, steady: None, until_us: u64::MAX }
     }
 
     /// Reads the work that a trace's name stands for.
@@ -34,6 +39,22 @@ impl Work {
     /// # Errors
     /// If the trace cannot be read, does not say when its tasks came, or has a wrong name.
     pub fn read(trace: &str, options: ReadOptions, of: HistoryOptions) -> anyhow::Result<Self> {
+        if trace.starts_with(Steady::PREFIX) {
+            let steady: Steady = trace.parse().map_err(anyhow::Error::msg)?;
+            let from = traces::history(&steady.from, options, HistoryOptions::default())
+                .context(trace.to_owned())?;
+            let recording = steady.history(&from, of.until_us);
+            if recording.lives.is_empty() {
+                bail!(
+                    "{trace}: nothing runs at the beginning of {}, from which it is drawn",
+                    steady.from
+                );
+            }
+            return Ok(Self {
+                steady: Some((steady, Arc::new(from))),
+                ..Self::new(recording, None)
+            });
+        }
         if !trace.starts_with(Spec::PREFIX) {
             let recording = traces::history(trace, options, of)?;
             return Ok(Self::new(recording, None));
@@ -60,6 +81,11 @@ impl Work {
 
     /// Draws other jobs of the same kind, as many as arrived.
     pub fn draw_jobs(&mut self, seed: u64) {
+        if let Some((steady, from)) = &mut self.steady {
+            steady.seed = scheduler::mix(steady.seed) ^ seed;
+            self.recording = steady.history(from, self.recording.end_us);
+            return;
+        }
         match &mut self.synthetic {
             Some(spec) => spec.seed = scheduler::mix(spec.seed) ^ seed,
             None => what_if::draw_jobs(&mut self.recording, seed),

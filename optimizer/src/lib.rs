@@ -4,8 +4,8 @@
 //! Each search starts from a plan of [`scheduler`] and never returns a worse one. Bounds come with
 //! certificates in integers, and the verifier shares no code with the searches for them. LPs and
 //! MILPs are solved by HiGHS through `good_lp`; this crate is not a default member of the
-//! workspace, so that nothing else has to build C++. It never changes a cell: all plans are
-//! reports.
+//! workspace, so that nothing else has to build C++. The searches in a running cell are in
+//! [`optimizer_search`].
 //!
 //! The workload, its figures, and limits:
 //!
@@ -34,10 +34,9 @@
 //!
 //! The online pass, for tasks that arrive in a running cell:
 //!
+//! - `serve`: does it for a live cell.
 //! - [`scene`]: the running cell and the arriving tasks.
 //! - [`batch`]: plans one batch; [`batches`] plans several and reports their figures.
-//! - `state`: a plan that is changed by trial, with its evictions.
-//! - `insert`: the place where one task costs least.
 //! - `milp`: places several tasks at once that compete with each other.
 //! - [`preempt`]: greedy's preemption compared with the search's, with a bound on the work lost.
 //!
@@ -55,25 +54,23 @@ pub mod against;
 pub mod batch;
 pub mod batches;
 pub mod bound;
-pub mod budget;
 pub mod certificate;
 pub mod compact;
-pub mod disruption;
 pub mod infeasible;
-pub mod model;
-pub mod objective;
 pub mod pack;
 pub mod preempt;
 pub mod proof;
 pub mod repack;
 pub mod report;
 pub mod scene;
+#[cfg(target_os = "linux")]
+pub mod serve;
 pub mod shrink;
 pub mod table;
 pub mod trade;
 
-mod insert;
 mod knapsack;
 mod milp;
 mod refill;
-mod state;
+
+pub use optimizer_search::{budget, disruption, model, objective};

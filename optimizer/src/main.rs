@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
+use experiments::program::ReportArgs;
+use experiments::replay::ReplayFlags;
 use fauxmaster::args::{CompactShape, PackShape, PolicyArgs, TraceArgs, up_to};
 use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::{CompactOptions, PackOptions, QueueChoice, arrivals};
@@ -19,6 +21,8 @@ use optimizer::infeasible::WorkloadDoesNotFit;
 use optimizer::repack::{Goal, Limit, RepackOptions, Start};
 use optimizer::report::BoundReport;
 use optimizer::scene::{self, Fill};
+#[cfg(target_os = "linux")]
+use optimizer::serve::{ServeArgs, serve};
 use optimizer::{against, compact, pack, preempt, repack, table};
 use scheduler::{Policy, QueueOrder};
 use serde::Serialize;
@@ -71,6 +75,32 @@ enum Command {
     ///
     /// Example: optimizer repack --start packed --churn 0.1 --max-moves 500
     Repack(RepackArgs),
+    /// Place the waiting tasks of a live cell, beside the master's own scheduler.
+    ///
+    /// Example: optimizer serve --cell 127.0.0.1:7100 --budget 500ms
+    #[cfg(target_os = "linux")]
+    Serve(ServeArgs),
+    /// Replay the same hours of a cell with the optimiser, without it, and by Kubernetes' rules, and write a page.
+    ///
+    /// Example: optimizer replay --usage-ratio cpu=0.92,ram=0.92 --seeds 0
+    #[command(
+        mut_arg("policies", |arg| arg.default_value("borg-hybrid+optimizer,borg-hybrid,kube-default")),
+        mut_arg("sample_every", |arg| arg.default_value("5m")),
+        mut_arg("out", |arg| arg.required(false).default_value("out/optimizer-replay")),
+    )]
+    Replay(ReplayArgs),
+}
+
+#[derive(Args, Debug)]
+#[group(skip)]
+struct ReplayArgs {
+    /// Policy to replay with the optimiser and without it, instead of --policies.
+    #[arg(long, value_name = "NAME", conflicts_with = "policies")]
+    policy: Option<String>,
+    #[command(flatten)]
+    flags: ReplayFlags,
+    #[command(flatten)]
+    report: ReportArgs,
 }
 
 #[derive(Args, Debug)]
@@ -329,6 +359,14 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Pareto(args) => run_pareto(&args),
         Command::Preempt(args) => run_preempt(&args),
         Command::Repack(args) => run_repack(&args),
+        #[cfg(target_os = "linux")]
+        Command::Serve(args) => serve(&args).map(|()| ExitCode::SUCCESS),
+        Command::Replay(ReplayArgs { policy, mut flags, report }) => {
+            if let Some(name) = policy {
+                flags.policies = vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];
+            }
+            experiments::program::replay(flags, &report).map(|()| ExitCode::SUCCESS)
+        }
     }
 }
 

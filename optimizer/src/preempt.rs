@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use anyhow::ensure;
 use cell::{Band, TaskId};
 use fauxmaster::PackOptions;
+use optimizer_search::room::{Signed, fits, give_back, take};
 use scheduler::{Plan, Snapshot};
 use traces::Trace;
 
@@ -29,7 +30,6 @@ use crate::infeasible::rules_out;
 use crate::objective::Objective;
 use crate::report::{PreemptPlanReport, PreemptReport};
 use crate::scene::Scene;
-use crate::state::{Signed, fits, give_back, take};
 
 /// Maximum number of sets of arriving tasks on a machine; with more there is no bound.
 const SETS_MAX: usize = 4000;

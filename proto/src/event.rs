@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cell::borglet::Incarnation;
 use cell::live::view::describe;
-use cell::live::{DeathCause, Event, State, TaskStep, Timestamp, What};
+use cell::live::{Choice, DeathCause, Event, EvictCause, State, TaskStep, Timestamp, What};
 use cell::{MachineId, live};
 
 use crate::error::{Inside, WireError, required};
@@ -112,6 +112,7 @@ impl TryFrom<Told> for wire::Event {
                 task: Some(task.into()),
                 incarnation: incarnation.map(|incarnation| incarnation.0),
                 machine: machine.map(|machine| machine.0),
+                choice: choice_of(&step).map(Coded::code),
                 step: Some(step.into()),
             }),
             What::Machine { machine, step } => {
@@ -157,7 +158,10 @@ impl TryFrom<wire::Event> for Told {
                 task: required("task.task", it.task)?.into(),
                 incarnation: it.incarnation.map(Incarnation),
                 machine: it.machine.map(MachineId),
-                step: Field::read("task.step", it.step)?,
+                step: with_choice(
+                    Field::read("task.step", it.step)?,
+                    it.choice.and_then(Choice::of_code),
+                ),
             },
             From::Machine(it) => What::Machine {
                 machine: MachineId(it.machine),
@@ -175,13 +179,31 @@ impl TryFrom<wire::Event> for Told {
     }
 }
 
+/// Returns what a step says beyond the steps that earlier clients know.
+fn choice_of(step: &TaskStep) -> Option<Choice> {
+    if let TaskStep::Chosen(choice) = step {
+        return Some(*choice);
+    }
+    matches!(step, TaskStep::Notified(EvictCause::Moved) | TaskStep::Evicted(EvictCause::Moved))
+        .then_some(Choice::Moved)
+}
+
+fn with_choice(step: TaskStep, choice: Option<Choice>) -> TaskStep {
+    match (step, choice) {
+        (TaskStep::Scheduled, Some(choice)) => TaskStep::Chosen(choice),
+        (TaskStep::Notified(_), Some(Choice::Moved)) => TaskStep::Notified(EvictCause::Moved),
+        (TaskStep::Evicted(_), Some(Choice::Moved)) => TaskStep::Evicted(EvictCause::Moved),
+        (step, _) => step,
+    }
+}
+
 part!(TaskStep = wire::event::task::Step);
 
 impl From<TaskStep> for wire::event::task::Step {
     fn from(own: TaskStep) -> Self {
         use wire::event::Plain;
         match own {
-            TaskStep::Scheduled => Self::Scheduled(Plain {}),
+            TaskStep::Scheduled | TaskStep::Chosen(_) => Self::Scheduled(Plain {}),
             TaskStep::Started => Self::Started(Plain {}),
             TaskStep::Notified(cause) => Self::Notified(cause.code()),
             TaskStep::Evicted(cause) => Self::Evicted(cause.code()),

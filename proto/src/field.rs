@@ -133,7 +133,7 @@ macro_rules! plain {
         }
     )+};
 }
-plain!(bool, u32, u64, Option<u32>, Option<u64>);
+plain!(bool, u32, u64, Option<u32>, Option<u64>, Vec<Vec<u8>>);
 
 /// Implements [`Field`] by a function for each direction.
 macro_rules! field {

@@ -12,6 +12,7 @@
 //! - [`explain`]: why a task is pending, how many more tasks would fit, and why a job was scaled.
 //! - [`plan`]: what job files would change, and the last specs of a job.
 //! - [`directory`]: services and their tasks.
+//! - [`propose`]: the log for a scheduler outside of the master, and its plans.
 //! - [`event`]: events of the cell.
 //! - [`operate`]: cell files, and the replicas of the master.
 //! - [`members`]: who belongs to the cell; also how new members join (`Entrance`).
@@ -44,6 +45,7 @@ pub mod node;
 pub mod operate;
 pub mod peer;
 pub mod plan;
+pub mod propose;
 pub mod reply;
 pub mod status;
 

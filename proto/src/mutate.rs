@@ -5,12 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use cell::live::{Done, MemberChange, Op, Quota, ReleaseStep, Request};
+use cell::MachineId;
+use cell::borglet::Incarnation;
+use cell::live::{Destination, Done, MemberChange, Op, Quota, ReleaseStep, Request};
 
 use crate::error::{Inside, WireError, required};
 use crate::field::{Field, message, part};
 use crate::limits::{
-    INDEX_COUNT_MAX, LIST_COUNT_MAX, MACHINE_COUNT_MAX, list, name, plain_list, sized,
+    INDEX_COUNT_MAX, LIST_COUNT_MAX, MACHINE_COUNT_MAX, at_most, list, name, plain_list, sized,
 };
 use crate::members::Holder;
 use crate::parts::{
@@ -124,6 +126,13 @@ impl TryFrom<Op> for wire::Op {
                 let settings = write_settings("configure.settings", &settings)?;
                 To::Configure(to::Configure { settings })
             }
+            Op::Propose(proposal) => To::Propose(proposal.into()),
+            Op::Move { task, incarnation, to } => To::Move(to::Move {
+                task: Some(task.into()),
+                incarnation: incarnation.0,
+                machine: to.machine.0,
+                gpu_devices: to.gpu_devices.into(),
+            }),
             Op::Members(change) => write_change(change)?,
             Op::Assign { .. }
             | Op::Observe { .. }
@@ -215,6 +224,19 @@ impl TryFrom<wire::Op> for Op {
             From::Revoke(it) => Self::Members(MemberChange::Revoke {
                 member: Field::read("revoke.member", it.member)?,
             }),
+            From::Propose(it) => Self::Propose(it.try_into().inside("propose")?),
+            From::Move(it) => Self::Move {
+                task: required("move.task", it.task)?.into(),
+                incarnation: Incarnation(it.incarnation),
+                to: Destination {
+                    machine: MachineId(it.machine),
+                    gpu_devices: at_most(
+                        "move.gpu_devices",
+                        it.gpu_devices.into(),
+                        u16::MAX.into(),
+                    )?,
+                },
+            },
             From::NeedProof(it) => Self::Members(MemberChange::NeedProof(it.needs_proof)),
         })
     }

@@ -28,11 +28,12 @@ pub(crate) trait Coded: Sized {
     fn of_code(code: i32) -> Option<Self>;
 }
 
+/// Implements [`Coded`]. A variant after the semicolon is sent as one that earlier versions know.
 macro_rules! coded {
-    ($own:ty = $wire:ty { $($a:ident = $b:ident),+ $(,)? }) => {
+    ($own:ty = $wire:ty { $($a:ident = $b:ident),+ $(,)? $(; $new:ident as $old:ident)? }) => {
         impl crate::parts::Coded for $own {
             fn code(self) -> i32 {
-                let code = match self { $(Self::$a => <$wire>::$b,)+ };
+                let code = match self { $(Self::$a => <$wire>::$b,)+ $(Self::$new => <$wire>::$old)? };
                 code as i32
             }
 
@@ -95,7 +96,8 @@ coded!(EvictCause = wire::EvictCause {
     MachineDrained = MachineDrained,
     OutOfResources = OutOfResources,
     Updated = Updated,
-    AllocEnded = AllocEnded,
+    AllocEnded = AllocEnded;
+    Moved as MachineDrained
 });
 coded!(MachineStep = wire::event::machine::Step {
     Added = Added,

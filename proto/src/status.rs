@@ -2,8 +2,8 @@
 
 use cell::borglet::Usage;
 use cell::live::view::{
-    Answer, CellStatus, Filter, JobStatus, MachineStatus, Page, Paging, PhaseCounts, PhaseKind,
-    PlanningStatus, Question, QuotaStatus, Rollout, Room, TaskStatus,
+    Answer, CellStatus, Filter, JobStatus, MachineStatus, OptimizerStatus, Page, Paging,
+    PhaseCounts, PhaseKind, PlanningStatus, Question, QuotaStatus, Rollout, Room, TaskStatus,
 };
 use cell::live::{Health, JobEnd, Timestamp};
 
@@ -340,6 +340,17 @@ impl TryFrom<wire::MachineStatus> for MachineStatus {
 message!(QuotaStatus = wire::QuotaStatus { user, band, granted, used; until = until_ms });
 
 same_fields!(
+    OptimizerStatus = wire::cell_status::Optimizer {
+        is_present,
+        plan_count,
+        conflicted_count,
+        placed_count,
+        refused_count,
+        staleness_entries_sum
+    }
+);
+
+message!(
     PlanningStatus = wire::cell_status::Planning {
         replica,
         term,
@@ -350,6 +361,7 @@ same_fields!(
         refused_count,
         staleness_entries_sum,
         staleness_entries_max,
+        optimizer,
     }
 );
 

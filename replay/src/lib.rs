@@ -14,6 +14,7 @@
 //! - `waits`: quantiles of waiting times, of which some are not over.
 //! - `options` and `report`: what goes in, and what comes out.
 //! - [`synthetic`]: a month of work like that of a recording of some hours.
+//! - [`steady`]: a cell that stays as full as asked, with tasks like those of a recording.
 //! - `draw` and `groups`: random numbers, and jobs that belong together, for the last two.
 //! - [`describe`]: figures about a trace over time, to hold two traces side by side.
 //! - [`what_if`]: the same cell with more work, more failures, or as several cells.
@@ -29,6 +30,7 @@ mod groups;
 mod options;
 mod progress;
 mod report;
+pub mod steady;
 pub mod synthetic;
 mod tally;
 mod usage;

@@ -55,6 +55,8 @@ pub struct Away {
 pub struct Options {
     /// The policy.
     pub policy: Policy,
+    /// Maximum number of trials by which the optimiser improves each pass; `None`: the policy decides alone.
+    pub search_steps: Option<u64>,
     /// The resources that a task is charged for.
     pub accounting: Accounting,
     /// The order of the queue inside a priority.
@@ -95,12 +97,18 @@ impl Options {
     /// Time between two samples unless told otherwise.
     pub const SAMPLE_EVERY_US: u64 = 3_600_000_000;
 
+    /// End of the name of a policy that the optimiser improves.
+    pub const OPTIMISED: &str = "+optimizer";
+    /// Maximum number of the optimiser's trials in a pass unless told otherwise.
+    pub const SEARCH_STEPS: u64 = 2000;
+
     /// Returns the default options for a policy and an accounting.
     #[must_use]
     pub fn new(policy: Policy, accounting: Accounting) -> Self {
         Self {
             queue: policy.queue,
             policy,
+            search_steps: None,
             accounting,
             seed: 1,
             speed: Speed::default(),
@@ -115,6 +123,12 @@ impl Options {
             warm_up_us: Self::WARM_UP_US,
             sample_every_us: Self::SAMPLE_EVERY_US,
         }
+    }
+
+    /// Returns the name of the policy, which says whether the optimiser improves it.
+    #[must_use]
+    pub fn name(&self) -> String {
+        format!("{}{}", self.policy.name(), self.search_steps.map_or("", |_| Self::OPTIMISED))
     }
 
     /// Returns the options of the scheduler's passes.

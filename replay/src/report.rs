@@ -3,6 +3,7 @@
 use std::fmt;
 
 use cell::{Band, Cell};
+use optimizer_search::objective::WORTH_OF_A_MACHINE;
 use scheduler::Snapshot;
 use serde::{Deserialize, Serialize};
 use traces::history::History;
@@ -115,10 +116,14 @@ pub struct BandReport {
     pub wait_s: Quantiles,
     /// Waiting time of all tasks in hours.
     pub task_hours_pending: f64,
+    /// The same with each task weighted by its worth ([`optimizer_search::objective`]), in hours of the mean machine.
+    pub worth_hours_pending: f64,
     /// Running time of all tasks in weeks.
     pub task_weeks: f64,
     /// Evictions for tasks of higher priority.
     pub preempted: u64,
+    /// Those of them whose task got another place in the same pass.
+    pub moved: u64,
     /// Evictions because a machine left the cell.
     pub machine_removed: u64,
     /// Evictions because reservations on the machine rose above its capacity.
@@ -223,7 +228,7 @@ pub(crate) fn point(
     let mut too_full = 0;
     for (row, machine) in cell.machines.iter().enumerate().filter(|(row, _)| is_up[*row]) {
         let has = (machine.capacity.cpu.0, machine.capacity.ram.0);
-        capacity += Load { count: 1, milli_cpu: has.0, bytes: has.1 };
+        capacity += Load { count: 1, milli_cpu: has.0, bytes: has.1, worth: 0 };
         let (mut all, mut production) = ((0, 0), (0, 0));
         for &id in snapshot.tasks_on(row) {
             let limit = &cell.task(id).limit;
@@ -328,7 +333,7 @@ pub(crate) fn report(
     Report {
         trace: history.source.clone(),
         trace_sha256: history.sha256.clone(),
-        policy: options.policy.name().to_owned(),
+        policy: options.name(),
         accounting,
         seed: options.seed,
         begin_s: float(begin_us) / 1e6,
@@ -366,6 +371,8 @@ fn of_band(band: Band, tally: &Tally, largest_milli_cpu: u64) -> BandReport {
         placed: counts.placed,
         wait_s: Quantiles::of(waits, 1e6),
         task_hours_pending: wide(waited.count_us) / HOUR_US,
+        worth_hours_pending: wide(waited.worth_us) / float(WORTH_OF_A_MACHINE) / HOUR_US,
+        moved: counts.moved,
         task_weeks: weeks,
         preempted,
         machine_removed: machine_left,

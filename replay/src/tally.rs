@@ -14,6 +14,9 @@ pub(crate) struct Load {
     pub count: u64,
     pub milli_cpu: u64,
     pub bytes: u64,
+    /// Worth by the optimiser's objective, with the limits as submitted.
+    #[serde(default)]
+    pub worth: u64,
 }
 
 impl Add for Load {
@@ -24,6 +27,7 @@ impl Add for Load {
             count: self.count + other.count,
             milli_cpu: self.milli_cpu + other.milli_cpu,
             bytes: self.bytes + other.bytes,
+            worth: self.worth + other.worth,
         }
     }
 }
@@ -36,6 +40,7 @@ impl Sub for Load {
             count: self.count - other.count,
             milli_cpu: self.milli_cpu - other.milli_cpu,
             bytes: self.bytes - other.bytes,
+            worth: self.worth - other.worth,
         }
     }
 }
@@ -59,12 +64,15 @@ pub(crate) struct Integral {
     pub count_us: u128,
     pub milli_cpu_us: u128,
     pub byte_us: u128,
+    #[serde(default)]
+    pub worth_us: u128,
 }
 
 impl Integral {
     fn add(&mut self, load: Load, us: u64) {
         self.count_us += u128::from(load.count) * u128::from(us);
         self.milli_cpu_us += u128::from(load.milli_cpu) * u128::from(us);
+        self.worth_us += u128::from(load.worth) * u128::from(us);
         self.byte_us += u128::from(load.bytes) * u128::from(us);
     }
 }
@@ -100,6 +108,8 @@ pub(crate) struct Counts {
     pub killed_running: u64,
     pub killed_waiting: u64,
     pub preempted: u64,
+    #[serde(default)]
+    pub moved: u64,
     pub machine_left: u64,
     pub out_of_room: u64,
     /// CPU time of acts that finished, and of all acts that ended.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cell::{JobId, TaskId};
+use cell::{Bytes, JobId, MilliCpu, TaskId};
 
 use crate::feasible::{self, HardRules};
 use crate::job_state::{self, JobState};
@@ -60,6 +60,18 @@ impl<'c> Draft<'c> {
         preempt::fits_without(&self.snapshot, &self.snapshot.demand(task), row, without)
     }
 
+    /// Removes the victims from the list that a task does not need on a host, the last ones first. Returns whether
+    /// the task has room without the others.
+    pub fn spare(&self, task: TaskId, row: usize, victims: &mut Vec<TaskId>) -> bool {
+        for position in (0..victims.len()).rev() {
+            let victim = victims.remove(position);
+            if !self.has_room(task, row, victims) {
+                victims.insert(position, victim);
+            }
+        }
+        self.has_room(task, row, victims)
+    }
+
     /// Returns how well a host meets the task's preferences, 0..=3, larger is better:
     /// [`Snapshot::preference`], plus a term that is larger the fewer of the job's tasks are in the
     /// same failure domain.
@@ -90,6 +102,21 @@ impl<'c> Draft<'c> {
     pub fn place_on(&mut self, task: TaskId, row: usize, gpu_devices: u16) {
         self.snapshot.place_on(task, row, Some(gpu_devices));
         self.note_placed(task, row);
+    }
+
+    /// Places a task on these GPU devices, or on others if they are taken. Returns the devices.
+    ///
+    /// # Panics
+    /// If the task has a place already or does not fit.
+    pub fn place_preferring(&mut self, task: TaskId, row: usize, gpu_devices: u16) -> u16 {
+        let (gpus, asked) = (self.snapshot.gpus(row), self.snapshot.demand(task).gpu);
+        let devices = if gpus.fits_on(gpu_devices, asked) {
+            gpu_devices
+        } else {
+            gpus.choose(asked).unwrap_or_default()
+        };
+        self.place_on(task, row, devices);
+        devices
     }
 
     /// Places a task where it was before a trial, on the same GPU devices. Does not check whether
@@ -124,6 +151,22 @@ impl<'c> Draft<'c> {
             }
         }
         removed
+    }
+
+    /// Charges a task as [`crate::Occupancy::reserve`] does.
+    ///
+    /// # Panics
+    /// If the task has no place.
+    pub fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes) {
+        self.snapshot.reserve(task, cpu, ram);
+    }
+
+    /// Opens a machine to new tasks, or closes it.
+    ///
+    /// # Panics
+    /// If there is no such row.
+    pub fn set_open(&mut self, row: usize, is_open: bool) {
+        if is_open { self.snapshot.open(row) } else { self.snapshot.close(row) }
     }
 
     fn note_placed(&mut self, task: TaskId, row: usize) {

@@ -132,6 +132,12 @@ impl Occupancy {
         self.machine_count
     }
 
+    /// Returns the number of rows: machines, and allocs that have or had a place.
+    #[must_use]
+    pub fn row_count(&self) -> usize {
+        self.hosts.len()
+    }
+
     /// Returns the accounting by which tasks are charged.
     #[must_use]
     pub fn accounting(&self) -> Accounting {

@@ -99,6 +99,15 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         }
     }
 
+    /// Returns the queue, oldest first. Empty under a Kubernetes policy, and if there is always room.
+    #[must_use]
+    pub fn waiting(&self) -> Vec<TaskId> {
+        match &self.0 {
+            Kind::Borg(standing) => standing.waiting.values().copied().collect(),
+            Kind::Kube(_) | Kind::Unlimited(_) => Vec::new(),
+        }
+    }
+
     /// Adds a task without a place to the queue.
     pub fn submit(&mut self, task: TaskId, now_ms: u64) {
         match &mut self.0 {

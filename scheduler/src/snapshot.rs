@@ -151,10 +151,11 @@ impl<'c> Snapshot<'c> {
         self.cell
     }
 
-    /// Returns what a task is charged, in the order and units of [`Occupancy::free`].
+    /// Returns what a task is charged, or would be if it were placed, in the order and units of [`Occupancy::free`].
     #[must_use]
     pub fn charged(&self, task: TaskId) -> [i64; 6] {
-        let Demand { charge, prod_limit, gpu, .. } = self.demand(task);
+        let demand = self.placed(task).map_or_else(|| self.demand(task), |placed| *placed.demand);
+        let Demand { charge, prod_limit, gpu, .. } = demand;
         let gpu = i64::try_from(gpu.total().0).unwrap_or(i64::MAX);
         let prod = prod_limit.unwrap_or_default();
         [charge.cpu, charge.ram, charge.disk, gpu, prod.cpu, prod.ram]

@@ -15,6 +15,7 @@ pub(crate) struct Client {
     pub user: &'static str,
     session: Option<u64>,
     sequence: u64,
+    think_ms_max: u64,
     pub current: Option<Current>,
     /// The replica that the client sends to.
     pub master: u64,
@@ -53,14 +54,22 @@ pub(crate) enum Next {
 }
 
 impl Client {
-    pub(crate) fn new(number: u32, random: ChaCha8Rng, script: Vec<Op>, again: Vec<Op>) -> Self {
+    pub(crate) fn new(
+        number: u32,
+        is_optimizer: bool,
+        random: ChaCha8Rng,
+        script: Vec<Op>,
+        again: Vec<Op>,
+    ) -> Self {
         let user = match number {
             0 => tasks::USERS[0],
+            _ if is_optimizer => tasks::USERS[0],
             _ => tasks::USERS[1 + number as usize % 2],
         };
         Self {
             number,
             user,
+            think_ms_max: if is_optimizer { 1_000 } else { 6_000 },
             session: None,
             sequence: 0,
             current: None,
@@ -74,7 +83,7 @@ impl Client {
 
     /// Draws the time until the client's next request, in milliseconds.
     pub(crate) fn think_time_ms(&mut self) -> u64 {
-        if self.script.is_empty() { self.random.random_range(100..6_000) } else { 50 }
+        if self.script.is_empty() { self.random.random_range(100..self.think_ms_max) } else { 50 }
     }
 
     /// Draws the replica to ask next, after a request was not answered.

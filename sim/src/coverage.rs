@@ -52,7 +52,7 @@ pub struct Coverage {
 }
 
 /// Rows for the operations in the log.
-pub const OPS: [&str; 24] = [
+pub const OPS: [&str; 26] = [
     "op open session",
     "op submit",
     "op update",
@@ -77,10 +77,12 @@ pub const OPS: [&str; 24] = [
     "op members",
     "op scale",
     "op release",
+    "op propose",
+    "op move",
 ];
 
 /// Rows for messages and timers.
-const OTHERS: [&str; 26] = [
+const OTHERS: [&str; 27] = [
     "rpc mutate",
     "rpc read",
     "rpc answer",
@@ -95,6 +97,7 @@ const OTHERS: [&str; 26] = [
     "rpc history",
     "rpc why scale",
     "rpc services",
+    "rpc follow",
     "rpc events",
     "rpc checkpoint",
     "rpc restore",
@@ -140,6 +143,8 @@ pub(crate) const fn op_row(op: &Op) -> &'static str {
         Op::Members(_) => "op members",
         Op::Scale { .. } | Op::SetLimits { .. } => "op scale",
         Op::Release { .. } => "op release",
+        Op::Propose(_) => "op propose",
+        Op::Move { .. } => "op move",
     }
 }
 
@@ -155,7 +160,7 @@ pub fn reason(row: &str, column: Column) -> Option<&'static str> {
     let is_timer = row.starts_with("timer");
     match row {
         "rpc why" | "rpc fits" | "rpc events" | "rpc checkpoint" | "rpc plan" | "rpc history"
-        | "rpc why scale" | "rpc services" => {
+        | "rpc why scale" | "rpc services" | "rpc follow" => {
             return Some("one replica answers it from its own state, and it changes nothing");
         }
         "rpc restore" => return Some("in the log it is `op restore part` and `op restore finish`"),

@@ -12,7 +12,7 @@
 //! converge.
 //!
 //! - `world`: carries out all events in the order of their time. Its modules are `links` (machines
-//!   and the network), `asking` (clients), `fault`, `restoring`, `end` (healing and convergence),
+//!   and the network), `asking` (clients), `optimizing`, `fault`, `restoring`, `end` (healing and convergence),
 //!   and `met` (the effects of crashes, and crashes that wait for a rare operation).
 //! - `masters`, `machines`, `clients`, `network`: the parts of the cell, each with its own faults.
 //! - `behaviour`, `tasks`: what simulated tasks do, and which jobs clients submit.

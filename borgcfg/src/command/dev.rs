@@ -3,7 +3,8 @@
 //!
 //! The cell keeps everything in one folder, where `dev.json` lists its processes. `dev up` starts
 //! those that do not run. `dev down` ends all of them and no others: a process belongs to the cell
-//! if its program is `borgmaster` or `borglet` and its command line names the cell's folder.
+//! if its program is `borgmaster` or `borglet` and its command line names the cell's folder, or if it
+//! is `optimizer` and works in that folder.
 
 use std::ffi::OsStr;
 use std::fmt::Write as _;
@@ -34,6 +35,9 @@ const UP_MAX: Duration = Duration::from_secs(60);
 
 /// Time that processes have to end before they are killed.
 const END_MAX: Duration = Duration::from_secs(10);
+
+/// Name of the optimiser's program, and of its process in the cell.
+const OPTIMIZER: &str = "optimizer";
 
 /// Pause between two checks.
 const AGAIN: Duration = Duration::from_millis(50);
@@ -90,6 +94,9 @@ struct UpArgs {
     /// ones
     #[arg(long, value_name = "NAME", default_value = "m")]
     prefix: String,
+    /// Let the optimiser place tasks, also in a cell that runs already; `make optimizer` builds it
+    #[arg(long)]
+    optimize: bool,
 }
 
 fn cpu(text: &str) -> Result<MilliCpu, String> {
@@ -161,17 +168,21 @@ fn program(name: &str) -> Result<PathBuf, Failure> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|it| it.join(name)).find(|it| it.is_file());
     found.ok_or_else(|| {
-        let problem = format!(
-            "{name} is neither beside borgcfg nor in the PATH: `make cell` builds all programs of a cell"
-        );
-        Failure::Failed(problem)
+        let builds = if name == OPTIMIZER {
+            "`make optimizer` builds it"
+        } else {
+            "`make cell` builds all programs of a cell"
+        };
+        Failure::Failed(format!("{name} is neither beside borgcfg nor in the PATH: {builds}"))
     })
 }
 
 async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
     let &UpArgs { masters, borglets, port, .. } = &args;
     let folder = args.at.folder()?;
-    if let Some(local) = Local::read(&folder)? {
+    let optimizer = args.optimize.then(|| program(OPTIMIZER)).transpose()?;
+    if let Some(mut local) = Local::read(&folder)? {
+        local.optimize(&folder, optimizer)?;
         return up_again(&folder, local, options).await;
     }
     for first in [port, port + 100, port + 200] {
@@ -187,7 +198,9 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
     fs::create_dir_all(folder.join("logs")).map_err(failed(folder.display()))?;
     let mut local = Local::default();
     let user = options.user()?;
-    let started = local.start(&folder, user, &programs, &args);
+    let started = local
+        .start(&folder, user, &programs, &args)
+        .and_then(|()| local.optimize(&folder, optimizer));
     let ready = match started {
         Ok(()) => local.wait(Some(borglets.into())).await,
         Err(failure) => Err(failure),
@@ -243,13 +256,14 @@ impl Local {
         let masters = self.masters.join(",");
         let borglets: Vec<String> =
             self.borglets.iter().map(|it| format!("{} at {}", it.name, it.address)).collect();
+        let optimizer = if self.has_optimizer() { "; the optimiser places its tasks" } else { "" };
         let usual = Where { folder: None }.folder();
         let is_usual = usual.is_ok_and(|usual| usual == folder);
         let export =
             if is_usual { String::new() } else { format!("export BORGCFG_CELL={masters}\n") };
         let at = if is_usual { String::new() } else { format!(" --folder {}", folder.display()) };
         format!(
-            "a local cell is running: masters at {masters}\nmachines: {}\nlogs: {}\nnext:\n{export}borgcfg submit \
+            "a local cell is running: masters at {masters}{optimizer}\nmachines: {}\nlogs: {}\nnext:\n{export}borgcfg submit \
              examples/hello.yaml --wait\nborgcfg top\nborgcfg dev down{at}",
             borglets.join(", "),
             folder.join("logs").display()
@@ -331,6 +345,18 @@ impl Local {
         Ok(())
     }
 
+    /// Starts this program as the cell's optimiser, unless the cell has one.
+    fn optimize(&mut self, folder: &Path, program: Option<PathBuf>) -> Result<(), Failure> {
+        let Some(program) = program.filter(|_| !self.has_optimizer()) else { return Ok(()) };
+        let mut command = Command::new(program);
+        command.args(["serve", "--cell", &self.masters.join(","), "--user", "admin"]);
+        self.spawn(folder, self.processes.len(), OPTIMIZER, command)
+    }
+
+    fn has_optimizer(&self) -> bool {
+        self.processes.iter().any(|it| it.name == OPTIMIZER)
+    }
+
     /// Starts a process and puts it at position `at` of the list.
     fn spawn(
         &mut self,
@@ -347,6 +373,9 @@ impl Local {
         let program = words[0].clone();
         // In a process group of its own, so that ctrl-c does not end it.
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).process_group(0);
+        if name == OPTIMIZER {
+            command.current_dir(folder);
+        }
         let child = command.spawn().map_err(failed(program))?;
         let pid = i32::try_from(child.id()).map_err(|it| Failure::Failed(it.to_string()))?;
         self.processes.insert(at, Process { name: name.to_owned(), pid, command: words });
@@ -363,7 +392,7 @@ impl Local {
             let machines = node::machines(&mut client).await;
             let up = machines.iter().flatten().filter(|it| it.health == Health::Up).count();
             let count = count.or_else(|| Some(machines.as_ref().ok()?.len()));
-            if count == Some(up) {
+            if count == Some(up) && (!self.has_optimizer() || is_optimized(&mut client).await) {
                 return Ok(());
             }
             let gone = self.processes.iter().find(|it| !it.is_there());
@@ -375,6 +404,9 @@ impl Local {
             }
             if Instant::now() >= give_up {
                 return Err(Failure::Failed(match count {
+                    Some(count) if count == up => {
+                        format!("after {UP_MAX:?} the optimiser is not at work")
+                    }
                     Some(count) => format!("after {UP_MAX:?} only {up} of {count} machines are up"),
                     None => format!("no master has answered for {UP_MAX:?}"),
                 }));
@@ -393,6 +425,13 @@ impl Local {
     }
 }
 
+/// Returns whether the leader leaves waiting tasks to an optimiser.
+async fn is_optimized(client: &mut Client) -> bool {
+    let _ = client.go_to_leader().await;
+    let planning = client.cell().await.ok().and_then(|cell| cell.planning);
+    planning.and_then(|it| it.optimizer).is_some_and(|it| it.is_present)
+}
+
 impl Process {
     fn is_there(&self) -> bool {
         let state = fs::read_to_string(format!("/proc/{}/stat", self.pid)).unwrap_or_default();
@@ -408,15 +447,20 @@ impl Process {
     }
 }
 
-/// Returns whether a process is a borgmaster or borglet whose command line names the folder.
+/// Returns whether a process belongs to the cell in a folder.
 fn is_daemon_of(pid: i32, folder: &Path) -> bool {
     let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let mut words = line.split(|&byte| byte == 0).map(|it| Path::new(OsStr::from_bytes(it)));
     let name = words.next().and_then(Path::file_name).unwrap_or_default();
+    if name == OPTIMIZER {
+        let works_in = fs::read_link(format!("/proc/{pid}/cwd"));
+        return words.next() == Some(Path::new("serve"))
+            && works_in.is_ok_and(|it| folder.canonicalize().is_ok_and(|own| own == it));
+    }
     (name == "borgmaster" || name == "borglet") && words.any(|word| word.starts_with(folder))
 }
 
-/// Lists the borgmasters and borglets whose command line names the folder, whoever started them.
+/// Lists the processes of the cell in a folder, whoever started them.
 fn daemons_of(folder: &Path) -> Result<Vec<Pid>, Failure> {
     let mut own = Vec::new();
     for entry in fs::read_dir("/proc").map_err(failed("/proc"))? {

@@ -272,6 +272,9 @@ impl Line {
 fn step_words(step: &TaskStep) -> (&'static str, Option<String>) {
     match step {
         TaskStep::Scheduled => ("scheduled", None),
+        TaskStep::Chosen(choice) => {
+            ("scheduled", Some(format!("{}: {}", choice.by(), choice.reason())))
+        }
         TaskStep::Started => ("started", None),
         TaskStep::Notified(cause) => ("notified", Some(cause.name().to_owned())),
         TaskStep::Evicted(cause) => ("evicted", Some(cause.name().to_owned())),

@@ -21,6 +21,7 @@ pub(crate) mod machines;
 pub(crate) mod members;
 pub(crate) mod quota;
 pub(crate) mod render;
+pub(crate) mod repack;
 pub(crate) mod replicas;
 pub(crate) mod restart;
 pub(crate) mod scale;
@@ -64,6 +65,7 @@ pub(crate) async fn run(
         Command::Why(args) => why::run(&args, options, client).await,
         Command::Fits(args) => fits::run(&args, options, client).await,
         Command::Machines(args) => machines::run(args, options, client).await,
+        Command::Repack(args) => repack::run(&args, options, client).await,
         Command::Quota(args) => quota::run(args, options, client).await,
         Command::Capabilities(args) => capabilities::run(args, options, client).await,
         Command::Settings(args) => settings::run(&args, options, client).await,

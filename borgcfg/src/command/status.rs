@@ -220,9 +220,14 @@ fn planning_text(planning: Option<PlanningStatus>) -> String {
     let planned = placed_count + refused_count;
     #[expect(clippy::cast_precision_loss, reason = "for people")]
     let share = |part: u64, whole: u64| part as f64 / whole.max(1) as f64;
+    let optimizer = planning.optimizer.map(|it| format!(
+"\nthe optimiser {}: plans {}, of them in conflict {} ({:.1} %); tasks placed {}, refused {}; plans {:.1} log entries old",
+if it.is_present { "places waiting tasks" } else { "is away, and the master places tasks itself" },
+show::grouped(it.plan_count), show::grouped(it.conflicted_count), 100.0 * share(it.conflicted_count, it.plan_count),
+show::grouped(it.placed_count), show::grouped(it.refused_count), share(it.staleness_entries_sum, it.plan_count)));
     format!(
         "since replica {replica} leads (term {term}): passes {}; assignments {}, of them refused {} ({:.1} % \
-         wasted work), conflicts {}; plans {:.1} log entries old, at most {}",
+         wasted work), conflicts {}; plans {:.1} log entries old, at most {}{}",
         show::grouped(pass_count),
         show::grouped(planned),
         show::grouped(refused_count),
@@ -230,6 +235,7 @@ fn planning_text(planning: Option<PlanningStatus>) -> String {
         show::grouped(conflicted_count),
         share(staleness_entries_sum, pass_count),
         show::grouped(planning.staleness_entries_max),
+        optimizer.unwrap_or_default(),
     )
 }
 

@@ -12,7 +12,7 @@ use crate::process::said;
 pub(crate) use crate::process::{DEADLINE, Process, Said, until};
 
 /// Finds a program of this workspace, which is built into the same folder.
-fn program(name: &str) -> PathBuf {
+pub(crate) fn program(name: &str) -> PathBuf {
     let path = Path::new(env!("CARGO_BIN_EXE_borgcfg")).with_file_name(name);
     assert!(
         path.exists(),

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
-use ::cell::live::Done;
+use ::cell::live::view::{Action, JobPlan, Plan};
+use ::cell::live::{Done, Outcome};
 use proto::operate::{FileChunk, Restored};
 use proto::reply::{Reply, Unserved};
 use proto::wire;
@@ -29,6 +30,7 @@ pub(crate) enum Trouble {
     Unserved(Unserved),
     /// The change may have been made or not.
     Status(tonic::Code),
+    Outcome(Outcome),
 }
 
 type Streamed<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -61,6 +63,7 @@ impl Cell for Fake {
         let trouble = if is_opening { None } else { self.troubles.lock().unwrap().pop() };
         let reply: Reply<Done> = match trouble {
             None => Ok(Ok(done)),
+            Some(Trouble::Outcome(outcome)) => Ok(outcome),
             Some(Trouble::Unserved(unserved)) => Err(unserved),
             Some(Trouble::Status(code)) => return Err(Status::new(code, "a trouble")),
         };
@@ -83,9 +86,15 @@ impl Cell for Fake {
 
     async fn plan(
         &self,
-        _: Request<wire::PlanRequest>,
+        request: Request<wire::PlanRequest>,
     ) -> Result<Response<wire::PlanReply>, Status> {
-        not_scripted()
+        let jobs = proto::plan::PlanQuery::try_from(request.into_inner()).unwrap().jobs.into_iter();
+        let jobs = jobs.map(|it| JobPlan {
+            name: it.spec.name,
+            change: Action::New,
+            ..JobPlan::default()
+        });
+        Ok(Response::new(Reply::Ok(Ok(Plan { jobs: jobs.collect() })).try_into().unwrap()))
     }
 
     async fn history(
@@ -108,6 +117,15 @@ impl Cell for Fake {
     ) -> Result<Response<Self::ServicesStream>, Status> {
         not_scripted()
     }
+
+    async fn follow(
+        &self,
+        _: Request<wire::FollowRequest>,
+    ) -> Result<Response<Self::FollowStream>, Status> {
+        not_scripted()
+    }
+
+    type FollowStream = tokio_stream::Empty<Result<wire::FollowReply, Status>>;
 
     type ServicesStream = tokio_stream::Empty<Result<wire::News, Status>>;
 

@@ -114,6 +114,7 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     let told = local.borgcfg(&up).out();
     assert!(told.contains("borgcfg submit examples/hello.yaml"), "{told}");
     assert_eq!(local.borgcfg(&up).out(), told, "it runs already");
+    assert!(local.borgcfg(&["dev", "up", "--optimize"]).out().contains("the optimiser places"));
     let example = format!("{}/../examples/hello.yaml", env!("CARGO_MANIFEST_DIR"));
     local.borgcfg(&["submit", &example, "--wait"]).out();
     // The processes of the job's three tasks, once all borglets report them.
@@ -135,8 +136,9 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     local.borgcfg(&["status", "hello"]).out();
     local.borgcfg(&up).out();
     assert_eq!(until("all are found again", pids), before);
+    let optimizer = local.pid("optimizer");
     local.borgcfg(&["dev", "down"]).out();
-    for pid in before {
+    for pid in before.into_iter().chain([optimizer]) {
         assert!(!is_alive(pid), "{pid}");
     }
     assert!(!local.folder.path().join("cell-manager/dev").exists());

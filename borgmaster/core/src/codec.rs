@@ -26,6 +26,8 @@ fn is_new(op: &Op) -> bool {
             | Op::Scale { .. }
             | Op::SetLimits { .. }
             | Op::Release { .. }
+            | Op::Propose(_)
+            | Op::Move { .. }
     )
 }
 

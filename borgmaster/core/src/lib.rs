@@ -27,6 +27,7 @@
 //!   changes of the occupancy wait until the pass is over.
 //! - `occupancy`: the scheduler's view of the cell, kept current by the changes of each applied
 //!   entry.
+//! - `outside`: leaves waiting tasks to the optimiser while it does its work. `mirror` is the optimiser's side.
 //! - [`ask`]: answers questions about a cell, running or from its file: its status, why a task is
 //!   pending, and how many more tasks of a job would fit.
 //!
@@ -61,8 +62,10 @@ mod drain;
 mod evictions;
 mod health;
 mod link;
+mod mirror;
 mod observations;
 mod occupancy;
+mod outside;
 mod plan;
 mod publisher;
 mod reclaim;
@@ -87,6 +90,7 @@ use cell::{MachineId, TaskId};
 pub use codec::{EntryError, decode, encode};
 pub use evictions::evictions;
 pub use link::{Heard, LinkShard, ShardInput, ShardOutput};
+pub use mirror::{Batch, BatchPlan, Mirror};
 pub use occupancy::LiveOccupancy;
 pub use plan::{PlanRequest, PlanResult, Planned};
 pub use publisher::Published;
@@ -251,6 +255,7 @@ struct Leader {
     estimates: Estimates,
     autoscale: Autoscale,
     trials: trial::Trials,
+    outside: outside::Outside,
     seen: SeenTasks,
     rounds: Rounds,
     /// Counts of passes; replica and term are not filled in.
@@ -358,6 +363,7 @@ impl Core {
             estimates: Estimates::default(),
             autoscale: Autoscale::default(),
             trials: trial::Trials::new(),
+            outside: outside::Outside::default(),
             seen: SeenTasks::default(),
             rounds: Rounds::default(),
             stats: PlanningStatus::default(),
@@ -427,7 +433,7 @@ impl Core {
         self.planner.follow(&self.state, &applied.changes);
         self.publisher.follow(&self.state, &entry, &applied);
         if let Some(leader) = &mut self.leader {
-            stats::count_entry(&mut leader.stats, &entry, &applied);
+            stats::count_entry(&mut leader.stats, index, &entry, &applied);
             for (request, outcome) in &applied.answers {
                 let Some(request) = request else { continue };
                 let tokens = leader.asked.remove(&(request.session, request.sequence));

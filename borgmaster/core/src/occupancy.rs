@@ -101,7 +101,7 @@ fn build(state: &State, machines: &[MachineId]) -> Occupancy {
         }
     }
     for (row, &machine) in machines.iter().enumerate() {
-        if !state.machine_at(machine).is_open() {
+        if !state.takes_tasks(machine) {
             occupancy.close(row);
         }
     }
@@ -121,8 +121,10 @@ fn settle(occupancy: &mut Occupancy, state: &State, noted: &mut Vec<Change>) {
             Change::Recharged(id, _) if occupancy.placement(id).is_some() && state.has_task(id) => {
                 occupancy.recharge(cell, id);
             }
-            Change::Open(machine, true) => occupancy.open(machine.index()),
-            Change::Open(machine, false) => occupancy.close(machine.index()),
+            Change::Open(machine, true) if state.takes_tasks(machine) => {
+                occupancy.open(machine.index())
+            }
+            Change::Open(machine, _) => occupancy.close(machine.index()),
             Change::Placed(_)
             | Change::Removed(_)
             | Change::Recharged(..)

@@ -10,13 +10,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cell::borglet::TaskKey;
+use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{Applied, Assignment, Change, Entry, Op, Refusal, State, Target, Timestamp};
 use cell::{Cell, Host, TaskId};
 use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed, pass_on};
 
 use crate::backlog::Backlog;
 use crate::occupancy::LiveOccupancy;
+use crate::outside::Look;
 use crate::{Core, Output, PROPOSE_AGAIN_MS, stats};
 
 /// Maximum number of assignments in one entry. Applying them takes a replica about a millisecond,
@@ -57,10 +58,10 @@ pub struct PlanRequest {
 
 /// Identity of a pass, and of the state that it was planned on.
 #[derive(Clone, Copy, Debug)]
-struct Origin {
+pub(crate) struct Origin {
     /// The number of the pass.
     pass: u64,
-    index: u64,
+    pub index: u64,
     next_incarnation: u64,
     next_uid: u64,
 }
@@ -88,13 +89,7 @@ impl PlanRequest {
     #[must_use]
     pub fn run(self) -> PlanResult {
         let snapshot = Snapshot::resume(&self.cell, Arc::unwrap_or_clone(self.occupancy));
-        let options = PassOptions {
-            policy: self.policy,
-            queue: QueueOrder::RoundRobin,
-            seed: self.seed,
-            speed: Speed::default(),
-            pending_limit: None,
-        };
+        let options = pass_options(self.policy, self.seed);
         let plan = pass_on(snapshot, &self.queue, &options);
         let planned = plan.assignments.into_iter().map(|assignment| Planned {
             task: assignment.task,
@@ -114,10 +109,40 @@ impl PlanRequest {
     }
 }
 
+/// Returns the policy that the settings name, or else the default one.
+pub(crate) fn policy_of(state: &State) -> Policy {
+    let wanted = &state.settings().policy;
+    let named = scheduler::policies().into_iter().find(|policy| policy.name() == wanted);
+    named.unwrap_or_else(|| scheduler::policies().swap_remove(0))
+}
+
+/// Returns the options of a pass in a live cell.
+pub(crate) fn pass_options(policy: Policy, seed: u64) -> PassOptions<'static> {
+    PassOptions {
+        policy,
+        queue: QueueOrder::RoundRobin,
+        seed,
+        speed: Speed::default(),
+        pending_limit: None,
+    }
+}
+
 impl Origin {
+    pub(crate) fn of(state: &State, pass: u64) -> Self {
+        let (next_incarnation, next_uid) = state.next_numbers();
+        Self { pass, index: state.index(), next_incarnation, next_uid }
+    }
+
+    /// Returns the placement of a task that the pass saw; `None` if it has ended. The task may have a newer one,
+    /// which the pass did not judge.
+    pub(crate) fn placement(&self, state: &State, id: TaskId) -> Option<(TaskKey, Incarnation)> {
+        let (key, place) = (self.key(state, id)?, state.task_place(id)?);
+        (place.incarnation.0 < self.next_incarnation).then_some((key, place.incarnation))
+    }
+
     /// Returns the key of a task that the pass saw; `None` if the task is gone and another may have
     /// its slot.
-    fn key(&self, state: &State, id: TaskId) -> Option<TaskKey> {
+    pub(crate) fn key(&self, state: &State, id: TaskId) -> Option<TaskKey> {
         let key = state.has_task(id).then(|| state.key(id))?;
         (key.job < self.next_uid).then_some(key)
     }
@@ -219,9 +244,8 @@ impl Core {
 
     /// Starts a pass for each idle scheduler that has tasks to look at.
     pub(crate) fn plan(&mut self, now: Timestamp, out: &mut Vec<Output>) {
-        if self.leader.is_none() {
-            return;
-        }
+        let Some(leader) = &mut self.leader else { return };
+        let look = leader.outside.tick(&self.state, now);
         let count = self.config.scheduler_count.max(1);
         let planner = &mut self.planner;
         let is_lost = |at: &Timestamp| now.since_ms(*at) >= PROPOSE_AGAIN_MS;
@@ -234,6 +258,10 @@ impl Core {
             planner.backlog.values_mut().for_each(Backlog::clear);
             return;
         }
+        if look == Look::Nothing {
+            return;
+        }
+        planner.news_count += u64::from(look == Look::Everything);
         for scheduler in 0..count {
             self.plan_one(now, scheduler, count, out);
         }
@@ -257,18 +285,12 @@ impl Core {
         }
         planner.pass_count += 1;
         planner.planning.insert(scheduler, planner.pass_count);
-        let (next_incarnation, next_uid) = state.next_numbers();
         out.push(Output::Plan(Box::new(PlanRequest {
             scheduler,
             cell: state.cell().clone(),
             queue: keys.iter().filter_map(|key| state.task_id(*key)).collect(),
             seed: scheduler::mix(self.config.seed ^ planner.pass_count),
-            origin: Origin {
-                pass: planner.pass_count,
-                index: state.index(),
-                next_incarnation,
-                next_uid,
-            },
+            origin: Origin::of(state, planner.pass_count),
             occupancy: Arc::clone(planner.occupancy.get(state)),
             policy: self.policy(),
         })));
@@ -278,9 +300,7 @@ impl Core {
     /// name.
     #[must_use]
     pub fn policy(&self) -> Policy {
-        let wanted = &self.state.settings().policy;
-        let named = scheduler::policies().into_iter().find(|policy| policy.name() == wanted);
-        named.unwrap_or_else(|| scheduler::policies().swap_remove(0))
+        policy_of(&self.state)
     }
 
     /// Proposes those assignments of a finished plan that still make sense.
@@ -305,23 +325,18 @@ impl Core {
                 Host::Machine(machine) => Some(Target::Machine(machine)),
                 Host::Alloc(alloc) => origin.key(state, alloc).map(Target::Alloc),
             };
-            let victims = victims.into_iter().map(|victim| {
-                let key = origin.key(state, victim)?;
-                let place = state.task_place(victim)?;
-                // The victim may have been placed again since the snapshot. The pass did not judge
-                // that newer placement.
-                (place.incarnation.0 < origin.next_incarnation).then_some((key, place.incarnation))
-            });
+            let victims = victims.into_iter().map(|victim| origin.placement(state, victim));
             // A victim that this plan itself placed has no incarnation yet. Assignments that depend
             // on it wait for the next pass.
             match (on, victims.collect::<Option<Vec<_>>>()) {
                 (Some(on), Some(victims)) => {
-                    planner.proposed.insert(task, now);
                     assignments.push(Assignment { task, on, gpu_devices, victims });
                 }
                 _ => planner.refused(state, task, self.config.scheduler_count.max(1)),
             }
         }
+        leader.outside.hold_back(state, now, scheduler, &mut assignments);
+        planner.proposed.extend(assignments.iter().map(|it| (it.task, now)));
         while !assignments.is_empty() {
             let rest = assignments.split_off(assignments.len().min(ASSIGNMENT_COUNT_MAX));
             let chunk = std::mem::replace(&mut assignments, rest);

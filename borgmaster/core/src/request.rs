@@ -1,7 +1,7 @@
 //! Admission of client requests: answers at once those that are plainly wrong or were answered
 //! before, and proposes the rest.
 
-use cell::live::{Op, Rejected, Request, Settings, Timestamp};
+use cell::live::{Capability, Done, Op, Rejected, Request, Settings, Timestamp};
 use cell::spec::SpecError;
 use scheduler::mix;
 
@@ -53,6 +53,20 @@ impl Core {
         if let Err(error) = checked {
             out.push(Output::Answer { token, outcome: Err(Rejected::from(error)) });
             return;
+        }
+        if let Op::Propose(proposal) = &op
+            && self.state.may(&request.user, Capability::Cell)
+        {
+            leader.outside.heard(&self.state, now, proposal);
+            leader.stats.optimizer.get_or_insert_default();
+            // A sign of life changes nothing, and would only fill the log.
+            if proposal.assignments.is_empty() {
+                out.push(Output::Answer {
+                    token,
+                    outcome: Ok(Done::Some { done: 0, rejected: 0 }),
+                });
+                return;
+            }
         }
         // A request that opens a session has no session to tell it from those of other clients, so
         // it gets a number of its own. A retry opens another session; unused sessions expire.

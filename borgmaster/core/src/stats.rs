@@ -6,14 +6,27 @@ use cell::live::view::PlanningStatus;
 use cell::live::{Applied, Done, Entry, Op};
 
 /// Counts the assignments of an applied entry. A pass proposes them in one or several entries.
-pub(crate) fn count_entry(stats: &mut PlanningStatus, entry: &Entry, applied: &Applied) {
+pub(crate) fn count_entry(
+    stats: &mut PlanningStatus,
+    index: u64,
+    entry: &Entry,
+    applied: &Applied,
+) {
     for (command, (_, outcome)) in entry.commands.iter().zip(&applied.answers) {
-        if let (Op::Assign { .. }, Ok(Done::Some { done, rejected })) = (&command.op, outcome) {
-            stats.placed_count += u64::from(*done);
-            stats.conflicted_count += u64::from(*rejected > 0);
+        let &Ok(Done::Some { done, rejected }) = outcome else { continue };
+        if let Op::Assign { .. } = command.op {
+            stats.placed_count += u64::from(done);
+            stats.refused_count += u64::from(rejected);
+            stats.conflicted_count += u64::from(rejected > 0);
+        } else if let Op::Propose(proposal) = &command.op {
+            let stats = stats.optimizer.get_or_insert_default();
+            stats.plan_count += 1;
+            stats.placed_count += u64::from(done);
+            stats.refused_count += u64::from(rejected);
+            stats.conflicted_count += u64::from(rejected > 0);
+            stats.staleness_entries_sum += (index - 1).saturating_sub(proposal.index);
         }
     }
-    stats.refused_count += applied.refused.len() as u64;
 }
 
 /// Counts a finished pass. Its staleness is the number of log entries between its snapshot and its

@@ -58,7 +58,8 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
     let stop_after = run.stop_after_disconnect_seconds;
     // An update may bring fields for which an old borglet would refuse the whole message, the stop included.
     let is_old = || !state.machine_at(place.machine).spec.attributes.contains_key(FORMAT_ATTRIBUTE);
-    let container = match &job.spec.container {
+    let program = state.spec_to_start(id);
+    let container = match &program.container {
         Some(it) if it.new_field().is_some() && is_old() => Some(it.without_new_fields().into()),
         container => container.clone(),
     };
@@ -70,9 +71,9 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
         limit: task.limit,
         gpu_devices: place.gpu_devices,
         user: job.spec.user.clone(),
-        command: run.command.clone(),
+        command: program.run.command.clone(),
         grace_ms,
-        latency_sensitive: run.latency_sensitive,
+        latency_sensitive: program.run.latency_sensitive,
         stop_after_disconnect_ms: stop_after
             .map(|seconds| (u64::from(seconds) * 1000).max(heard_within_ms)),
         container,

@@ -5,10 +5,12 @@ use proto::reply::Reply;
 use proto::wire;
 use tonic::{Response, Status};
 
-/// Returns the kind of an operation and what it is about; `None`: it changes nothing.
+/// Returns the kind of an operation and what it is about; `None`: it is not noted.
 pub(super) fn of(op: &Op) -> Option<(&'static str, String)> {
     Some(match op {
-        Op::OpenSession => return None,
+        // Plans come several times a second, and would push everything else out of the file. Events tell of them.
+        Op::OpenSession | Op::Propose(_) => return None,
+        Op::Move { task, .. } => ("move", format!("task {} of job {}", task.index, task.job)),
         Op::Submit { spec, .. } => ("submit", spec.name.clone()),
         Op::Update { spec } => ("update", spec.name.clone()),
         Op::Undo { job } | Op::Release { job, step: ReleaseStep::BackTo(_) } => {

@@ -16,6 +16,7 @@
 //!   it, and says so.
 //! - `explain`: says why a task is where it is, and how many more tasks of a job would fit, outside
 //!   of the replica's thread.
+//! - `follow`: streams the state and the log to a scheduler outside of the master.
 //! - `services`: streams the directory of services.
 //! - `members`: lists who belongs to the cell, and lets new members in.
 //! - `replicas`: lists and changes the set of replicas. Without a leader it fails at once.
@@ -24,6 +25,7 @@ mod checkpoint;
 mod deed;
 mod events;
 mod explain;
+mod follow;
 mod members;
 mod replicas;
 mod restore;
@@ -67,6 +69,9 @@ const READ_COUNT_MAX: usize = 4_096;
 /// Maximum number of streams of events. Each stream asks one question at a time.
 const STREAM_COUNT_MAX: usize = 1_024;
 
+/// Maximum number of schedulers that follow the cell. Each begins with a copy of the state.
+const FOLLOWER_COUNT_MAX: usize = 8;
+
 /// Maximum number of tasks explained at the same time. Each needs a copy of the state, which the
 /// replica's own thread makes.
 const WHY_COUNT_MAX: usize = 2;
@@ -108,6 +113,7 @@ pub(crate) struct Service {
     /// Places for long questions ([`LONG_COUNT_MAX`]).
     long: Arc<Semaphore>,
     joins: Arc<Semaphore>,
+    followers: Arc<Semaphore>,
     watches: Arc<services::Watches>,
     channels: Arc<Mutex<BTreeMap<String, Channel>>>,
 }
@@ -145,6 +151,7 @@ impl Service {
             whys: places(WHY_COUNT_MAX),
             whys_waiting: places(WHY_COUNT_MAX + WHY_WAITING_COUNT_MAX),
             long: places(LONG_COUNT_MAX),
+            followers: places(FOLLOWER_COUNT_MAX),
             joins: places(JOIN_COUNT_MAX),
             watches: Arc::default(),
             channels: Arc::default(),
@@ -274,6 +281,21 @@ impl Service {
             return Ok(false);
         };
         self.peek(move |thread| thread.places().contains_key(&id)).await
+    }
+
+    /// Checks that a caller may read the whole cell, and notes that in the audit log.
+    async fn check_reader_of_all<T: Sync>(
+        &self,
+        request: &Request<T>,
+        what: &'static str,
+    ) -> Result<(), Status> {
+        let (caller, who) = (person(request)?, self.trust.name_of(request));
+        let may = self.peek(move |thread| check_reader(thread.replica.state(), &caller, None));
+        let may = may.await?.map_err(|rejected| Status::permission_denied(rejected.to_string()));
+        let outcome =
+            may.as_ref().map_or_else(|status| status.message().to_owned(), |()| "done".to_owned());
+        self.audit.note(&Deed { who: &who, user: "", what, on: "", outcome: &outcome });
+        may
     }
 
     /// Has the leader carry out an operation.
@@ -462,20 +484,18 @@ impl Cell for Service {
         &self,
         request: Request<wire::CheckpointRequest>,
     ) -> Result<Response<Self::CheckpointStream>, Status> {
-        let (caller, who) = (person(&request)?, self.trust.name_of(&request));
-        let may = self.peek(move |thread| check_reader(thread.replica.state(), &caller, None));
-        let may = may.await?.map_err(|rejected| Status::permission_denied(rejected.to_string()));
-        let outcome =
-            may.as_ref().map_or_else(|status| status.message().to_owned(), |()| "done".to_owned());
-        self.audit.note(&Deed {
-            who: &who,
-            user: "",
-            what: "checkpoint",
-            on: "",
-            outcome: &outcome,
-        });
-        may?;
+        self.check_reader_of_all(&request, "checkpoint").await?;
         self.stream_file(request.into_inner().into()).await.map(Response::new)
+    }
+
+    type FollowStream = Streamed<wire::FollowReply>;
+
+    async fn follow(
+        &self,
+        request: Request<wire::FollowRequest>,
+    ) -> Result<Response<Self::FollowStream>, Status> {
+        self.check_reader_of_all(&request, "follow").await?;
+        self.stream_log(caller_of(&request)).await.map(Response::new)
     }
 
     async fn restore(

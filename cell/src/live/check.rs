@@ -58,6 +58,7 @@ impl State {
         let mut faults = Vec::new();
         self.check_hosts(&mut faults);
         self.check_jobs(known, &mut faults);
+        faults.extend(self.fault_of_choices());
         known.of.retain(|uid, _| self.slots.contains_key(uid));
         if self.quota_used_afresh() != self.quota_used {
             faults.push(Fault("quota in use is not that of the jobs".to_owned()));
@@ -81,6 +82,17 @@ impl State {
             faults.push(Fault("the hash is not that of the records".to_owned()));
         }
         faults
+    }
+
+    /// Checks that only tasks with a place have a reason for it, and only stopping tasks a destination.
+    pub(super) fn fault_of_choices(&self) -> Option<Fault> {
+        let phase = |id| self.has_task(id).then(|| &self.record(id).phase);
+        let is_sound = self.choices.keys().all(|&id| phase(id).and_then(Phase::place).is_some())
+            && self.moves.iter().all(|(&id, to)| {
+                matches!(phase(id), Some(Phase::Stopping { .. }))
+                    && to.machine.index() < self.machines.len()
+            });
+        (!is_sound).then(|| Fault("a choice or a move belongs to no placement".to_owned()))
     }
 
     fn check_hosts(&self, faults: &mut Vec<Fault>) {

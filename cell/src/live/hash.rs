@@ -10,7 +10,9 @@ use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{DataOf, History, Invitation, JobRecord, Member, Roster, State, TaskRecord};
+use super::{
+    Choice, DataOf, Destination, History, Invitation, JobRecord, Member, Roster, State, TaskRecord,
+};
 use crate::borglet::Details;
 use crate::id::{JobId, MachineId, TaskId};
 
@@ -48,6 +50,8 @@ enum Kind {
     Invitation,
     Proof,
     History,
+    Choice,
+    Move,
 }
 
 fn of(kind: Kind, record: &impl Serialize) -> u128 {
@@ -132,6 +136,16 @@ pub(super) fn of_history(slot: JobId, history: &History) -> u128 {
     of(Kind::History, &(slot, history))
 }
 
+/// Returns the hash of the reason for a task's place.
+pub(super) fn of_choice(id: TaskId, choice: Choice) -> u128 {
+    of(Kind::Choice, &(id, choice))
+}
+
+/// Returns the hash of a move that is under way.
+pub(super) fn of_move(id: TaskId, to: Destination) -> u128 {
+    of(Kind::Move, &(id, to))
+}
+
 /// Returns the hash of data that stays on a machine.
 pub(super) fn of_kept(of_task: &DataOf, machine: MachineId) -> u128 {
     of(Kind::Kept, &(of_task, machine))
@@ -199,6 +213,8 @@ impl State {
         for (&slot, history) in &self.histories {
             sum.add(of_history(slot, history));
         }
+        self.choices.iter().for_each(|(&id, &choice)| sum.add(of_choice(id, choice)));
+        self.moves.iter().for_each(|(&id, &to)| sum.add(of_move(id, to)));
         for (of, &machine) in &self.kept {
             sum.add(of_kept(of, machine));
         }

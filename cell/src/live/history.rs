@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::hash::of_history;
-use super::{JobRecord, Phase, State, TaskRecord, Timestamp};
+use super::{AfterStop, EvictCause, JobRecord, Phase, State, TaskRecord, Timestamp};
 use crate::id::JobId;
 use crate::spec::JobSpec;
 
@@ -111,17 +111,21 @@ impl State {
     #[must_use]
     pub fn canaries_left(&self, slot: JobId) -> Option<u32> {
         self.histories.get(&slot)?.trial.filter(|trial| !trial.is_promoted)?;
+        Some(self.job_at(slot).spec.run.canary?.saturating_sub(self.canary_count(slot)))
+    }
+
+    /// Counts the tasks of a job that have its newest version, or stop to get it.
+    pub(super) fn canary_count(&self, slot: JobId) -> u32 {
         let job = self.job_at(slot);
         let is_canary = |task: &TaskRecord| match task.phase {
             Phase::Dead { .. } => false,
-            Phase::Stopping { .. } => true,
-            Phase::Waiting { .. } | Phase::Assigned(_) | Phase::Running { .. } => {
-                !job.is_outdated(task)
-            }
+            Phase::Stopping { then: AfterStop::Requeue(EvictCause::Updated), .. } => true,
+            Phase::Waiting { .. }
+            | Phase::Assigned(_)
+            | Phase::Running { .. }
+            | Phase::Stopping { .. } => !job.is_outdated(task),
         };
-        let count: u32 =
-            (0..job.spec.count).zip(&job.tasks).map(|(_, it)| u32::from(is_canary(it))).sum();
-        Some(job.spec.run.canary?.saturating_sub(count))
+        (0..job.spec.count).zip(&job.tasks).map(|(_, it)| u32::from(is_canary(it))).sum()
     }
 
     /// Replaces the history of a job, and the hash with it.

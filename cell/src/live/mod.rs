@@ -12,7 +12,7 @@
 //! - `apply`: carries out each operation. `staged` collects the parts of a saved state that is
 //!   restored.
 //! - `record`, `quota`, `session`, `settings`, `members`: the records that a state consists of.
-//! - `details`: what borglets tell about single tasks.
+//! - `details`: what borglets tell about single tasks. `choice`: who placed a task, and where it moves.
 //! - `history`: earlier specs of jobs, and canaries. `services`: where the tasks of jobs listen.
 //! - `schedule`: jobs that run at given times. `home`: tasks that belong to a machine.
 //! - `rules`: which version of the rules holds, so that old logs give their old states.
@@ -30,6 +30,7 @@ pub mod account;
 mod apply;
 mod blob;
 mod check;
+mod choice;
 mod details;
 mod disruption;
 pub mod estimate;
@@ -61,13 +62,14 @@ use std::sync::Arc;
 pub use apply::TryOut;
 pub use blob::Blob;
 pub use check::{Fault, KnownSpecs};
+pub use choice::{Choice, Destination};
 pub use disruption::DisruptionsLeft;
 pub use history::{History, Release, Trial};
 pub use home::DataOf;
 pub use members::{Invitation, KEY_CHAR_COUNT, Member, MemberChange, Roster};
 pub use op::{
-    Assignment, Command, Entry, EvictCause, Needs, Observation, Op, ReleaseStep, Request, Seen,
-    Target, Timestamp,
+    Assignment, Command, Entry, EvictCause, Needs, Observation, Op, Proposal, ReleaseStep, Request,
+    Seen, Target, Timestamp,
 };
 pub use outcome::{
     Applied, Change, Done, Event, MachineStep, Outcome, Refusal, Rejected, TaskStep, What,
@@ -151,6 +153,10 @@ pub struct State {
     roster: Arc<Roster>,
     /// Histories of the jobs that were updated.
     histories: BTreeMap<JobId, Arc<History>>,
+    /// Reasons for the places that the master's own scheduler did not choose.
+    choices: BTreeMap<TaskId, Choice>,
+    /// Destinations of the tasks that stop because they are moved.
+    moves: BTreeMap<TaskId, Destination>,
 
     // The fields below are derived from those above, and are not saved.
     cell: Cell,
@@ -224,6 +230,8 @@ impl State {
             session_users: BTreeMap::new(),
             roster: Arc::default(),
             histories: BTreeMap::new(),
+            choices: BTreeMap::new(),
+            moves: BTreeMap::new(),
             cell: Cell::default(),
             slots: BTreeMap::new(),
             job_names: BTreeMap::new(),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::blob::Blob;
+use super::choice::{Choice, Destination};
 use super::members::MemberChange;
 use super::quota::{Capability, Quota};
 use super::settings::Settings;
@@ -237,6 +238,39 @@ pub enum Op {
         /// The step.
         step: ReleaseStep,
     },
+    /// Places tasks as a scheduler outside of the master planned it. Needs version 2 of the rules.
+    Propose(Proposal),
+    /// Stops a running task and starts it on another machine, which takes no other task meanwhile. Needs
+    /// version 2 of the rules.
+    Move {
+        /// The task.
+        task: TaskKey,
+        /// Placement that is to end; a newer placement stays.
+        incarnation: Incarnation,
+        /// The new place.
+        to: Destination,
+    },
+}
+
+/// Plan of a scheduler outside of the master.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proposal {
+    /// Index of the last entry that the scheduler had seen when it began to plan.
+    pub index: u64,
+    /// Time for which the master leaves a waiting task to this scheduler, in milliseconds; 0 when the scheduler
+    /// ends.
+    pub patience_ms: u64,
+    /// Assignments, in the order in which they are checked and carried out. A plan without any only says that
+    /// the scheduler is there.
+    pub assignments: Vec<(Assignment, Choice)>,
+}
+
+impl Proposal {
+    /// Longest patience, in milliseconds, so that no scheduler's death holds a cell up for long.
+    pub const PATIENCE_MS_MAX: u64 = 60_000;
+
+    /// Maximum number of assignments. Applying them takes a replica a few milliseconds.
+    pub const ASSIGNMENT_COUNT_MAX: usize = 512;
 }
 
 /// Step in the release of a job's spec.
@@ -265,6 +299,13 @@ pub enum Needs {
 }
 
 impl Op {
+    /// Iterates over the assignments of the operation, whoever planned them.
+    pub fn assignments(&self) -> impl Iterator<Item = &Assignment> {
+        let own = if let Self::Assign { assignments } = self { &assignments[..] } else { &[] };
+        let proposed = if let Self::Propose(it) = self { &it.assignments[..] } else { &[] };
+        own.iter().chain(proposed.iter().map(|(assignment, _)| assignment))
+    }
+
     /// Returns the permission that the operation needs.
     #[must_use]
     pub const fn needs(&self) -> Needs {
@@ -284,9 +325,11 @@ impl Op {
             Self::AddMachines { .. }
             | Self::Drain { .. }
             | Self::Repair { .. }
+            | Self::Move { .. }
             | Self::RemoveMachine { .. } => Needs::Capability(Capability::Machines),
             Self::Configure(_)
             | Self::Members(_)
+            | Self::Propose(_)
             | Self::RestorePart { .. }
             | Self::RestoreFinish { .. } => Needs::Capability(Capability::Cell),
             Self::Assign { .. }
@@ -365,6 +408,8 @@ pub enum EvictCause {
     Updated,
     /// The alloc around the task ended.
     AllocEnded,
+    /// A user moves the task to another machine.
+    Moved,
 }
 
 impl EvictCause {
@@ -378,6 +423,7 @@ impl EvictCause {
             Self::OutOfResources => "out of resources",
             Self::Updated => "updated",
             Self::AllocEnded => "alloc ended",
+            Self::Moved => "moved",
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::choice::Choice;
 use super::op::{EvictCause, Request, Timestamp};
 use super::record::{DeathCause, JobEnd};
 use crate::borglet::{ExitCause, Incarnation, TaskKey};
@@ -175,6 +176,27 @@ pub enum Refusal {
     DisruptionBudget,
 }
 
+impl Refusal {
+    /// Says why the assignment was refused. Answers to moves have these words, so all replicas must word them
+    /// alike.
+    #[must_use]
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::NotPending => "the task does not wait",
+            Self::NotYet => "the task may not start yet",
+            Self::HostClosed => "the machine takes no tasks",
+            Self::Constraint => "the job's constraints rule the machine out",
+            Self::Spread => "the job's tasks would not be spread as it demands",
+            Self::Home => "the task belongs to another machine",
+            Self::Port => "a port that the task needs is taken",
+            Self::Avoided => "the task has failed on the machine",
+            Self::NoRoom => "the machine has no room",
+            Self::Victim => "a victim is gone or may not be preempted",
+            Self::DisruptionBudget => "`max_disrupted` lets no more tasks of the job be down",
+        }
+    }
+}
+
 /// Event in the history of a cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
@@ -254,7 +276,7 @@ pub enum What {
 /// Step in the life of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TaskStep {
-    /// The task was given a place.
+    /// The master's own scheduler gave the task a place.
     Scheduled,
     /// The task runs, as its borglet reported.
     Started,
@@ -270,6 +292,8 @@ pub enum TaskStep {
     Health(bool),
     /// The task lost its place before it could start there.
     Unassigned,
+    /// The task was given a place by somebody else than the master's own scheduler.
+    Chosen(Choice),
 }
 
 /// Change of a machine.

@@ -18,6 +18,7 @@
 //! - The capability `machines` no longer includes `cell` and `read-all`.
 //! - What one user may have at most, in sessions and tasks, is limited.
 //! - Jobs may have a service, drain, be scaled without a new version, and have canaries and a history.
+//! - A scheduler outside of the master may place tasks, and users may move them.
 //! - Machines that a task avoids are forgiven after a good run, or if no other is left.
 //!
 //! [`Op::Adopt`]: super::Op::Adopt

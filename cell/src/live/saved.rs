@@ -17,7 +17,7 @@ use super::rules::RULES_NEWEST;
 use super::session::Session;
 use super::settings::Settings;
 use super::staged::Staged;
-use super::{DataOf, Envelope, History, Roster, State};
+use super::{Choice, DataOf, Destination, Envelope, History, Roster, State};
 use crate::borglet::Details;
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind, Task, TaskState};
@@ -25,7 +25,7 @@ use crate::resources::Resources;
 use crate::spec::{read_job, read_machine};
 
 /// The fields from [`Saved::details`] on, all empty, as bytes. The first format ends before them.
-const NOTHING_NEW: [u8; 7] = [0; 7];
+const NOTHING_NEW: [u8; 9] = [0; 9];
 
 /// State as it is read.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -61,6 +61,12 @@ pub struct Saved {
     /// Missing in the first format.
     #[serde(default)]
     pub(crate) histories: Vec<(JobId, Arc<History>)>,
+    /// Missing in the first format.
+    #[serde(default)]
+    pub(crate) choices: Vec<(TaskId, Choice)>,
+    /// Missing in the first format.
+    #[serde(default)]
+    pub(crate) moves: Vec<(TaskId, Destination)>,
 }
 
 /// State as it is written: the fields of [`Saved`], borrowed.
@@ -85,6 +91,8 @@ pub(crate) struct Saving<'a> {
     pub(crate) session_users: Vec<(u64, &'a String)>,
     pub(crate) roster: &'a Roster,
     pub(crate) histories: Vec<(JobId, &'a History)>,
+    pub(crate) choices: Vec<(&'a TaskId, &'a Choice)>,
+    pub(crate) moves: Vec<(&'a TaskId, &'a Destination)>,
 }
 
 /// Reason why a state cannot be read.
@@ -151,6 +159,8 @@ impl State {
             session_users,
             roster,
             histories,
+            choices,
+            moves,
             sum,
             cell: _,
             slots: _,
@@ -189,6 +199,8 @@ impl State {
             session_users: session_users.clone(),
             roster: Arc::clone(roster),
             histories: histories.clone(),
+            choices: choices.clone(),
+            moves: moves.clone(),
             sum: *sum,
             ..Self::new(settings.clone())
         })
@@ -223,14 +235,9 @@ impl State {
         if found > newest {
             return Err(SavedError::TooNew { found, newest });
         }
-        let first;
-        let whole = if found == 1 {
-            first = [rest, &NOTHING_NEW].concat();
-            &first
-        } else {
-            rest
-        };
-        let saved: Saved = postcard::from_bytes(whole).map_err(SavedError::Malformed)?;
+        // Earlier versions wrote fewer fields. If a missing one was not empty, the hash tells.
+        let whole = [rest, &NOTHING_NEW].concat();
+        let saved: Saved = postcard::from_bytes(&whole).map_err(SavedError::Malformed)?;
         Self::from_saved_under(found, saved)
     }
 
@@ -261,6 +268,8 @@ impl State {
             session_users: self.session_users.iter().map(|(&id, user)| (id, user)).collect(),
             roster: &self.roster,
             histories: self.histories.iter().map(|(&slot, it)| (slot, &**it)).collect(),
+            choices: self.choices.iter().collect(),
+            moves: self.moves.iter().collect(),
         }
     }
 
@@ -325,6 +334,15 @@ impl State {
                 return Err(wrong("it has the history of a job that is not there".to_owned()));
             }
             state.put_history(slot, Some(history));
+        }
+        for (id, choice) in saved.choices {
+            state.put_choice(id, Some(choice));
+        }
+        for (id, to) in saved.moves {
+            state.put_move(id, Some(to));
+        }
+        if let Some(fault) = state.fault_of_choices() {
+            return Err(wrong(fault.0));
         }
         if format!("{:032x}", state.hash()) != saved.hash {
             return Err(wrong(format!("its hash is {:032x}, not {}", state.hash(), saved.hash)));

@@ -14,7 +14,10 @@ impl JobRecord {
         let has_time = match then {
             AfterStop::Die => !self.is_killed,
             AfterStop::Requeue(cause) => {
-                matches!(cause, EvictCause::Updated | EvictCause::MachineDrained)
+                matches!(
+                    cause,
+                    EvictCause::Updated | EvictCause::MachineDrained | EvictCause::Moved
+                )
             }
         };
         self.spec.run.drain_seconds.filter(|_| has_time).map_or(0, |it| u64::from(it) * 1000)

@@ -294,7 +294,7 @@ fn moment(event: &Event) -> Option<Moment> {
         What::Ended { job, .. } => (ENDED, job, None),
         What::Task { job, task, step, .. } => {
             let what = match step {
-                TaskStep::Scheduled => "scheduled",
+                TaskStep::Scheduled | TaskStep::Chosen(_) => "scheduled",
                 TaskStep::Started => "started",
                 TaskStep::Evicted(_) => "evicted",
                 TaskStep::Exited(_) => "exited",

@@ -182,6 +182,7 @@ pub(crate) fn replay_summary(
         "wait p50",
         "p90",
         "task-hours waited",
+        "weighted work waiting",
         "evictions per task-week",
     ]);
     let bands = cell::Band::ALL.into_iter().rev();
@@ -197,6 +198,7 @@ pub(crate) fn replay_summary(
                 wait(found.wait_s.p50),
                 wait(found.wait_s.p90),
                 number::decimal(found.task_hours_pending, 1),
+                number::decimal(found.worth_hours_pending, 1),
                 number::decimal(found.evictions_per_task_week, 2),
             ]);
         }

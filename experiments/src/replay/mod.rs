@@ -36,10 +36,10 @@ pub const SEEDS_MAX: usize = 100;
 /// Flags that decide the results. `verify` reads them back from the manifest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
 pub struct ReplayFlags {
-    /// Trace to replay: google-2011-4h, which is bundled, or google-2011:DIR
+    /// Trace to replay: google-2011-4h, which is bundled, google-2011:DIR, or another of `fauxmaster replay --help`
     #[arg(long, value_name = "TRACE", default_value = "google-2011-4h")]
     pub trace: String,
-    /// Policies to compare; differences are to the first
+    /// Policies to compare; differences are to the first. The optimiser improves NAME+optimizer
     #[arg(
         long,
         value_name = "NAMES",
@@ -114,7 +114,8 @@ impl ReplayPlan {
         let mut options = Vec::new();
         for name in &flags.policies {
             let accounting = flags.accounting.at(flags.usage_ratio.get());
-            options.push(flags.replay.options(Policy::by_name(name)?, accounting)?);
+            let policy = Policy::by_name(name.strip_suffix(Options::OPTIMISED).unwrap_or(name))?;
+            options.push(flags.replay.options_of(name, |_| Ok(policy), accounting)?);
             if !seen.insert(name) {
                 return Err(ReplayError::Twice(name.clone()));
             }
@@ -175,7 +176,7 @@ pub fn run(
         let options_of_draw = Options { seed, ..options.clone() };
         let report = work.replay(&options_of_draw, &mut (), false, None)?;
         let done = done.fetch_add(1, Ordering::Relaxed) + 1;
-        progress(Progress { done, total, row: options.policy.name() });
+        progress(Progress { done, total, row: &options.name() });
         Ok(report)
     };
     let by_draw: Result<Vec<Vec<Report>>, Unbalanced> = pool.install(|| {

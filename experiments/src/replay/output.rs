@@ -34,6 +34,8 @@ struct CsvRow<'a> {
     killed_waiting: u64,
     work_lost_cpu_hours: f64,
     placed_by_policy: f64,
+    worth_hours_waited: f64,
+    moved: u64,
 }
 
 /// Makes the results as JSON and CSV, and the figures.
@@ -73,6 +75,8 @@ fn csv_rows(run: &ReplayRun) -> Vec<CsvRow<'_>> {
                 killed_waiting: band.killed_waiting,
                 work_lost_cpu_hours: rounded(band.work_lost_cpu_hours, 6),
                 placed_by_policy: rounded(band.placed_by_policy, 6),
+                worth_hours_waited: rounded(band.worth_hours_pending, 6),
+                moved: band.moved,
             }));
         }
     }

@@ -33,6 +33,7 @@ struct Context<'a> {
     manifest: &'a Manifest<ReplayFlags>,
     trace_name: String,
     hours: String,
+    is_steady: bool,
     warm_up: String,
     command: String,
     folder: String,
@@ -65,6 +66,8 @@ struct BandRow<'a> {
     p90: String,
     p99: String,
     task_hours: f64,
+    worth_hours: f64,
+    moved: u64,
     preempted: u64,
     machine_removed: u64,
     per_task_week: f64,
@@ -98,10 +101,10 @@ pub fn page(
     let rows = || names.iter().zip(&results.rows).enumerate();
     let policies = rows().map(|(index, (name, report))| PolicyView {
         name,
-        about: known
-            .iter()
-            .find(|policy| policy.name() == name)
-            .map_or("", |policy| policy.about()),
+        about: known.iter().find(|policy| policy.name() == name).map_or(
+            "the policy of that name, with each pass improved by the optimiser’s search",
+            |policy| policy.about(),
+        ),
         colour: colour(index),
         allocated_cpu: report.allocation.cpu,
         allocated_memory: report.allocation.memory,
@@ -129,6 +132,8 @@ pub fn page(
                 p90: time(band.wait_s.count, band.wait_s.p90),
                 p99: time(band.wait_s.count, band.wait_s.p99),
                 task_hours: band.task_hours_pending,
+                worth_hours: band.worth_hours_pending,
+                moved: band.moved,
                 preempted: band.preempted,
                 machine_removed: band.machine_removed,
                 per_task_week: band.evictions_per_task_week,
@@ -139,11 +144,12 @@ pub fn page(
     });
     let differences = results.differences.iter().map(|difference| {
         let decimals = match difference.measure {
-            Measure::TaskHoursWaited => 1,
+            Measure::WorthHoursWaited | Measure::TaskHoursWaited => 1,
             Measure::EvictionsPerTaskWeek | Measure::CpuAllocated => 2,
         };
         let what = match difference.measure {
             Measure::TaskHoursWaited => "task-hours waited",
+            Measure::WorthHoursWaited => "weighted work waiting",
             Measure::EvictionsPerTaskWeek => "evictions per task-week",
             Measure::CpuAllocated => "CPU allocated, % of capacity",
         };
@@ -178,6 +184,7 @@ pub fn page(
         captions: ReplayFigure::ALL.map(|figure| (figure.file_name(), figure.caption())).into(),
         results,
         manifest,
+        is_steady: manifest.flags.trace.starts_with(replay::steady::Steady::PREFIX),
         trace_name: short_source(&results.trace.source),
         hours: number::decimal(window.0 / 3600.0, 1),
         warm_up: number::decimal(window.1 / 3600.0, 1),

@@ -72,6 +72,8 @@ pub enum Measure {
     EvictionsPerTaskWeek,
     /// CPU requests of running tasks over capacity, in percent.
     CpuAllocated,
+    /// Time that tasks waited, each weighted by its worth, in hours of the mean machine.
+    WorthHoursWaited,
 }
 
 /// Difference of two policies in a measure, the first minus the second.
@@ -142,19 +144,21 @@ impl ReplayResults {
 /// Lists what policies are compared by. Monitoring is left out: its tasks are tied to machines.
 fn measures() -> impl Iterator<Item = (Measure, Option<Band>)> {
     let bands = [Band::Production, Band::Batch, Band::Free];
-    let by_band = [Measure::TaskHoursWaited, Measure::EvictionsPerTaskWeek];
+    let by_band =
+        [Measure::TaskHoursWaited, Measure::WorthHoursWaited, Measure::EvictionsPerTaskWeek];
     let by_band =
         by_band.into_iter().flat_map(move |measure| bands.map(|band| (measure, Some(band))));
-    by_band.chain([(Measure::CpuAllocated, None)])
+    by_band.chain([(Measure::WorthHoursWaited, None), (Measure::CpuAllocated, None)])
 }
 
 fn value(report: &Report, measure: Measure, band: Option<Band>) -> f64 {
     let of_band = |of: fn(&BandReport) -> f64| {
-        report.bands.iter().filter(|found| Some(found.band) == band).map(of).sum()
+        report.bands.iter().filter(|found| band.is_none_or(|band| found.band == band)).map(of).sum()
     };
     match measure {
         Measure::TaskHoursWaited => of_band(|band| band.task_hours_pending),
         Measure::EvictionsPerTaskWeek => of_band(|band| band.evictions_per_task_week),
+        Measure::WorthHoursWaited => of_band(|band| band.worth_hours_pending),
         Measure::CpuAllocated => report.allocation.cpu * 100.0,
     }
 }

@@ -36,7 +36,8 @@ pub(crate) struct Arguments {
     /// The bundled trace google-2011-4h; google-2011:DIR, a folder with the tables of
     /// clusterdata-2011-2, from the first part on; openb:NODES,PODS, lists of nodes and pods;
     /// swf:FILE, a log of a parallel computer; alibaba-2017:DIR, a folder with Alibaba's tables;
-    /// part:N:TRACE, N machines of one of these with their share of the tasks; or
+    /// part:N:TRACE, N machines of one of these with their share of the tasks;
+    /// steady:MACHINES[,fill=SHARE][,rate=N], a cell that stays so full by its limits; or
     /// synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE], work like that of a recording.
     #[arg(long, value_name = "TRACE", default_value = "google-2011-4h")]
     trace: String,
@@ -73,17 +74,16 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     if args.recorded {
         return run_recorded(args, options);
     }
-    let policy = args.policy.policy()?;
+    let policy =
+        |name: &str| PolicyArgs { policy: name.to_owned(), ..args.policy.clone() }.policy();
+    let of_policy =
+        args.replay.options_of(&args.policy.policy, policy, args.policy.accounting())?;
     let queue = match args.policy.queue() {
-        QueueChoice::Policy => policy.queue,
+        QueueChoice::Policy => of_policy.queue,
         QueueChoice::Order(order) => order,
     };
-    let replay_options = Options {
-        queue,
-        seed: args.policy.seed,
-        speed: args.policy.speed(),
-        ..args.replay.options(policy, args.policy.accounting())?
-    };
+    let replay_options =
+        Options { queue, seed: args.policy.seed, speed: args.policy.speed(), ..of_policy };
     let mut work = args.replay.read(&args.trace, options)?;
     args.replay.change(&mut work, args.policy.seed);
     tell(args, &work.recording.source, &work.recording.doctor);

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use cell::live::Health;
-use cell::live::view::{Filter, MachineStatus};
+use cell::live::view::{CellStatus, Filter, MachineStatus};
 use client::{Client, Config};
 use proto::operate::{ReplicaChange, ReplicaRole, ReplicaStatus};
 
@@ -139,6 +139,32 @@ impl Cluster {
         command.arg("--config").arg(self.folder.join("cell.toml")).args(["--replica", &id]);
         command.stderr(self.log(&format!("replica-{id}"))?).stdout(Stdio::null());
         Process::start(&mut command)
+    }
+
+    /// Starts the optimiser beside this program, and waits until the leader leaves tasks to it.
+    pub(super) async fn optimize(&self) -> anyhow::Result<Process> {
+        let mut command = Command::new(self.program.with_file_name("optimizer"));
+        command.args(["serve", "--user", USER, "--cell", &self.addresses.join(",")]);
+        let optimizer = Process::start(command.stderr(self.log("optimizer")?))?;
+        self.until(|cell| cell.planning?.optimizer.filter(|it| it.is_present)).await?;
+        Ok(optimizer)
+    }
+
+    /// Asks the leader about the cell until `found` returns something.
+    pub(super) async fn until<T>(
+        &self,
+        found: impl Fn(CellStatus) -> Option<T>,
+    ) -> anyhow::Result<T> {
+        let give_up = Instant::now() + DEADLINE;
+        while Instant::now() < give_up {
+            if let Some(found) =
+                found(ask::client(&self.addresses[self.leader().await?]).cell().await?)
+            {
+                return Ok(found);
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        bail!("the cell is not as expected after {DEADLINE:?}")
     }
 
     /// Restarts a replica that was killed.

@@ -11,6 +11,7 @@ mod cluster;
 mod disk;
 mod etcd;
 mod failover;
+mod optimizer;
 mod rate;
 mod report;
 mod services;
@@ -79,6 +80,8 @@ enum What {
     Borglet,
     /// News of a ready task to 1,000 watchers, and a plan for 1,000 jobs. Runs only if it is named
     Services,
+    /// A nearly full cell without the optimiser and with it. Runs only if it is named
+    Optimizer,
 }
 
 const ALL: [What; 3] = [What::Rate, What::Submit, What::Sustain];
@@ -104,6 +107,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
             What::Submit => submit::run(&args, &folder, &mut report).await,
             What::Borglet => borglet::run(&args, &folder, &mut report).await,
             What::Services => services::run(&args, &folder, &mut report).await,
+            What::Optimizer => optimizer::run(&args, &folder, &mut report).await,
             What::Sustain => sustain::run(&args, &folder, &mut report).await,
         }
         .with_context(|| format!("{what:?}").to_lowercase())?;

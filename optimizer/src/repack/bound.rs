@@ -15,9 +15,9 @@ use good_lp::{
     DualValues, Expression, ProblemVariables, SolutionWithDual, SolverModel, constraint,
     solvers::highs::highs, variable,
 };
+use optimizer_search::repack::board::Board;
 use scheduler::Slot;
 
-use super::board::Board;
 use crate::bound::{BoundError, volume};
 use crate::certificate::verify;
 use crate::model::RESOURCE_COUNT;

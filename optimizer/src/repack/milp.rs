@@ -22,10 +22,10 @@ use good_lp::{
     Expression, ProblemVariables, ResolutionError, Solution, SolutionStatus, SolverModel, Variable,
     constraint, solvers::highs::highs, variable,
 };
+use optimizer_search::repack::board::{Board, float};
+use optimizer_search::repack::empty::{Choice, Group, Neighbourhood};
 use rand::{Rng, RngExt};
 
-use super::board::{Board, float};
-use super::empty::Group;
 use crate::model::RESOURCE_COUNT;
 
 /// Number of machines offered to each kind because they are the fullest that take it. Our guess,
@@ -38,25 +38,6 @@ const RANDOM: usize = 3;
 /// Maximum number of branch-and-bound nodes. This limits work, not time, so that the answer is the
 /// same everywhere.
 const NODES: i32 = 200;
-
-/// The machines of an integer program.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Neighbourhood<'a> {
-    /// Machines that may be emptied, ascending.
-    pub rows: &'a [usize],
-    /// Machines offered to every kind that fits there.
-    pub hosts: &'a [usize],
-    /// Maximum wall time in seconds; `None` is no limit.
-    pub seconds: Option<f64>,
-}
-
-/// Solution of the program: machines to empty, and the moves to try.
-#[derive(Clone, Debug)]
-pub(crate) struct Choice {
-    pub groups: Vec<Group>,
-    /// Whether the solver ran out of time before it could prove the solution optimal.
-    pub is_cut_short: bool,
-}
 
 /// Kind of a task: its shape, and also its job if that has rules on placement or limits on
 /// disruption. The program treats all tasks of a kind alike.

@@ -12,12 +12,8 @@
 //! In a Kubernetes cluster moves obey Borg's rules only: capacity, hard constraints on attributes,
 //! disruption budgets. Further affinities and taints are ignored.
 
-mod blocked;
-mod board;
 mod bound;
-mod empty;
 mod milp;
-mod strand;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,53 +23,15 @@ use anyhow::{Context, ensure};
 use cell::{JobKind, TaskId};
 use fauxmaster::workload::{Purpose, generator};
 use fauxmaster::{PackOptions, pack, stranding};
+use optimizer_search::repack::board::Board;
+pub use optimizer_search::repack::{Goal, Limit};
+use optimizer_search::repack::{blocked, empty, reason, strand};
 use rand::seq::SliceRandom;
 use scheduler::{Draft, Slot, Snapshot};
 use traces::Trace;
 
 use crate::budget::Budget;
 use crate::report::{MoveReport, RepackReport, StateReport};
-use board::Board;
-
-/// Goal of the moves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Goal {
-    /// Empty as many machines as possible, beside those that are empty already.
-    Machines,
-    /// Reduce stranded resources: on each machine the free room of a resource above the least free
-    /// fraction of any.
-    Stranded,
-}
-
-impl Goal {
-    /// Returns the name of the goal: `machines` or `stranded`.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Machines => "machines",
-            Self::Stranded => "stranded",
-        }
-    }
-}
-
-/// Limit on the moves of a plan.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Limit {
-    /// Maximum number of moves.
-    Moves(usize),
-    /// Maximum total cost of the moves, in thousandths of the mean machine. A move costs the task's
-    /// [`share`](crate::objective::Objective::share).
-    Cost(u64),
-}
-
-impl Limit {
-    fn amount(self) -> u64 {
-        match self {
-            Self::Moves(moves) => moves as u64,
-            Self::Cost(cost) => cost,
-        }
-    }
-}
 
 /// State to start from.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -205,8 +163,9 @@ fn free_machines(
     let mut meter = options.budget.start();
     let mut random = generator(options.pack.seed, Purpose::Search, 0);
     let most = bounds.least();
-    let found =
-        empty::improve(board, greedy, &candidates, most, options.budget, &mut meter, &mut random);
+    let solve: empty::Solve<_> =
+        |board, of, random| milp::solve(board, of, random).map_err(|error| error.to_string());
+    let found = empty::improve(board, greedy, &candidates, most, solve, &mut meter, &mut random);
     assert!(found.groups.len() >= greedy_count, "a plan worse than greedy's was kept");
     assert!(found.groups.len() <= most, "more machines are free than a bound allows");
     report.steps = meter.steps();
@@ -297,23 +256,6 @@ fn state(of: &Snapshot<'_>) -> StateReport {
         machines_empty: rows.filter(|&row| of.tasks_on(row).is_empty()).count(),
         stranding: stranding(of),
     }
-}
-
-/// Describes on one line why there is no plan: the groups of constraints with the number of
-/// machines or tasks that each blocks, the largest first.
-fn reason(goal: Goal, groups: BTreeMap<&'static str, usize>) -> String {
-    let (goal, what) = match goal {
-        Goal::Machines => ("no machine can be freed", "machines in use"),
-        Goal::Stranded => ("no move sets stranded resources free", "tasks that run"),
-    };
-    if groups.is_empty() {
-        return format!("{goal}: nothing runs");
-    }
-    let mut groups: Vec<(&str, usize)> = groups.into_iter().collect();
-    groups.sort_by_key(|&(group, count)| (std::cmp::Reverse(count), group));
-    let said: Vec<String> =
-        groups.iter().map(|(group, count)| format!("{count} blocked by {group}")).collect();
-    format!("{goal}: of the {what}, {}", said.join(", "))
 }
 
 /// Writes the moves of a plan as JSON to a temporary file, which then replaces `path`.

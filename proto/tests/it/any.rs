@@ -516,6 +516,7 @@ fn planning_status() -> BoxedStrategy<PlanningStatus> {
             refused_count: numbers[6],
             staleness_entries_sum: numbers[7],
             staleness_entries_max: numbers[8],
+            optimizer: None,
         })
         .boxed()
 }

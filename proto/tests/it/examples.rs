@@ -54,6 +54,7 @@ macro_rules! examples {
 }
 
 // After the macro, which it uses.
+mod propose;
 mod services;
 
 /// Returns all examples.
@@ -65,6 +66,7 @@ pub(crate) fn all() -> Vec<Example> {
     all.extend(others());
     all.extend(nodes());
     all.extend(services::all());
+    all.extend(propose::all());
     all
 }
 
@@ -553,7 +555,18 @@ fn statuses() -> Vec<Example> {
         refused_count: 12,
         staleness_entries_sum: 700,
         staleness_entries_max: 40,
+        optimizer: None,
     };
+    let optimizer = Some(cell::live::view::OptimizerStatus {
+        is_present: true,
+        plan_count: 90,
+        conflicted_count: 1,
+        placed_count: 800,
+        refused_count: 2,
+        staleness_entries_sum: 300,
+    });
+    let optimised =
+        CellStatus { planning: Some(PlanningStatus { optimizer, ..planning }), ..cell.clone() };
     let leads = CellStatus { planning: Some(planning), ..cell.clone() };
     let jobs = vec![
         job(JobKind::Job, JobEnd::Finished),
@@ -625,6 +638,7 @@ fn statuses() -> Vec<Example> {
             status(Answer::Quotas(page(vec![quota(Some(amounts(9))), quota(None)]))),
         "status-cell": StatusReply = status(Answer::Cell(Box::new(cell))),
         "status-cell-leads": StatusReply = status(Answer::Cell(Box::new(leads))),
+        "status-cell-optimised": StatusReply = status(Answer::Cell(Box::new(optimised))),
         "status-spec": StatusReply = status(Answer::Spec(spec())),
         "status-unknown": StatusReply = Ok(Err(unknown)),
         "status-busy": StatusReply = Err(Unserved::Busy { retry_after_ms: 250 }),

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 
 use cell::{Host, MachineId, TaskState};
+use optimizer_search::budget::Budget;
+use optimizer_search::objective::Objective;
 use scheduler::{PassOptions, Session, Slot, Snapshot};
 use traces::events::TaskEventKind;
 use traces::history::{Arrival, History, TaskNumber};
@@ -113,7 +115,8 @@ impl<'a, 'w> Engine<'a, 'w> {
         (0..is_up.len()).filter(|&row| !is_up[row]).for_each(|row| snapshot.close(row));
         let mut children: BTreeMap<TaskNumber, Children> = BTreeMap::new();
         let mut tasks = Vec::with_capacity(history.lives.len());
-        for ((_, job, task), (number, life)) in history.cell.tasks().zip((0..).zip(&history.lives))
+        let objective = Objective::of(&history.cell, options.accounting);
+        for ((id, job, task), (number, life)) in history.cell.tasks().zip((0..).zip(&history.lives))
         {
             let home = match task.state {
                 TaskState::Running { on: Some(Host::Machine(on)) } if job.tied_to_machines => {
@@ -132,7 +135,12 @@ impl<'a, 'w> Engine<'a, 'w> {
                 stamp: 0,
                 is_placed: false,
                 band: job.priority.band(),
-                load: Load { count: 1, milli_cpu: task.limit.cpu.0, bytes: task.limit.ram.0 },
+                load: Load {
+                    count: 1,
+                    milli_cpu: task.limit.cpu.0,
+                    bytes: task.limit.ram.0,
+                    worth: objective.worth(id),
+                },
                 arrived_us: record.began_us,
                 is_changed: false,
                 is_spare: false,
@@ -148,6 +156,10 @@ impl<'a, 'w> Engine<'a, 'w> {
         if history.gangs {
             session.place_gangs();
         }
+        // The search knows no gangs.
+        let steps = options.search_steps.filter(|_| !history.gangs);
+        let session =
+            optimizer_search::session::Session::new(session, Budget::Steps(steps.unwrap_or(0)));
         let mut engine = Self {
             history,
             end_us: until_us,

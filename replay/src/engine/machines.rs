@@ -63,6 +63,6 @@ impl Engine<'_, '_> {
 
     pub(super) fn capacity_of(&self, machine: MachineId) -> Load {
         let capacity = &self.history.cell.machine(machine).capacity;
-        Load { count: 1, milli_cpu: capacity.cpu.0, bytes: capacity.ram.0 }
+        Load { count: 1, milli_cpu: capacity.cpu.0, bytes: capacity.ram.0, worth: 0 }
     }
 }

@@ -16,7 +16,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use cell::{MachineId, TaskId};
-use scheduler::{Accounting, Session};
+use optimizer_search::session::Session;
+use scheduler::Accounting;
 use serde::{Deserialize, Serialize};
 use traces::events::{Happened, TaskEventKind};
 use traces::history::{History, Outside, TaskNumber, What};

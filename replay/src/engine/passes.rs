@@ -1,5 +1,7 @@
 //! Scheduling passes: when one is wanted, and what follows from it.
 
+use std::collections::BTreeSet;
+
 use cell::MachineId;
 use scheduler::Step;
 use traces::events::TaskEventKind;
@@ -24,6 +26,7 @@ impl Engine<'_, '_> {
     pub(super) fn pass(&mut self) {
         self.pass_at = None;
         self.watch.passes(self.now_us);
+        let mut victims = BTreeSet::new();
         for step in self.session.pass(self.now_ms()) {
             match step {
                 Step::Evicted { task, .. } => {
@@ -31,8 +34,15 @@ impl Engine<'_, '_> {
                     let on = self.stop(number, Stop::Preempted);
                     self.count(number, TaskEventKind::Evict, Some(on));
                     self.waits_again(number);
+                    victims.insert(task);
                 }
-                Step::Placed { task, row } => self.placed(self.number(task), row),
+                Step::Placed { task, row } => {
+                    let number = self.number(task);
+                    let is_move = victims.contains(&task) && self.is_warm();
+                    self.record.tallies[self.tasks[number as usize].band].counts.moved +=
+                        u64::from(is_move);
+                    self.placed(number, row);
+                }
             }
         }
         if let Some(wakes_ms) = self.session.wakes_at_ms() {

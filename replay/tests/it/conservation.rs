@@ -285,6 +285,7 @@ proptest! {
     #[test]
     fn nothing_is_lost_while_reservations_follow_usage(
         drawn in drawn(),
+        search_steps in prop::option::of(1..50_u64),
         margin_permille in prop::sample::select(vec![0, 300]),
         policy in prop::sample::select(vec!["borg-hybrid", "kube-default"]),
     ) {
@@ -293,7 +294,7 @@ proptest! {
         let history = read(folder.path());
         let reclaim = Some(Estimator { hold_ms: 60_000, margin_permille });
         let policy = Policy::by_name(policy).unwrap();
-        let options = Options { reclaim, ..Options::new(policy, Accounting::Recorded) };
+        let options = Options { reclaim, search_steps, ..Options::new(policy, Accounting::Recorded) };
         // Losing a task would be an error.
         let report = replay(&history, &options, &mut ()).unwrap();
         prop_assert_eq!(&report, &replay(&history, &options, &mut ()).unwrap());

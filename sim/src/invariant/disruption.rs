@@ -1,4 +1,4 @@
-//! Limits on disruption hold: no task is stopped for preemption, a drain or an update if that would
+//! Limits on disruption hold: no task is stopped for preemption, a drain, a move or an update if that would
 //! leave more tasks of its job down than `max_disrupted`. The count is made from events alone.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,10 @@ impl Invariant for Disruption {
                     down.insert(*task);
                     let is_voluntary = matches!(
                         cause,
-                        EvictCause::Preempted | EvictCause::MachineDrained | EvictCause::Updated
+                        EvictCause::Preempted
+                            | EvictCause::MachineDrained
+                            | EvictCause::Updated
+                            | EvictCause::Moved
                     );
                     let max = step.state.job_of(task.job).and_then(|job| job.spec.max_disrupted);
                     let count = down.iter().filter(|task| !is_dying(step.state, **task)).count();
@@ -69,6 +72,7 @@ impl Invariant for Disruption {
                 TaskStep::Evicted(EvictCause::MachineLost) => drop(down.insert(*task)),
                 TaskStep::Started | TaskStep::Died(_) => drop(down.remove(task)),
                 TaskStep::Scheduled
+                | TaskStep::Chosen(_)
                 | TaskStep::Evicted(_)
                 | TaskStep::Exited(_)
                 | TaskStep::Health(_)

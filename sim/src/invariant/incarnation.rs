@@ -53,7 +53,7 @@ impl Invariant for OnePlacement {
                 continue;
             };
             match what {
-                TaskStep::Scheduled => {
+                TaskStep::Scheduled | TaskStep::Chosen(_) => {
                     let Some(incarnation) = *incarnation else {
                         return Err(format!("{job}/{} was placed without a number", task.index));
                     };

@@ -1,7 +1,7 @@
 //! Production tasks are never preempted, and no task is preempted for one of the same or a lower
 //! priority.
 
-use cell::live::{EvictCause, Op, TaskStep, What};
+use cell::live::{EvictCause, TaskStep, What};
 
 use super::{Invariant, Step};
 
@@ -27,11 +27,7 @@ impl Invariant for Preemption {
             }
             let placed = step.entry.into_iter().flat_map(|entry| &entry.commands);
             let highest = placed
-                .filter_map(|command| {
-                    let Op::Assign { assignments } = &command.op else { return None };
-                    Some(assignments)
-                })
-                .flatten()
+                .flat_map(|command| command.op.assignments())
                 .filter_map(|assignment| step.state.job_of(assignment.task.job))
                 .map(|job| job.spec.priority)
                 .max();

@@ -15,6 +15,12 @@ impl World {
                 if self.is_healing && self.clients[number].has_finished() {
                     return Ok(());
                 }
+                if client == optimizing::CLIENT
+                    && let Some(wait) = self.optimize()?
+                {
+                    self.push(wait, Event::Client { client, what: ToClient::Think });
+                    return Ok(());
+                }
                 let floor = self.oracle.history.floor();
                 let count = u32::try_from(self.machines.borglets.len()).expect("few");
                 self.clients[number].next(floor, count);
@@ -53,6 +59,8 @@ impl World {
             return Ok(()); // The answer is late: the client has asked again, or already has one.
         };
         match (&current.ask, answer) {
+            // A sign of life is not in the log.
+            (Ask::Mutate(_, Op::Propose(proposal)), _) if proposal.assignments.is_empty() => {}
             (Ask::Mutate(request, op), Answer::Outcome(outcome)) => {
                 self.trace.note(
                     self.now,

@@ -5,6 +5,7 @@ mod end;
 mod fault;
 mod links;
 mod met;
+mod optimizing;
 mod restoring;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -219,6 +220,7 @@ struct World {
     /// A crash that waits for a certain operation.
     armed: Option<met::Armed>,
     restores: Restores,
+    optimizer: Option<optimizing::Optimizer>,
 }
 
 /// Runs the simulation.
@@ -271,11 +273,12 @@ impl World {
         for borglet in &mut machines.borglets {
             options.mutations.switch_borglet(borglet);
         }
-        let clients = (0..CLIENT_COUNT).map(|number| {
+        let clients = (0..=optimizing::CLIENT).map(|number| {
             let random = stream(scheduler::mix(seed ^ u64::from(number)), Stream::Clients);
             let script = if number == 0 { beginning(&machines) } else { Vec::new() };
             Client::new(
                 number,
+                number == optimizing::CLIENT,
                 random,
                 script,
                 vec![machines.addition(), Op::Configure(settings())],
@@ -305,6 +308,7 @@ impl World {
             cut_off: BTreeSet::new(),
             done: BTreeMap::new(),
             armed: None,
+            optimizer: None,
             restores: Restores::new(stream(seed, Stream::Restores)),
             options,
         }
@@ -322,6 +326,9 @@ impl World {
             // The other clients begin once the first has set up the cell.
             let wait = if client == 0 { 1_000 } else { 8_000 + u64::from(client) * 100 };
             self.push(wait, Event::Client { client, what: ToClient::Think });
+        }
+        if self.options.seed % 2 == 1 {
+            self.push(9_000, Event::Client { client: optimizing::CLIENT, what: ToClient::Think });
         }
         self.push(15_000, Event::Fault);
         if self.restores.is_on {

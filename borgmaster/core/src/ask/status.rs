@@ -1,7 +1,7 @@
 //! Answers questions about the status of a running cell.
 
 use cell::live::Rejected;
-use cell::live::view::{Answer, PlanningStatus, Question};
+use cell::live::view::{Answer, OptimizerStatus, PlanningStatus, Question};
 
 use crate::Core;
 
@@ -17,7 +17,11 @@ impl Core {
         let Some(leader) = &self.leader else { return Ok(answer) };
         match &mut answer {
             Answer::Cell(cell) => {
-                cell.planning = Some(PlanningStatus { replica, term: leader.term, ..leader.stats });
+                let is_present = leader.outside.was_present();
+                let optimizer =
+                    leader.stats.optimizer.map(|it| OptimizerStatus { is_present, ..it });
+                cell.planning =
+                    Some(PlanningStatus { replica, term: leader.term, optimizer, ..leader.stats });
             }
             Answer::Tasks(page) => {
                 for task in &mut page.items {

@@ -82,6 +82,13 @@ fn notes(state: &State, now: Timestamp, id: TaskId, task: &TaskStatus) -> Vec<St
         PhaseKind::Finished | PhaseKind::Killed => vec![],
     };
     if task.phase != PhaseKind::Pending {
+        notes.extend(state.task_place(id).map(|_| {
+            match state.choice(id) {
+                Some(choice) => format!("{} placed it there: {}", choice.by(), choice.reason()),
+                None => "the master's scheduler placed it there: the policy preferred this machine"
+                    .to_owned(),
+            }
+        }));
         return notes;
     }
     if let Some(until) = task.not_before.filter(|until| *until > now) {
@@ -94,6 +101,17 @@ fn notes(state: &State, now: Timestamp, id: TaskId, task: &TaskStatus) -> Vec<St
         });
     }
     notes.extend(home(state, id));
+    notes.extend(
+        state
+            .destinations()
+            .map(|to| {
+                format!(
+                    "machine {} takes no task until one that is moved there has stopped",
+                    state.machine_at(to).spec.name
+                )
+            })
+            .take(3),
+    );
     notes.extend(held(state, job));
     let set = job.alloc_set.and_then(|uid| state.job_of(uid));
     if let Some(set) = set.filter(|set| set.ended.is_some()) {

@@ -2,6 +2,8 @@
 
 mod life;
 mod local;
+mod moves;
+mod outside;
 mod releases;
 mod scaling;
 mod services;

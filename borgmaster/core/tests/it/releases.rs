@@ -103,3 +103,34 @@ fn a_history_has_ten_specs_and_is_saved() {
     let versions = saved.versions(saved.slot_named("web").unwrap()).versions;
     assert!(versions.iter().map(|it| it.version).eq(3..=12));
 }
+
+#[test]
+fn tasks_that_crash_or_are_added_keep_the_good_version_until_the_promotion() {
+    let mut local = running();
+    let programs = |local: &Local| {
+        let tasks = local.machines.all.iter().flat_map(|borglet| borglet.machine().alive());
+        let commands: Vec<String> = tasks.map(|task| task.command.concat()).collect();
+        ["one", "two"].map(|program| commands.iter().filter(|it| *it == program).count())
+    };
+    local.apply("web", web("two")).unwrap();
+    local.run_ms(10_000);
+    local.ask(Op::Scale { job: "web".to_owned(), count: 7, why: String::new() }).unwrap();
+    local
+        .ask(Op::Restart {
+            job: "web".to_owned(),
+            indexes: Some([0, 1].into()),
+            leaves_data: false,
+        })
+        .unwrap();
+    local.run_ms(10_000);
+    assert_eq!(programs(&local), [6, 1]);
+    let crash = borglet_agent::TaskEvent::Exited(cell::borglet::ExitCause::Failed { code: 1 });
+    local.happens("web", 2..4, &crash);
+    local.run_ms(10_000);
+    let crashed = &local.job("web").tasks[3];
+    assert_eq!((crashed.version, crashed.placed_count, crashed.failures), (1, 2, 1));
+    assert_eq!(programs(&local)[1], 1);
+    local.ask(step(ReleaseStep::Promote)).unwrap();
+    local.run_ms(60_000);
+    assert_eq!(programs(&local)[1], 7);
+}

@@ -531,6 +531,18 @@ impl Node {
         log.range(from, self.applied + 1).map(Entry::from).collect()
     }
 
+    /// Iterates over what the entries from an index on hold for the cell, as far as they were given out; `None` if
+    /// the log no longer has that index.
+    #[must_use]
+    pub fn payloads_from(&self, index: u64) -> Option<impl Iterator<Item = Vec<u8>>> {
+        let log = self.raw.raft.store();
+        let payload = |entry: Entry| {
+            if entry.kind == crate::EntryKind::Normal { entry.data } else { Vec::new() }
+        };
+        (index >= log.first())
+            .then(|| log.range(index, self.applied + 1).map(Entry::from).map(payload))
+    }
+
     /// Returns the index and the data of the newest checkpoint.
     pub(crate) fn newest_checkpoint(&self) -> (u64, Arc<Vec<u8>>) {
         let log = self.raw.raft.store();

@@ -8,25 +8,43 @@ use super::{Context, Tally};
 use crate::borglet::{Incarnation, TaskKey};
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, Job, JobKind};
-use crate::live::State;
-use crate::live::account::Account;
-use crate::live::op::{Assignment, EvictCause, Target};
+use crate::live::account::{Account, Need};
+use crate::live::op::{Assignment, EvictCause, Proposal, Target};
 use crate::live::outcome::{Outcome, Refusal};
 use crate::live::ports::When;
 use crate::live::record::{AfterStop, Phase};
+use crate::live::{Choice, State};
 use crate::machine::DomainKind;
+use crate::spec::SpecError;
+
+/// Checks the limits of a plan from outside.
+pub(super) fn check_proposal(proposal: &Proposal) -> Result<(), SpecError> {
+    if proposal.patience_ms > Proposal::PATIENCE_MS_MAX {
+        let problem = format!("it is at most {}", Proposal::PATIENCE_MS_MAX);
+        return Err(SpecError::new("propose.patience_ms", problem));
+    }
+    if proposal.assignments.len() > Proposal::ASSIGNMENT_COUNT_MAX {
+        let problem = format!("a plan has at most {}", Proposal::ASSIGNMENT_COUNT_MAX);
+        return Err(SpecError::new("propose.assignments", problem));
+    }
+    Ok(())
+}
 
 impl State {
-    pub(super) fn assign(&mut self, context: &mut Context, assignments: &[Assignment]) -> Outcome {
+    pub(super) fn assign<'a>(
+        &mut self,
+        context: &mut Context,
+        assignments: impl Iterator<Item = (&'a Assignment, Option<Choice>)>,
+    ) -> Outcome {
         let mut tally = Tally::default();
-        for assignment in assignments {
+        for (assignment, choice) in assignments {
             match self.check_assignment(assignment) {
                 Ok((id, on, victims)) => {
                     for victim in victims {
                         let then = AfterStop::Requeue(EvictCause::Preempted);
                         self.stop(context, victim, then);
                     }
-                    self.place(context, id, on, assignment.gpu_devices);
+                    self.place(context, id, on, assignment.gpu_devices, choice);
                     tally.count(true);
                 }
                 Err(refusal) => {
@@ -44,21 +62,30 @@ impl State {
     /// This repeats the hard rules of the scheduler (`feasible::rules` there) on purpose, and shares
     /// no code with them: the rules hold whatever was planned, even from an outdated state or by a
     /// scheduler with a bug. A new hard rule is added in both places.
-    fn check_assignment(
+    pub(super) fn check_assignment(
         &self,
         assignment: &Assignment,
     ) -> Result<(TaskId, Host, Vec<TaskId>), Refusal> {
-        let Assignment { task: key, on, gpu_devices, victims } = assignment;
-        let id = self.task_id(*key).ok_or(Refusal::NotPending)?;
+        let id = self.task_id(assignment.task).ok_or(Refusal::NotPending)?;
         if !matches!(self.record(id).phase, Phase::Waiting { .. }) {
             return Err(Refusal::NotPending);
         }
-        if !self.is_eligible(*key, self.now) {
+        if !self.is_eligible(assignment.task, self.now) {
             return Err(Refusal::NotYet);
         }
+        self.check_place(id, assignment)
+    }
+
+    /// Does the same as [`State::check_assignment`], whether or not the task waits.
+    pub(super) fn check_place(
+        &self,
+        id: TaskId,
+        assignment: &Assignment,
+    ) -> Result<(TaskId, Host, Vec<TaskId>), Refusal> {
+        let Assignment { on, gpu_devices, victims, .. } = assignment;
         let job = self.cell.job(id.job);
         let (host, machine) = self.host(job, *on)?;
-        if !self.machines[machine.index()].is_open() {
+        if !self.takes_tasks(machine) {
             return Err(Refusal::HostClosed);
         }
         if self.home(id).is_some_and(|home| home != machine) {
@@ -187,7 +214,8 @@ impl State {
             return Ok(());
         }
         let (_, future) = self.accounts(host).ok_or(Refusal::HostClosed)?;
-        let need = self.need(id, gpu_devices);
+        // A task begins with its limit, whatever it has reserved where it runs now.
+        let need = Need { reservation: self.record(id).limit, ..self.need(id, gpu_devices) };
         let lacks = if victims.is_empty() {
             future.lacks(&need, &self.size(host))
         } else {

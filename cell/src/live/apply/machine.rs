@@ -227,6 +227,7 @@ impl State {
     ) {
         for (&job, &was_taken) in jobs.iter().zip(was_taken) {
             self.follow_machine(context, TaskId { job, position: machine.0 }, was_taken);
+            self.hold_back_waiting(job);
             context.change(Change::Job(job));
         }
     }

@@ -1,10 +1,12 @@
 //! Applies entries of the log: one command after the other, each checked against the current state.
 
 mod assign;
+mod canary;
 mod job;
 mod limits;
 mod machine;
 mod members;
+mod moves;
 mod observe;
 mod release;
 mod restart;
@@ -16,7 +18,7 @@ mod update;
 mod user;
 
 pub use self::try_out::TryOut;
-use super::op::{Command, Entry, EvictCause, Needs, Op, Request, Timestamp};
+use super::op::{Command, Entry, EvictCause, Needs, Op, Proposal, Request, Timestamp};
 use super::outcome::{Applied, Change, Done, Event, Outcome, Rejected, What};
 use super::record::{Phase, Place};
 use super::session::Session;
@@ -99,6 +101,10 @@ impl State {
             Some("scale")
         } else if let Op::Release { .. } = op {
             Some("release")
+        } else if let Op::Propose(_) = op {
+            Some("propose")
+        } else if let Op::Move { .. } = op {
+            Some("move")
         } else {
             let members = matches!(op, Op::Members(_)).then_some("members");
             matches!(op, Op::Restart { .. }).then_some("restart").or(members)
@@ -185,7 +191,15 @@ impl State {
                 self.settings = settings.clone();
                 Ok(Done::Done)
             }
-            Op::Assign { assignments } => self.assign(context, assignments),
+            Op::Assign { assignments } => {
+                self.assign(context, assignments.iter().map(|it| (it, None)))
+            }
+            Op::Propose(Proposal { assignments, .. }) => {
+                self.assign(context, assignments.iter().map(|(it, choice)| (it, Some(*choice))))
+            }
+            Op::Move { task, incarnation, to } => {
+                self.begin_move(context, *task, *incarnation, *to)
+            }
             Op::Observe { observations } => self.observe(context, observations),
             Op::Health { machines } => self.set_health(context, machines),
             Op::Evict { tasks, cause } => self.evict(context, tasks, *cause),
@@ -338,7 +352,9 @@ fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
         Op::Configure(settings) => settings.check()?,
         Op::Members(change) => change.check()?,
         Op::RestorePart { offset, data, .. } => check_part(*offset, data)?,
-        Op::OpenSession
+        Op::Propose(proposal) => assign::check_proposal(proposal)?,
+        Op::Move { .. }
+        | Op::OpenSession
         | Op::RestoreFinish { .. }
         | Op::Assign { .. }
         | Op::Observe { .. }
@@ -394,7 +410,10 @@ impl Tally {
 /// no choice.
 const fn is_voluntary(cause: EvictCause) -> bool {
     match cause {
-        EvictCause::Preempted | EvictCause::MachineDrained | EvictCause::Updated => true,
+        EvictCause::Preempted
+        | EvictCause::MachineDrained
+        | EvictCause::Updated
+        | EvictCause::Moved => true,
         EvictCause::MachineLost | EvictCause::OutOfResources | EvictCause::AllocEnded => false,
     }
 }

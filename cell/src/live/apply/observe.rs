@@ -91,7 +91,7 @@ impl State {
         ran_ms: u64,
     ) {
         // Failures of an older version say nothing about the new one.
-        let is_outdated = self.has_rules_2() && self.job_at(id.job).is_outdated(self.record(id));
+        let is_outdated = self.gets_new_version(id);
         let run = &self.job_at(id.job).spec.run;
         let (policy, failures_max) = (run.restart, run.failures_max);
         let is_success = *cause == ExitCause::Finished;
@@ -250,6 +250,8 @@ impl State {
                 let left = *rollouts.entry(id.job).or_insert_with(left);
                 self.job_at(id.job).is_outdated(self.record(id)) && left > 0
             }
+            // A move needs a destination.
+            EvictCause::Moved => false,
             EvictCause::Preempted | EvictCause::OutOfResources | EvictCause::AllocEnded => true,
         };
         if !is_due || (is_voluntary(cause) && !self.can_disrupt(&[id])) {

@@ -74,6 +74,7 @@ impl State {
         history.trial = match (step, history.trial) {
             (ReleaseStep::BackTo(to), _) => return self.back_to(context, user, slot, to),
             (ReleaseStep::Promote, Some(trial)) if !trial.is_promoted => {
+                self.catch_up(context, slot);
                 Some(Trial { is_promoted: true, since: self.now, ..trial })
             }
             (ReleaseStep::Promote, _) => {

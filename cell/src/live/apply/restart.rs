@@ -55,6 +55,7 @@ impl State {
             }
             self.restart_task(context, id);
         }
+        self.hold_back_waiting(slot);
         context.change(Change::Job(slot));
         let job = self.job_at(slot);
         Ok(Done::Job { uid: job.uid, version: job.version })

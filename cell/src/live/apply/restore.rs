@@ -15,7 +15,6 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::sync::Arc;
 
 use super::Context;
 use crate::borglet::TaskKey;
@@ -138,13 +137,17 @@ impl State {
         state.share_ports(|_| true);
         state.enter_places()?;
         state.settle_on_machines(index);
-        for (&id, details) in &self.details {
+        for (slot, _) in state.trials().collect::<Vec<_>>() {
+            state.hold_back_waiting(slot);
+        }
+        for &id in self.details.keys().chain(self.choices.keys()) {
             let incarnation = |of: &Self, id| of.task_place(id).map(|place| place.incarnation);
             let goes_on = |there: &TaskId| {
                 incarnation(&state, *there).is_some_and(|it| incarnation(self, id) == Some(it))
             };
             if let Some(there) = state.task_id(self.key(id)).filter(goes_on) {
-                state.put_details(there, Some(Arc::clone(details)));
+                state.put_details(there, self.details.get(&id).cloned());
+                state.put_choice(there, self.choice(id));
             }
         }
         Ok((state, tally))

@@ -67,6 +67,7 @@ impl State {
         for position in before..count {
             self.renew(TaskId { job: slot, position }, version);
         }
+        self.hold_back_waiting(slot);
         let colon = if why.is_empty() { "" } else { ": " };
         self.scaled(context, slot, format!("from {before} to {count} tasks{colon}{why}"));
         Ok(Done::Job { uid, version })

@@ -11,7 +11,7 @@ use crate::live::op::EvictCause;
 use crate::live::outcome::{Change, TaskStep, What};
 use crate::live::ports::When;
 use crate::live::record::{AfterStop, DeathCause, JobEnd, Left, Phase, Place, TaskRecord};
-use crate::live::{Envelope, State, has_own_rules};
+use crate::live::{Choice, Envelope, State, has_own_rules};
 
 impl State {
     pub(super) fn task_event(&self, context: &mut Context, id: TaskId, step: TaskStep) {
@@ -38,7 +38,14 @@ impl State {
     }
 
     /// Gives a waiting task a place that was checked.
-    pub(super) fn place(&mut self, context: &mut Context, id: TaskId, on: Host, gpu_devices: u16) {
+    pub(super) fn place(
+        &mut self,
+        context: &mut Context,
+        id: TaskId,
+        on: Host,
+        gpu_devices: u16,
+        choice: Option<Choice>,
+    ) {
         let machine = match on {
             Host::Machine(machine) => machine,
             Host::Alloc(alloc) => self.record(alloc).phase.place().expect("checked").machine,
@@ -65,7 +72,8 @@ impl State {
         self.count_on_machine(id, machine, 1);
         self.update_view(id, TaskState::Running { on: Some(on) });
         context.change(Change::Placed(id));
-        self.task_event(context, id, TaskStep::Scheduled);
+        self.put_choice(id, choice);
+        self.task_event(context, id, choice.map_or(TaskStep::Scheduled, TaskStep::Chosen));
         self.promote(context, id);
     }
 
@@ -215,6 +223,7 @@ impl State {
         self.accounts_mut(place.on).0.remove(&need);
         self.forget_place(context, id, place);
         self.after_stop(context, id, place, then, true);
+        self.finish_move(context, id);
         self.promote_all(context, place.machine);
         if let Host::Alloc(alloc) = place.on {
             self.finish_stop(context, alloc);
@@ -284,6 +293,7 @@ impl State {
             envelope.tasks.remove(&id);
         }
         self.envelopes.remove(&id);
+        self.put_choice(id, None);
         self.forget_ports(id);
         self.count_on_machine(id, place.machine, -1);
         let was_started = !matches!(self.record(id).phase, Phase::Assigned(_));
@@ -312,7 +322,8 @@ impl State {
         let job = self.job_at(id.job);
         let version = job.version;
         let limit = crate::spec::task_limit(&job.spec, id.position).expect("admitted");
-        let is_new_version = self.has_rules_2() && job.is_outdated(self.record(id));
+        let is_new_version = self.gets_new_version(id);
+        let was_outdated = job.is_outdated(self.record(id));
         self.change_task(id, |record| {
             if is_new_version {
                 record.forget_failures();
@@ -329,6 +340,9 @@ impl State {
             self.change_task(id, TaskRecord::forgive_machines);
         }
         self.update_view(id, TaskState::Pending);
+        if was_outdated {
+            self.hold_back(id.job, &[id]);
+        }
         self.waiting.insert(self.queue_place(id));
         context.change(Change::Waits(id));
     }

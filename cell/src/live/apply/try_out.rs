@@ -52,6 +52,7 @@ impl TryOut {
             }
             state.finish_stop(context, id);
         }
+        state.catch_up(context, slot);
         count
     }
 }

@@ -173,6 +173,7 @@ impl State {
         for (position, was_taken) in (0..).zip(taken) {
             self.follow_machine(context, TaskId { job: slot, position }, was_taken);
         }
+        self.hold_back_waiting(slot);
         context.change(Change::Job(slot));
         let name = self.job_at(slot).name.clone();
         context.event(self.now, What::Updated { job: name, version });

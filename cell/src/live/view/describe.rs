@@ -26,6 +26,9 @@ pub fn describe(state: &State, event: &Event) -> String {
             };
             match step {
                 TaskStep::Scheduled => format!("{name} scheduled{}", at("on")),
+                TaskStep::Chosen(choice) => {
+                    format!("{name} scheduled{} by {}: {}", at("on"), choice.by(), choice.reason())
+                }
                 TaskStep::Started => format!("{name} started{}", at("on")),
                 TaskStep::Notified(cause) => {
                     format!("{name} told to stop{}: {}", at("on"), cause.name())

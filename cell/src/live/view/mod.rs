@@ -352,6 +352,26 @@ pub struct PlanningStatus {
     pub staleness_entries_sum: u64,
     /// Largest number of entries that were added to the log while a single pass was planned.
     pub staleness_entries_max: u64,
+    /// Counts of the optimiser's plans; `None` if the leader has heard of none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub optimizer: Option<OptimizerStatus>,
+}
+
+/// Counts of the plans that a leader got from schedulers outside of the master.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct OptimizerStatus {
+    /// Whether the master leaves waiting tasks to such a scheduler now.
+    pub is_present: bool,
+    /// Number of plans with assignments.
+    pub plan_count: u64,
+    /// Number of plans of which at least one assignment was refused.
+    pub conflicted_count: u64,
+    /// Number of assignments that were carried out.
+    pub placed_count: u64,
+    /// Number of assignments that were refused.
+    pub refused_count: u64,
+    /// Number of entries between the state of a plan and its own entry, summed over all plans.
+    pub staleness_entries_sum: u64,
 }
 
 /// Filter of a list. A field that is `None` lets everything through.

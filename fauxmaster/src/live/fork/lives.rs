@@ -204,7 +204,10 @@ impl Pending {
                 self.forget(at);
             }
             TaskStep::Unassigned => self.forget(at),
-            TaskStep::Scheduled | TaskStep::Notified(_) | TaskStep::Health(_) => {}
+            TaskStep::Scheduled
+            | TaskStep::Chosen(_)
+            | TaskStep::Notified(_)
+            | TaskStep::Health(_) => {}
         }
     }
 

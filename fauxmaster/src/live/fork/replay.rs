@@ -189,6 +189,7 @@ impl<'a> Replay<'a> {
                         self.passes.extend(back_off.filter(|&at| at > now));
                     }
                     TaskStep::Scheduled
+                    | TaskStep::Chosen(_)
                     | TaskStep::Notified(_)
                     | TaskStep::Evicted(_)
                     | TaskStep::Died(DeathCause::Killed)
@@ -272,13 +273,15 @@ impl<'a> Replay<'a> {
         let mut makes_pass = false;
         for (number, command) in entry.commands.iter().enumerate() {
             let answer = answers.and_then(|answers| answers.get(number)?.as_ref());
-            if command.op.needs() != Needs::Master {
+            // The optimiser's plans and moves are about places that the fork does not have.
+            let places = matches!(command.op, Op::Propose(_) | Op::Move { .. });
+            if command.op.needs() != Needs::Master && !places {
                 if let Some(answer @ Ok(_)) = answer {
                     self.redo(at, command, answer);
                 }
                 continue;
             }
-            makes_pass |= matches!(command.op, Op::Assign { .. });
+            makes_pass |= matches!(command.op, Op::Assign { .. } | Op::Propose(_));
             if let Some(op) = self.translated(&command.op) {
                 self.apply(at, vec![master_command(op)]);
             }

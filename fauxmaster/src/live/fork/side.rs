@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use borgmaster_core::ask::with_snapshot;
 use cell::borglet::TaskKey;
-use cell::live::{Applied, DeathCause, Entry, Op, Phase, State, TaskStep, Timestamp, What};
+use cell::live::{Applied, DeathCause, Entry, Phase, State, TaskStep, Timestamp, What};
 use cell::{JobKind, TaskId};
 use serde::Serialize;
 
@@ -149,8 +149,7 @@ impl Side {
         self.sample_before(entry.at);
         let mut since: BTreeMap<TaskKey, Timestamp> = BTreeMap::new();
         for command in &entry.commands {
-            let Op::Assign { assignments } = &command.op else { continue };
-            for task in assignments.iter().map(|assignment| assignment.task) {
+            for task in command.op.assignments().map(|assignment| assignment.task) {
                 if let Some(at) = self.task(task).and_then(|id| self.waits_since(id)) {
                     since.insert(task, at);
                 }
@@ -160,7 +159,7 @@ impl Side {
         for event in &applied.events {
             let What::Task { task, step, .. } = &event.what else { continue };
             match step {
-                TaskStep::Scheduled => {
+                TaskStep::Scheduled | TaskStep::Chosen(_) => {
                     if let Some(&since) = since.get(task) {
                         let ms = event.at.since_ms(since);
                         self.waits_ms.push(usize::try_from(ms).unwrap_or(usize::MAX));

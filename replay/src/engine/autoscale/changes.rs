@@ -74,7 +74,7 @@ impl Engine<'_, '_> {
             limit = self.claim(number, limit, &mut free[on.index()]);
         }
         let task = &mut self.tasks[number as usize];
-        let new = Load { count: 1, milli_cpu: limit[0], bytes: limit[1] };
+        let new = Load { milli_cpu: limit[0], bytes: limit[1], ..task.load };
         let old = std::mem::replace(&mut task.load, new);
         task.reserved = [0, 1].map(|resource| task.reserved[resource].min(limit[resource]));
         let tally = &mut self.record.tallies[task.band];

@@ -8,10 +8,14 @@
 //! choices: one, two or three tasks that suffice, or all tasks of lower priority without those that
 //! can be spared, the most important spared first.
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
 use cell::TaskId;
 
-use crate::objective::level;
-use crate::state::{Signed, State, fits, give_back, take};
+use crate::objective::{BAND_COUNT, WORTH_OF_A_MACHINE, level};
+use crate::room::{Signed, TIER_COUNT, fits, give_back, take};
+use crate::state::State;
 
 /// A place for a task, and the tasks that have to leave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,60 +37,81 @@ pub(crate) struct Cost {
     leftover: u64,
 }
 
-/// Maximum number of machines examined for victims; those with the lowest bound come first.
-const LOOKS_MAX: usize = 300;
-
 /// Maximum number of evictable tasks among which pairs of victims are tried.
 const PAIRS_AMONG: usize = 40;
 /// Maximum number of evictable tasks among which triples of victims are tried.
 const TRIPLES_AMONG: usize = 14;
 
-/// Returns up to `most` places for a task that cost least, the cheapest first. Considers evictions
-/// only if `may_evict` is set.
+/// Returns up to `most` places for a task that cost least, the cheapest first. Looks for victims
+/// on up to `looks` machines for each band.
 pub(crate) fn insertions(
-    state: &mut State<'_, '_>,
+    state: &mut State<'_>,
     task: TaskId,
     most: usize,
-    may_evict: bool,
+    looks: usize,
 ) -> Vec<Insertion> {
     let charge = state.charged(task);
     let mean = state.objective.mean();
     let mut found: Vec<Insertion> = Vec::new();
     // First, places without evictions: sort machines by room, then check the rules on the tightest.
-    let mut tight: Vec<(u64, usize)> = state
-        .occupancy()
-        .enumerate()
-        .filter(|(_, (room, _))| fits(&charge, room))
-        .map(|(row, (room, _))| (leftover(&charge, room, &mean), row))
-        .collect();
-    tight.sort_unstable();
-    for (leftover, row) in tight {
-        if found.len() == most {
-            break;
+    let mut tight = Vec::new();
+    state.rooms.scan(&charge, 0.0, |row, room| {
+        if fits(&charge, &room.free) {
+            tight.push(Reverse((leftover(&charge, &room.free, &mean), row)));
         }
+        0.0
+    });
+    let mut tight = BinaryHeap::from(tight);
+    while found.len() < most
+        && let Some(Reverse((leftover, row))) = tight.pop()
+    {
         if state.has_room(task, row, &[]) && state.obeys_rules(task, row) {
             let cost = Cost { leftover, ..Cost::default() };
             found.push(Insertion { row, victims: Vec::new(), cost });
         }
     }
-    if found.len() == most || !may_evict {
-        return found;
+    let tier_count = TIER_COUNT.min(BAND_COUNT - level(state.objective.priority(task)));
+    for tier in 0..tier_count {
+        if found.len() < most && looks > 0 {
+            let bounds = nearest(state, task, tier, looks);
+            add_evictions(state, task, bounds, most, &mut found);
+        }
     }
-    let mut bounds: Vec<(u64, usize)> = state
-        .occupancy()
-        .enumerate()
-        .filter(|(_, (room, evictable))| {
-            let mut at_most = **room;
-            give_back(&mut at_most, evictable);
-            fits(&charge, &at_most) && !fits(&charge, room)
-        })
-        .map(|(row, (room, _))| (lacking(&charge, room, &mean), row))
-        .collect();
-    if bounds.len() > LOOKS_MAX {
-        bounds.select_nth_unstable(LOOKS_MAX);
-        bounds.truncate(LOOKS_MAX);
-    }
-    bounds.sort_unstable();
+    found
+}
+
+/// Returns the machines that lack least for a task, each after its bound, of those where the task needs victims
+/// of exactly the lowest `tier + 1` bands.
+fn nearest(state: &State<'_>, task: TaskId, tier: usize, looks: usize) -> Vec<(u64, usize)> {
+    let (charge, priority, mean) =
+        (state.charged(task), state.priority(task), state.objective.mean());
+    let mut nearest = BinaryHeap::with_capacity(looks + 1);
+    let mut lack = f32::MAX;
+    state.rooms.scan(&charge, lack, |row, room| {
+        let below = tier.checked_sub(1).map_or(&room.free, |tier| &room.freed[tier]);
+        if room.lowest < priority && fits(&charge, &room.freed[tier]) && !fits(&charge, below) {
+            nearest.push((lacking(&charge, &room.free, &mean), row));
+            #[expect(clippy::cast_precision_loss, reason = "to rank machines")]
+            if nearest.len() > looks
+                && let Some((bound, _)) = nearest.pop()
+            {
+                lack = bound as f32 / WORTH_OF_A_MACHINE as f32;
+            }
+        }
+        lack
+    });
+    nearest.into_sorted_vec()
+}
+
+/// Adds the insertions with victims on these machines that are among the `most` cheapest.
+fn add_evictions(
+    state: &mut State<'_>,
+    task: TaskId,
+    bounds: Vec<(u64, usize)>,
+    most: usize,
+    found: &mut Vec<Insertion>,
+) {
+    let charge = state.charged(task);
     for (bound, row) in bounds {
         let is_full = found.len() == most;
         if is_full && found.last().is_some_and(|worst| worst.cost.worth < u128::from(bound)) {
@@ -104,12 +129,11 @@ pub(crate) fn insertions(
             found.truncate(most);
         }
     }
-    found
 }
 
 /// Chooses the tasks that have to leave a row, and returns them with their cost.
 fn victims_on(
-    state: &State<'_, '_>,
+    state: &State<'_>,
     task: TaskId,
     charge: &Signed,
     row: usize,
@@ -186,7 +210,7 @@ fn victims_on(
     Some((positions.into_iter().map(|position| candidates[position].0).collect(), cost))
 }
 
-fn cost_of(state: &State<'_, '_>, victim: TaskId) -> Cost {
+fn cost_of(state: &State<'_>, victim: TaskId) -> Cost {
     let is_at_home = state.is_at_home(victim);
     let level = u32::try_from(level(state.objective.priority(victim))).unwrap_or(4).max(2);
     Cost {

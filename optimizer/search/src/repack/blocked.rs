@@ -23,7 +23,7 @@ const LACK: [&str; RESOURCE_COUNT] = [
 /// emptied. A machine counts for the first that applies: allocs and tied tasks; tasks that the plan
 /// moved there; disruption limits; the constraint that keeps its largest stuck task off all other
 /// machines; the limit on moves or their cost.
-pub(crate) fn blocked(board: &mut Board<'_>) -> BTreeMap<&'static str, usize> {
+pub fn blocked(board: &mut Board<'_>) -> BTreeMap<&'static str, usize> {
     let mut counts = BTreeMap::new();
     for row in 0..board.row_count() {
         if board.is_in_use(row) {
@@ -35,7 +35,7 @@ pub(crate) fn blocked(board: &mut Board<'_>) -> BTreeMap<&'static str, usize> {
 
 /// Counts, for the goal of stranded resources, the tasks by the constraint that keeps each from
 /// moving, or from gaining anything by a move.
-pub(crate) fn blocked_tasks(board: &Board<'_>) -> BTreeMap<&'static str, usize> {
+pub fn blocked_tasks(board: &Board<'_>) -> BTreeMap<&'static str, usize> {
     let mut counts = BTreeMap::new();
     for row in 0..board.row_count() {
         for &task in board.snapshot().tasks_on(row) {

@@ -4,7 +4,7 @@
 //! largest first, to the fullest machines that take them, or leaves the machine as it was. The
 //! search first repeats greedy, but may also move a task on to make room for another. Then, in each
 //! step, it undoes the emptying of a few machines and empties others instead, alternately by a
-//! small integer program ([`super::milp`]) and by greedy in another order. It keeps a plan that
+//! small integer program, if the caller has a solver, and by greedy in another order. It keeps a plan that
 //! frees more machines, or as many within no more of the limit. All placements are checked on the
 //! exact state.
 
@@ -16,8 +16,7 @@ use rand::{Rng, RngExt};
 
 use super::Limit;
 use super::board::{Board, has_room};
-use super::milp::{self, Neighbourhood};
-use crate::budget::{Budget, Meter};
+use crate::budget::Meter;
 
 /// Maximum number of emptied machines that a step restores. Our guess, like the next ones.
 const BACK_MAX: usize = 6;
@@ -34,12 +33,37 @@ const CHAINS_TRIED: usize = 12;
 
 /// A machine that a plan empties, with the moves for it.
 #[derive(Clone, Debug)]
-pub(crate) struct Group {
+pub struct Group {
+    /// The machine.
     pub row: usize,
     /// Part of the limit that the moves take.
     pub weight: u64,
+    /// Tasks with their new rows.
     pub moves: Vec<(TaskId, usize)>,
 }
+
+/// The machines of an integer program.
+#[derive(Clone, Copy, Debug)]
+pub struct Neighbourhood<'a> {
+    /// Machines that may be emptied, ascending.
+    pub rows: &'a [usize],
+    /// Machines offered to every kind that fits there.
+    pub hosts: &'a [usize],
+    /// Maximum wall time in seconds; `None` is no limit.
+    pub seconds: Option<f64>,
+}
+
+/// Solution of the program: machines to empty, and the moves to try.
+#[derive(Clone, Debug)]
+pub struct Choice {
+    /// Machines to empty.
+    pub groups: Vec<Group>,
+    /// Whether the solver ran out of time before it could prove the solution optimal.
+    pub is_cut_short: bool,
+}
+
+/// Solves the integer program of a neighbourhood, or returns an error message.
+pub type Solve<R> = fn(&mut Board<'_>, &Neighbourhood<'_>, &mut R) -> Result<Choice, String>;
 
 /// Whether another task may be moved on to make room for a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +74,7 @@ pub(crate) enum Chains {
 
 /// Returns the machines that may be emptied, each after the part of the limit that it takes; the
 /// cheapest first.
-pub(crate) fn candidates(board: &mut Board<'_>) -> Vec<(u64, usize)> {
+pub fn candidates(board: &mut Board<'_>) -> Vec<(u64, usize)> {
     let mut found = Vec::new();
     for row in 0..board.row_count() {
         if is_candidate(board, row) {
@@ -155,7 +179,7 @@ fn empty(
 }
 
 /// Empties these machines in order, as far as that is possible.
-pub(crate) fn greedy(board: &mut Board<'_>, candidates: &[(u64, usize)]) -> Vec<Group> {
+pub fn greedy(board: &mut Board<'_>, candidates: &[(u64, usize)]) -> Vec<Group> {
     let mut groups = Vec::new();
     for &(weight, row) in candidates {
         if weight > board.limit_left() {
@@ -196,25 +220,27 @@ fn greedy_with_chains(board: &mut Board<'_>, candidates: &[(u64, usize)]) -> Vec
 
 /// Result of a search.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Improvement {
+pub struct Improvement {
+    /// Emptied machines.
     pub groups: Vec<Group>,
+    /// Error messages of the solver.
     pub failures: Vec<String>,
 }
 
 /// Improves greedy's plan. The board must contain greedy's plan, and ends with the best plan. Stops
 /// early at `bound` emptied machines.
-pub(crate) fn improve(
+pub fn improve<R: Rng>(
     board: &mut Board<'_>,
     greedy: Vec<Group>,
     candidates: &[(u64, usize)],
     bound: usize,
-    budget: Budget,
+    solve: Solve<R>,
     meter: &mut Meter,
-    random: &mut impl Rng,
+    random: &mut R,
 ) -> Improvement {
     let mut best = Improvement { groups: greedy, failures: Vec::new() };
     let mut best_left = board.limit_left();
-    let mut solver = Solver { failures: 0, timeouts: 0, message: String::new() };
+    let mut solver = Solver { solve, failures: 0, timeouts: 0, message: String::new() };
     while best.groups.len() < bound && meter.step() {
         let is_small = board.row_count() <= CANDIDATES;
         let back = take_back(&best.groups, if is_small { usize::MAX } else { BACK_MAX }, random);
@@ -231,10 +257,7 @@ pub(crate) fn improve(
         let open: Vec<(u64, usize)> =
             candidates.iter().copied().take_while(|&(weight, _)| weight <= dearest).collect();
         if meter.steps().is_multiple_of(2) && solver.failures == 0 {
-            let seconds = match budget {
-                Budget::Steps(_) => None,
-                Budget::Time(time) => Some(time.saturating_sub(meter.elapsed()).as_secs_f64()),
-            };
+            let seconds = meter.time_left().map(|left| left.as_secs_f64());
             program(board, &mut groups, &best.groups, &back, &open, seconds, &mut solver, random);
         }
         fill(board, &mut groups, &best.groups, &back, &open, random);
@@ -260,7 +283,8 @@ pub(crate) fn improve(
     best
 }
 
-struct Solver {
+struct Solver<R> {
+    solve: Solve<R>,
     failures: usize,
     timeouts: usize,
     message: String,
@@ -303,15 +327,15 @@ fn replay(board: &mut Board<'_>, groups: &[Group], back: &[usize]) -> Vec<Group>
 
 /// Runs a step of the integer program on some restored machines and some that were never emptied.
 #[expect(clippy::too_many_arguments, reason = "one call, of the search's whole state")]
-fn program(
+fn program<R: Rng>(
     board: &mut Board<'_>,
     groups: &mut Vec<Group>,
     best: &[Group],
     back: &[usize],
     candidates: &[(u64, usize)],
     seconds: Option<f64>,
-    solver: &mut Solver,
-    random: &mut impl Rng,
+    solver: &mut Solver<R>,
+    random: &mut R,
 ) {
     let mut rows: Vec<usize> = back.iter().map(|&position| best[position].row).collect();
     rows.truncate(CANDIDATES);
@@ -324,7 +348,7 @@ fn program(
     }
     rows.sort_unstable();
     let neighbourhood = Neighbourhood { rows: &rows, hosts: &hosts, seconds };
-    match milp::solve(board, &neighbourhood, random) {
+    match (solver.solve)(board, &neighbourhood, random) {
         Ok(choice) => {
             solver.timeouts += usize::from(choice.is_cut_short);
             for chosen in choice.groups {
@@ -333,7 +357,7 @@ fn program(
         }
         Err(error) => {
             solver.failures += 1;
-            solver.message = error.to_string();
+            solver.message = error;
         }
     }
 }

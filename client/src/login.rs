@@ -11,15 +11,14 @@ use std::sync::{Arc, OnceLock};
 
 use callers::{Connector, Key, Security, Trust};
 use cell::live::{Member, Roster};
-use client::{Client, Membership, Ticket};
 
-use crate::failure::Failure;
+use crate::{Client, Error, Membership, Ticket};
 
 static IN_USE: OnceLock<Login> = OnceLock::new();
 
 /// A cell that the user joined.
 #[derive(Debug)]
-pub(crate) struct Login {
+struct Login {
     membership: Membership,
     trust: Arc<Trust>,
     note: PathBuf,
@@ -43,7 +42,7 @@ fn all() -> Vec<(PathBuf, Membership)> {
 
 /// Finds the login to a cell, and uses it from now on. `addresses` are those that the user named; without
 /// any, the only login counts. Returns the addresses of that cell.
-pub(crate) fn choose(addresses: Option<&[String]>) -> Option<Vec<String>> {
+pub fn choose(addresses: Option<&[String]>) -> Option<Vec<String>> {
     if let Some(login) = IN_USE.get() {
         return Some(login.membership.masters.clone());
     }
@@ -63,12 +62,12 @@ pub(crate) fn choose(addresses: Option<&[String]>) -> Option<Vec<String>> {
 }
 
 /// Returns what connects to the cell's programs: it proves who the user is, if there is a login.
-pub(crate) fn connector() -> Connector {
+pub fn connector() -> Connector {
     IN_USE.get().map(|login| Connector::new(Arc::clone(&login.trust))).unwrap_or_default()
 }
 
 /// Returns the name that the user has in the cell, if there is a login.
-pub(crate) fn user() -> Option<&'static str> {
+pub fn user() -> Option<&'static str> {
     match &IN_USE.get()?.membership.member {
         Member::User(name) => Some(name),
         Member::Replica(_) | Member::Machine(_) => None,
@@ -76,7 +75,7 @@ pub(crate) fn user() -> Option<&'static str> {
 }
 
 /// Learns the keys of machines and new replicas, before machines are asked.
-pub(crate) async fn learn_members(client: &mut Client) -> Result<(), Failure> {
+pub async fn learn_members(client: &mut Client) -> Result<(), Error> {
     let Some(login) = IN_USE.get() else { return Ok(()) };
     let roster = Arc::new(client.members(None).await?.roster);
     let known = Roster { needs_proof: true, ..roster.for_machines() };
@@ -90,13 +89,13 @@ pub(crate) async fn learn_members(client: &mut Client) -> Result<(), Failure> {
 }
 
 /// Joins a cell by an invitation for a user.
-pub(crate) async fn join(ticket: &Ticket) -> Result<Membership, Failure> {
+pub async fn join(ticket: &Ticket) -> Result<Membership, Error> {
     let folder = folder().ok_or_else(|| {
-        Failure::BadInput(
+        Error::BadInput(
             "neither $XDG_CONFIG_HOME nor $HOME is set: there is no place for a key".to_owned(),
         )
     })?;
-    let failed = |error: io::Error| Failure::Failed(format!("{}: {error}", folder.display()));
+    let failed = |error: io::Error| Error::Failed(format!("{}: {error}", folder.display()));
     let cells = folder.join("cells");
     DirBuilder::new().recursive(true).mode(0o700).create(&cells).map_err(failed)?;
     let key = Key::open(&folder.join("key.pem")).map_err(failed)?;

@@ -17,7 +17,7 @@ use crate::model::RESOURCE_COUNT;
 
 /// Number of parts into which the mean machine is divided: gains are whole numbers of parts, so
 /// that they sort exactly.
-pub(crate) const PARTS: f64 = 1e9;
+pub const PARTS: f64 = 1e9;
 
 /// Minimum gain of a move, in parts: a millionth of a machine. Our guess.
 const GAIN_MIN: i64 = 1000;
@@ -75,7 +75,7 @@ struct Shape {
 
 /// Moves tasks while that frees stranded resources and the limit allows it. Returns the gain of
 /// each move, in parts of the mean machine.
-pub(crate) fn descend(board: &mut Board<'_>) -> Vec<i64> {
+pub fn descend(board: &mut Board<'_>) -> Vec<i64> {
     let mut shapes: Vec<Shape> = board
         .model
         .tasks
@@ -215,7 +215,7 @@ fn best_move(board: &mut Board<'_>, shapes: &mut [Shape]) -> Option<(TaskId, usi
 
 /// Returns an upper bound on the gain of all moves within the limit, in parts of the mean machine.
 /// Each move changes two machines, and at best leaves nothing stranded on them.
-pub(crate) fn most_to_gain(board: &Board<'_>) -> i64 {
+pub fn most_to_gain(board: &Board<'_>) -> i64 {
     let mut all: Vec<i64> = (0..board.row_count()).map(|row| stranded(board, row)).collect();
     all.sort_unstable_by(|a, b| b.cmp(a));
     let cheapest = || {

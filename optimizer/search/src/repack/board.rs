@@ -17,7 +17,7 @@ use crate::objective::Objective;
 
 /// Figures of a task that searches need.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Info {
+pub struct Info {
     /// Charge of the task, in the order of [`crate::model::RESOURCES`].
     pub demand: [i64; RESOURCE_COUNT],
     /// Position of the task's shape in [`Board::model`].
@@ -35,16 +35,21 @@ pub(crate) struct Info {
 
 /// A move of the plan.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Step {
+pub struct Step {
+    /// The task.
     pub task: TaskId,
+    /// Its old place.
     pub from: Placement,
+    /// Row of its new machine.
     pub to: usize,
 }
 
 /// The state under repacking, with figures that are updated by each move.
 #[derive(Clone, Debug)]
-pub(crate) struct Board<'c> {
+pub struct Board<'c> {
+    /// The cell.
     pub cell: &'c Cell,
+    /// Shapes of its tasks and machines.
     pub model: Model,
     draft: Draft<'c>,
     infos: Vec<Option<Info>>,
@@ -67,7 +72,8 @@ pub(crate) struct Board<'c> {
 }
 
 impl<'c> Board<'c> {
-    pub(crate) fn new(start: Snapshot<'c>, limit: Limit) -> Self {
+    /// Begins without moves.
+    pub fn new(start: Snapshot<'c>, limit: Limit) -> Self {
         let cell = start.cell();
         let accounting = start.accounting();
         let placed: Vec<TaskId> = cell
@@ -125,24 +131,28 @@ impl<'c> Board<'c> {
         }
     }
 
-    pub(crate) fn snapshot(&self) -> &Snapshot<'c> {
+    /// Returns the cell after the moves so far.
+    pub fn snapshot(&self) -> &Snapshot<'c> {
         self.draft.snapshot()
     }
 
-    pub(crate) fn row_count(&self) -> usize {
+    /// Returns the number of machines.
+    pub fn row_count(&self) -> usize {
         self.free.len()
     }
 
-    pub(crate) fn steps(&self) -> &[Step] {
+    /// Returns the moves so far.
+    pub fn steps(&self) -> &[Step] {
         &self.steps
     }
 
     /// Returns the total cost of the moves so far, in thousandths of a machine.
-    pub(crate) fn cost(&self) -> u64 {
+    pub fn cost(&self) -> u64 {
         self.cost
     }
 
-    pub(crate) fn disruptions(&self) -> &Disruptions {
+    /// Returns what is left of the limits on disruption.
+    pub fn disruptions(&self) -> &Disruptions {
         &self.disruptions
     }
 
@@ -156,7 +166,7 @@ impl<'c> Board<'c> {
     }
 
     /// Returns what is left of the limit: moves, or thousandths of a machine.
-    pub(crate) fn limit_left(&self) -> u64 {
+    pub fn limit_left(&self) -> u64 {
         let spent = match self.limit {
             Limit::Moves(_) => self.steps.len() as u64,
             Limit::Cost(_) => self.cost,
@@ -173,7 +183,7 @@ impl<'c> Board<'c> {
     }
 
     /// Returns how much of the limit it takes to empty a machine.
-    pub(crate) fn weight_of_row(&self, row: usize) -> u64 {
+    pub fn weight_of_row(&self, row: usize) -> u64 {
         self.snapshot().tasks_on(row).iter().map(|&task| self.weight(task)).sum()
     }
 
@@ -181,7 +191,7 @@ impl<'c> Board<'c> {
     ///
     /// # Panics
     /// If the task had no place at the start.
-    pub(crate) fn info(&self, task: TaskId) -> &Info {
+    pub fn info(&self, task: TaskId) -> &Info {
         self.infos[self.dense(task)].as_ref().expect("only tasks with a place are asked for")
     }
 
@@ -212,11 +222,12 @@ impl<'c> Board<'c> {
 
     /// Returns whether a machine has tasks. Empty machines take none, so that no whole machine is
     /// broken up.
-    pub(crate) fn is_in_use(&self, row: usize) -> bool {
+    pub fn is_in_use(&self, row: usize) -> bool {
         !self.snapshot().tasks_on(row).is_empty()
     }
 
-    pub(crate) fn free(&self, row: usize) -> &[i64; RESOURCE_COUNT] {
+    /// Returns the free room of a machine.
+    pub fn free(&self, row: usize) -> &[i64; RESOURCE_COUNT] {
         &self.free[row]
     }
 
@@ -226,7 +237,7 @@ impl<'c> Board<'c> {
     }
 
     /// Returns the sum of a machine's free room, each resource as a fraction of the mean machine.
-    pub(crate) fn left(&self, row: usize) -> f64 {
+    pub fn left(&self, row: usize) -> f64 {
         self.left[row]
     }
 
@@ -243,12 +254,12 @@ impl<'c> Board<'c> {
 
     /// Returns whether a task may fit on a machine, by total amounts and attributes.
     /// [`Board::takes`] also checks GPU devices and the job's other tasks.
-    pub(crate) fn may_fit(&self, info: &Info, row: usize) -> bool {
+    pub fn may_fit(&self, info: &Info, row: usize) -> bool {
         has_room(&info.demand, &self.free[row]) && self.obeys(info.shape, row)
     }
 
     /// Returns whether a machine can take a task that runs elsewhere, by an exact check.
-    pub(crate) fn takes(&mut self, task: TaskId, row: usize) -> bool {
+    pub fn takes(&mut self, task: TaskId, row: usize) -> bool {
         let from = self.snapshot().placement(task).map(|placement| placement.row);
         from != Some(row)
             && self.draft.has_room(task, row, &[])
@@ -364,7 +375,8 @@ fn per_mean(start: &Snapshot<'_>) -> [f64; RESOURCE_COUNT] {
     per_mean
 }
 
+/// Converts an amount for a figure that need not be exact.
 #[expect(clippy::cast_precision_loss, reason = "to compare fills")]
-pub(crate) fn float(amount: i64) -> f64 {
+pub fn float(amount: i64) -> f64 {
     amount as f64
 }

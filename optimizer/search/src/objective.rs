@@ -24,6 +24,9 @@
 //! that size and priority are weighed against each other. The paper gives no weights; these are
 //! ours.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use cell::{Band, Cell, Priority, TaskId};
 use scheduler::{Accounting, Draft, Snapshot};
 
@@ -36,8 +39,16 @@ pub const SHARE_MAX: u64 = 1 << 24;
 /// Worth of a task regardless of its size, in thousandths of a machine. Our choice.
 pub const WORTH_OF_A_TASK: u64 = 10;
 
+/// Worth of a task that fills the mean machine and has its band's lowest priority, without [`WORTH_OF_A_TASK`].
+pub const WORTH_OF_A_MACHINE: u64 = 100_000;
+
 /// Number of priority bands.
 pub const BAND_COUNT: usize = Band::ALL.len();
+
+/// Factor between share and worth, in per cent, by priority.
+static WEIGHTS: LazyLock<Vec<u64>> = LazyLock::new(|| {
+    (0..=Priority::MAX.get()).filter_map(Priority::new).map(weight_percent).collect()
+});
 
 /// An amount for each band, the highest band first.
 pub type ByBand = [u64; BAND_COUNT];
@@ -56,8 +67,10 @@ pub struct Objective<'c> {
     accounting: Accounting,
     /// CPU, RAM, disk and GPU of the mean machine; 0 if machines have or state none.
     mean: [f64; 4],
-    /// Factor between share and worth, in per cent, by priority.
-    weights: Vec<u64>,
+    /// Time for which a session has let the cell go on, in milliseconds.
+    pub(crate) elapsed_ms: u64,
+    /// Tasks that started in that time, each with the time that had elapsed then.
+    pub(crate) started_ms: BTreeMap<TaskId, u64>,
 }
 
 impl<'c> Objective<'c> {
@@ -78,9 +91,13 @@ impl<'c> Objective<'c> {
             }
         }
         let count = float(cell.machines.len().max(1) as u64);
-        let priorities = (0..=Priority::MAX.get()).filter_map(Priority::new);
-        let weights = priorities.map(weight_percent).collect();
-        Self { cell, accounting, mean: sums.map(|sum| sum / count), weights }
+        Self {
+            cell,
+            accounting,
+            mean: sums.map(|sum| sum / count),
+            elapsed_ms: 0,
+            started_ms: BTreeMap::new(),
+        }
     }
 
     /// Returns a task's charge as a fraction of the mean machine, for the resource where that is
@@ -112,13 +129,21 @@ impl<'c> Objective<'c> {
     #[must_use]
     pub fn worth(&self, task: TaskId) -> u64 {
         let priority = self.cell.job(task.job).priority;
-        (self.share(task) + WORTH_OF_A_TASK) * self.weights[usize::from(priority.get())]
+        (self.share(task) + WORTH_OF_A_TASK) * WEIGHTS[usize::from(priority.get())]
     }
 
     /// Returns the work lost if a task is evicted.
     #[must_use]
     pub fn lost(&self, task: TaskId) -> u64 {
-        let ran = self.cell.task(task).ran_seconds.unwrap_or(RAN_SECONDS_UNKNOWN);
+        let ran = match self.started_ms.get(&task) {
+            Some(started_ms) => self.elapsed_ms.saturating_sub(*started_ms) / 1000,
+            None => self
+                .cell
+                .task(task)
+                .ran_seconds
+                .unwrap_or(RAN_SECONDS_UNKNOWN)
+                .saturating_add(self.elapsed_ms / 1000),
+        };
         self.share(task).saturating_mul(ran)
     }
 

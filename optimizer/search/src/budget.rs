@@ -24,6 +24,10 @@ impl Budget {
 
     /// Starts a meter for this budget.
     #[must_use]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "under a budget of steps the time decides nothing"
+    )]
     pub fn start(self) -> Meter {
         Meter { budget: self, steps: 0, began: Instant::now() }
     }

@@ -1,0 +1,105 @@
+//! Random full cells: each plan can be carried out step by step, and none is worse than greedy's.
+
+use cell::Cell;
+use cell::spec::CellBuilder;
+use rand::RngExt;
+use scheduler::{Accounting, Draft, Policy, Slot, Speed, Step};
+use serde_json::{from_value, json};
+
+use super::*;
+use crate::objective::Score;
+use crate::session::Session;
+
+fn any_cell(random: &mut ChaCha8Rng) -> Cell {
+    let mut builder = CellBuilder::default();
+    let machines =
+        json!({ "name": "m", "count": random.random_range(2..20), "cpu": 10, "ram": 10 });
+    builder.add_machine(&from_value(machines).unwrap()).unwrap();
+    for number in 0..20 {
+        let priority = [0, 50, 105, 117, 200][random.random_range(0..5)];
+        let job = json!({
+            "name": format!("j{number}"), "user": "u", "priority": priority, "count": random.random_range(1..8),
+            "limit": { "cpu": random.random_range(1..8), "ram": random.random_range(1..8) },
+            "different_machines": random.random_bool(0.2), "max_disrupted": random.random_bool(0.3).then_some(1),
+        });
+        builder.add_job(&from_value(job).unwrap()).unwrap();
+    }
+    builder.finish()
+}
+
+/// Carries a plan out with the checks of a master.
+fn checked<'c>(
+    start: &Snapshot<'c>,
+    tasks: &[TaskId],
+    plan: &[Assignment],
+) -> (Score, Snapshot<'c>) {
+    let (cell, mut draft, mut evicted) = (start.cell(), Draft::of(start.clone()), Vec::new());
+    for Assignment { task, row, victims, .. } in plan {
+        assert!(draft.obeys_rules(*task, *row));
+        for &victim in victims {
+            let job = cell.job(victim.job);
+            assert!(job.priority < cell.job(task.job).priority && !job.priority.band().is_prod());
+            assert!(
+                job.max_disrupted.is_none()
+                    || evicted.iter().all(|it: &TaskId| it.job != victim.job)
+            );
+            assert_eq!(draft.snapshot().placement(victim).unwrap().row, *row);
+            draft.remove(victim);
+            evicted.push(victim);
+        }
+        draft.place(*task, *row);
+    }
+    let end = draft.into_snapshot();
+    (Objective::of(cell, start.accounting()).score(start, &end, tasks, &evicted), end)
+}
+
+#[test]
+fn plans_keep_the_rules_and_are_never_worse_alone_or_in_a_session() {
+    let mut better_count = 0;
+    for seed in 0..200 {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let (cell, policy) = (any_cell(random), Policy::by_name("borg-hybrid").unwrap());
+        let options = PassOptions {
+            queue: policy.queue,
+            policy,
+            seed,
+            speed: Speed::default(),
+            pending_limit: None,
+        };
+        let empty = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Recorded);
+        let budget = Budget::Steps(100);
+        let mut session = Session::new(scheduler::Session::new(empty, &options), budget);
+        for _ in 0..8 {
+            session.set_open(0, random.random_bool(0.8), 0);
+            for (id, _, task) in cell.tasks() {
+                match (session.snapshot().placement(id), random.random_range(0..5)) {
+                    (None, 0) if !session.waiting().contains(&id) => session.submit(id, 0),
+                    (Some(_), 0) => session.remove(id),
+                    (Some(_), 1) => session.reserve(id, cell::MilliCpu(500), task.limit.ram),
+                    _ => {}
+                }
+            }
+            let (start, tasks) = (session.snapshot().clone(), session.waiting());
+            let planned = |budget, solver| {
+                plan(start.clone(), &tasks, &options, budget, solver)
+                    .into_iter()
+                    .map(|it| it.0)
+                    .collect::<Vec<_>>()
+            };
+            let (greedy, _) = checked(&start, &tasks, &planned(Budget::ZERO, None));
+            let (roamed, _) = checked(&start, &tasks, &planned(budget, Some(|_, _| Vec::new())));
+            let (swept, _) = checked(&start, &tasks, &planned(budget, None));
+            let steps: Vec<Step> = session.pass(0);
+            let (passed, end) =
+                checked(&start, &tasks, &crate::session::assignments(&session, &steps));
+            // The session knows that its tasks have only just started, and so counts other lost work.
+            assert!(swept >= greedy && roamed >= greedy && passed.net >= greedy.net, "seed {seed}");
+            better_count += u32::from(swept > greedy && passed > greedy);
+            assert!(
+                (0..end.machine_count()).all(|row| end.free(row) == session.snapshot().free(row)),
+                "seed {seed}"
+            );
+        }
+    }
+    assert!(better_count > 400, "only {better_count} of 1,600 plans are better");
+}
