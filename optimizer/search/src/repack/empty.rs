@@ -218,6 +218,31 @@ fn greedy_with_chains(board: &mut Board<'_>, candidates: &[(u64, usize)]) -> Vec
     groups
 }
 
+/// Takes the place of the integer program: empties some of the machines onto others than these. Greedy may move a
+/// task to a machine that could be emptied too, and a task moves only once. The board is left as it was.
+pub(crate) fn together(board: &mut Board<'_>, rows: &[usize], random: &mut impl Rng) -> Choice {
+    let mut leaving = rows.to_vec();
+    leaving.shuffle(random);
+    leaving.truncate(random.random_range(rows.len() / 2..=rows.len()));
+    let (start, mut groups) = (board.steps().len(), Vec::new());
+    for &row in &leaving {
+        let (count, weight) = (board.steps().len(), board.weight_of_row(row));
+        let moves = board.largest_first(row).into_iter().map(|task| {
+            let to = board
+                .best_fit(task, &|_, to| !leaving.contains(&to))
+                .filter(|_| board.may_move(task))?;
+            board.go(task, to);
+            Some((task, to))
+        });
+        match moves.collect() {
+            Some(moves) => groups.push(Group { row, weight, moves }),
+            None => board.undo_to(count),
+        }
+    }
+    board.undo_to(start);
+    Choice { groups, is_cut_short: false }
+}
+
 /// Result of a search.
 #[derive(Clone, Debug, Default)]
 pub struct Improvement {

@@ -97,7 +97,7 @@ pub fn plan(
             let candidates = empty::candidates(board);
             let greedy = empty::greedy(board, &candidates);
             let solve: empty::Solve<_> =
-                |_, _, _| Ok(empty::Choice { groups: Vec::new(), is_cut_short: false });
+                |board, part, random| Ok(empty::together(board, part.rows, random));
             let (meter, random) = (&mut budget.start(), &mut ChaCha8Rng::seed_from_u64(1));
             let found =
                 empty::improve(board, greedy, &candidates, candidates.len(), solve, meter, random);
@@ -146,4 +146,38 @@ pub fn reason(goal: Goal, groups: BTreeMap<&'static str, usize>) -> String {
     let said: Vec<String> =
         groups.iter().map(|(group, count)| format!("{count} blocked by {group}")).collect();
     format!("{goal}: of the {what}, {}", said.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use cell::spec::CellBuilder;
+    use scheduler::{Accounting, Slot};
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn tasks_gather_on_the_machine_that_cannot_be_freed() {
+        for fixed in 0..3 {
+            let mut builder = CellBuilder::default();
+            let machines = json!({ "name": "m", "count": 3, "cpu": 3, "ram": 3 });
+            builder.add_machine(&from_value(machines).unwrap()).unwrap();
+            for row in 0..3 {
+                let job = json!({
+                    "name": format!("j{row}"), "user": "u", "priority": 0,
+                    "limit": { "cpu": 1, "ram": 1 }, "max_disrupted": u32::from(row != fixed),
+                });
+                builder.add_job(&from_value(job).unwrap()).unwrap();
+            }
+            let cell = builder.finish();
+            let mut start = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Limits);
+            for (row, (task, _, _)) in cell.tasks().enumerate() {
+                start.place_recorded(task, row, None);
+            }
+            let stages = plan(start, Goal::Machines, Limit::Moves(100), Budget::Steps(20)).unwrap();
+            let targets: Vec<usize> =
+                stages.iter().flat_map(|it| &it.moves).map(|it| it.to.row).collect();
+            assert_eq!(targets, [fixed, fixed]);
+        }
+    }
 }
