@@ -76,7 +76,7 @@ fn the_master_takes_over_from_a_killed_optimiser() {
 #[test]
 fn repack_frees_machines_one_task_at_a_time() {
     let cell = Cell::alone().with_machines(3);
-    cell.borgcfg(&["repack"]).failure(2);
+    assert_eq!(cell.borgcfg(&["repack"]).code, Some(2));
     // Each machine gets one task beside a large one that ends.
     for (name, count, cpu) in [("large", 3, 22), ("fixed", 1, 10), ("web", 2, 10)] {
         submit(&cell, name, count, cpu);

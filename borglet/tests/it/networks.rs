@@ -70,13 +70,11 @@ impl Networks {
         vec!["nsenter".to_owned(), format!("--net={}", self.file(number))]
     }
 
-    /// Drops what a host sends to a port, also to its own.
+    /// Drops what a host sends to a port.
     pub(crate) fn drop_port(&self, number: usize, port: u16) {
         let blackhole = format!("rule add ipproto tcp dport {port} blackhole pref 10");
-        // The rule for the host's own addresses has to come later, and open connections have to look their routes up anew.
-        for words in
-            ["rule add lookup local pref 20", "rule del pref 0", &blackhole, "route flush cache"]
-        {
+        // Open connections have to look their routes up anew.
+        for words in [&blackhole, "route flush cache"] {
             assert!(ip(&format!("-n {} {words}", self.network(number))), "{words}");
         }
     }

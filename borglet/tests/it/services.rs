@@ -15,18 +15,27 @@ use crate::networks::{HOSTS, Networks};
 
 /// Starts a cell with a machine on each of two hosts, and moves this thread to the first.
 fn two_hosts() -> Option<(Networks, Cell)> {
-    let networks = can_run().then(|| Networks::new(2))?;
+    two_hosts_and_master_on(0)
+}
+
+/// Does the same with the master and this thread on a given host, which may be a third one.
+fn two_hosts_and_master_on(master: usize) -> Option<(Networks, Cell)> {
+    let networks = can_run().then(|| Networks::new(2.max(master + 1)))?;
     can(HOSTS, networks.is_some());
     let networks = networks?;
     let at = |host, port| format!("{}:{port}", Networks::ip(host));
-    let mut cell = Cell::of(vec![[at(0, 7100), at(0, 7200)]], networks.inside(0), SILENT_AFTER_MS);
+    let mut cell = Cell::of(
+        vec![[at(master, 7100), at(master, 7200)]],
+        networks.inside(master),
+        SILENT_AFTER_MS,
+    );
     for host in 0..2 {
         let more = ["--attribute", &format!("host={host}"), "--dns", "127.0.0.1:53"];
         cell.add_machine(&at(host, 7300), &more, networks.inside(host));
     }
     cell.wait_for_machines();
     cell.wait_for_newest_rules();
-    enter(&networks, 0);
+    enter(&networks, master);
     Some((networks, cell))
 }
 
@@ -187,14 +196,15 @@ async fn a_watcher_gets_the_whole_again_after_a_restore_and_never_goes_back() {
 
 #[test]
 fn no_request_fails_while_all_machines_are_silent() {
-    let Some((networks, cell)) = two_hosts() else { return };
+    // A borglet on the master's host would be reached by a unix socket.
+    let Some((networks, cell)) = two_hosts_and_master_on(2) else { return };
     let mut job = server("web", 2, 0, "here");
     job["service"] = json!({ "public": { "http": 8080 } });
     cell.submit(&job);
     cell.borgcfg(&["wait", "web", "--for", "healthy", "--within", "4m"]).out();
     let load = Load::start(format!("{}:8080", Networks::ip(0)), "here");
     // The master no longer reaches the borglets, which still hear from it what their proxies should serve.
-    networks.drop_port(0, 7300);
+    networks.drop_port(2, 7300);
     until("both tasks are unsure", || {
         (cell.borgcfg(&["endpoints", "web"]).out().matches("unsure").count() == 2).then_some(())
     });

@@ -71,8 +71,10 @@ const REQUIRED: &str = "\
      WhyReply.why WhyRequest.consistency WhyRequest.task";
 
 /// Fields without which a message is refused that `bf1e54f` did not know.
-const REQUIRED_LATER: [&str; 60] = [
+const REQUIRED_LATER: [&str; 66] = [
     "Admit.member",
+    "Assignment.choice",
+    "Assignment.task",
     "BackTo.job",
     "Difference.after",
     "Difference.before",
@@ -103,12 +105,15 @@ const REQUIRED_LATER: [&str; 60] = [
     "MembersReply.members",
     "MembersReply.rejected",
     "MembersReply.unserved",
+    "Move.task",
     "NextPass.machine",
     "Op.admit",
     "Op.back_to",
     "Op.invite",
+    "Op.move",
     "Op.need_proof",
     "Op.promote",
+    "Op.propose",
     "Op.restart",
     "Op.revoke",
     "Op.scale",
@@ -129,6 +134,7 @@ const REQUIRED_LATER: [&str; 60] = [
     "ServicesRequest.scope",
     "Stranger.address",
     "Version.spec",
+    "Victim.task",
     "WhyScaleReply.rejected",
     "WhyScaleReply.unserved",
     "WhyScaleReply.why_scale",

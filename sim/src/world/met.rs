@@ -132,6 +132,8 @@ impl World {
             "op remove machine",
             "op configure",
             "op release",
+            "op health",
+            "op scale",
         ];
         let ops: Vec<&str> = coverage::OPS.into_iter().filter(can_meet).chain(rare).collect();
         let rows = if self.random.random_range(0..3) == 0 { &others[..] } else { &ops[..] };

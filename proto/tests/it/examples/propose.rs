@@ -19,8 +19,10 @@ pub(super) fn all() -> Vec<Example> {
     examples![
         "op-propose": Op = Op::Propose(Proposal { index: 40, patience_ms: 2000, assignments }),
         "op-move": Op = Op::Move { task, incarnation, to: Destination { machine, gpu_devices: 1 } },
+        "follow": FollowRequest = wire::FollowRequest {},
         "followed": FollowReply = followed,
         "events-chosen": EventsReply = step(TaskStep::Chosen(Choice::FoundRoom)),
+        "events-arrived": EventsReply = step(TaskStep::Chosen(Choice::Moved)),
         "events-moving": EventsReply = step(TaskStep::Notified(EvictCause::Moved)),
         "events-moved": EventsReply = step(TaskStep::Evicted(EvictCause::Moved)),
     ]
