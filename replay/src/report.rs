@@ -122,7 +122,7 @@ pub struct BandReport {
     pub task_weeks: f64,
     /// Evictions for tasks of higher priority.
     pub preempted: u64,
-    /// Those of them whose task got another place in the same pass.
+    /// Number of preemptions whose task got another place in the same pass.
     pub moved: u64,
     /// Evictions because a machine left the cell.
     pub machine_removed: u64,

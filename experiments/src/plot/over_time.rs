@@ -126,7 +126,7 @@ fn over_time(results: &ReplayResults, name: &str, of: &dyn Fn(&Moment) -> f64) -
     name_ends(&mut svg, rows, &|row| Some((x.px(end), y.px(of(row.samples.last()?)))));
     let style = TextStyle::PLAIN.anchored(Anchor::Middle);
     svg.text((f64::midpoint(LEFT, right), bottom + 46.0), "hours on the trace’s clock", style);
-    svg.text_turned((22.0, TOP + HEIGHT / 2.0), name, style, -90.0);
+    svg.text_turned((12.0, TOP + HEIGHT / 2.0), name, style, -90.0);
     svg.finish()
 }
 

@@ -102,7 +102,7 @@ fn movable(state: &State) -> Cell {
     for (machine, record) in state.machines() {
         for &(_, id) in record.tasks() {
             let job = &mut cell.jobs[id.job.index()];
-            // One task is down at a time, so any number may move where one may.
+            // Tasks move one after the other, so a limit of one disruption allows any number of moves.
             job.max_disrupted.take_if(|left| *left > 0);
             let task = &mut job.tasks[id.position as usize];
             if state.job_at(id.job).is_on_every_machine() {
