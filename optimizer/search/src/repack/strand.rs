@@ -1,7 +1,7 @@
 //! Reduces stranded resources by one move after another, each the one that gains most.
 //!
 //! A machine's stranded resources are the free fraction of each resource above the least free
-//! fraction of any (as in [`fauxmaster::stranding`]), times the machine's capacity, measured in
+//! fraction of any (as in `fauxmaster::stranding`), times the machine's capacity, measured in
 //! mean machines. A move gains what the task's leaving changes on its old machine plus what its
 //! arrival changes on the new one. These two terms each depend on a single machine. So all tasks of
 //! a shape share a short list of the best machines to go to, and a list of tasks sorted by what
