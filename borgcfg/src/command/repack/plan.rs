@@ -106,7 +106,7 @@ fn movable(state: &State) -> Cell {
             job.max_disrupted.take_if(|left| *left > 0);
             let task = &mut job.tasks[id.position as usize];
             if state.job_at(id.job).is_on_every_machine() {
-                // Such a task goes with its machine, and must not keep it from counting as free.
+                // A task that every machine has counts as lost capacity, so that its machine can still be freed.
                 let has = &mut machines[machine.index()].capacity;
                 has.cpu.0 = has.cpu.0.saturating_sub(task.limit.cpu.0);
                 has.ram.0 = has.ram.0.saturating_sub(task.limit.ram.0);

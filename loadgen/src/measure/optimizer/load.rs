@@ -148,6 +148,7 @@ impl Load {
 
 /// Waits until each task runs or has found no room.
 async fn settle(cluster: &Cluster) -> anyhow::Result<()> {
+    // A task that the master has not tried yet is pending too, so its passes get time first.
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster
         .until(|it| {
