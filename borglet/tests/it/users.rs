@@ -170,8 +170,9 @@ fn a_command_at_a_terminal_gets_one_and_gives_it_back() {
     typist.resize(50, 120);
     typist.press("while test \"$(stty size)\" != '50 120'; do :; done; echo \"it is\" larger\r");
     typist.see("it is larger");
-    // Ctrl-C ends what runs in there, and not the shell.
-    typist.press("sh -c 'echo \"it\" begins; sleep infinity'\r");
+    // Ctrl-C ends what runs in there, and not the shell. The process that prints becomes `sleep`, because
+    // dash loses a SIGINT that arrives while it forks.
+    typist.press("(echo \"it\" begins; exec sleep infinity)\r");
     typist.see("it begins");
     typist.press("\x03");
     typist.press("echo \"it\" ended\r");
