@@ -5,7 +5,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 
 /// Signals that are caught.
@@ -19,6 +19,9 @@ const HEARD: [Signal; 7] = [
     Signal::SIGUSR2,
 ];
 
+/// Signals with which a terminal stops a program.
+const STOPS: [Signal; 3] = [Signal::SIGTSTP, Signal::SIGTTIN, Signal::SIGTTOU];
+
 /// A descriptor from which caught signals are read.
 pub(crate) struct Signals {
     set: SigSet,
@@ -30,6 +33,14 @@ impl Signals {
     pub(crate) fn block() -> nix::Result<Self> {
         let set: SigSet = HEARD.into_iter().collect();
         set.thread_block()?;
+        // `nohup` and a script's `&` start a borglet with some signals ignored. Programs would inherit that.
+        for inherited in HEARD.into_iter().chain(STOPS) {
+            // SAFETY: no handler is installed, and the former one is not used.
+            #[allow(unsafe_code, reason = "see above")]
+            unsafe {
+                signal(inherited, SigHandler::SigDfl)?;
+            }
+        }
         let fd = SignalFd::with_flags(&set, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?;
         Ok(Self { set, fd })
     }

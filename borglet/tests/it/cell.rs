@@ -3,6 +3,8 @@
 use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::fs::DirEntry;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -51,9 +53,11 @@ pub(crate) struct Machine {
     pub name: String,
     pub data: PathBuf,
     arguments: Vec<String>,
-    /// The command that starts the borglet in another network, if any.
-    before: Vec<String>,
+    /// The command that starts the borglet, for example in another network; may be empty.
+    pub before: Vec<String>,
     pub process: Option<Process>,
+    /// The claim to the machine's [`ranges`].
+    _claim: UnixListener,
 }
 
 impl Machine {
@@ -112,13 +116,19 @@ pub(crate) fn machine_name() -> String {
     format!("test-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Returns ranges of user ids and ports for one machine, which rarely overlap with those of other
-/// tests.
-fn ranges() -> [String; 2] {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let number = (std::process::id() * 8 + NEXT.fetch_add(1, Ordering::Relaxed)) % 512;
+/// Returns ranges of user ids and ports for one machine, and a socket that keeps other tests out of them while it
+/// is open. The ports are below 32,768, where Linux begins to choose those of outgoing connections.
+fn ranges() -> ([String; 2], UnixListener) {
+    const COUNT: u32 = 128;
+    let claim = |number: u32| {
+        let name = SocketAddr::from_abstract_name(format!("borglet-test-ranges-{number}")).unwrap();
+        Some((number, UnixListener::bind_addr(&name).ok()?))
+    };
+    // Each test begins at another number, because closed connections hold their ports for a while.
+    let mut numbers = (std::process::id()..).map(|it| it % COUNT).take(COUNT as usize);
+    let (number, claim) = numbers.find_map(claim).expect("all ranges are taken");
     let (uid, port) = (300_000 + number * 512, 24_000 + number * 64);
-    [format!("{uid}-{}", uid + 511), format!("{port}-{}", port + 63)]
+    ([format!("{uid}-{}", uid + 511), format!("{port}-{}", port + 63)], claim)
 }
 
 impl Cell {
@@ -184,7 +194,7 @@ impl Cell {
     pub(crate) fn add_machine(&mut self, address: &str, more: &[&str], before: Vec<String>) {
         let name = machine_name();
         let data = self.folder.path().join(&name);
-        let [uids, ports] = ranges();
+        let ([uids, ports], claim) = ranges();
         let mut arguments: Vec<String> = ["--name", &name, "--data", data.to_str().unwrap()]
             .into_iter()
             .chain(["--listen", address, "--insecure", "--master", &self.addresses.join(",")])
@@ -197,7 +207,7 @@ impl Cell {
             }
         }
         arguments.extend(more.iter().map(|&it| it.to_owned()));
-        let mut machine = Machine { name, data, arguments, before, process: None };
+        let mut machine = Machine { name, data, arguments, before, process: None, _claim: claim };
         machine.start();
         self.machines.push(machine);
     }
@@ -211,14 +221,14 @@ impl Cell {
         address: &str,
         before: Vec<String>,
     ) {
-        let [uids, ports] = ranges();
+        let ([uids, ports], claim) = ranges();
         let arguments = ["--invitation", ticket, "--data", data.to_str().unwrap()]
             .into_iter()
             .chain(["--listen", address, "--uids", &uids, "--ports", &ports])
             .chain(["--cpu", "1", "--ram", "1GiB"]);
         let arguments = arguments.map(str::to_owned).collect();
         let (name, data) = (name.to_owned(), data.to_owned());
-        let mut machine = Machine { name, data, arguments, before, process: None };
+        let mut machine = Machine { name, data, arguments, before, process: None, _claim: claim };
         machine.start();
         self.machines.push(machine);
     }

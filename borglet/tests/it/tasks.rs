@@ -60,6 +60,31 @@ fn a_task_finds_its_name_ports_and_limits_and_cannot_get_further() {
 }
 
 #[test]
+fn a_task_hears_the_signals_that_its_borglet_ignores() {
+    if !can_run() {
+        return;
+    }
+    let mut cell = Cell::new(1);
+    // `nohup` and a script's `&` start programs like this.
+    let ignores = ["sh", "-c", "trap '' HUP INT QUIT USR1 TSTP; exec \"$@\"", "sh"];
+    let machine = &mut cell.machines[0];
+    machine.kill();
+    machine.before = ignores.map(str::to_owned).into();
+    machine.start();
+    let look = ["grep", "SigIgn", "/proc/self/status"];
+    cell.submit(&once("look", &look));
+    cell.submit(&service("web", 1));
+    cell.wait_until_it_says("look", "SigIgn");
+    cell.wait("web", "running");
+    for words in [&["logs", "look/0"], &[&["exec", "web/0", "--"][..], &look].concat()[..]] {
+        let said = cell.borgcfg(words).out();
+        let ignored = u64::from_str_radix(said.trim_start_matches("SigIgn:").trim(), 16).unwrap();
+        // Signals above 31 belong to the C library.
+        assert_eq!(ignored & 0x7fff_ffff, 0, "{words:?}: {said}");
+    }
+}
+
+#[test]
 fn causes_are_told_apart_and_the_borglet_goes_on() {
     if !can_run() {
         return;
