@@ -56,5 +56,9 @@ fn no_second_copy_outlives_the_bound_once_a_machine_is_heard_again() {
     // tested in virtual time.
     until("the first copy is gone", || (!is_alive(first)).then_some(()));
     cell.wait("only", "running");
-    assert!(is_alive(cell.pid("only/0")));
+    // The borglet reports the first copy until it has heard of its end.
+    let second = until("the second copy is reported", || {
+        Some(cell.pid("only/0")).filter(|&pid| pid != first)
+    });
+    assert!(is_alive(second));
 }

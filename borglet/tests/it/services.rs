@@ -200,6 +200,8 @@ fn no_request_fails_while_all_machines_are_silent() {
     let Some((networks, cell)) = two_hosts_and_master_on(2) else { return };
     let mut job = server("web", 2, 0, "here");
     job["service"] = json!({ "public": { "http": 8080 } });
+    // On busy cores one machine may seem silent well before the other. Kept data holds its task there meanwhile.
+    job["container"]["kept"] = json!({ "data": "1MiB" });
     cell.submit(&job);
     cell.borgcfg(&["wait", "web", "--for", "healthy", "--within", "4m"]).out();
     let load = Load::start(format!("{}:8080", Networks::ip(0)), "here");
