@@ -242,6 +242,8 @@ fn run(config: Config) -> anyhow::Result<()> {
     let peers = peers::Service::new(cell.clone(), id, to_replica.clone());
     let audit = Audit::open(&data.join("audit.jsonl")).context("audit.jsonl")?;
     let clients = rpc::Service::new(to_replica.clone(), Arc::clone(&trust), audit.clone());
+    // Whoever gets an answer may ask the replica to stop, so signals are heard first.
+    let stop = stop_signal(runtime.handle()).context("cannot listen for signals")?;
     listeners.serve(runtime.handle(), clients, peers, &audit);
     tracing::info!(cell, id, clients = place.client, peers = place.peer, "listening");
     if !trust.needs_proof() {
@@ -255,10 +257,7 @@ fn run(config: Config) -> anyhow::Result<()> {
         .name("replica".to_owned())
         .spawn(move || thread.run(&messages, &heard))?;
     runtime.spawn(async move {
-        if let Err(error) = wait_for_signal().await {
-            tracing::error!(%error, "cannot listen for signals: stop requests will not be heard");
-            return;
-        }
+        stop.await;
         tracing::info!("received a signal to stop");
         // If nobody receives the message, the replica has ended already.
         let _ = to_replica.send(Message::Stop);
@@ -275,12 +274,19 @@ fn run(config: Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn wait_for_signal() -> std::io::Result<()> {
+/// Catches SIGTERM and SIGINT from now on, and returns a future that ends with the first of them.
+fn stop_signal(
+    runtime: &tokio::runtime::Handle,
+) -> std::io::Result<impl Future<Output = ()> + use<>> {
+    let _inside = runtime.enter();
     let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        _ = terminate.recv() => Ok(()),
-        done = tokio::signal::ctrl_c() => done,
-    }
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
 }
 
 /// Sockets of a replica.
