@@ -85,7 +85,9 @@ pub enum Words {
 /// If the text is empty or not YAML, or has an unknown field or a value of the wrong kind.
 pub fn parse(text: &str, words: Words) -> Result<Contents, Fault> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let documents = documents(text);
+    // YAML ends lines with CR too, but documents and comments are found by LF.
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let documents = documents(&text);
     if documents.is_empty() {
         return Err(Fault { line: 1, problem: "the file is empty".to_owned() });
     }
@@ -244,6 +246,7 @@ mod tests {
         let all = format!("# two forms\n---\n{JOB}---\n# nothing\n---\n{lists}");
         assert_eq!(names(&all), named(&[(13, "set"), (3, "web"), (11, "in")]));
         assert_eq!(names(&all.replace('\n', "\r\n")), names(&all));
+        assert_eq!(names(&all.replace('\n', "\r")), names(&all));
         assert_eq!(
             names(&format!("\u{feff}{all}")),
             names(&all),
