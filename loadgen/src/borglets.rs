@@ -23,6 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::fleet::Fleet;
+use crate::say;
 
 /// Maximum number of machines to register with one request.
 const BATCH_COUNT: usize = 1_000;
@@ -123,11 +124,6 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
             done.context("cannot wait for ctrl-c")
         }
     }
-}
-
-#[allow(clippy::print_stdout, reason = "what a person at a terminal reads")]
-fn say(what: &str) {
-    println!("{what}");
 }
 
 async fn register(

@@ -7,6 +7,8 @@ use cell::Band;
 use cell::live::{Amounts, Op, Quota};
 use client::{Client, Config, Session};
 
+use crate::say;
+
 /// Options of `loadgen clients`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -156,15 +158,13 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     report(&times, elapsed)
 }
 
-#[allow(clippy::print_stdout, reason = "what a person at a terminal reads")]
 fn report(times: &[Duration], elapsed: Duration) -> anyhow::Result<()> {
     let last = times.len().checked_sub(1).context("nothing was answered")?;
     #[allow(clippy::cast_precision_loss, reason = "printed")]
     let rate = times.len() as f64 / elapsed.as_secs_f64();
-    println!("mutations {}", times.len());
-    println!("per second {rate:.0}");
+    say(&format!("mutations {}\nper second {rate:.0}", times.len()));
     for (name, at) in [("p50", last / 2), ("p99", last * 99 / 100), ("max", last)] {
-        println!("{name} ms {:.2}", times[at].as_secs_f64() * 1000.0);
+        say(&format!("{name} ms {:.2}", times[at].as_secs_f64() * 1000.0));
     }
     Ok(())
 }

@@ -64,3 +64,8 @@ fn run(what: What) -> anyhow::Result<()> {
         }
     })
 }
+
+/// Prints a line. Fake borglets go on serving when nobody reads their output any more.
+fn say(line: &str) {
+    terminal::say("loadgen", line);
+}

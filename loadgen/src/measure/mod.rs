@@ -112,6 +112,10 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         }
         .with_context(|| format!("{what:?}").to_lowercase())?;
     }
-    if args.json { report.print_json() } else { report.print_table() }?;
+    if args.json {
+        report.print_json()?;
+    } else {
+        report.print_table();
+    }
     report.check()
 }

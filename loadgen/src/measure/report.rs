@@ -5,6 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use serde_json::json;
 
+use crate::say;
+
 /// Figures in the order in which they were measured, and notes.
 #[derive(Debug, Default)]
 pub(super) struct Report {
@@ -93,8 +95,7 @@ impl Report {
         Ok(())
     }
 
-    #[allow(clippy::print_stdout, reason = "what a person at a terminal reads")]
-    pub(super) fn print_table(&self) -> anyhow::Result<()> {
+    pub(super) fn print_table(&self) {
         let mut table = comfy_table::Table::new();
         table.load_style(comfy_table::presets::ASCII_MARKDOWN);
         table.set_header(["figure", "measured", "unit", "bar", "met"]);
@@ -106,13 +107,11 @@ impl Report {
             table.add_row([what.as_str(), &figure(*value), unit, &text, is_met]);
         }
         for note in &self.notes {
-            println!("{note}");
+            say(note);
         }
-        println!("{table}");
-        Ok(())
+        say(&table.to_string());
     }
 
-    #[allow(clippy::print_stdout, reason = "what a program reads")]
     pub(super) fn print_json(&self) -> anyhow::Result<()> {
         let rows: Vec<_> = self
             .rows
@@ -128,7 +127,7 @@ impl Report {
             })
             .collect();
         let all = json!({ "notes": self.notes, "rows": rows });
-        println!("{}", serde_json::to_string_pretty(&all)?);
+        say(&terminal::json(&all)?);
         Ok(())
     }
 }
