@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use read::CellFileError;
 pub use write::{WriteError, write};
 
-use crate::live::{Entry, State};
+use crate::live::{Command, Entry, Op, State};
 
 /// Contents of a cell file.
 #[derive(Clone, Debug)]
@@ -60,10 +60,15 @@ struct End {
 }
 
 impl CellFile {
-    /// Returns the name of the cell.
+    /// Returns the name of the cell. A young cell's file begins before the entry in which the master named it.
     #[must_use]
     pub fn cell_name(&self) -> &str {
-        &self.state.settings().cell_name
+        let commands = self.log.iter().flat_map(|(_, entry)| entry).flat_map(|it| &it.commands);
+        let named = commands.rev().find_map(|command| match command {
+            Command { request: None, op: Op::Configure(settings) } => Some(settings),
+            _ => None,
+        });
+        &named.unwrap_or(self.state.settings()).cell_name
     }
 
     /// Returns the state at the first index.

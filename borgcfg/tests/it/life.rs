@@ -128,6 +128,14 @@ fn machines_are_drained_and_opened_and_settings_changed() {
 }
 
 #[test]
+fn a_checkpoint_of_a_young_cell_is_reported_under_the_cell_s_name() {
+    let cell = Cell::three().with_machines(1);
+    let file = cell.file("young.cell", "");
+    let report = cell.borgcfg(&["checkpoint", "--out", &file, "--json"]).json();
+    assert_eq!(report["cell"], "three", "{report}");
+}
+
+#[test]
 fn a_checkpoint_brings_a_killed_job_back() {
     let cell = Cell::alone().with_machines(1);
     cell.borgcfg(&["submit", &example("master/hello.yaml"), "--wait=60s"]).out();

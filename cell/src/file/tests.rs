@@ -1,8 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::live::Timestamp;
 use crate::live::tests::{Cluster, Step, random_op};
-use crate::live::{Command, Timestamp};
 
 /// A history of a cell: the state before it, its entries (some of which hold nothing), and the hash
 /// after each.
