@@ -81,7 +81,7 @@ impl From<client::Error> for Failure {
             Error::Unknown(_) => {
                 Self::Failed(format!("{error}: see `borgcfg status` and `borgcfg replicas`"))
             }
-            Error::Failed(problem) => Self::Failed(problem),
+            Error::Refused(problem) | Error::Failed(problem) => Self::Failed(problem),
         }
     }
 }

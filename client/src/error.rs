@@ -37,6 +37,9 @@ pub enum Error {
     /// Nobody knows whether the request was carried out, and it may not be sent again.
     #[error("{0}; the change may have been made or not")]
     Unknown(String),
+    /// The replica does not know the caller, or does not let the caller ask this.
+    #[error("{0}")]
+    Refused(String),
     /// Any other failure.
     #[error("{0}")]
     Failed(String),

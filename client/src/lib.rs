@@ -268,12 +268,13 @@ impl Client {
             Trouble::Silent => Ok(Next::Other),
             Trouble::Status(status) => match status.code() {
                 Code::InvalidArgument => Err(Error::BadInput(status.message().to_owned())),
+                Code::PermissionDenied | Code::Unauthenticated => {
+                    Err(Error::Refused(status.message().to_owned()))
+                }
                 Code::Unimplemented
                 | Code::OutOfRange
                 | Code::NotFound
                 | Code::AlreadyExists
-                | Code::PermissionDenied
-                | Code::Unauthenticated
                 | Code::FailedPrecondition
                 | Code::DataLoss => Err(Error::Failed(status.message().to_owned())),
                 Code::Ok

@@ -69,15 +69,27 @@ pub struct ServeArgs {
 enum Break {
     /// Another attempt may succeed.
     Passing(String),
+    /// A replica does not let the caller in. One that is behind may not have heard of the caller yet.
+    Refused(String),
     /// The user has to mend something.
     Lasting(String),
 }
 
 impl From<Error> for Break {
     fn from(error: Error) -> Self {
-        let is_lasting =
-            matches!(error, Error::BadInput(_) | Error::Rejected(Rejected::Forbidden { .. }));
-        if is_lasting { Self::Lasting(error.to_string()) } else { Self::Passing(error.to_string()) }
+        let problem = error.to_string();
+        match error {
+            Error::BadInput(_) | Error::Rejected(Rejected::Forbidden { .. }) => {
+                Self::Lasting(problem)
+            }
+            Error::Refused(_) => Self::Refused(problem),
+            Error::Rejected(_)
+            | Error::NotInLog(_)
+            | Error::NobodyThere { .. }
+            | Error::TimedOut { .. }
+            | Error::Unknown(_)
+            | Error::Failed(_) => Self::Passing(problem),
+        }
     }
 }
 
@@ -99,6 +111,8 @@ struct Server {
     /// The last thing said about the connection, which is not repeated.
     said: String,
     has_followed: bool,
+    /// The session for plans, whose client knows the leader.
+    session: Option<Session<Client>>,
     counts: Counts,
 }
 
@@ -123,7 +137,7 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<()> {
         server.report();
         // Without this the master notices after the patience.
         let farewell = Op::Propose(Proposal { index: 0, patience_ms: 0, assignments: Vec::new() });
-        let _ = timeout(BUDGET, async { server.session().await?.change(farewell).await }).await;
+        let _ = timeout(BUDGET, server.send(farewell)).await;
         Ok(())
     })
 }
@@ -160,22 +174,28 @@ impl Server {
             patience_ms: patience.as_millis().try_into()?,
             said: String::new(),
             has_followed: false,
+            session: None,
             counts: Counts::default(),
         })
     }
 
-    async fn session(&self) -> Result<Session<Client>, Error> {
-        Session::open(Client::new(self.config.clone()), &self.user).await
-    }
-
     /// Follows one replica after the other. Returns the problem that ends this.
     async fn run(&mut self) -> String {
-        let mut pause = BUDGET;
+        let (mut pause, mut refusal_count) = (BUDGET, 0);
         loop {
             let began = Instant::now();
             match self.follow().await {
                 Err(Break::Lasting(problem)) => return problem,
-                Err(Break::Passing(problem)) => self.say(format!("waits for the cell: {problem}")),
+                Err(Break::Refused(problem)) => {
+                    refusal_count += 1;
+                    if refusal_count >= self.config.cell.len() {
+                        return problem;
+                    }
+                }
+                Err(Break::Passing(problem)) => {
+                    refusal_count = 0;
+                    self.say(format!("waits for the cell: {problem}"));
+                }
             }
             self.config.cell.rotate_left(1);
             // Each attempt makes a replica write its whole state.
@@ -191,8 +211,7 @@ impl Server {
             }
             begun => begun?,
         };
-        self.has_followed = true;
-        let mut session = self.session().await?;
+        (self.has_followed, self.session) = (true, None);
         let mut cell = Following::new(Mirror::new(state), log);
         let (mut batch_at, mut sign_at, mut report_at) =
             (Instant::now(), Instant::now(), Instant::now() + REPORT_EVERY);
@@ -222,9 +241,7 @@ impl Server {
                 proposals.push(cell.mirror.sign_of_life(self.patience_ms));
             }
             for proposal in proposals {
-                if let Done::Some { done, rejected } =
-                    self.send(&mut session, Op::Propose(proposal)).await?
-                {
+                if let Done::Some { done, rejected } = self.send(Op::Propose(proposal)).await? {
                     self.counts.placed += done as usize;
                     self.counts.refused += rejected as usize;
                 }
@@ -243,14 +260,15 @@ impl Server {
     }
 
     /// Sends a plan. Signs of life do not keep a session open, so that of a quiet cell may have ended.
-    async fn send(&self, session: &mut Session<Client>, op: Op) -> Result<Done, Error> {
-        match session.change(op.clone()).await {
-            Err(Error::Rejected(Rejected::NoSession(_))) => {
-                *session = self.session().await?;
-                session.change(op).await
+    async fn send(&mut self, op: Op) -> Result<Done, Error> {
+        if let Some(session) = &mut self.session {
+            match session.change(op.clone()).await {
+                Err(Error::Rejected(Rejected::NoSession(_))) => {}
+                answer => return answer,
             }
-            answer => answer,
         }
+        let session = Session::open(Client::new(self.config.clone()), &self.user).await?;
+        self.session.insert(session).change(op).await
     }
 
     fn say(&mut self, text: String) {

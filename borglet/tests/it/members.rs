@@ -18,11 +18,16 @@ struct Host<'a> {
 impl Host<'_> {
     /// Runs `borgcfg` as a user with a key of this name.
     fn borgcfg(&self, key: &str, arguments: &[&str]) -> Said {
+        said(&mut self.command("borgcfg", key, arguments))
+    }
+
+    fn command(&self, name: &str, key: &str, arguments: &[&str]) -> Command {
         let inside = self.networks.inside(1);
         let mut command = Command::new(&inside[0]);
-        command.args(&inside[1..]).arg(program("borgcfg")).args(arguments);
+        command.args(&inside[1..]).arg(program(name)).args(arguments);
         command.env("XDG_CONFIG_HOME", self.folder.join(key)).env("USER", "admin");
-        said(command.env("BORGCFG_CELL", MASTER))
+        command.env("BORGCFG_CELL", MASTER);
+        command
     }
 
     fn write(&self, name: &str, text: &str) -> String {
@@ -128,12 +133,18 @@ fn a_cell_of_two_hosts_closes_and_only_members_get_in() {
         assert!(thief.code == Some(1) && thief.err.contains("machine second"), "{thief:?}");
     }
 
-    // Whoever is revoked is out.
+    // Whoever is revoked is out, and a program that serves for them ends.
+    let mut optimizer = Process::start(&mut host.command("optimizer", "admin", &["serve"]));
+    until("the optimiser is at work", || {
+        cell.borgcfg(&["status"]).out.contains("the optimiser places").then_some(())
+    });
     cell.borgcfg(&["revoke", "machine/second", "user/admin"]).out();
     until("the revoked machine is lost", || (state(&cell, "second")? == "down").then_some(()));
     assert_eq!(state(&cell, &first).as_deref(), Some("up"));
     let gone = host.borgcfg("admin", &["status"]);
     assert!(gone.code == Some(1) && gone.err.contains("does not know you"), "{gone:?}");
+    let ended = until("the optimiser ends", || optimizer.child.try_wait().unwrap());
+    assert_eq!(ended.code(), Some(2));
     let audit = fs::read_to_string(folder.join("masters/replica-1/audit.jsonl")).unwrap();
     let lines: Vec<serde_json::Value> =
         audit.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

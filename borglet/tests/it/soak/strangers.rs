@@ -61,7 +61,7 @@ async fn is_refused_by_master(master: String, connector: Connector) -> bool {
             let done = session.change(Op::Kill { job: "soak-0".to_owned(), indexes: None }).await;
             panic!("a stranger has a session of the administrator: {done:?}");
         }
-        Err(error) => matches!(error, client::Error::Failed(_)),
+        Err(error) => matches!(error, client::Error::Refused(_)),
     }
 }
 
