@@ -181,9 +181,8 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
     let &UpArgs { masters, borglets, port, .. } = &args;
     let folder = args.at.folder()?;
     let optimizer = args.optimize.then(|| program(OPTIMIZER)).transpose()?;
-    if let Some(mut local) = Local::read(&folder)? {
-        local.optimize(&folder, optimizer)?;
-        return up_again(&folder, local, options).await;
+    if let Some(local) = Local::read(&folder)? {
+        return up_again(&folder, local, optimizer, options).await;
     }
     for first in [port, port + 100, port + 200] {
         let count = if first == port + 200 { borglets } else { masters };
@@ -213,8 +212,16 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
     answer(options.json, &local, |local| local.describe(&folder))
 }
 
-/// Restarts the processes of a local cell that have ended.
-async fn up_again(folder: &Path, mut local: Local, options: &Options) -> Result<(), Failure> {
+/// Restarts the processes of a local cell that have ended. The cell works without its optimiser, so that one comes
+/// back only if it is asked for.
+async fn up_again(
+    folder: &Path,
+    mut local: Local,
+    optimizer: Option<PathBuf>,
+    options: &Options,
+) -> Result<(), Failure> {
+    local.processes.retain(|it| it.name != OPTIMIZER || it.is_alive(folder));
+    local.write(folder)?;
     let missing: Vec<usize> =
         (0..local.processes.len()).filter(|&i| !local.processes[i].is_alive(folder)).collect();
     for i in missing {
@@ -226,6 +233,7 @@ async fn up_again(folder: &Path, mut local: Local, options: &Options) -> Result<
         command.args(arguments);
         local.spawn(folder, i, &name, command)?;
     }
+    local.optimize(folder, optimizer)?;
     // Somebody may have removed machines from the cell, whose borglets go on.
     local.wait(None).await.map_err(|it| it.and(&local.last_words(folder)))?;
     answer(options.json, &local, |local| local.describe(folder))
@@ -482,14 +490,16 @@ fn signal_all(pids: Vec<Pid>, signal: Signal) {
 
 /// Ends every process and every task of a local cell, and removes its folder.
 async fn end(folder: &Path, local: &Local) -> Result<(), Failure> {
+    // A process that ends loses its command line first, and its files and ports last.
+    let known: Vec<&Process> = local.processes.iter().filter(|it| it.is_alive(folder)).collect();
     signal_all(daemons_of(folder)?, Signal::TERM);
     let give_up = Instant::now() + END_MAX;
     loop {
-        let left = daemons_of(folder)?;
-        if left.is_empty() {
+        let (left, is_late) = (daemons_of(folder)?, Instant::now() >= give_up);
+        if left.is_empty() && (is_late || !known.iter().any(|it| it.is_there())) {
             break;
         }
-        if Instant::now() >= give_up {
+        if is_late {
             signal_all(left, Signal::KILL);
         }
         sleep(AGAIN).await;

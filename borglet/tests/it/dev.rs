@@ -128,14 +128,18 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     };
     let before = until("all have a process", pids);
     strangers_are_refused(&local);
-    // Kill a master and a borglet, and start them again.
-    let lost = [local.pid("master-1"), local.pid(&format!("{prefix}-0"))];
+    // Kill a master, a borglet and the optimiser, and start them again: the optimiser only if it is asked for.
+    let lost = [local.pid("master-1"), local.pid(&format!("{prefix}-0")), local.pid("optimizer")];
     for lost in lost {
         assert_eq!(said(Command::new("kill").args(["-9", &lost.to_string()])).code, Some(0));
+        // The last thread to end gives the lock of the folder back, and it need not be the first one.
+        let threads = || fs::read_dir(format!("/proc/{lost}/task")).map_or(0, Iterator::count);
+        until("it has ended", || (!is_alive(lost) && threads() <= 1).then_some(()));
     }
     local.borgcfg(&["status", "hello"]).out();
-    local.borgcfg(&up).out();
+    assert_eq!(local.borgcfg(&up).out(), told);
     assert_eq!(until("all are found again", pids), before);
+    assert!(local.borgcfg(&["dev", "up", "--optimize"]).out().contains("the optimiser places"));
     let optimizer = local.pid("optimizer");
     local.borgcfg(&["dev", "down"]).out();
     for pid in before.into_iter().chain([optimizer]) {
