@@ -83,7 +83,14 @@ pub(crate) async fn run(
     let done = apply(&mut report.stages, &mut session, options).await;
     let done = done.and(confirm(&mut report.stages, session.client()).await);
     output::answer(options.json, &report, Report::as_result)?;
-    done
+    done?;
+    match report.moves().filter(|it| !it.is_done).count() {
+        0 => Ok(()),
+        left => Err(Failure::Failed(format!(
+            "the cell did not make {} as planned; `borgcfg repack --plan` plans anew",
+            counted(left, "move")
+        ))),
+    }
 }
 
 async fn apply(
@@ -154,7 +161,12 @@ async fn settle(
         let Some(task) = tasks.into_iter().find(|it| it.name == step.task).filter(is_alive) else {
             return Ok(None);
         };
-        let is_well = task.phase == PhaseKind::Running && task.is_healthy;
+        if task.phase == PhaseKind::Failed {
+            break;
+        }
+        // A replica that is behind still shows the run from before the move.
+        let is_new = task.incarnation != Some(step.incarnation);
+        let is_well = is_new && task.phase == PhaseKind::Running && task.is_healthy;
         well_since.take_if(|(_, incarnation)| !is_well || *incarnation != task.incarnation);
         if is_well
             && well_since.get_or_insert((asked, task.incarnation)).0.elapsed() >= step.settles_in

@@ -1,22 +1,37 @@
 //! The optimiser in a live cell, and `repack`.
 
-use std::process::Command;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cell::{Cell, program};
 use crate::process::{Process, said, until};
 
 fn submit(cell: &Cell, name: &str, count: u32, cpu: u32) {
-    let job = json!({
+    submit_job(cell, &job(name, count, cpu));
+}
+
+fn job(name: &str, count: u32, cpu: u32) -> Value {
+    json!({
         "name": name, "priority": 50, "count": count, "limit": { "cpu": cpu, "ram": "1GiB" },
         "max_disrupted": u32::from(name != "fixed"), "run": { "command": ["serve"], "healthy_seconds": 0 },
-    });
+    })
+}
+
+fn submit_job(cell: &Cell, job: &Value) {
     cell.borgcfg(&["submit", &cell.file("job.yaml", &job.to_string())]).out();
 }
 
 fn until_it_says(cell: &Cell, words: &[&str], text: &str) {
     until(text, || cell.borgcfg(words).out.contains(text).then_some(()));
+}
+
+/// Waits for the rules that moves need. Scaling needs them too, and changes nothing for a job of `count` tasks.
+fn until_tasks_can_move(cell: &Cell, job: &str, count: u32) {
+    until("the cell has the newest rules", || {
+        (cell.borgcfg(&["scale", job, &count.to_string()]).code == Some(0)).then_some(())
+    });
 }
 
 fn serve(cell: &Cell, user: &str, patience: &str) -> Command {
@@ -43,16 +58,15 @@ fn until_optimised(addresses: &[String]) {
 }
 
 #[test]
-fn the_optimiser_fills_a_machine_better_and_outlives_its_replica() {
-    let mut cell = Cell::three().with_machines(1);
-    let _optimizer = Process::start(&mut serve(&cell, "admin", "60s"));
+fn the_optimiser_fills_a_machine_better() {
+    // One replica: a new leader would place the tasks itself until it hears of the optimiser.
+    let cell = Cell::alone().with_machines(1);
+    let _optimizer = Process::start(&mut serve(&cell, "ann", "60s"));
     until_optimised(&cell.addresses);
     assert!(said(&mut serve(&cell, "bob", "60s")).err.contains("capability"));
     cell.borgcfg(&["machines", "drain", "m-0"]).out();
     submit(&cell, "half", 1, 17);
     submit(&cell, "whole", 1, 32);
-    cell.masters[0].kill();
-    until_optimised(&cell.addresses[1..]);
     cell.borgcfg(&["machines", "open", "m-0"]).out();
     until_it_says(
         &cell,
@@ -60,6 +74,24 @@ fn the_optimiser_fills_a_machine_better_and_outlives_its_replica() {
         "the optimiser placed it there: the policy alone would have left",
     );
     until_it_says(&cell, &["events"], "whole/0 scheduled on m-0 by the optimiser");
+}
+
+#[test]
+fn the_optimiser_outlives_its_replica() {
+    let mut cell = Cell::three().with_machines(1);
+    let _optimizer = Process::start(&mut serve(&cell, "admin", "2s"));
+    until_optimised(&cell.addresses);
+    cell.masters[0].kill();
+    // The master places tasks until the optimiser follows another replica.
+    let mut names = (0..).map(|number| format!("web-{number}"));
+    until("the optimiser places a task again", || {
+        let name = names.next()?;
+        submit(&cell, &name, 1, 1);
+        cell.borgcfg(&["wait", &name, "--for", "running"]).out();
+        let why = cell.borgcfg(&["why", &format!("{name}/0")]).out();
+        cell.borgcfg(&["kill", &name]).out();
+        why.contains("the optimiser placed it").then_some(())
+    });
 }
 
 #[test]
@@ -90,13 +122,58 @@ fn repack_frees_machines_one_task_at_a_time() {
             .out()
             .contains("1 move would free 1 machine")
     );
-    until("the cell has the newest rules", || {
-        (cell.borgcfg(&["scale", "web", "2"]).code == Some(0)).then_some(())
-    });
+    until_tasks_can_move(&cell, "web", 2);
     let done = cell.borgcfg(&["repack", "--apply"]).out();
     assert!(done.contains("made 2 of 2 moves, which freed 2 machines"), "{done}");
     let [fixed, moved] =
         ["fixed/0", "web/1"].map(|task| cell.borgcfg(&["why", task, "--json"]).json());
     assert_eq!((&moved["machine"], &moved["phase"]), (&fixed["machine"], &json!("running")));
     assert!(moved["text"].as_str().unwrap().contains("`borgcfg repack` placed it"));
+}
+
+#[test]
+fn repack_mixes_tasks_that_strand_each_other_s_resources() {
+    let cell = Cell::alone().with_machines(2);
+    // One machine runs out of CPU, and the other one out of RAM.
+    cell.borgcfg(&["machines", "drain", "m-1"]).out();
+    submit(&cell, "cpu", 2, 16);
+    cell.borgcfg(&["wait", "cpu", "--for", "running"]).out();
+    cell.borgcfg(&["machines", "open", "m-1"]).out();
+    let mut ram = job("ram", 2, 1);
+    ram["limit"]["ram"] = json!("60GiB");
+    submit_job(&cell, &ram);
+    cell.borgcfg(&["wait", "ram", "--for", "running"]).out();
+    until_tasks_can_move(&cell, "ram", 2);
+    // Stranded before: 126/128 and 30/32 - 8/128. After: twice 67/128 - 15/32.
+    let done = cell.borgcfg(&["repack", "--apply", "--free", "stranded"]).out();
+    let expected = "made 2 of 2 moves, which freed stranded resources worth 1.75 machines";
+    assert!(done.contains(expected), "{done}");
+    let machine = |task: &str| cell.borgcfg(&["why", task, "--json"]).json()["machine"].clone();
+    assert_ne!(machine("cpu/0"), machine("cpu/1"));
+    assert_ne!(machine("ram/0"), machine("ram/1"));
+}
+
+#[test]
+fn repack_fails_if_the_master_refuses_a_move() {
+    let cell = Cell::alone().with_machines(3);
+    // The first moved task would take an hour to count as well, so `repack` waits until the test kills it.
+    for (name, count, cpu) in [("large", 3, 22), ("fixed", 1, 10), ("a", 1, 10), ("b", 1, 10)] {
+        let mut job = job(name, count, cpu);
+        job["run"]["healthy_seconds"] = json!(3_600);
+        submit_job(&cell, &job);
+        cell.borgcfg(&["wait", name, "--for", "running"]).out();
+    }
+    cell.borgcfg(&["kill", "large"]).out();
+    until_it_says(&cell, &["repack", "--plan"], "2 moves would free 2 machines");
+    until_tasks_can_move(&cell, "a", 1);
+    let mut command = crate::cell::command(&cell.at, &["repack", "--apply"]);
+    let mut repack = Process::start(command.stdout(Stdio::piped()));
+    let mut lines = BufReader::new(repack.child.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let first = lines.next().unwrap();
+    let (moved, to) = (first.split_once('/').unwrap().0, first.rsplit_once(" to ").unwrap().1);
+    cell.borgcfg(&["machines", "drain", to]).out();
+    cell.borgcfg(&["kill", moved]).out();
+    let rest = lines.collect::<Vec<_>>().join("\n");
+    assert!(rest.contains("does not move") && rest.contains("of 2 moves"), "{rest}");
+    assert_eq!(repack.child.wait().unwrap().code(), Some(1));
 }

@@ -1,7 +1,9 @@
 //! Plans moves on the state of a live cell.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cell::borglet::Incarnation;
 use cell::live::{Destination, Op, State};
 use cell::{Cell, Host, MachineId};
 use optimizer_search::budget::Budget;
@@ -35,6 +37,9 @@ pub(super) struct Move {
     pub job: String,
     #[serde(skip)]
     pub op: Op,
+    /// The run of the task that the move stops.
+    #[serde(skip)]
+    pub incarnation: Incarnation,
     /// Longest time that the task takes to stop.
     #[serde(skip)]
     pub stops_in: Duration,
@@ -67,6 +72,7 @@ pub(super) fn plan(state: &State, goal: Goal, max_moves: usize) -> Result<Vec<St
             machine: MachineId::from_index(it.to.row),
             gpu_devices: it.to.gpu_devices,
         };
+        let incarnation = state.task_place(it.task)?.incarnation;
         Some(Move {
             task: state.task_name(it.task),
             from: name(it.from),
@@ -74,11 +80,8 @@ pub(super) fn plan(state: &State, goal: Goal, max_moves: usize) -> Result<Vec<St
             is_done: false,
             problem: None,
             job: job.name().to_owned(),
-            op: Op::Move {
-                task: state.key(it.task),
-                incarnation: state.task_place(it.task)?.incarnation,
-                to,
-            },
+            op: Op::Move { task: state.key(it.task), incarnation, to },
+            incarnation,
             stops_in: Duration::from_secs(
                 (run.grace_seconds + run.drain_seconds.unwrap_or(0)).into(),
             ),
@@ -99,6 +102,8 @@ pub(super) fn plan(state: &State, goal: Goal, max_moves: usize) -> Result<Vec<St
 fn movable(state: &State) -> Cell {
     let mut cell = state.cell().clone();
     let mut machines = cell.machines.iter().cloned().collect::<Vec<_>>();
+    let ailing: BTreeSet<_> =
+        state.jobs().map(|(slot, _)| slot).filter(|&slot| !state.can_spare_a_task(slot)).collect();
     for (machine, record) in state.machines() {
         for &(_, id) in record.tasks() {
             let job = &mut cell.jobs[id.job.index()];
@@ -110,7 +115,13 @@ fn movable(state: &State) -> Cell {
                 let has = &mut machines[machine.index()].capacity;
                 has.cpu.0 = has.cpu.0.saturating_sub(task.limit.cpu.0);
                 has.ram.0 = has.ram.0.saturating_sub(task.limit.ram.0);
-            } else if state.stays(id).is_some() || !state.takes_tasks(machine) {
+                if let Some(disk) = &mut has.disk {
+                    disk.0 = disk.0.saturating_sub(task.limit.disk.0);
+                }
+            } else if state.stays(id).is_some()
+                || ailing.contains(&id.job)
+                || !state.takes_tasks(machine)
+            {
                 task.only_on = Some(machine);
             }
         }

@@ -1,5 +1,6 @@
 //! Moves of running tasks.
 
+use borglet_agent::TaskEvent;
 use cell::MachineId;
 use cell::borglet::TaskKey;
 use cell::live::{Destination, Op, Outcome, State};
@@ -9,11 +10,15 @@ use crate::local::Local;
 
 /// Returns a cell in which three tasks that are slow to stop have a machine each, and the fourth machine.
 fn running() -> (Local, MachineId) {
+    running_of(3, Some(1))
+}
+
+fn running_of(count: u32, max_disrupted: Option<u32>) -> (Local, MachineId) {
     let mut local = Local::newest();
     local
         .apply(
             "stubborn",
-            json!({ "count": 3, "max_disrupted": 1, "limit": { "cpu": 3, "ram": 1 } }),
+            json!({ "count": count, "max_disrupted": max_disrupted, "limit": { "cpu": 3, "ram": 1 } }),
         )
         .expect("admitted");
     local.run_ms(3_000);
@@ -67,4 +72,24 @@ fn a_task_whose_destination_closes_is_placed_like_any_other() {
     local.run_ms(15_000);
     assert_eq!(local.count("stubborn", "running"), 3);
     assert!(local.master.core.state().machine_at(empty).tasks().is_empty());
+}
+
+#[test]
+fn no_task_moves_while_its_job_has_none_to_spare() {
+    // Of so many tasks under this limit, the first one turns unhealthy. May the second one move?
+    for (count, max_disrupted, may_move) in
+        [(3, Some(1), false), (3, Some(2), true), (3, None, true), (2, None, false)]
+    {
+        let (mut local, empty) = running_of(count, max_disrupted);
+        local.happens("stubborn", 0..1, &TaskEvent::Health { healthy: false });
+        local.run_ms(3_000);
+        let outcome = go(&mut local, 1, empty);
+        assert_eq!(outcome.is_ok(), may_move, "{count} under {max_disrupted:?}: {outcome:?}");
+        if let Err(refusal) = outcome {
+            assert!(refusal.to_string().contains("down or unhealthy"), "{refusal}");
+            local.happens("stubborn", 0..1, &TaskEvent::Health { healthy: true });
+            local.run_ms(3_000);
+            go(&mut local, 1, empty).unwrap();
+        }
+    }
 }

@@ -5,7 +5,7 @@
 
 use super::Context;
 use crate::borglet::{Incarnation, TaskKey};
-use crate::id::TaskId;
+use crate::id::{JobId, TaskId};
 use crate::live::{
     AfterStop, Assignment, Change, Choice, Destination, Done, EvictCause, Outcome, Phase, Refusal,
     State, Target,
@@ -45,7 +45,35 @@ impl State {
             return Err(reason);
         }
         self.check_place(id, &assignment(task, to)).map_err(Refusal::text)?;
-        self.can_disrupt(&[id]).then_some(id).ok_or(Refusal::DisruptionBudget.text())
+        if !self.can_disrupt(&[id]) {
+            return Err(Refusal::DisruptionBudget.text());
+        }
+        self.can_spare_a_task(id.job)
+            .then_some(id)
+            .ok_or("too many of the job's tasks are down or unhealthy")
+    }
+
+    /// Returns whether a job can do without one of its tasks during a move. Tasks that crash or are unhealthy use
+    /// up `max_disrupted` here, although nobody disrupted them, and the last healthy task beside them stays.
+    ///
+    /// # Panics
+    /// If no job has the slot.
+    #[must_use]
+    pub fn can_spare_a_task(&self, slot: JobId) -> bool {
+        let job = self.job_at(slot);
+        let (mut well_count, mut down_count) = (0_u32, 0_u32);
+        for task in job.tasks.iter().filter(|task| task.placed_count > 0) {
+            match task.phase {
+                Phase::Running { started_at: Some(_), is_healthy: true, .. } => well_count += 1,
+                Phase::Dead { .. } => {}
+                Phase::Waiting { .. }
+                | Phase::Assigned(_)
+                | Phase::Running { .. }
+                | Phase::Stopping { .. } => down_count += 1,
+            }
+        }
+        down_count == 0
+            || (well_count > 1 && job.spec.max_disrupted.is_none_or(|max| down_count < max))
     }
 
     /// Says why a task cannot be moved to any machine now; `None` if it can.
