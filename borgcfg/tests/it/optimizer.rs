@@ -59,7 +59,7 @@ fn until_optimised(addresses: &[String]) {
 
 #[test]
 fn the_optimiser_fills_a_machine_better() {
-    // One replica: a new leader would place the tasks itself until it hears of the optimiser.
+    // The cell has one replica, because a new leader places tasks itself until it hears of the optimiser.
     let cell = Cell::alone().with_machines(1);
     let _optimizer = Process::start(&mut serve(&cell, "ann", "60s"));
     until_optimised(&cell.addresses);
@@ -134,7 +134,7 @@ fn repack_frees_machines_one_task_at_a_time() {
 #[test]
 fn repack_mixes_tasks_that_strand_each_other_s_resources() {
     let cell = Cell::alone().with_machines(2);
-    // One machine runs out of CPU, and the other one out of RAM.
+    // Job `cpu` uses up the CPU of m-0, and job `ram` most of the RAM of m-1.
     cell.borgcfg(&["machines", "drain", "m-1"]).out();
     submit(&cell, "cpu", 2, 16);
     cell.borgcfg(&["wait", "cpu", "--for", "running"]).out();

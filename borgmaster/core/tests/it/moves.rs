@@ -76,7 +76,7 @@ fn a_task_whose_destination_closes_is_placed_like_any_other() {
 
 #[test]
 fn no_task_moves_while_its_job_has_none_to_spare() {
-    // Of so many tasks under this limit, the first one turns unhealthy. May the second one move?
+    // Task 0 turns unhealthy in each case, and `may_move` says whether the master then moves task 1.
     for (count, max_disrupted, may_move) in
         [(3, Some(1), false), (3, Some(2), true), (3, None, true), (2, None, false)]
     {
