@@ -101,7 +101,7 @@ async fn apply(
     let say = |line: String| if options.json { Ok(()) } else { output::say(&line) };
     for stage in stages {
         for step in &mut stage.moves {
-            match session.change(step.op.clone()).await {
+            match session.change(step.op()).await {
                 // The cell has changed. The other moves of the stage would gain nothing without this one.
                 Err(Error::Rejected(Rejected::Invalid { problem, .. })) => {
                     say(format!("{} does not move to {}: {problem}", step.task, step.to))?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cell::borglet::Incarnation;
+use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{Destination, Op, State};
 use cell::{Cell, Host, MachineId};
 use optimizer_search::budget::Budget;
@@ -36,7 +36,9 @@ pub(super) struct Move {
     #[serde(skip)]
     pub job: String,
     #[serde(skip)]
-    pub op: Op,
+    key: TaskKey,
+    #[serde(skip)]
+    destination: Destination,
     /// The run of the task that the move stops.
     #[serde(skip)]
     pub incarnation: Incarnation,
@@ -46,6 +48,13 @@ pub(super) struct Move {
     /// Time for which it has to run well before the next task moves.
     #[serde(skip)]
     pub settles_in: Duration,
+}
+
+impl Move {
+    /// Returns the operation that asks the master for the move.
+    pub(super) const fn op(&self) -> Op {
+        Op::Move { task: self.key, incarnation: self.incarnation, to: self.destination }
+    }
 }
 
 /// Plans by limits, because a moved task begins with its limit again. The error says why no move gains anything.
@@ -72,7 +81,6 @@ pub(super) fn plan(state: &State, goal: Goal, max_moves: usize) -> Result<Vec<St
             machine: MachineId::from_index(it.to.row),
             gpu_devices: it.to.gpu_devices,
         };
-        let incarnation = state.task_place(it.task)?.incarnation;
         Some(Move {
             task: state.task_name(it.task),
             from: name(it.from),
@@ -80,8 +88,9 @@ pub(super) fn plan(state: &State, goal: Goal, max_moves: usize) -> Result<Vec<St
             is_done: false,
             problem: None,
             job: job.name().to_owned(),
-            op: Op::Move { task: state.key(it.task), incarnation, to },
-            incarnation,
+            key: state.key(it.task),
+            destination: to,
+            incarnation: state.task_place(it.task)?.incarnation,
             stops_in: Duration::from_secs(
                 (run.grace_seconds + run.drain_seconds.unwrap_or(0)).into(),
             ),
