@@ -3,6 +3,9 @@
 //! The search knows only where each task ends up. Its plan is therefore carried out once more from the start, the
 //! most important task first, each with the fewest victims that let it fit. That result is compared with greedy's
 //! plan, which stands unless it is worse. A plan of greedy that involves allocs always stands.
+//!
+//! A live cell gives a victim its new place only in a later batch, when the room may be gone. So a plan for a live
+//! cell must also be as good as greedy's if no victim of either gets a new place.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use scheduler::{Assignment, PassOptions, Snapshot, pass};
 
 use crate::budget::Budget;
-use crate::objective::Objective;
+use crate::objective::{Objective, Score};
 use crate::part::Solver;
 use crate::search::Search;
 use crate::state::State;
@@ -36,12 +39,15 @@ pub fn plan(
     let greedy = pass(&start, tasks, options).assignments;
     let better = (!budget.is_zero() && may_gain(&start, tasks, &greedy)).then(|| {
         let objective = Objective::of(start.cell(), start.accounting());
-        improve(&mut State::new(start, objective), tasks, &greedy, |search| {
+        let state = &mut State::new(start, objective);
+        let better = improve(state, tasks, &greedy, |search| {
+            search.victims_may_wait = true;
             search.sweep(&mut meter);
             if let Some(solver) = solver {
                 search.roam(&mut meter, solver, &mut ChaCha8Rng::seed_from_u64(options.seed));
             }
-        })
+        });
+        better.filter(|it| score_without_moves(state, it) >= score_without_moves(state, &greedy))
     });
     let Some(better) = better.flatten() else {
         return greedy.into_iter().map(|it| (it, Choice::BestScore)).collect();
@@ -74,7 +80,7 @@ pub(crate) fn may_gain(snapshot: &Snapshot<'_>, tasks: &[TaskId], greedy: &[Assi
         && greedy.iter().all(|it| is_plain(&it.task) && it.victims.iter().all(is_plain))
 }
 
-/// Searches for a better plan than greedy's, and carries it out on the state. Without one the state stays as it was.
+/// Searches for a better plan than greedy's, and leaves it in the state. Without one the state stays as it was.
 pub(crate) fn improve(
     state: &mut State<'_>,
     tasks: &[TaskId],
@@ -86,12 +92,23 @@ pub(crate) fn improve(
     search(&mut Search::new(state, tasks));
     let better =
         (state.score() > to_beat).then(|| in_order(state)).filter(|_| state.score() > to_beat);
-    if better.is_some() {
-        state.commit()
-    } else {
-        state.rewind()
+    if better.is_none() {
+        state.rewind();
     }
     better
+}
+
+/// Returns the score of what a live cell carries out of a plan: the assignments of waiting tasks that are possible
+/// while victims stay without a place.
+fn score_without_moves(state: &mut State<'_>, plan: &[Assignment]) -> Score {
+    state.rewind();
+    for Assignment { task, row, victims, .. } in plan {
+        if state.now(*task).is_none() && !state.evicted().contains(task) {
+            let victims = victims.iter().copied().filter(|&it| state.is_at_home(it)).collect();
+            carry_out(state, *task, *row, victims);
+        }
+    }
+    state.score()
 }
 
 /// Carries the plan out again from the start, and returns its assignments. Leaves out those that fail.
@@ -104,22 +121,31 @@ fn in_order(state: &mut State<'_>) -> Vec<Assignment> {
         let mut victims = state.snapshot().tasks_on(row).to_vec();
         victims.retain(|&it| evicted.contains(&it) && state.priority(it) < state.priority(task));
         victims.sort_by_key(|&it| (state.priority(it), it));
-        state.begin();
-        // A master checks the rules before the victims have left. A victim that fits at home again has stopped
-        // all the same, so it waits for the next batch.
-        let is_done = state.obeys_rules(task, row)
-            && state.draft().spare(task, row, &mut victims)
-            && victims.iter().all(|&victim| state.evict(victim))
-            && state.try_place(task, row)
-            && !state.is_at_home(task);
-        match state.now(task).filter(|_| is_done) {
-            Some(at) => {
-                assignments.push(Assignment { task, row, gpu_devices: at.gpu_devices, victims })
-            }
-            None => state.take_back(),
-        }
+        assignments.extend(carry_out(state, task, row, victims));
     }
     assignments
+}
+
+/// Places a task with those victims that it needs, if a master would allow that.
+fn carry_out(
+    state: &mut State<'_>,
+    task: TaskId,
+    row: usize,
+    mut victims: Vec<TaskId>,
+) -> Option<Assignment> {
+    state.begin();
+    // A master checks the rules before the victims have left. A victim that fits at home again has stopped
+    // all the same, so it waits for the next batch.
+    let is_done = state.obeys_rules(task, row)
+        && state.draft().spare(task, row, &mut victims)
+        && victims.iter().all(|&victim| state.evict(victim))
+        && state.try_place(task, row)
+        && !state.is_at_home(task);
+    if !is_done {
+        state.take_back();
+        return None;
+    }
+    Some(Assignment { task, row, gpu_devices: state.now(task)?.gpu_devices, victims })
 }
 
 #[cfg(test)]

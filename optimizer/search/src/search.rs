@@ -52,6 +52,8 @@ pub(crate) struct Search<'a, 'c> {
     tasks: &'a [TaskId],
     looks: usize,
     pub max_victims: Option<usize>,
+    /// Whether a trial must also do no harm if victims do not get their new places.
+    pub victims_may_wait: bool,
     pub solves: u64,
     pub unsolved: u64,
     pub improvements: u64,
@@ -65,6 +67,7 @@ impl<'a, 'c> Search<'a, 'c> {
             tasks,
             looks: LOOKS_OF_A_SWEEP,
             max_victims: None,
+            victims_may_wait: false,
             solves: 0,
             unsolved: 0,
             improvements: 0,
@@ -250,7 +253,10 @@ impl<'a, 'c> Search<'a, 'c> {
         let (had, has) = self.state.compared();
         let rows = self.state.rows_changed();
         let within = self.max_victims.is_none_or(|max| self.state.evicted().len() <= max);
-        let is_better = has > had && within && self.state.unjustified(&rows) == 0;
+        let is_better = has > had
+            && within
+            && (!self.victims_may_wait || self.state.is_no_worse_without_moves(had, has))
+            && self.state.unjustified(&rows) == 0;
         if is_better {
             self.state.keep();
             self.improvements += 1;

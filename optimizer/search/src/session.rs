@@ -118,6 +118,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             state.commit();
             return steps;
         };
+        state.commit();
         let touched =
             first.iter().chain(&better).flat_map(|it| it.victims.iter().chain([&it.task]));
         correct(greedy, state, touched.copied().collect(), now_ms);

@@ -256,6 +256,21 @@ impl<'c> State<'c> {
         (had, has)
     }
 
+    /// Returns whether the trial is no worse if victims lose their new places. Takes the scores of [`Self::compared`].
+    pub(crate) fn is_no_worse_without_moves(&self, mut had: Score, mut has: Score) -> bool {
+        for (&task, before) in &self.trial {
+            let level = level(self.objective.priority(task));
+            let worth = i128::from(self.objective.worth(task));
+            if before.was_evicted && before.held.is_some() {
+                had.net[level] -= worth;
+            }
+            if self.evicted.contains(&task) && self.now(task).is_some() {
+                has.net[level] -= worth;
+            }
+        }
+        has >= had
+    }
+
     /// Undoes the trial.
     pub(crate) fn take_back(&mut self) {
         let trial = std::mem::take(&mut self.trial);

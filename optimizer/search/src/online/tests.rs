@@ -7,7 +7,6 @@ use scheduler::{Accounting, Draft, Policy, Slot, Speed, Step};
 use serde_json::{from_value, json};
 
 use super::*;
-use crate::objective::Score;
 use crate::session::Session;
 
 fn any_cell(random: &mut ChaCha8Rng) -> Cell {
@@ -53,9 +52,26 @@ fn checked<'c>(
     (Objective::of(cell, start.accounting()).score(start, &end, tasks, &evicted), end)
 }
 
+/// Returns the part of a plan that a live cell carries out: no victim gets a new place, and what needed that fails.
+fn live_part(start: &Snapshot<'_>, mut plan: Vec<Assignment>) -> Vec<Assignment> {
+    let mut draft = Draft::of(start.clone());
+    plan.retain_mut(|Assignment { task, row, victims, .. }| {
+        victims.retain(|&it| start.placement(it).and(draft.snapshot().placement(it)).is_some());
+        let is_possible = start.placement(*task).or(draft.snapshot().placement(*task)).is_none()
+            && draft.obeys_rules(*task, *row)
+            && draft.spare(*task, *row, victims);
+        if is_possible {
+            victims.iter().for_each(|&victim| drop(draft.remove(victim)));
+            draft.place(*task, *row);
+        }
+        is_possible
+    });
+    plan
+}
+
 #[test]
-fn plans_keep_the_rules_and_are_never_worse_alone_or_in_a_session() {
-    let mut better_count = 0;
+fn plans_keep_the_rules_and_are_never_worse_alone_live_or_in_a_session() {
+    let (mut better_count, mut better_live_count) = (0, 0);
     for seed in 0..200 {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let (cell, policy) = (any_cell(random), Policy::by_name("borg-hybrid").unwrap());
@@ -80,15 +96,17 @@ fn plans_keep_the_rules_and_are_never_worse_alone_or_in_a_session() {
                 }
             }
             let (start, tasks) = (session.snapshot().clone(), session.waiting());
-            let planned = |budget, solver| {
-                plan(start.clone(), &tasks, &options, budget, solver)
-                    .into_iter()
-                    .map(|it| it.0)
-                    .collect::<Vec<_>>()
+            let scores = |budget, solver| {
+                let planned = plan(start.clone(), &tasks, &options, budget, solver);
+                let whole: Vec<_> = planned.into_iter().map(|it| it.0).collect();
+                let live = live_part(&start, whole.clone());
+                [whole, live].map(|it| checked(&start, &tasks, &it).0)
             };
-            let (greedy, _) = checked(&start, &tasks, &planned(Budget::ZERO, None));
-            let (roamed, _) = checked(&start, &tasks, &planned(budget, Some(|_, _| Vec::new())));
-            let (swept, _) = checked(&start, &tasks, &planned(budget, None));
+            let [greedy, greedy_live] = scores(Budget::ZERO, None);
+            let [roamed, roamed_live] = scores(budget, Some(|_, _| Vec::new()));
+            let [swept, swept_live] = scores(budget, None);
+            assert!(swept_live >= greedy_live && roamed_live >= greedy_live, "seed {seed}");
+            better_live_count += u32::from(swept_live > greedy_live);
             let steps: Vec<Step> = session.pass(0);
             let (passed, end) =
                 checked(&start, &tasks, &crate::session::assignments(&session, &steps));
@@ -102,4 +120,5 @@ fn plans_keep_the_rules_and_are_never_worse_alone_or_in_a_session() {
         }
     }
     assert!(better_count > 400, "only {better_count} of 1,600 plans are better");
+    assert!(better_live_count > 400, "only {better_live_count} are better in a live cell");
 }
