@@ -39,7 +39,7 @@ pub(crate) struct Options {
     #[arg(long, global = true, value_name = "NAME")]
     user: Option<String>,
     /// The user's name on this machine
-    #[arg(skip = std::env::var("USER").ok())]
+    #[arg(skip = callers::system_user())]
     system_user: Option<String>,
     /// Maximum time to wait for an answer, such as 500ms or 2m
     #[arg(
@@ -90,9 +90,8 @@ impl Options {
     pub(crate) fn user(&self) -> Result<&str, Failure> {
         // The cell may know the user by another name than this machine does.
         let known = self.user.as_deref().or(login::user()).or(self.system_user.as_deref());
-        let user = known.filter(|user| !user.is_empty()).ok_or_else(|| {
-            let problem =
-                "no user name: $USER is not set, so give --user NAME (a new cell knows `admin`)";
+        let user = known.ok_or_else(|| {
+            let problem = "you have neither $USER nor an account here, so give --user NAME (a new cell knows `admin`)";
             Failure::BadInput(problem.to_owned())
         })?;
         cell::spec::check_name("--user", user)

@@ -97,7 +97,7 @@ fn main() -> ExitCode {
             Err(error) => fail(&error, 1),
         };
     }
-    let config = match Config::new(args, std::env::var("USER").ok()) {
+    let config = match Config::new(args, callers::system_user()) {
         Ok(config) => config,
         Err(error) => return fail(&error, BAD_INPUT),
     };

@@ -163,10 +163,18 @@ fn caller(stream: &UnixStream) -> Caller {
     if uid == 0 || uid == rustix::process::geteuid().as_raw() {
         return Caller::Trusted;
     }
-    match User::from_uid(Uid::from_raw(uid)) {
-        Ok(Some(user)) => Caller::User(user.name),
-        Ok(None) | Err(_) => Caller::Unknown,
-    }
+    account(Uid::from_raw(uid)).map_or(Caller::Unknown, Caller::User)
+}
+
+fn account(uid: Uid) -> Option<String> {
+    Some(User::from_uid(uid).ok()??.name)
+}
+
+/// Returns the name of the user who runs this program: `$USER`, or the account's name where that is not set, as in
+/// most containers.
+#[must_use]
+pub fn system_user() -> Option<String> {
+    std::env::var("USER").ok().filter(|it| !it.is_empty()).or_else(|| account(Uid::effective()))
 }
 
 /// A connection, with what it proves about the program at its other end.

@@ -31,7 +31,7 @@ mod trust;
 
 pub use audit::{Audit, Deed};
 pub use door::{Door, Security, caller_of};
-pub use incoming::{Connection, Incoming};
+pub use incoming::{Connection, Incoming, system_user};
 pub use key::{Key, hash, secret};
 pub use limit::Fair;
 pub use socket::{Connector, Socket};

@@ -159,8 +159,8 @@ impl Server {
         login::choose(Some(&args.cell));
         let user = args.user.clone().or_else(|| login::user().map(str::to_owned));
         let user = user
-            .or_else(|| std::env::var("USER").ok())
-            .context("$USER is not set: give --user NAME")?;
+            .or_else(callers::system_user)
+            .context("you have neither $USER nor an account here, so give --user NAME")?;
         cell::spec::check_name("--user", &user)?;
         Ok(Self {
             config: Config {

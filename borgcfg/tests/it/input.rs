@@ -28,9 +28,20 @@ fn bad_files_are_refused_by_line_and_field_and_nothing_is_submitted() {
     {
         assert_eq!(cell.borgcfg(arguments).code, Some(2), "{arguments:?}");
     }
-    let nobody = command(&cell.at, &["kill", "x"]).env_remove("USER").output().unwrap();
-    assert_eq!(nobody.status.code(), Some(2));
-    assert!(String::from_utf8(nobody.stderr).unwrap().contains("--user"));
+    let nobody = cell.borgcfg(&["kill", "x", "--user", ""]).failure(2);
+    assert!(nobody.contains("--user"), "{nobody}");
+}
+
+#[test]
+fn without_the_variable_the_user_is_the_account() {
+    let cell = Cell::alone();
+    let account = std::process::Command::new("id").arg("-un").output().unwrap().stdout;
+    let account = String::from_utf8(account).unwrap();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/hello.yaml");
+    let said = command(&cell.at, &["submit", file]).env_remove("USER").output().unwrap();
+    assert!(said.status.success(), "{said:?}");
+    let status = cell.borgcfg(&["status", "--json"]).json();
+    assert_eq!(status["jobs"][0]["user"], account.trim());
 }
 
 #[test]
