@@ -78,7 +78,7 @@ enum What {
     /// Real borglet: starts of tasks, its own cost, and how exactly limits hold. Needs root, and
     /// runs only if it is named
     Borglet,
-    /// News of a ready task to 1,000 watchers, and a plan for 1,000 jobs. Runs only if it is named
+    /// News of a ready task to 1,000 proxies, and a plan for 1,000 jobs. Runs only if it is named
     Services,
     /// A nearly full cell without the optimiser and with it. Runs only if it is named
     Optimizer,
