@@ -271,6 +271,9 @@ impl Client {
                 Code::PermissionDenied | Code::Unauthenticated => {
                     Err(Error::Refused(status.message().to_owned()))
                 }
+                Code::Unimplemented if status.message().is_empty() => {
+                    Err(unknown_call(self.address()))
+                }
                 Code::Unimplemented
                 | Code::OutOfRange
                 | Code::NotFound
@@ -497,6 +500,13 @@ fn root(error: &dyn std::error::Error) -> String {
         Some(source) => root(source),
         None => error.to_string(),
     }
+}
+
+/// Returns the error for a call that the other end does not know; gRPC has no message for that.
+fn unknown_call(address: &str) -> Error {
+    Error::Failed(format!(
+        "the program at {address} does not know this request: it is no master, or one of an earlier version"
+    ))
 }
 
 fn words(trouble: &Trouble) -> String {

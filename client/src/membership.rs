@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use tonic::Code;
 
-use crate::{Error, Trouble, answer, connect, words};
+use crate::{Error, Trouble, answer, connect, unknown_call, words};
 
 /// Longest time for joining.
 const JOIN_MAX: Duration = Duration::from_secs(30);
@@ -152,7 +152,7 @@ async fn join(
             Err(Trouble::Rejected(rejected)) => return Err(Error::Rejected(rejected)),
             // A replica of an early version does not know members.
             Err(Trouble::Status(status)) if status.code() == Code::Unimplemented => {
-                return Err(Error::Failed(status.message().to_owned()));
+                return Err(unknown_call(&address));
             }
             Err(trouble) => trouble,
         };

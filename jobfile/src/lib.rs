@@ -177,8 +177,9 @@ impl Document<'_> {
             let (line, column) = error.location().map_or((1, 1), |at| (at.line(), at.column()));
             let problem = error.without_snippet().render_with_formatter(&UserMessageFormatter);
             let problem = problem.trim_end_matches(&format!(" at line {line}, column {column}"));
-            let problem = plain(problem);
-            let field = match field(&track.path().to_string()) {
+            let path = field(&track.path().to_string());
+            let problem = plain(problem, &path);
+            let field = match path {
                 path if path.is_empty() => String::new(),
                 path => format!("field `{path}`: "),
             };
@@ -195,11 +196,15 @@ impl Document<'_> {
 }
 
 /// Says in words of job files what the parser says in words of programs.
-fn plain(problem: &str) -> String {
+fn plain(problem: &str, path: &str) -> String {
+    let is_port = path.split('.').any(|step| ["ports", "public"].contains(&step));
     let words = [
         ("expected sequence start", "expected a list, such as `[a, b]`"),
         ("expected mapping start", "expected names with values, such as `{ web: 80 }`"),
-        ("invalid u16", "expected a whole number"),
+        (
+            "invalid u16",
+            if is_port { "expected a port up to 65535" } else { "expected a whole number" },
+        ),
         ("invalid u32", "expected a whole number"),
         ("invalid u64", "expected a whole number"),
         (
@@ -264,6 +269,10 @@ mod tests {
         };
         let is = |text: &str, expected: &str| assert_eq!(problem(text), expected, "{text}");
         is(&JOB.replace("50", "many"), "2: field `priority`: expected a whole number");
+        is(
+            &format!("{JOB}container: {{ ports: {{ http: 70000 }} }}\n"),
+            "4: field `container.ports.http`: expected a port up to 65535",
+        );
         is(&JOB.replace("1GiB", "-1"), "3: field `limit.ram`: \"-1\" is negative");
         let unknown = problem(&format!("{JOB}---\n{JOB}cuont: 3\n"));
         let expected = "8: field `cuont`: unknown field `cuont`, expected one of name, user,";

@@ -55,7 +55,7 @@ pub(crate) async fn invite(
     };
     if replicas.iter().all(|(address, _)| is_local(address)) {
         note(&format!(
-            "other machines cannot reach {}, so this invitation is good on this machine alone: `borgmaster \\
+            "other machines cannot reach {}, so this invitation is good on this machine alone: `borgmaster \
              --listen` sets the address of a new cell",
             replicas[0].0
         ));

@@ -37,8 +37,8 @@ fn without_the_variable_the_user_is_the_account() {
     let cell = Cell::alone();
     let account = std::process::Command::new("id").arg("-un").output().unwrap().stdout;
     let account = String::from_utf8(account).unwrap();
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/hello.yaml");
-    let said = command(&cell.at, &["submit", file]).env_remove("USER").output().unwrap();
+    let file = example("hello.yaml");
+    let said = command(&cell.at, &["submit", &file]).env_remove("USER").output().unwrap();
     assert!(said.status.success(), "{said:?}");
     let status = cell.borgcfg(&["status", "--json"]).json();
     assert_eq!(status["jobs"][0]["user"], account.trim());
@@ -147,6 +147,15 @@ fn without_a_master_it_is_said_soon_how_to_start_one() {
     let said = borgcfg(&nowhere, &["status"]).failure(1);
     assert!(said.contains("borgmaster --data DIR"), "{said}");
     assert!(began.elapsed() < DEADLINE);
+}
+
+#[test]
+fn a_borglet_in_place_of_a_master_is_named() {
+    let cell = Cell::alone().with_machines(1);
+    let machines = cell.borgcfg(&["machines", "--json"]).json();
+    let address = machines["machines"][0]["address"].as_str().unwrap();
+    let said = borgcfg(address, &["status"]).failure(1);
+    assert!(said.contains(address) && said.contains("no master"), "{said}");
 }
 
 #[test]
