@@ -7,6 +7,7 @@
 # Needs root, the programs that `make cell` builds, and Debian's nginx-light, haproxy, wrk, unbound and dnsperf.
 set -euo pipefail
 PATH=$(realpath "${CARGO_TARGET_DIR:-target}/release"):$PATH:/usr/sbin
+ratios=$(realpath "$(dirname "$0")/ratios.py")
 export USER=root BORGCFG_CELL=127.0.0.1:17100
 work=$(mktemp -d)
 chmod 755 "$work"
@@ -83,16 +84,9 @@ for _ in {1..9}; do
     echo $(((${EPOCHREALTIME/./} - begin) / 1000))
 done | sort -n | xargs
 
-# Runs the function $1 for our server $2 and the other one $3, in turn. Prints for each of its figures both medians, and
-# the mean ratio with its 95 % interval.
+# Runs the function $1 for our server $2 and the other one $3, in turn.
 compare() {
-    for _ in {1..15}; do "$1" "$2" && "$1" "$3" && "$1" "$3" && "$1" "$2"; done | python3 -c '
-import math, statistics as s, sys
-for runs in zip(*(map(float, line.split()) for line in sys.stdin)):
-    own, other = runs[0::4] + runs[3::4], runs[1::4] + runs[2::4]
-    logs = [math.log(a / b) for a, b in zip(own, other)]
-    ratios = [math.exp(s.mean(logs) + side * 2.05 * s.stdev(logs) / len(logs) ** 0.5) for side in (0, -1, 1)]
-    print("%.0f beside %.0f: ratio %.2f (%.2f to %.2f)" % (s.median(own), s.median(other), *ratios))'
+    for _ in {1..15}; do "$1" "$2" && "$1" "$3" && "$1" "$3" && "$1" "$2"; done | "$ratios"
 }
 
 echo "== requests a second, and their median time in microseconds: 32 connections, beside HAProxy with one thread =="

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks what the workspace leaves out: the Python package in python/, and the template of a policy in Rust.
+# Checks what the workspace leaves out: the Python package in python/, scripts in Python, and the template of a policy in Rust.
 #
 # usage: scripts/outside.sh lint    format, clippy, ruff and the type checker
 #        scripts/outside.sh test    builds and installs both, and runs their tests
@@ -37,9 +37,9 @@ lint)
     [[ -n $environment ]] || exit 0
     pip install ruff==0.17.8 mypy==2.5.0 numpy gymnasium
     cd python
-    "$environment/bin/ruff" format --check .
-    "$environment/bin/ruff" check .
-    "$environment/bin/mypy" src
+    "$environment/bin/ruff" format --check . ../scripts
+    "$environment/bin/ruff" check . ../scripts
+    "$environment/bin/mypy" src ../scripts
     ;;
 test)
     cargo test --manifest-path "$template/Cargo.toml" --locked --release

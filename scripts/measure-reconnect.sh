@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Measures the time from kill -9 of the leader until the next one has heard 10,000 fake machines, each over a TLS
+# connection of its own. It runs in a network of its own.
+#
+# usage: scripts/measure-reconnect.sh
+#
+# Needs root, the programs that `make cell` builds, and `cargo build --release -p loadgen`.
+set -euo pipefail
+[[ ${IS_APART:-} ]] || IS_APART=1 exec unshare --net "$0"
+ip link set lo up
+# To addresses of loopback or of an interface, a master would connect by a socket in the file system, without TLS.
+ip route add local 10.1.0.0/16 dev lo
+ulimit -n hard
+PATH=$(realpath "${CARGO_TARGET_DIR:-target}/release"):$PATH
+export USER=admin BORGCFG_CELL=127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103
+work=$(mktemp -d)
+cd "$work"
+pids=()
+trap 'kill -9 "${pids[@]}"; wait 2>/dev/null; rm -rf "$work"' EXIT
+
+printf '%s\n' "data = '$work/cell'" '[cell]' "name = 'three'" "admins = ['admin']" >cell.toml
+for id in 1 2 3; do
+    printf '%s\n' '[[replica]]' "id = $id" "client = '127.0.0.1:710$id'" "peer = '127.0.0.1:720$id'" >>cell.toml
+done
+start_replica() {
+    borgmaster --config cell.toml --replica "$1" 2>/dev/null &
+    pids[$1]=$!
+}
+for id in 1 2 3; do start_replica $id; done
+exec {said}< <(exec loadgen borglets --count 10000 --first 10.1.0.1 --listen 0.0.0.0:7300 --insecure --master $BORGCFG_CELL)
+pids[0]=$!
+
+until_all_are_heard() {
+    while read -r -t 120 -u "$said" line || exit; do [[ $line != all* ]] || return 0; done
+}
+until_all_are_heard
+for _ in {1..5}; do
+    sleep 5
+    leader=$(borgcfg replicas | awk '/leader/ { print $1 }')
+    begin=${EPOCHREALTIME/./}
+    kill -9 "${pids[leader]}"
+    wait "${pids[leader]}" 2>/dev/null || true
+    until_all_are_heard
+    printf '%.1f s, ' "$((${EPOCHREALTIME/./} - begin))e-6"
+    echo "$(ss -Htn state established dport = :7300 | wc -l) connections"
+    start_replica "$leader"
+done
