@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use nix::unistd::{Uid, User};
+use nix::unistd::Uid;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -24,7 +24,7 @@ use tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
 use crate::trust::{HANDSHAKE_MAX, Proof, key_of};
-use crate::{Caller, Socket, Trust, place};
+use crate::{Caller, Socket, Trust, account, place};
 
 /// First byte of a TLS connection: a record with a handshake.
 const TLS: u8 = 0x16;
@@ -163,18 +163,7 @@ fn caller(stream: &UnixStream) -> Caller {
     if uid == 0 || uid == rustix::process::geteuid().as_raw() {
         return Caller::Trusted;
     }
-    account(Uid::from_raw(uid)).map_or(Caller::Unknown, Caller::User)
-}
-
-fn account(uid: Uid) -> Option<String> {
-    Some(User::from_uid(uid).ok()??.name)
-}
-
-/// Returns the name of the user who runs this program: `$USER`, or the account's name where that is not set, as in
-/// most containers.
-#[must_use]
-pub fn system_user() -> Option<String> {
-    std::env::var("USER").ok().filter(|it| !it.is_empty()).or_else(|| account(Uid::effective()))
+    account::name(Uid::from_raw(uid)).map_or(Caller::Unknown, Caller::User)
 }
 
 /// A connection, with what it proves about the program at its other end.

@@ -12,6 +12,7 @@
 //!
 //! Modules:
 //! - `place`: where the sockets are, and why nobody else can put one there.
+//! - `account`: the names of this machine's users.
 //! - `key`, `tls`: a program's key, and encrypted connections by which both ends prove theirs.
 //! - `trust`: the members that this program knows.
 //! - `socket`: a connection of any kind.
@@ -19,6 +20,7 @@
 //! - `door`: which callers a service answers; `limit`: and how many calls of each at a time.
 //! - `audit`: the log of who did what.
 
+mod account;
 mod audit;
 mod door;
 mod incoming;
@@ -29,9 +31,10 @@ mod socket;
 mod tls;
 mod trust;
 
+pub use account::system_user;
 pub use audit::{Audit, Deed};
 pub use door::{Door, Security, caller_of};
-pub use incoming::{Connection, Incoming, system_user};
+pub use incoming::{Connection, Incoming};
 pub use key::{Key, hash, secret};
 pub use limit::Fair;
 pub use socket::{Connector, Socket};
