@@ -15,6 +15,10 @@ fuzz_target!(|bytes: &[u8]| {
             return;
         }
     };
+    let last = text.matches(['\n', '\r']).count() as u64 + 2;
+    for job in &contents.jobs {
+        assert!((1..=last).contains(&job.lines.of("limit.cpu")));
+    }
     let mut state = State::default();
     let request = Request { user: "ann".to_owned(), session: 0, sequence: 1, answered_below: 1 };
     let sets = contents.alloc_sets.into_iter().map(|it| (it.spec, true));

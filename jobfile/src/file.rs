@@ -5,17 +5,17 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::string::FromUtf8Error;
 
-use cell::spec::{JobSpec, MachineSpec, SpecError};
+use cell::spec::{JobSpec, MachineSpec};
 use cell::{JobKind, UserId};
 use encoding_rs::{Encoding, UTF_8};
 
-use crate::{Contents, Entry, Fault, Words, parse, runs};
+use crate::{Contents, Entry, Place, Words, parse, runs};
 
 /// Longest file of jobs or machines, in MiB. A limit of this crate: four times the longest request.
 const MIB_MAX: u64 = 64;
 
 /// Job or alloc set in a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Job {
     /// The spec, perhaps without an owner.
     pub spec: Box<JobSpec>,
@@ -24,8 +24,8 @@ pub struct Job {
     /// Reason why no real machine could run it, with file, line and field; `None`: some could. Fake
     /// machines run any job.
     pub why_not: Option<String>,
-    /// Place in the file, as `FILE:LINE: job NAME`.
-    pub place: String,
+    /// Place in the file.
+    pub place: Place,
 }
 
 /// Makes `user` the owner of a spec that names none.
@@ -67,7 +67,7 @@ fn checked(file: &str, contents: Contents) -> Result<Vec<Job>, String> {
     }
     let all = alloc_sets.into_iter().map(|set| (set, JobKind::AllocSet));
     all.chain(jobs.into_iter().map(|job| (job, JobKind::Job)))
-        .map(|(job, kind)| check_job(file, job, kind).map_err(|fault| format!("{file}:{fault}")))
+        .map(|(job, kind)| check_job(file, job, kind))
         .collect()
 }
 
@@ -102,9 +102,10 @@ pub fn read_machines(path: &Path) -> Result<Vec<MachineSpec>, String> {
     if !alloc_sets.is_empty() || !jobs.is_empty() || machines.is_empty() {
         return Err(format!("{file}: the file has to hold a list `machines`, and nothing else"));
     }
-    let check = |Entry { line, spec }: Entry<MachineSpec>| {
-        cell::spec::read_machine(&spec)
-            .map_err(|error| format!("{file}:{}", fault(line, "machine", &spec.name, error)))?;
+    let check = |Entry { lines, spec }: Entry<MachineSpec>| {
+        let entry = format!("machine {}", spec.name);
+        let place = Place::InFile { file: file.clone(), lines, entry };
+        cell::spec::read_machine(&spec).map_err(|error| place.message(error))?;
         Ok(spec)
     };
     machines.into_iter().map(check).collect()
@@ -153,21 +154,15 @@ pub fn read_up_to(input: impl Read, mib_max: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Checks that the fields of a job are in range. The owner may still be missing.
-fn check_job(file: &str, job: Entry<JobSpec>, kind: JobKind) -> Result<Job, Fault> {
-    let Entry { line, spec } = job;
+fn check_job(file: &str, job: Entry<JobSpec>, kind: JobKind) -> Result<Job, String> {
+    let Entry { lines, spec } = job;
     let is_alloc_set = kind == JobKind::AllocSet;
-    let what = if is_alloc_set { "alloc set" } else { "job" };
+    let entry = format!("{} {}", if is_alloc_set { "alloc set" } else { "job" }, spec.name);
+    let place = Place::InFile { file: file.to_owned(), lines, entry };
     cell::spec::read_job(&owned(spec.clone(), "somebody"), kind, UserId(0), None)
-        .map_err(|error| fault(line, what, &spec.name, error))?;
-    let why_not = runs::check(&spec, kind).err();
-    let why_not = why_not.map(|error| format!("{file}:{}", fault(line, what, &spec.name, error)));
-    let place = format!("{file}:{line}: {what} {}", spec.name);
+        .map_err(|error| place.message(error))?;
+    let why_not = runs::check(&spec, kind).err().map(|error| place.message(error));
     Ok(Job { spec: Box::new(spec), is_alloc_set, why_not, place })
-}
-
-fn fault(line: u64, what: &str, name: &str, error: SpecError) -> Fault {
-    let SpecError { field, problem } = error;
-    Fault { line, problem: format!("{what} {name}: field `{field}`: {problem}") }
 }
 
 #[cfg(test)]
@@ -184,22 +179,22 @@ mod tests {
     fn a_field_out_of_range_is_named_by_file_line_and_entry() {
         let file = saved("---\nname: web\npriority: 451\nlimit: {cpu: 1}\n");
         let path = file.path().display();
-        let expected = format!("{path}:2: job web: field `priority`: 451 is above 450");
-        assert_eq!(read_jobs(file.path()), Err(expected));
+        let expected = format!("{path}:3: job web: field `priority`: 451 is above 450");
+        assert_eq!(read_jobs(file.path()).unwrap_err(), expected);
     }
 
     #[test]
     fn what_no_machine_could_run_is_named_with_its_field() {
-        let check = |text: &str, field: &str| {
+        let check = |text: &str, line: u64, field: &str| {
             let file = saved(&format!("name: web\npriority: 1\n{text}"));
             let error = read_job(file.path()).unwrap().why_not.unwrap();
-            assert!(error.contains(&format!(":1: job web: field `{field}`: ")), "{error}");
+            assert!(error.contains(&format!(":{line}: job web: field `{field}`: ")), "{error}");
         };
-        check("limit: {ram: 32MiB}", "run.command");
-        check("limit: {ram: 32}\nrun: {command: [a]}", "limit.ram");
-        check("limit: {cpu: 1m}\nrun: {command: [a]}", "limit.cpu");
+        check("limit: {ram: 32MiB}", 1, "run.command");
+        check("limit: {ram: 32}\nrun: {command: [a]}", 3, "limit.ram");
+        check("limit: {cpu: 1m}\nrun: {command: [a]}", 3, "limit.cpu");
         let own = "limit: {}\nrun: {command: [a]}\ntasks: [{index: 0, limit: {ram: 1MiB}}]";
-        check(own, "tasks[0].limit.ram");
+        check(own, 5, "tasks[0].limit.ram");
         let image = saved("name: a\npriority: 1\nlimit: {cpu: 1}\ncontainer: {image: busybox}");
         assert_eq!(read_job(image.path()).unwrap().why_not, None);
     }

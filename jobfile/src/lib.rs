@@ -2,7 +2,7 @@
 //! and for a cell file's `fits`.
 //!
 //! In: a text of one document or several. A document is a job, or has lists of jobs, alloc sets and
-//! machines; [`cell::spec`] has the fields of both. Out: specs, each with its line, or a [`Fault`]
+//! machines; [`cell::spec`] has the fields of both. Out: specs, each with its [`Lines`], or a [`Fault`]
 //! that names line and field.
 //!
 //! - [`parse`] reads a text, for callers that check the entries themselves.
@@ -10,8 +10,12 @@
 //! - [`read_jobs`], [`read_job`] and [`read_machines`] read a file whose fields are all in range.
 
 mod file;
+mod lines;
+mod place;
 mod runs;
 mod schema;
+
+use std::sync::Arc;
 
 use cell::spec::{JobSpec, MachineSpec, SPEC_VERSION};
 use serde::Deserialize;
@@ -19,21 +23,25 @@ use serde::de::DeserializeOwned;
 use serde_path_to_error::Track;
 use serde_saphyr::{Spanned, UserMessageFormatter};
 
+use self::lines::Fields;
+
+pub use lines::Lines;
+pub use place::Place;
 pub use schema::{schema, tables};
 
 pub use file::{Job, jobs_in, one, owned, read_job, read_jobs, read_machines, read_up_to};
 
 /// Entry of a text.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Entry<T> {
-    /// Line at which the entry begins, from 1.
-    pub line: u64,
+    /// Lines of the entry and its fields.
+    pub lines: Lines,
     /// Content of the entry.
     pub spec: T,
 }
 
 /// Content of a text.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Contents {
     /// Machines.
     pub machines: Vec<Entry<MachineSpec>>,
@@ -93,21 +101,35 @@ pub fn parse(text: &str, words: Words) -> Result<Contents, Fault> {
     }
     let mut contents = Contents::default();
     for document in documents {
+        let fields = Fields::new(document.line_offset, document.text);
         if !document.has_lists() {
-            contents.jobs.push(document.entry(document.read(words)?));
+            contents.jobs.push(entry(&fields, String::new(), document.read(words)?));
             continue;
         }
         let lists: Lists = document.read(words)?;
         if let Some(version) = lists.version.filter(|version| version.value != SPEC_VERSION) {
-            let Entry { line, spec: version } = document.entry(version);
+            let (line, version) = (document.line_offset + version.referenced.line(), version.value);
             let problem = format!("version {version} is not supported, only {SPEC_VERSION}");
             return Err(Fault { line, problem: format!("field `version`: {problem}") });
         }
-        contents.machines.extend(lists.machines.into_iter().map(|it| document.entry(it)));
-        contents.alloc_sets.extend(lists.alloc_sets.into_iter().map(|it| document.entry(it)));
-        contents.jobs.extend(lists.jobs.into_iter().map(|it| document.entry(it)));
+        contents.machines.extend(entries(&fields, "machines", lists.machines));
+        contents.alloc_sets.extend(entries(&fields, "alloc_sets", lists.alloc_sets));
+        contents.jobs.extend(entries(&fields, "jobs", lists.jobs));
     }
     Ok(contents)
+}
+
+fn entry<T>(fields: &Arc<Fields>, prefix: String, read: Spanned<T>) -> Entry<T> {
+    Entry { lines: Lines::new(fields, prefix, read.referenced.line()), spec: read.value }
+}
+
+fn entries<T>(
+    fields: &Arc<Fields>,
+    list: &str,
+    read: Vec<Spanned<T>>,
+) -> impl Iterator<Item = Entry<T>> {
+    let all = read.into_iter().enumerate();
+    all.map(move |(index, it)| entry(fields, format!("{list}[{index}]."), it))
 }
 
 /// YAML document in a text.
@@ -189,10 +211,6 @@ impl Document<'_> {
             Fault { line: self.line_offset + line, problem: words.join(" ") }
         })
     }
-
-    fn entry<T>(self, read: Spanned<T>) -> Entry<T> {
-        Entry { line: self.line_offset + read.referenced.line(), spec: read.value }
-    }
 }
 
 /// Says in words of job files what the parser says in words of programs.
@@ -240,7 +258,7 @@ mod tests {
         let names = |text: &str| {
             let Contents { alloc_sets, jobs, .. } = parse(text, Words::AsTyped).unwrap();
             let all = alloc_sets.into_iter().chain(jobs);
-            all.map(|it| (it.line, it.spec.name)).collect::<Vec<_>>()
+            all.map(|it| (it.lines.first(), it.spec.name)).collect::<Vec<_>>()
         };
         let named = |all: &[(u64, &str)]| -> Vec<(u64, String)> {
             all.iter().map(|&(line, name)| (line, name.to_owned())).collect()

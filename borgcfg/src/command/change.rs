@@ -12,7 +12,7 @@ use cell::live::{Done, Op, Rejected, ReleaseStep};
 use cell::spec::is_label;
 use clap::Args;
 use client::{Client, Session, wrong_answer};
-use jobfile::{Job, owned};
+use jobfile::{Job, Place, owned};
 use serde::Serialize;
 
 use super::wait::{WaitArgs, wait, wait_for_end};
@@ -109,8 +109,8 @@ impl<T: Serialize> Report<T> {
 pub(super) struct Wish<F> {
     pub name: String,
     pub op: Op,
-    /// Place of the job in the user's file, as `FILE:LINE: job NAME`, if it comes from one.
-    pub place: Option<String>,
+    /// Place of the job in the user's file, if it comes from one.
+    pub place: Option<Place>,
     /// Says what was done, given the job's number and version.
     pub text: F,
 }
@@ -224,15 +224,15 @@ fn remark(op: &Op) -> Option<&'static str> {
 pub(super) async fn refusal(
     rejected: Rejected,
     name: &str,
-    place: Option<String>,
+    place: Option<Place>,
     client: &mut Client,
 ) -> Failure {
-    match (rejected, place) {
-        (rejected @ Rejected::Invalid { .. }, Some(place)) => {
-            Failure::BadInput(format!("{place}: {rejected}"))
+    match (&rejected, place) {
+        (Rejected::Invalid { field, .. }, Some(place)) => {
+            Failure::BadInput(format!("{}: {rejected}", place.of(field)))
         }
-        (rejected, Some(_)) => nearest::hint(rejected, client).await.about(name),
-        (rejected, None) => nearest::hint(rejected, client).await,
+        (_, Some(_)) => nearest::hint(rejected, client).await.about(name),
+        (_, None) => nearest::hint(rejected, client).await,
     }
 }
 

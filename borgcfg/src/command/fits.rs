@@ -6,7 +6,7 @@ use cell::JobKind;
 use cell::live::view::Fits;
 use clap::Args;
 use client::{Client, Repeat, answer};
-use jobfile::{Job, one, owned};
+use jobfile::{Job, Place, one, owned};
 use proto::explain::FitsQuery;
 use proto::wire;
 
@@ -62,7 +62,8 @@ fn is_file(job: &str) -> bool {
 async fn ask(client: &mut Client, name: &str) -> Result<Job, Failure> {
     let job = client.job(name).await?;
     let is_alloc_set = job.kind == JobKind::AllocSet;
-    Ok(Job { spec: client.spec(name).await?, is_alloc_set, why_not: None, place: name.to_owned() })
+    let place = Place::Named(name.to_owned());
+    Ok(Job { spec: client.spec(name).await?, is_alloc_set, why_not: None, place })
 }
 
 fn fits_text(name: &str, fits: &Fits) -> String {

@@ -189,3 +189,23 @@ fn an_import_writes_nothing_impossible_and_replaces_no_edited_file() {
     cell.file("jobs/shop-db.yaml", WEB);
     assert!(import(&["--drop-volumes"]).failure(1).contains("--force"));
 }
+
+#[test]
+fn a_bad_service_or_scale_is_named_by_the_line_of_its_field_and_changes_nothing() {
+    let cell = Cell::alone();
+    let job = "priority: 50\nlimit: {ram: 64MiB}\ncontainer: {ports: {http: 0}}\n";
+    let good = format!("name: a\n{job}service: {{name: front}}\n");
+    let cases = [
+        ("service:\n  headless: true\n  name: No_Label", "13: job b: field `service.name`"),
+        ("scale:\n  max: 2\n  ram: 60%\n  min: 5", "14: job b: field `scale.min`"),
+        ("scale:\n  max: 2\n  metric: 100", "13: job b: field `scale.metric`"),
+        // Only the cell can tell that a name is taken.
+        ("service:\n  headless: true\n  name: front", "13: job b: field `service.name`"),
+    ];
+    for (fields, expected) in cases {
+        let file = cell.file("jobs.yaml", &format!("{good}---\nname: b\n{job}{fields}\n"));
+        let said = cell.borgcfg(&["apply", &file]).failure(2);
+        assert!(said.contains(&format!("jobs.yaml:{expected}")), "{said}");
+    }
+    assert_eq!(cell.borgcfg(&["diff", &cell.file("a.yaml", &good)]).out(), "a: new, 1 task\n");
+}

@@ -71,7 +71,7 @@ fn bad_values_end_with_2_and_a_cell_without_machines_says_so() {
     let job = "\nname: a\npriority: 50\nlimit: {cpu: 1, ram: 1GiB}\n";
     let run = "run: {command: [a], schedule: {cron: \"61 * * * *\"}}";
     let said = cell.borgcfg(&["submit", &cell.file("a.yaml", &format!("{job}{run}"))]).failure(2);
-    assert!(said.contains("a.yaml:2: job a: field `run.schedule.cron`: "), "{said}");
+    assert!(said.contains("a.yaml:5: job a: field `run.schedule.cron`: "), "{said}");
     cell.borgcfg(&["submit", &example("master/hello.yaml")]).out();
     let why = cell.borgcfg(&["why", "hello/0"]).out();
     assert!(why.contains("`borgcfg machines add`"), "{why}");

@@ -26,7 +26,8 @@ fn a_program_is_submitted_as_what_it_makes() {
 
     let wrong = cell.file("wrong.jsonnet", "{ name: 'a', priority: 400 + 51, limit: {} }");
     let said = cell.borgcfg(&["submit", &wrong]).failure(2);
-    assert!(said.contains("wrong.jsonnet, rendered:1: job a: field `priority`: 451"), "{said}");
+    // The line is the field's in what `render` prints.
+    assert!(said.contains("wrong.jsonnet, rendered:4: job a: field `priority`: 451"), "{said}");
 }
 
 #[test]

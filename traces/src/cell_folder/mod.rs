@@ -16,7 +16,7 @@ use std::path::Path;
 
 use cell::spec::{CellBuilder, JobSpec, MachineSpec, SpecError};
 use cell::{Cell, JobId, JobKind, MilliCpu};
-use jobfile::{Contents, Entry, Fault, Words};
+use jobfile::{Contents, Entry, Fault, Lines, Words};
 
 use crate::doctor::Examiner;
 use crate::error::{TraceError, one_line, quoted};
@@ -52,23 +52,23 @@ pub(crate) fn read(
     }
     let mut builder = Builder::default();
     for (file, Contents { machines, .. }) in &documents {
-        for Entry { line, spec } in machines {
+        for Entry { lines, spec } in machines {
             let added = builder.add_machine(spec);
             let (entry, unlikely) = (format!("machine {}", spec.name), unlikely::of_machine(spec));
-            judge(file, *line, &entry, added, unlikely, examiner)?;
+            judge(file, lines, &entry, added, unlikely, examiner)?;
         }
     }
     let of = |kind, entries: fn(&Contents) -> &[Entry<JobSpec>]| {
         let all = documents.iter().flat_map(move |(file, it)| entries(it).iter().zip(repeat(file)));
         all.map(move |(entry, file)| (file, kind, entry))
     };
-    for (file, kind, Entry { line, spec }) in
+    for (file, kind, Entry { lines, spec }) in
         of(JobKind::AllocSet, |it| &it.alloc_sets).chain(of(JobKind::Job, |it| &it.jobs))
     {
         let added = builder.add(spec, kind);
         let what = if kind == JobKind::Job { "job" } else { "alloc set" };
         let unlikely = unlikely::of_job(spec, builder.largest_cpu);
-        judge(file, *line, &format!("{what} {}", spec.name), added, unlikely, examiner)?;
+        judge(file, lines, &format!("{what} {}", spec.name), added, unlikely, examiner)?;
     }
     Ok(builder.cell.finish())
 }
@@ -81,24 +81,23 @@ pub(crate) fn arrive(cell: Cell, path: &Path) -> Result<(Cell, Vec<JobId>), Trac
         Err(Place { file: file.label.clone(), line }.field(field, problem))
     };
     if let Some(entry) = document.machines.first() {
-        return refuse(entry.line, "machines", "only jobs can be added to a cell");
+        return refuse(entry.lines.first(), "machines", "only jobs can be added to a cell");
     }
     if let Some(entry) = document.alloc_sets.first() {
-        return refuse(entry.line, "alloc_sets", "only jobs can be added to a cell");
+        return refuse(entry.lines.first(), "alloc_sets", "only jobs can be added to a cell");
     }
     let from = cell.jobs.len();
     let mut builder = CellBuilder::onto(cell);
     for entry in &document.jobs {
-        let line = entry.line;
         if entry.spec.tasks.iter().any(|task| task.machine.is_some() || task.alloc.is_some()) {
             return refuse(
-                line,
+                entry.lines.of("tasks"),
                 "tasks",
                 "a new task does not run yet, so it has no machine or alloc",
             );
         }
         if let Err(SpecError { field, problem }) = builder.add_job(&entry.spec) {
-            return refuse(line, &one_line(&field), &one_line(&problem));
+            return refuse(entry.lines.of(&field), &one_line(&field), &one_line(&problem));
         }
     }
     let cell = builder.finish();
@@ -176,16 +175,16 @@ fn problem(field: &str, problem: String) -> SpecError {
 /// skips the entry. Reports amounts that are probably mistakes.
 fn judge(
     file: &InputFile,
-    line: u64,
+    lines: &Lines,
     entry: &str,
     added: Result<(), SpecError>,
     unlikely: Vec<String>,
     examiner: &mut Examiner,
 ) -> Result<(), TraceError> {
-    let place = Place { file: file.label.clone(), line };
+    let place = Place { file: file.label.clone(), line: lines.first() };
     examiner.skip_if_lenient(added.map_err(|SpecError { field, problem }| TraceError::Entry {
         file: place.file.to_string(),
-        line,
+        line: lines.of(&field),
         entry: one_line(entry),
         field,
         problem: one_line(&problem),

@@ -117,6 +117,13 @@ fn a_bad_entry_names_its_line_and_itself_or_is_skipped() {
 }
 
 #[test]
+fn a_bad_field_is_named_with_its_own_line() {
+    let job = "name: k\npriority: 1\nlimit: {cpu: 1}\ncount: 0\n";
+    let error = load_files(&[("a.yaml", MACHINES), ("b.yaml", job)], STRICT).unwrap_err();
+    assert_eq!(error, "b.yaml:4: job k: field `count`: 0 is not in 1..=1000000");
+}
+
+#[test]
 fn a_skipped_machine_leaves_nothing_behind() {
     let more = "version: 1\nmachines:\n- {name: n-1, cpu: 1, ram: 1}\n\
         - {name: n, count: 3, cpu: 2, ram: 2}\n- {name: m, cpu: 9, ram: 9}\n- {name: o, cpu: 1, ram: 1}\n";

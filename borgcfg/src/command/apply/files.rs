@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use jobfile::Job;
+use jobfile::{Job, Place};
 
 use crate::failure::Failure;
 use crate::jsonnet::{Libraries, read_jobs};
@@ -19,7 +19,7 @@ pub(super) async fn read(paths: &[PathBuf], libraries: &Libraries) -> Result<Vec
             jobs.extend(read_jobs(&file, libraries).await?);
         }
     }
-    let mut places: BTreeMap<&str, &str> = BTreeMap::new();
+    let mut places: BTreeMap<&str, &Place> = BTreeMap::new();
     for job in &jobs {
         if let Some(first) = places.insert(&job.spec.name, &job.place) {
             return Err(Failure::BadInput(format!("{}: it is also at {first}", job.place)));

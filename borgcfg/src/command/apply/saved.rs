@@ -5,7 +5,7 @@ use std::path::Path;
 
 use cell::live::view::JobPlan;
 use cell::spec::JobSpec;
-use jobfile::Job;
+use jobfile::{Job, Place};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -47,7 +47,7 @@ impl SavedPlan {
     /// Writes a plan to a file that is closed to other users, since specs hold environments.
     pub(super) fn write(path: &Path, wanted: &Wanted, plan: &[JobPlan]) -> Result<(), Failure> {
         let jobs = wanted.jobs.iter().map(|job| SavedJob {
-            place: job.place.clone(),
+            place: job.place.to_string(),
             is_alloc_set: job.is_alloc_set,
             spec: job.spec.clone(),
         });
@@ -89,7 +89,7 @@ impl SavedPlan {
             spec: it.spec.clone(),
             is_alloc_set: it.is_alloc_set,
             why_not: None,
-            place: it.place.clone(),
+            place: Place::Named(it.place.clone()),
         };
         Wanted {
             jobs: self.jobs.iter().map(job).collect(),
