@@ -1,19 +1,19 @@
 //! Errors from reading a trace. Each message is one line that names the file, the line and the
 //! field.
 
+use std::fmt;
+
 use crate::FORMATS;
 
 /// An error from reading a trace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TraceError {
     /// The source names an unknown format.
-    #[error("unknown trace format in {given:?}; known are {}", known_formats())]
     UnknownFormat {
         /// The source as given.
         given: String,
     },
     /// The source names a format, but lacks what the format needs.
-    #[error("trace {given:?}: {problem}")]
     BadSource {
         /// The source as given.
         given: String,
@@ -21,7 +21,6 @@ pub enum TraceError {
         problem: String,
     },
     /// A file or folder cannot be read at all.
-    #[error("{file}: {problem}")]
     Unreadable {
         /// The file or folder.
         file: String,
@@ -29,7 +28,6 @@ pub enum TraceError {
         problem: String,
     },
     /// A file is damaged or ends early, so that the rest of it cannot be read.
-    #[error("{file}:{line}: {problem}")]
     BrokenOff {
         /// The file.
         file: String,
@@ -39,7 +37,6 @@ pub enum TraceError {
         problem: String,
     },
     /// A line, row or entry is wrong.
-    #[error("{file}:{line}: {problem}")]
     Row {
         /// The file.
         file: String,
@@ -49,7 +46,6 @@ pub enum TraceError {
         problem: String,
     },
     /// A field is wrong.
-    #[error("{file}:{line}: field `{field}`: {problem}")]
     Field {
         /// The file.
         file: String,
@@ -61,7 +57,6 @@ pub enum TraceError {
         problem: String,
     },
     /// A field of a named machine, alloc set, job or Kubernetes object is wrong.
-    #[error("{file}:{line}: {entry}: field `{field}`: {problem}")]
     Entry {
         /// The file.
         file: String,
@@ -75,13 +70,36 @@ pub enum TraceError {
         problem: String,
     },
     /// The trace has no machine or no job, so there is nothing to pack.
-    #[error("trace {given:?} is empty: it has no {what}")]
     Empty {
         /// The source as given.
         given: String,
         /// The missing kind of object, in the singular.
         what: &'static str,
     },
+}
+
+impl fmt::Display for TraceError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let message = match self {
+            Self::UnknownFormat { given } => {
+                format!("unknown trace format in {given:?}; known are {}", known_formats())
+            }
+            Self::BadSource { given, problem } => format!("trace {given:?}: {problem}"),
+            Self::Unreadable { file, problem } => format!("{file}: {problem}"),
+            Self::BrokenOff { file, line, problem } | Self::Row { file, line, problem } => {
+                format!("{file}:{line}: {problem}")
+            }
+            Self::Field { file, line, field, problem } => {
+                format!("{file}:{line}: field `{field}`: {problem}")
+            }
+            Self::Entry { file, line, entry, field, problem } => {
+                format!("{file}:{line}: {entry}: field `{field}`: {problem}")
+            }
+            Self::Empty { given, what } => format!("trace {given:?} is empty: it has no {what}"),
+        };
+        // Any part may repeat what a file says, and control characters must not reach a terminal.
+        f.write_str(&one_line(&message))
+    }
 }
 
 fn known_formats() -> String {

@@ -189,6 +189,13 @@ fn a_misspelled_kind_is_named_with_the_right_one() {
 }
 
 #[test]
+fn control_characters_in_an_api_version_stay_out_of_the_message() {
+    let text = b"apiVersion: \"a\\e[2J\\nv1\"\nkind: Node\nmetadata: {name: n}\n";
+    let message = load_files(&[("a.yaml", &text[..])], STRICT).unwrap_err();
+    assert!(message.ends_with("of a [2J v1 (perhaps Node of v1)"), "{message:?}");
+}
+
+#[test]
 fn a_charts_tests_are_no_workload() {
     let hook =
         |name: &str, when: &str| pod(name, &format!("annotations: {{helm.sh/hook: '{when}'}}"), "");
