@@ -2,6 +2,7 @@
 //! what it is sent.
 
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::cell::said;
 
@@ -26,7 +27,10 @@ fn ip(words: &str) -> bool {
 impl Networks {
     /// Makes the networks; `None` if this machine cannot.
     pub(crate) fn new(count: usize) -> Option<Self> {
-        let networks = Self { name: format!("cm{}", std::process::id()), count };
+        // `cargo test` runs several tests at once in one process.
+        static MADE_COUNT: AtomicU32 = AtomicU32::new(0);
+        let serial = MADE_COUNT.fetch_add(1, Ordering::Relaxed);
+        let networks = Self { name: format!("cm{}-{serial}", std::process::id()), count };
         let router = networks.network(ROUTER);
         let mut is_made = ip(&format!("netns add {router}"));
         for number in 0..count {
