@@ -12,7 +12,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use borgmaster_replica::engine::record::{FORMAT, seal};
+use borgmaster_replica::engine::record::{FORMAT, seal, seal_part};
 use borgmaster_replica::engine::{Engine, StorageError};
 use borgmaster_replica::{Loaded, Snapshot, Write};
 use redb::{
@@ -205,7 +205,7 @@ fn put(transaction: &WriteTransaction, write: &Write) -> Result<(), redb::Error>
         let mut parts = transaction.open_table(SNAPSHOT)?;
         parts.retain_in(.., |_, _| false)?;
         for (number, part) in (0..).zip(snapshot.data.chunks(PART_BYTE_COUNT)) {
-            parts.insert(number, seal(&part).as_slice())?;
+            parts.insert(number, seal_part(part).as_slice())?;
         }
         let Snapshot { index, term, members, data } = snapshot;
         let meta = (index, term, members, data.len() as u64);

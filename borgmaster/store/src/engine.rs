@@ -9,7 +9,7 @@
 
 use std::path::{Path, PathBuf};
 
-use borgmaster_replica::engine::record::{self, FORMAT, assemble, open, seal};
+use borgmaster_replica::engine::record::{self, FORMAT, assemble, open, seal, seal_part};
 use borgmaster_replica::engine::{Engine, StorageError};
 use borgmaster_replica::{Entry, HardState, Loaded, Members, Snapshot, Write};
 use rocksdb::{
@@ -309,9 +309,9 @@ impl Open {
         for part in snapshot.data.chunks(PART_BYTE_COUNT) {
             let key = part_key(snapshot.index, part_count);
             if is_beside {
-                self.db.put_cf(family, key, seal(&part))?;
+                self.db.put_cf(family, key, seal_part(part))?;
             } else {
-                batch.put_cf(family, key, seal(&part));
+                batch.put_cf(family, key, seal_part(part));
             }
             part_count += 1;
         }

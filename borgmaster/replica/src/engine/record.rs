@@ -22,6 +22,19 @@ pub fn seal(record: &impl Serialize) -> Vec<u8> {
     bytes
 }
 
+/// Like [`seal`], with the same result, for a part of a snapshot. It copies the part at once and not byte by byte,
+/// because all writes of the log wait meanwhile.
+#[must_use]
+pub fn seal_part(part: &[u8]) -> Vec<u8> {
+    struct Part<'a>(&'a [u8]);
+    impl Serialize for Part<'_> {
+        fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            to.serialize_bytes(self.0)
+        }
+    }
+    seal(&Part(part))
+}
+
 /// Decodes a record after checking its checksum.
 ///
 /// # Errors
@@ -75,4 +88,17 @@ pub fn assemble(
         return Err(corrupt(what));
     }
     Ok(Loaded { hard_state, snapshot, entries })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_is_stored_as_it_always_was() {
+        for length in [0, 1, 127, 128, 70_000] {
+            let part: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
+            assert_eq!(seal_part(&part), seal(&part));
+        }
+    }
 }
