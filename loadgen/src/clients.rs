@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use cell::Band;
 use cell::live::{Amounts, Op, Quota};
-use client::{Client, Config, Session};
+use client::{Client, Config, Session, login};
 
 use crate::say;
 
@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// Spread the clients over all masters; by default all ask the leader
     #[arg(long)]
     any: bool,
+    /// Let each client ask at this interval, in milliseconds; times count from when a request was due
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=60_000))]
+    every_ms: Option<u64>,
 }
 
 /// Kind of change that clients ask for.
@@ -101,6 +104,11 @@ impl Asks for Wisher {
     }
 }
 
+/// Returns a client that proves the user's key, if `borgcfg login` has joined these masters' cell.
+pub(crate) fn client(masters: &[String]) -> Client {
+    Client::new(Config { connector: login::connector(), ..Config::patient(masters) })
+}
+
 /// Opens clients with a session each, at the leader or, with `any`, at the masters in turn.
 pub(crate) async fn open(
     masters: &[String],
@@ -113,7 +121,7 @@ pub(crate) async fn open(
         let mut masters = masters.to_vec();
         let turn = number as usize % masters.len();
         masters.rotate_left(turn);
-        let mut client = Client::new(Config::patient(&masters));
+        let mut client = client(&masters);
         if !any {
             client.go_to_leader().await.context("cannot find the leader")?;
         }
@@ -129,13 +137,27 @@ pub(crate) async fn drive(
     clients: Vec<impl Asks>,
     length: Duration,
 ) -> anyhow::Result<(Vec<Duration>, Duration)> {
+    drive_every(None, clients, length).await
+}
+
+/// Like [`drive`]; with an interval, requests are due at fixed times. A stall then counts for all requests that it
+/// holds up, and not only for the one that was under way.
+async fn drive_every(
+    interval: Option<Duration>,
+    clients: Vec<impl Asks>,
+    length: Duration,
+) -> anyhow::Result<(Vec<Duration>, Duration)> {
     let begin = Instant::now();
     let mut asking = tokio::task::JoinSet::new();
     for mut client in clients {
         asking.spawn(async move {
             let mut times = Vec::new();
+            let mut due = interval.map(tokio::time::interval);
             while begin.elapsed() < length {
-                let asked = Instant::now();
+                let asked = match &mut due {
+                    Some(due) => due.tick().await.into_std(),
+                    None => Instant::now(),
+                };
                 client.ask_one(times.len() as u64 + 1).await?;
                 times.push(asked.elapsed());
             }
@@ -150,10 +172,12 @@ pub(crate) async fn drive(
 }
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
-    let Args { masters, clients, seconds, op: what, tasks, prefix, user, any } = args;
+    let Args { masters, clients, seconds, op: what, tasks, prefix, user, any, every_ms } = args;
+    login::choose(Some(&masters));
     let wish = Wish { what, tasks, prefix, user };
     let clients = open(&masters, clients, &wish, any).await?;
-    let (mut times, elapsed) = drive(clients, Duration::from_secs(seconds)).await?;
+    let (interval, length) = (every_ms.map(Duration::from_millis), Duration::from_secs(seconds));
+    let (mut times, elapsed) = drive_every(interval, clients, length).await?;
     times.sort_unstable();
     report(&times, elapsed)
 }

@@ -3,12 +3,14 @@
 //! - `fleet`: fake machines without containers, as many as needed in one process.
 //! - `borglets`: serves them over gRPC and registers them with a master (`loadgen borglets`).
 //! - `clients`: asks for changes as fast as they are answered, and measures (`loadgen clients`).
+//! - `flood`: keeps thousands of calls of one user open, and counts their outcomes (`loadgen flood`).
 //! - `measure`: starts three replicas and borglets as processes, runs one experiment after the
 //!   other, and prints each figure with the bar that it has to meet (`loadgen measure`).
 
 mod borglets;
 mod clients;
 mod fleet;
+mod flood;
 mod measure;
 
 use std::process::ExitCode;
@@ -33,6 +35,8 @@ enum What {
     Borglets(borglets::Args),
     /// Ask for changes as fast as they are answered, and measure
     Clients(clients::Args),
+    /// Keep thousands of calls of one user open, and count how they end
+    Flood(flood::Args),
     /// Start a cell of real processes, measure it, and print a table
     Measure(measure::Args),
 }
@@ -60,6 +64,7 @@ fn run(what: What) -> anyhow::Result<()> {
         match what {
             What::Borglets(args) => borglets::run(args).await,
             What::Clients(args) => clients::run(args).await,
+            What::Flood(args) => flood::run(args).await,
             What::Measure(args) => measure::run(args).await,
         }
     })
