@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# Measures how long one user's submissions take, alone and while 2,000 clients of another user ask at once.
-# Each client has a session, of which a cell keeps 2,048. The cell has one replica and needs proof.
-# It runs in a network of its own.
+# Measures how long ben's submissions take while ann keeps 10,000 calls open. Each row has a new cell of one replica
+# that needs proof, in a network of its own. Ben submits a job every 10 ms, for 20 seconds.
 #
 # usage: scripts/measure-flood.sh
 #
@@ -9,23 +8,47 @@
 set -euo pipefail
 [[ ${IS_APART:-} ]] || IS_APART=1 exec unshare --net "$0"
 ip link set lo up
+ip route add local 10.1.0.0/16 dev lo
 ulimit -n hard
 PATH=$(realpath "${CARGO_TARGET_DIR:-target}/release"):$PATH
+export USER=admin BORGCFG_CELL=127.0.0.1:7100
 work=$(mktemp -d)
-trap 'jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
+trap 'jobs -rp | xargs -r kill; wait; rm -rf "$work"' EXIT
 
-borgmaster --data "$work/master" --listen 127.0.0.1:7100 --security required 2>/dev/null &
-borgcfg --cell 127.0.0.1:7100 status >/dev/null
-ask() { loadgen clients --masters 127.0.0.1:7100 "$@"; }
+# usage: measure TITLE keys|root HEAD_START [OPTIONS OF THE FLOOD]
+# With a head start of 0 seconds, ben begins just before the flood.
+measure() {
+    local title=$1 proof=$2 head_start=$3 master flood
+    shift 3
+    rm -rf "${work:?}"/*
+    borgmaster --data "$work/master" --listen 0.0.0.0:7100 --advertise 10.1.0.1:7100 --security required 2>/dev/null &
+    master=$!
+    until borgcfg security --json 2>/dev/null | grep -q '"key"'; do sleep 0.1; done
+    ip address add 10.1.0.1/32 dev lo
+    for user in ann ben; do
+        borgcfg users invite $user >"$work/$user.txt"
+        XDG_CONFIG_HOME=$work/$user borgcfg login "$work/$user.txt" >/dev/null
+    done
+    # To an address of an interface, programs connect by a socket in the file system. From now on they use TLS.
+    [[ $proof == root ]] || ip address del 10.1.0.1/32 dev lo
+    exec {flood}< <(
+        # The flood would have a machine of its own, so it leaves the cores that it shares with the master to the master.
+        (($# == 0)) || XDG_CONFIG_HOME=$work/ann exec nice -n 10 \
+            loadgen flood --master 10.1.0.1:7100 --user ann --seconds $((head_start + 20)) "$@"
+    )
+    (($# == 0)) || read -r -u "$flood"
+    sleep "$head_start"
+    XDG_CONFIG_HOME=$work/ben loadgen clients --masters 10.1.0.1:7100 --user ben --op submit --clients 1 \
+        --every-ms 10 --seconds 20 | grep ' ms ' | cat - /dev/fd/"$flood" | paste -sd , | sed "s/,/, /g; s/^/$title: /"
+    exec {flood}<&-
+    kill $master
+    wait $master
+}
 
-echo "== ben alone =="
-ask --user ben --op submit --prefix alone --clients 1 --seconds 3
-ask --user ann --op submit --prefix flood --clients 2000 --seconds 20 >"$work/flood" &
-flood=$!
-# The flood's clients open their sessions first.
-sleep 8
-echo "== ben beside the flood =="
-ask --user ben --op submit --prefix beside --clients 1 --seconds 8
-wait $flood
-echo "== the flood =="
-cat "$work/flood"
+measure "ben alone" keys 0
+for count in 1 100 10000; do
+    measure "ann submits, connections: $count" keys 0 --connections $count
+done
+measure "ann asks for the status" keys 0 --status
+measure "ann has filled the queue before" keys 60 --connections 100
+measure "root submits in the names of both" root 0 --connections 100

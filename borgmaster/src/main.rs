@@ -76,9 +76,6 @@ use crate::links::Links;
 use crate::peers::Peers;
 use crate::replica_thread::{Message, ReplicaThread, Surroundings};
 
-/// Maximum number of calls of one user under way: a quarter of the questions that a replica takes in.
-const USER_COUNT_MAX: usize = 1_024;
-
 /// Exit code for bad input, such as a wrong option.
 const BAD_INPUT: u8 = 2;
 
@@ -308,12 +305,12 @@ impl Listeners {
 
     /// Starts the services for clients and for the other replicas.
     fn serve(self, runtime: &Handle, clients: rpc::Service, peers: peers::Service, audit: &Audit) {
-        let entrance = EntranceServer::new(clients.clone());
+        let (entrance, turns) = (EntranceServer::new(clients.clone()), clients.turns());
         let clients = CellServer::new(clients)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
         let trust = Arc::clone(&self.trust);
-        let clients = Fair::new(clients, Arc::clone(&trust), USER_COUNT_MAX, rpc::busy().into());
+        let clients = Fair::new(clients, Arc::clone(&trust), turns, rpc::busy().into());
         let clients = InterceptedService::new(clients, Door::for_users(trust, audit.clone()));
         let peers = ReplicaServer::new(peers).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let peers = InterceptedService::new(peers, Door::for_programs(self.trust, audit.clone()));

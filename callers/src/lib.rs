@@ -17,7 +17,8 @@
 //! - `trust`: the members that this program knows.
 //! - `socket`: a connection of any kind.
 //! - `incoming`: the connections that a server accepts.
-//! - `door`: which callers a service answers; `limit`: and how many calls of each at a time.
+//! - `door`: which callers a service answers.
+//! - `limit`, `turns`: how many calls of each user it takes in, and when it works on them.
 //! - `audit`: the log of who did what.
 
 mod account;
@@ -30,6 +31,7 @@ mod place;
 mod socket;
 mod tls;
 mod trust;
+mod turns;
 
 pub use account::system_user;
 pub use audit::{Audit, Deed};
@@ -39,6 +41,7 @@ pub use key::{Key, hash, secret};
 pub use limit::Fair;
 pub use socket::{Connector, Socket};
 pub use trust::{Proof, Server, Trust};
+pub use turns::{PLACE_COUNT_MAX, Turn, Turns};
 
 use tonic::Status;
 

@@ -1,70 +1,34 @@
-//! Limits how many calls of one user a service answers at a time, so that nobody keeps the others waiting.
+//! Limits how many calls of one proven user a service takes in at a time.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use http_body_util::BodyExt as _;
+use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
 
-use crate::{Caller, Proof, Trust};
+use crate::{Caller, Proof, Trust, Turns};
 
-/// Calls under way, by user.
-type Held = Arc<Mutex<BTreeMap<String, usize>>>;
-
-/// A service that refuses a user's calls beyond a limit. It does not count replicas, which pass on the
-/// requests of many, or callers whom it cannot tell apart.
+/// A service whose calls each have a place in the line of their user, or get a refusal before they are read. It does
+/// not count replicas, which pass on the requests of many, or callers whom it cannot tell apart.
 #[derive(Clone, Debug)]
 pub struct Fair<S> {
     service: S,
     trust: Arc<Trust>,
-    most: usize,
+    turns: Arc<Turns>,
     refusal: Status,
-    held: Held,
 }
 
 impl<S> Fair<S> {
-    /// Limits a service to `most` calls of each user at a time; others get the refusal.
-    pub fn new(service: S, trust: Arc<Trust>, most: usize, refusal: Status) -> Self {
-        Self { service, trust, most, refusal, held: Held::default() }
-    }
-
-    /// Takes a place for a call; `Err`: the user has too many.
-    fn place<B>(&self, request: &Request<B>) -> Result<Option<Place>, ()> {
-        let caller = request.extensions().get::<Proof>().map(|proof| self.trust.caller(proof));
-        let Some(Caller::User(user)) = caller else { return Ok(None) };
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-        let count = held.entry(user.clone()).or_default();
-        if *count >= self.most {
-            return Err(());
-        }
-        *count += 1;
-        Ok(Some(Place { user, held: Arc::clone(&self.held) }))
-    }
-}
-
-/// A place that a call of a user holds until its answer has been sent.
-#[derive(Debug)]
-struct Place {
-    user: String,
-    held: Held,
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(count) = held.get_mut(&self.user) {
-            *count -= 1;
-            if *count == 0 {
-                held.remove(&self.user);
-            }
-        }
+    /// Puts the lines in front of a service, which waits for each call's turn by [`Turns::take`].
+    pub const fn new(service: S, trust: Arc<Trust>, turns: Arc<Turns>, refusal: Status) -> Self {
+        Self { service, trust, turns, refusal }
     }
 }
 
@@ -85,13 +49,21 @@ where
         self.service.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let Ok(place) = self.place(&request) else {
-            let refusal = self.refusal.clone();
-            return Box::pin(async move { Ok(refusal.into_http()) });
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let caller = request.extensions().get::<Proof>().map(|proof| self.trust.caller(proof));
+        let Some(Caller::User(user)) = caller else { return Box::pin(self.service.call(request)) };
+        let place = match self.turns.enter(&user, Instant::now()) {
+            Ok(place) => place,
+            Err(refused_at) => {
+                let refusal = self.refusal.clone();
+                return Box::pin(async move {
+                    sleep_until(refused_at).await;
+                    Ok(refusal.into_http())
+                });
+            }
         };
+        request.extensions_mut().insert(Arc::clone(&place));
         let answer = self.service.call(request);
-        let Some(place) = place else { return Box::pin(answer) };
         Box::pin(async move {
             let answer = answer.await?;
             // A stream counts until its end.
@@ -110,7 +82,7 @@ mod tests {
     use tonic::Code;
 
     use super::*;
-    use crate::{Key, Security};
+    use crate::{Key, PLACE_COUNT_MAX, Security};
 
     #[derive(Clone)]
     struct Slow;
@@ -132,7 +104,7 @@ mod tests {
     #[tokio::test]
     async fn a_user_with_many_calls_keeps_nobody_out() {
         let trust = Trust::new(&Key::random().unwrap(), Security::Required).unwrap();
-        let mut fair = Fair::new(Slow, trust, 2, Status::resource_exhausted("busy"));
+        let mut fair = Fair::new(Slow, trust, Arc::default(), Status::resource_exhausted("busy"));
         let mut call = async |caller: Caller| {
             let mut request = Request::new(Body::empty());
             request.extensions_mut().insert(Proof::Kernel(caller));
@@ -141,12 +113,16 @@ mod tests {
             (answer, code)
         };
         let ann = || Caller::User("ann".to_owned());
-        let (first, second) = (call(ann()).await, call(ann()).await);
-        assert_eq!((first.1, second.1), (None, None));
+        let mut unread = Vec::new();
+        for _ in 0..PLACE_COUNT_MAX {
+            let (answer, code) = call(ann()).await;
+            assert_eq!(code, None);
+            unread.push(answer);
+        }
         assert_eq!(call(ann()).await.1, Some(Code::ResourceExhausted));
         assert_eq!(call(Caller::User("ben".to_owned())).await.1, None);
         assert_eq!(call(Caller::Trusted).await.1, None);
-        drop(first);
+        unread.pop();
         assert_eq!(call(ann()).await.1, None);
     }
 }

@@ -7,7 +7,8 @@
 //!
 //! While there is no leader, changes, restores and reads that must not be stale wait for a few
 //! seconds. Everything that waits for the replica's thread has one of a limited number of places,
-//! and without a place the client hears that the replica is busy.
+//! and without a place the client hears that the replica is busy. Before that, a call waits for its
+//! turn among the calls of its user ([`Turns`]).
 //!
 //! - `checkpoint`: streams a cell file, written as fast as the client reads.
 //! - `deed`: names requests for the audit log.
@@ -30,13 +31,15 @@ mod members;
 mod replicas;
 mod restore;
 mod services;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use borgmaster_replica::replica::Answer;
-use callers::{Audit, Caller, Connector, Deed, Trust, caller_of};
+use callers::{Audit, Caller, Connector, Deed, PLACE_COUNT_MAX, Trust, Turn, Turns, caller_of};
 use cell::live::{Capability, Member, MemberChange, Rejected, State};
 use crossbeam_channel::Sender;
 use proto::explain::{FitsQuery, JobQuery};
@@ -66,8 +69,8 @@ const REQUEST_COUNT_MAX: usize = 8_192;
 /// neither keeps the other out.
 const READ_COUNT_MAX: usize = 4_096;
 
-/// Maximum number of streams of events. Each stream asks one question at a time.
-const STREAM_COUNT_MAX: usize = 1_024;
+/// Maximum number of streams of events, of which one user can have a quarter. Each stream asks one question at a time.
+const STREAM_COUNT_MAX: usize = 4 * PLACE_COUNT_MAX;
 
 /// Maximum number of schedulers that follow the cell. Each begins with a copy of the state.
 const FOLLOWER_COUNT_MAX: usize = 8;
@@ -104,6 +107,7 @@ pub(crate) struct Service {
     replica: Sender<Message>,
     trust: Arc<Trust>,
     audit: Audit,
+    turns: Arc<Turns>,
     room: Arc<Semaphore>,
     reads: Arc<Semaphore>,
     streams: Arc<Semaphore>,
@@ -126,6 +130,10 @@ fn too_large(error: proto::WireError) -> Status {
     Status::out_of_range(format!("cannot send the answer: {error}"))
 }
 
+fn mutate_reply(reply: Reply<cell::live::Done>) -> Result<Response<wire::MutateReply>, Status> {
+    wire::MutateReply::try_from(reply).map(Response::new).map_err(too_large)
+}
+
 fn stopping() -> Status {
     Status::unavailable("this replica is stopping")
 }
@@ -145,6 +153,7 @@ impl Service {
             replica,
             trust,
             audit,
+            turns: Arc::default(),
             room: places(REQUEST_COUNT_MAX),
             reads: places(READ_COUNT_MAX),
             streams: places(STREAM_COUNT_MAX),
@@ -156,6 +165,16 @@ impl Service {
             watches: Arc::default(),
             channels: Arc::default(),
         }
+    }
+
+    pub(crate) fn turns(&self) -> Arc<Turns> {
+        Arc::clone(&self.turns)
+    }
+
+    /// Returns who asks a question, once it is the question's turn.
+    async fn asker<T: Sync>(&self, request: &Request<T>) -> Result<(Caller, Turn), Status> {
+        let caller = person(request)?;
+        Ok((caller, self.turns.take(request.extensions(), None).await.ok_or_else(busy)?))
     }
 
     /// Asks the replica's thread about the state as it is now.
@@ -306,18 +325,15 @@ impl Service {
         op: cell::live::Op,
         is_last: bool,
     ) -> Result<Response<wire::MutateReply>, Status> {
-        let to_reply = |reply: Reply<cell::live::Done>| {
-            wire::MutateReply::try_from(reply).map(Response::new).map_err(too_large)
-        };
         let Ok(permit) = Arc::clone(&self.room).try_acquire_owned() else {
-            return to_reply(Err(busy()));
+            return mutate_reply(Err(busy()));
         };
         let held = Arc::new(permit);
         let give_up = Instant::now() + WAIT_MAX;
         loop {
             let answer = self.mutate_here(request.clone(), op.clone(), &held).await?;
             match &answer {
-                Answer::Outcome(outcome) => return to_reply(Ok(outcome.clone())),
+                Answer::Outcome(outcome) => return mutate_reply(Ok(outcome.clone())),
                 Answer::NotLeader { leader: Some(leader) } if !is_last => {
                     if let Some(address) = self.client_address(Some(*leader)).await? {
                         let request = Self::passed_on(message.clone());
@@ -345,14 +361,14 @@ impl Service {
                     if answer == Answer::Unknown {
                         return Err(unknown());
                     }
-                    return to_reply(Err(self.unserved(answer).await?));
+                    return mutate_reply(Err(self.unserved(answer).await?));
                 }
             }
             if Instant::now() >= give_up {
                 if answer == Answer::Unknown {
                     return Err(unknown());
                 }
-                return to_reply(Err(self.unserved(answer).await?));
+                return mutate_reply(Err(self.unserved(answer).await?));
             }
             tokio::time::sleep(AGAIN).await;
         }
@@ -366,6 +382,12 @@ impl Cell for Service {
         request: Request<wire::MutateRequest>,
     ) -> Result<Response<wire::MutateReply>, Status> {
         let (is_last, caller) = (was_passed_on(&request), caller_of(&request));
+        // The operation is read only in its turn. Nobody gets into the line of a user whom they may not name.
+        let named = request.get_ref().id.as_ref().map(|id| id.user.as_str());
+        let named = named.filter(|user| caller.speaks_for(user).is_ok());
+        let Some(_turn) = self.turns.take(request.extensions(), named).await else {
+            return mutate_reply(Err(busy()));
+        };
         let who = self.trust.name_of(&request);
         let message = request.into_inner();
         let Mutation { request, op } = Mutation::try_from(message.clone()).map_err(malformed)?;
@@ -389,7 +411,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::StatusRequest>,
     ) -> Result<Response<wire::StatusReply>, Status> {
-        let caller = person(&request)?;
+        let (caller, _turn) = self.asker(&request).await?;
         let query = StatusQuery::try_from(request.into_inner()).map_err(malformed)?;
         let StatusQuery { consistency, question } = query;
         let answer = self.ask(consistency, move |thread| {
@@ -408,7 +430,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::WhyRequest>,
     ) -> Result<Response<wire::WhyReply>, Status> {
-        person(&request)?;
+        let (_, _turn) = self.asker(&request).await?;
         let query = proto::explain::WhyQuery::try_from(request.into_inner()).map_err(malformed)?;
         let reply = self.explain(query).await?;
         wire::WhyReply::try_from(reply).map(Response::new).map_err(too_large)
@@ -418,7 +440,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::FitsRequest>,
     ) -> Result<Response<wire::FitsReply>, Status> {
-        person(&request)?;
+        let (_, _turn) = self.asker(&request).await?;
         let query = FitsQuery::try_from(request.into_inner()).map_err(malformed)?;
         let reply = self.count_fits(query).await?;
         wire::FitsReply::try_from(reply).map(Response::new).map_err(too_large)
@@ -428,7 +450,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::PlanRequest>,
     ) -> Result<Response<wire::PlanReply>, Status> {
-        let caller = person(&request)?;
+        let (caller, _turn) = self.asker(&request).await?;
         let query = PlanQuery::try_from(request.into_inner()).map_err(malformed)?;
         self.check_speaker(&caller, &query.user).await?;
         self.plan_files(query).await?.try_into().map(Response::new).map_err(too_large)
@@ -438,7 +460,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::JobRequest>,
     ) -> Result<Response<wire::HistoryReply>, Status> {
-        let caller = person(&request)?;
+        let (caller, _turn) = self.asker(&request).await?;
         let JobQuery { job, consistency } = request.into_inner().try_into().map_err(malformed)?;
         let answer = self.ask(consistency, move |thread| {
             let state = thread.replica.state();
@@ -453,7 +475,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::JobRequest>,
     ) -> Result<Response<wire::WhyScaleReply>, Status> {
-        person(&request)?;
+        let (_, _turn) = self.asker(&request).await?;
         let query = request.into_inner().try_into().map_err(malformed)?;
         self.explain_scale(query).await?.try_into().map(Response::new).map_err(too_large)
     }
@@ -464,6 +486,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::ServicesRequest>,
     ) -> Result<Response<Self::ServicesStream>, Status> {
+        let _turn = self.turns.take(request.extensions(), None).await.ok_or_else(busy)?;
         let query = request.into_inner().try_into().map_err(malformed)?;
         self.watch_services(query).await.map(Response::new)
     }
@@ -474,7 +497,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::EventsRequest>,
     ) -> Result<Response<Self::EventsStream>, Status> {
-        person(&request)?;
+        let (_, _turn) = self.asker(&request).await?;
         self.watch(request.into_inner().into()).await.map(Response::new)
     }
 
@@ -509,6 +532,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::ReplicasRequest>,
     ) -> Result<Response<wire::ReplicasReply>, Status> {
+        let (_, _turn) = self.asker(&request).await?;
         self.serve_replicas(request).await
     }
 
@@ -516,7 +540,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::MembersRequest>,
     ) -> Result<Response<wire::MembersReply>, Status> {
-        person(&request)?;
+        let (_, _turn) = self.asker(&request).await?;
         let query = MembersQuery::try_from(request.into_inner()).map_err(malformed)?;
         let list = Ok(Ok(self.list_members(query).await?));
         wire::MembersReply::try_from(list).map(Response::new).map_err(too_large)
@@ -562,120 +586,4 @@ fn has_stopped_leading(reply: &wire::MutateReply) -> bool {
 
 fn invalid(field: &str, problem: &str) -> Rejected {
     Rejected::Invalid { field: field.to_owned(), problem: problem.to_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    use callers::{Key, Security};
-    use cell::live::view::Question;
-    use crossbeam_channel::Receiver;
-    use proto::event::Watch;
-    use proto::explain::WhyQuery;
-    use proto::reply::unserved_of;
-
-    use super::*;
-
-    /// Creates a service with `count` places of each kind. Its replica takes in nothing.
-    fn service(count: usize) -> (Service, Receiver<Message>) {
-        let (sender, receiver) = crossbeam_channel::unbounded();
-        let places = |count| Arc::new(Semaphore::new(count));
-        let trust = Trust::new(&Key::random().unwrap(), Security::Warn).unwrap();
-        let file = tempfile::tempdir().unwrap().path().join("audit.jsonl");
-        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
-        let service = Service {
-            reads: places(count),
-            streams: places(count),
-            whys: places(count),
-            whys_waiting: places(2 * count),
-            ..Service::new(sender, trust, Audit::open(&file).unwrap())
-        };
-        (service, receiver)
-    }
-
-    /// Waits until a condition holds, for at most a minute.
-    async fn until(is_so: impl Fn() -> bool) {
-        let waits = async {
-            while !is_so() {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), waits).await.expect("the condition holds");
-    }
-
-    async fn until_queued(queue: &Receiver<Message>, count: usize) {
-        until(|| queue.len() >= count).await;
-    }
-
-    fn status_query() -> Request<wire::StatusRequest> {
-        let query = StatusQuery { consistency: Consistency::Stale, question: Question::Cell };
-        Request::new(query.try_into().unwrap())
-    }
-
-    fn why_query() -> Request<wire::WhyRequest> {
-        let query = WhyQuery { task: "web/0".to_owned(), consistency: Consistency::Stale };
-        Request::new(query.try_into().unwrap())
-    }
-
-    #[tokio::test]
-    async fn a_replica_with_too_many_questions_is_busy() {
-        let (service, queue) = service(2);
-        let asked: Vec<_> = (0..2)
-            .map(|_| {
-                let service = service.clone();
-                tokio::spawn(async move { service.status(status_query()).await })
-            })
-            .collect();
-        until_queued(&queue, 2).await;
-        // A client that goes away leaves its question in the queue, where it still counts.
-        asked[0].abort();
-        tokio::task::yield_now().await;
-        let reply = service.status(status_query()).await.unwrap().into_inner();
-        let reply: Reply<proto::status::Status> = reply.try_into().unwrap();
-        assert_eq!(reply, Err(busy()));
-        assert_eq!(queue.len(), 2);
-        // An older question frees its place once it was answered.
-        drop(queue.recv().unwrap());
-        let again = tokio::spawn(async move { service.status(status_query()).await });
-        until_queued(&queue, 2).await;
-        again.abort();
-    }
-
-    #[tokio::test]
-    async fn explanations_wait_for_their_turn_outside_of_the_queue() {
-        let (service, queue) = service(1);
-        let ask = || {
-            let service = service.clone();
-            tokio::spawn(async move { service.why(why_query()).await })
-        };
-        let busy_of = |reply: wire::WhyReply| {
-            let reply: Reply<cell::live::view::Why> = reply.try_into().unwrap();
-            assert_eq!(reply, Err(busy()));
-        };
-        let first = ask();
-        until_queued(&queue, 1).await;
-        let second = ask();
-        until(|| service.whys_waiting.available_permits() == 0).await;
-        // No further question may wait.
-        busy_of(service.why(why_query()).await.unwrap().into_inner());
-        // The waiting question is given up after a while.
-        busy_of(second.await.unwrap().unwrap().into_inner());
-        assert_eq!(queue.len(), 1, "the second one was never in the queue");
-        first.abort();
-    }
-
-    #[tokio::test]
-    async fn a_replica_with_too_many_event_streams_is_busy() {
-        let (service, queue) = service(1);
-        let watch =
-            || Request::new(wire::EventsRequest::from(Watch { from_index: 0, follow: true }));
-        let first = tokio::spawn({
-            let (service, watch) = (service.clone(), watch());
-            async move { service.events(watch).await.map(drop) }
-        });
-        until_queued(&queue, 1).await;
-        let Err(status) = service.events(watch()).await else { panic!("it is not busy") };
-        assert_eq!(unserved_of(&status), Some(busy()));
-        assert_eq!(queue.len(), 1);
-        first.abort();
-    }
 }
