@@ -50,5 +50,6 @@ for count in 1 100 10000; do
     measure "ann submits, connections: $count" keys 0 --connections $count
 done
 measure "ann asks for the status" keys 0 --status
+measure "ann keeps 1,000 calls open, and is never refused" keys 0 --calls 1000
 measure "ann has filled the queue before" keys 60 --connections 100
 measure "root submits in the names of both" root 0 --connections 100

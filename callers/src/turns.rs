@@ -20,7 +20,7 @@ pub const PLACE_COUNT_MAX: usize = 1_024;
 const ALONE_COUNT_MAX: u32 = 64;
 
 /// The same while others ask too.
-const SHARED_COUNT_MAX: u32 = 8;
+const SHARED_COUNT_MAX: u32 = 16;
 
 /// Time after a call of another user for which a user does not count as alone.
 const SHARED_FOR: Duration = Duration::from_secs(1);
@@ -57,7 +57,8 @@ struct Lines {
 #[derive(Debug)]
 struct Line {
     place_count: usize,
-    refused_at: Instant,
+    /// Time of the newest refusal, which may lie ahead.
+    refused_at: Option<Instant>,
     gate: Arc<Gate>,
 }
 
@@ -113,11 +114,11 @@ impl Turns {
         let line = lines.by_user.entry(user.to_owned()).or_insert_with(|| {
             let room = Arc::new(Semaphore::new(ALONE_COUNT_MAX as usize));
             let gate = Arc::new(Gate { first: tokio::sync::Mutex::default(), room });
-            Line { place_count: 0, refused_at: now, gate }
+            Line { place_count: 0, refused_at: None, gate }
         });
         if line.place_count == PLACE_COUNT_MAX {
-            line.refused_at = (line.refused_at + REFUSE_EVERY).clamp(now, now + REFUSAL_WAIT_MAX);
-            return Err(line.refused_at);
+            let next = line.refused_at.unwrap_or(now) + REFUSE_EVERY;
+            return Err(*line.refused_at.insert(next.clamp(now, now + REFUSAL_WAIT_MAX)));
         }
         line.place_count += 1;
         let (gate, turns) = (Arc::clone(&line.gate), Arc::clone(self));
@@ -134,8 +135,8 @@ impl Place {
         let _first = self.gate.first.lock().await;
         let (is_shared, is_refused) = {
             let (lines, now) = (self.turns.lines(), Instant::now());
-            let is_refused = lines.by_user.get(&self.user).is_some_and(|it| now < it.refused_at);
-            (lines.shared_until.is_some_and(|end| now < end), is_refused)
+            let refused_at = lines.by_user.get(&self.user).and_then(|line| line.refused_at);
+            (Some(now) < lines.shared_until, Some(now) < refused_at)
         };
         if is_shared && is_refused {
             sleep(PAUSE_IN_FLOOD).await;
@@ -195,7 +196,7 @@ mod tests {
         assert_eq!(begin(&mut ask(&turns, "ben", 1, far)).len(), 1);
         drop(at_work);
         let at_work = begin(&mut ann);
-        assert_eq!(at_work.len(), 8);
+        assert_eq!(at_work.len(), 16);
 
         assert_eq!(turns.lines().shared_until.replace(Instant::now()), Some(far + SHARED_FOR));
         drop(at_work);
