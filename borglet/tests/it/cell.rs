@@ -162,8 +162,7 @@ impl Cell {
         for (id, [client, peer]) in (1..).zip(&addresses) {
             writeln!(text, "[[replica]]\nid = {id}\nclient = {client:?}\npeer = {peer:?}").unwrap();
         }
-        let config = folder.path().join("cell.toml");
-        std::fs::write(&config, text).unwrap();
+        std::fs::write(folder.path().join("cell.toml"), text).unwrap();
         let mut cell = Self {
             machines: Vec::new(),
             masters: Vec::new(),
@@ -171,17 +170,23 @@ impl Cell {
             before,
             folder,
         };
-        for id in 1..=cell.addresses.len() {
-            let mut master = cell.command("borgmaster");
-            master.arg("--config").arg(&config).args(["--replica", &id.to_string()]);
-            master.arg("--insecure");
-            cell.masters.push(Process::start(&mut master));
-        }
-        until("the cell answers", || (cell.borgcfg(&["status"]).code == Some(0)).then_some(()));
+        cell.start_masters();
         cell
     }
 
-    fn command(&self, name: &str) -> Command {
+    /// Starts all replicas, for the first time or again.
+    pub(crate) fn start_masters(&mut self) {
+        let config = self.folder.path().join("cell.toml");
+        for id in 1..=self.addresses.len() {
+            let mut master = self.command("borgmaster");
+            master.arg("--config").arg(&config).args(["--replica", &id.to_string()]);
+            master.arg("--insecure");
+            self.masters.push(Process::start(&mut master));
+        }
+        until("the cell answers", || (self.borgcfg(&["status"]).code == Some(0)).then_some(()));
+    }
+
+    pub(crate) fn command(&self, name: &str) -> Command {
         let mut words = self.before.clone();
         words.push(program(name).to_str().unwrap().to_owned());
         let mut command = Command::new(&words[0]);

@@ -91,6 +91,15 @@ fn strangers_are_refused(local: &Local) {
         ]
     });
     assert_eq!(codes, [Code::Unauthenticated; 4]);
+    // Each of the two programs has noted it, in one line for all calls to the same service.
+    let audit = |name: &str| {
+        let mut find = Command::new("find");
+        find.arg(folder).args(["-path", &format!("*/{name}/audit.jsonl")]);
+        said(find.args(["-exec", "cat", "{}", ";"])).out().matches(r#""what":"call""#).count()
+    };
+    until("the refusals are in the audit logs", || {
+        (audit("replica-1") == 1 && audit("test-*-0") > 0).then_some(())
+    });
 }
 
 #[test]

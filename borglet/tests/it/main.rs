@@ -8,11 +8,14 @@
 #[path = "../../../borgmaster/tests/it/address.rs"]
 mod address;
 mod cell;
+mod closed;
 mod conformance;
 mod containerd;
 mod dev;
+mod firewall;
 mod from_compose;
 mod guest;
+mod host;
 mod kept;
 mod limits;
 mod load;

@@ -1,65 +1,20 @@
 //! A cell of two hosts, each with a network of its own: members prove who they are, and nobody else gets in.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
-use crate::cell::{Cell, Process, Said, can, can_run, once, program, said, until};
-use crate::networks::{HOSTS, Networks};
-
-const MASTER: &str = "10.213.0.2:7100";
-
-/// The other host, from where people and machines join.
-struct Host<'a> {
-    networks: &'a Networks,
-    folder: &'a Path,
-}
-
-impl Host<'_> {
-    /// Runs `borgcfg` as a user with a key of this name.
-    fn borgcfg(&self, key: &str, arguments: &[&str]) -> Said {
-        said(&mut self.command("borgcfg", key, arguments))
-    }
-
-    fn command(&self, name: &str, key: &str, arguments: &[&str]) -> Command {
-        let inside = self.networks.inside(1);
-        let mut command = Command::new(&inside[0]);
-        command.args(&inside[1..]).arg(program(name)).args(arguments);
-        command.env("XDG_CONFIG_HOME", self.folder.join(key)).env("USER", "admin");
-        command.env("BORGCFG_CELL", MASTER);
-        command
-    }
-
-    fn write(&self, name: &str, text: &str) -> String {
-        let file = self.folder.join(name);
-        fs::write(&file, text).unwrap();
-        file.to_str().unwrap().to_owned()
-    }
-}
-
-fn state(cell: &Cell, machine: &str) -> Option<String> {
-    let list = cell.borgcfg(&["machines", "--json"]).json();
-    let machines = list["machines"].as_array()?;
-    let machine = machines.iter().find(|it| it["name"] == machine)?;
-    Some(machine["health"]["state"].as_str()?.to_owned())
-}
+use crate::cell::{Cell, Process, once, until};
+use crate::host::{Host, REPLICA, state};
 
 /// Adds a second replica to the master by an invitation, lets it lead, and removes it.
-fn join_as_replica(cell: &Cell, host: &Host<'_>) {
-    let ticket = host.write("replica.txt", &cell.borgcfg(&["replicas", "invite", "2"]).out());
-    let address = "10.213.1.2:7100";
-    let inside = host.networks.inside(1);
-    let mut master = Command::new(&inside[0]);
-    master.args(&inside[1..]).arg(program("borgmaster"));
-    master.args(["--invitation", &ticket, "--listen", address, "--security", "required"]);
-    let _master = Process::start(master.arg("--data").arg(host.folder.join("replica-2")));
+fn join_as_replica(cell: &Cell, host: &Host) {
+    let _master = host.start_replica(cell);
     let role = || {
         let list = cell.borgcfg(&["replicas", "--json"]).json();
         let replica = list["replicas"].as_array()?.iter().find(|it| it["id"] == 2)?.clone();
         Some(replica["role"].as_str()?.to_owned())
     };
     until("the cell takes the new replica", || {
-        (cell.borgcfg(&["replicas", "add", "2", address]).code == Some(0)).then_some(())
+        (cell.borgcfg(&["replicas", "add", "2", REPLICA]).code == Some(0)).then_some(())
     });
     until("the new replica votes", || (role()? == "follower").then_some(()));
     cell.borgcfg(&["replicas", "transfer", "2"]).out();
@@ -71,21 +26,11 @@ fn join_as_replica(cell: &Cell, host: &Host<'_>) {
 
 #[test]
 fn a_cell_of_two_hosts_closes_and_only_members_get_in() {
-    if !can_run() {
-        return;
-    }
-    let networks = Networks::new(2);
-    if !can(HOSTS, networks.is_some()) {
-        return;
-    }
-    let networks = networks.unwrap();
-    let masters = vec![[MASTER.to_owned(), "10.213.0.2:7200".to_owned()]];
-    let mut cell = Cell::of(masters, networks.inside(0), 2_000);
-    cell.add_machine("10.213.1.2:7300", &[], networks.inside(1));
+    let Some((host, mut cell)) = Host::beside_a_cell() else { return };
+    cell.add_machine("10.213.1.2:7300", &[], host.networks.inside(1));
     cell.wait_for_machines();
     let first = cell.machines[0].name.clone();
     let folder = cell.folder.path().to_owned();
-    let host = Host { networks: &networks, folder: &folder };
 
     // An open cell answers everybody, and remembers who came without a key.
     host.borgcfg("nobody", &["status"]).out();
@@ -102,9 +47,7 @@ fn a_cell_of_two_hosts_closes_and_only_members_get_in() {
     // The machine, which is older than the cell's demand, goes on.
     cell.submit(&once("hello", &["echo", "hi"]));
     cell.wait("hello", "finished");
-    let invitation = cell.borgcfg(&["users", "invite", "admin"]).out();
-    let file = host.write("admin.txt", &invitation);
-    host.borgcfg("admin", &["login", &file]).out();
+    let file = host.login(&cell, "admin");
     assert_eq!(host.borgcfg("admin", &["logs", "hello/0"]).out(), "hi\n");
     // An administrator may act for others.
     let job = r#"{"name": "of-ben", "priority": 50, "limit": {"cpu": "10m"}, "run": {"command": ["true"]}}"#;
@@ -114,24 +57,9 @@ fn a_cell_of_two_hosts_closes_and_only_members_get_in() {
     assert!(again.code == Some(1) && again.err.contains("used up"), "{again:?}");
 
     // A second machine joins by an invitation, and with nothing else.
-    let ticket = cell.borgcfg(&["machines", "invite", "second"]).out();
-    let ticket = host.write("second.txt", &ticket);
-    let data = folder.join("second");
-    cell.add_invited(&ticket, "second", &data, "10.213.1.2:7301", networks.inside(1));
-    until("the invited machine is up", || (state(&cell, "second")? == "up").then_some(()));
+    host.add_machine(&mut cell, "second", 7301);
 
     join_as_replica(&cell, &host);
-
-    // A machine's key makes nobody an administrator.
-    let stolen = folder.join("stolen/cell-manager");
-    fs::create_dir_all(stolen.join("cells")).unwrap();
-    fs::copy(data.join("key.pem"), stolen.join("key.pem")).unwrap();
-    let note = fs::read_to_string(folder.join("admin/cell-manager/cells/test.json")).unwrap();
-    fs::write(stolen.join("cells/test.json"), note).unwrap();
-    for arguments in [&["status"][..], &["kill", "hello"], &["machines", "drain", &first]] {
-        let thief = host.borgcfg("stolen", arguments);
-        assert!(thief.code == Some(1) && thief.err.contains("machine second"), "{thief:?}");
-    }
 
     // Whoever is revoked is out, and a program that serves for them ends.
     let mut optimizer = Process::start(&mut host.command("optimizer", "admin", &["serve"]));

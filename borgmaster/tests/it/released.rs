@@ -9,6 +9,7 @@ use borgmaster_core::{decode, encode};
 use borgmaster_replica::EntryKind;
 use borgmaster_replica::engine::Engine as _;
 use borgmaster_store::RocksEngine;
+use client::{Client, Config};
 use tempfile::TempDir;
 
 use crate::client::{Daemon, Session, job, leader, until};
@@ -71,6 +72,10 @@ async fn three_replicas_go_on() {
             assert_eq!(format!("{:032x}", state.hash()), hash, "at index {index} of {address}");
         }
     }
+
+    // Such a cell goes on answering everybody.
+    let mut client = Client::new(Config::patient(&[ADDRESSES[0].to_owned()]));
+    assert!(!client.members(None).await.unwrap().roster.needs_proof);
 
     let first = leader(ADDRESSES[0]).await;
     let address = ADDRESSES[usize::try_from(first % 3).unwrap()];

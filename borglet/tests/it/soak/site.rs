@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::os::fd::AsFd as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use callers::{Connector, Key, Security, Trust};
+use callers::Connector;
 use client::Membership;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tempfile::TempDir;
@@ -17,6 +16,7 @@ use tempfile::TempDir;
 use super::asking::{Asking, Login};
 use super::strangers::Strangers;
 use crate::cell::{Cell, Process, can, program, until};
+use crate::host::connector;
 use crate::mount::Mount;
 use crate::networks::{HOSTS, Networks};
 
@@ -179,10 +179,4 @@ impl Site {
             runtime.unwrap().block_on(work(asking))
         })
     }
-}
-
-fn connector(key: &Path, joined: &Membership) -> Connector {
-    let trust = Trust::new(&Key::open(key).unwrap(), Security::Required).unwrap();
-    trust.learn(&Arc::new(joined.roster.clone()));
-    Connector::new(trust)
 }
