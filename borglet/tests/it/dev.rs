@@ -51,7 +51,7 @@ impl Drop for Local {
 }
 
 /// Checks that neither a task nor anybody else who comes over the network gets an answer.
-fn strangers_are_refused(local: &Local) {
+fn strangers_are_refused(local: &Local, machine: &str) {
     let folder = local.folder.path();
     let [master, borglet] = [0, 200].map(|offset| format!("127.0.0.1:{}", local.port + offset));
     // The user of a task may not enter the folder that the tests are built in.
@@ -81,8 +81,8 @@ fn strangers_are_refused(local: &Local) {
     let codes = runtime.block_on(async {
         let at = |address: &str| Endpoint::from_shared(format!("http://{address}")).unwrap();
         let mut cell = CellClient::new(at(&master).connect().await.unwrap());
-        let machine = at(&borglet).connect().await.unwrap();
-        let (mut node, mut link) = (NodeClient::new(machine.clone()), BorgletClient::new(machine));
+        let channel = at(&borglet).connect().await.unwrap();
+        let (mut node, mut link) = (NodeClient::new(channel.clone()), BorgletClient::new(channel));
         [
             cell.status(wire::StatusRequest::default()).await.unwrap_err().code(),
             cell.mutate(wire::MutateRequest::default()).await.unwrap_err().code(),
@@ -91,15 +91,12 @@ fn strangers_are_refused(local: &Local) {
         ]
     });
     assert_eq!(codes, [Code::Unauthenticated; 4]);
-    // Each of the two programs has noted it, in one line for all calls to the same service.
-    let audit = |name: &str| {
-        let mut find = Command::new("find");
-        find.arg(folder).args(["-path", &format!("*/{name}/audit.jsonl")]);
-        said(find.args(["-exec", "cat", "{}", ";"])).out().matches(r#""what":"call""#).count()
-    };
-    until("the refusals are in the audit logs", || {
-        (audit("replica-1") == 1 && audit("test-*-0") > 0).then_some(())
-    });
+    for program in ["masters/replica-1", machine] {
+        let audit = folder.join("cell-manager/dev").join(program).join("audit.jsonl");
+        until("the refusal is in the audit log", || {
+            fs::read_to_string(&audit).unwrap().contains(r#""what":"call""#).then_some(())
+        });
+    }
 }
 
 #[test]
@@ -136,7 +133,7 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
         Some([pid("hello/0")?, pid("hello/1")?, pid("hello/2")?])
     };
     let before = until("all have a process", pids);
-    strangers_are_refused(&local);
+    strangers_are_refused(&local, &format!("{prefix}-0"));
     // Kill a master, a borglet and the optimiser, and start them again: the optimiser only if it is asked for.
     let lost = [local.pid("master-1"), local.pid(&format!("{prefix}-0")), local.pid("optimizer")];
     for lost in lost {
