@@ -1,4 +1,4 @@
-//! One user who keeps thousands of calls open at a master, and asks again at once, whatever the answer was.
+//! `loadgen flood`: keeps thousands of calls of one user open at a master, and repeats each as soon as it ends.
 
 use std::collections::BTreeSet;
 use std::error::Error as _;

@@ -1,4 +1,4 @@
-//! What a cell that needs proof bears: stolen keys, misused invitations, floods, lost members and a year's rest.
+//! Tests of a cell that needs proof: stolen keys, misused invitations, floods, lost members and a year switched off.
 
 use std::fs;
 use std::path::Path;

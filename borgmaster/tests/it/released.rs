@@ -73,7 +73,7 @@ async fn three_replicas_go_on() {
         }
     }
 
-    // Such a cell goes on answering everybody.
+    // A cell of the released version goes on answering everybody.
     let mut client = Client::new(Config::patient(&[ADDRESSES[0].to_owned()]));
     assert!(!client.members(None).await.unwrap().roster.needs_proof);
 
