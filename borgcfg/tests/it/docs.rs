@@ -102,7 +102,8 @@ fn identifiers(text: &str) -> impl Iterator<Item = &str> {
 
 /// Returns whether a page may name a file that the reader has or makes: such paths are no promise.
 fn is_of_reader(path: &str) -> bool {
-    path.starts_with(['/', '~', '.', '$']) || path.contains(':') || path.starts_with("fuzz/corpus")
+    let is_made = path.starts_with("target/") || path.starts_with("out/");
+    is_made || path.starts_with(['/', '~', '.', '$']) || path.contains(':')
 }
 
 #[test]
@@ -126,7 +127,7 @@ fn links_and_paths_lead_to_files() {
         let code = page.code.iter().map(String::as_str);
         for word in page.spans().chain(code).flat_map(str::split_whitespace) {
             let Some((first, _)) = word.split_once('/') else { continue };
-            if is_of_reader(word) || !folders.contains(first) || first == "target" {
+            if is_of_reader(word) || !folders.contains(first) {
                 continue;
             }
             // `score/*.rs` and `score/NAME.rs` stand for any file there.
