@@ -127,14 +127,23 @@ fn a_cell_that_was_off_for_a_year_starts_without_a_command() {
 }
 
 #[test]
-fn the_tasks_of_a_revoked_machine_go_elsewhere() {
+fn a_revoked_machine_loses_its_link_and_its_tasks_go_elsewhere() {
     let Some((host, mut cell)) = closed_cell() else { return };
     let (first, second) = (machine_name(), machine_name());
     host.add_machine(&mut cell, &first, 7300);
     cell.submit(&service("web", 1));
     cell.wait("web", "running");
     host.add_machine(&mut cell, &second, 7301);
+    let links = || {
+        let filter = ["-Htn", "state", "established", "dport", "=", ":7300"];
+        let inside = host.networks.inside(0);
+        let lines = said(Command::new(&inside[0]).args(&inside[1..]).arg("ss").args(filter)).out();
+        let own_end = |line: &str| line.split_whitespace().nth(2).unwrap().to_owned();
+        lines.lines().map(own_end).collect::<Vec<_>>()
+    };
+    let link = until("the master has a link to the machine", || links().pop());
     cell.borgcfg(&["revoke", &format!("machine/{first}")]).out();
+    until("the link has ended", || (!links().contains(&link)).then_some(()));
     until("the task runs on the other machine", || {
         let task = &cell.tasks("web")[0];
         (task["machine"] == second.as_str() && task["phase"] == "running").then_some(())

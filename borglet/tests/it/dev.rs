@@ -2,10 +2,13 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::path::Path;
 use std::process::Command;
 
+use cell::borglet::{Fence, Wanted};
+use prost::Message as _;
+use proto::link::{MasterMessage, ToMachine};
 use proto::wire;
-use proto::wire::borglet_client::BorgletClient;
 use proto::wire::cell_client::CellClient;
 use proto::wire::node_client::NodeClient;
 use serde_json::Value;
@@ -13,7 +16,7 @@ use tempfile::TempDir;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
-use crate::cell::{Said, can_run, is_alive, machine_name, program, said, until};
+use crate::cell::{Said, can, can_run, is_alive, machine_name, program, said, until};
 
 struct Local {
     folder: TempDir,
@@ -50,6 +53,26 @@ impl Drop for Local {
     }
 }
 
+/// A term that no leader of a test reaches.
+const FORGED_TERM: u64 = 1_000_000;
+
+/// Returns the body of a gRPC call in which a later leader tells a machine to run nothing.
+fn forged_order(machine: &str) -> Vec<u8> {
+    let fence = Fence { term: FORGED_TERM, generation: 1 };
+    let wanted = Wanted { fence, base: None, tasks: Vec::new(), gone: Vec::new() };
+    let order = ToMachine { machine: machine.to_owned(), message: MasterMessage::Wanted(wanted) };
+    let bytes = wire::FromMaster { messages: vec![order.try_into().unwrap()] }.encode_to_vec();
+    // A message follows a flag for compression and its length.
+    [&[0], &u32::try_from(bytes.len()).unwrap().to_be_bytes()[..], &bytes].concat()
+}
+
+/// Returns the highest term in a borglet's journal.
+fn highest_term(data: &Path) -> Option<u64> {
+    let journal = fs::read_to_string(data.join("journal")).unwrap();
+    let fences = journal.split(r#"{"Fence":{"term":"#).skip(1);
+    fences.filter_map(|rest| rest.split_once(',')?.0.parse().ok()).max()
+}
+
 /// Checks that neither a task nor anybody else who comes over the network gets an answer.
 fn strangers_are_refused(local: &Local, machine: &str) {
     let folder = local.folder.path();
@@ -58,9 +81,13 @@ fn strangers_are_refused(local: &Local, machine: &str) {
     let package = folder.join("package");
     fs::create_dir(&package).unwrap();
     fs::copy(program("borgcfg"), package.join("borgcfg")).unwrap();
+    fs::write(package.join("order"), forged_order(machine)).unwrap();
     let hash = said(Command::new(program("borglet")).arg("hash").arg(&package)).out();
     let call = format!(
-        "exec $PACKAGE_CLIENT/borgcfg --cell {master} --user admin --timeout 5s kill hello"
+        "curl -s --noproxy '*' --max-time 60 --http2-prior-knowledge --dump-header - \
+         -H content-type:application/grpc --data-binary @$PACKAGE_CLIENT/order \
+         http://{borglet}/cellmanager.v1.Borglet/Link; \
+         exec $PACKAGE_CLIENT/borgcfg --cell {master} --user admin --timeout 5s kill hello"
     );
     let job = serde_json::json!({
         "name": "stranger", "priority": 50, "limit": { "cpu": "100m", "ram": "256MiB" },
@@ -75,24 +102,28 @@ fn strangers_are_refused(local: &Local, machine: &str) {
         (list["tasks"][0]["phase"] == "failed").then_some(())
     });
     let Said { out, err, .. } = local.borgcfg(&["logs", "stranger/0"]);
-    assert!(out.is_empty() && err.contains("does not know you"), "{out}{err}");
+    let refusal = format!("grpc-status: {}", Code::Unauthenticated as i32);
+    assert!(out.contains(&refusal) && err.contains("does not know you"), "{out}{err}");
+    let data = folder.join("cell-manager/dev");
+    let term = until("the borglet has heard of a leader", || {
+        highest_term(&data.join(machine)).filter(|&term| term > 0)
+    });
+    assert!(term < FORGED_TERM, "the borglet follows a task");
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let codes = runtime.block_on(async {
         let at = |address: &str| Endpoint::from_shared(format!("http://{address}")).unwrap();
         let mut cell = CellClient::new(at(&master).connect().await.unwrap());
-        let channel = at(&borglet).connect().await.unwrap();
-        let (mut node, mut link) = (NodeClient::new(channel.clone()), BorgletClient::new(channel));
+        let mut node = NodeClient::new(at(&borglet).connect().await.unwrap());
         [
             cell.status(wire::StatusRequest::default()).await.unwrap_err().code(),
             cell.mutate(wire::MutateRequest::default()).await.unwrap_err().code(),
             node.usage(wire::UsageRequest { user: "admin".to_owned() }).await.unwrap_err().code(),
-            link.link(tokio_stream::empty()).await.unwrap_err().code(),
         ]
     });
-    assert_eq!(codes, [Code::Unauthenticated; 4]);
+    assert_eq!(codes, [Code::Unauthenticated; 3]);
     for program in ["masters/replica-1", machine] {
-        let audit = folder.join("cell-manager/dev").join(program).join("audit.jsonl");
+        let audit = data.join(program).join("audit.jsonl");
         until("the refusal is in the audit log", || {
             fs::read_to_string(&audit).unwrap().contains(r#""what":"call""#).then_some(())
         });
@@ -101,7 +132,7 @@ fn strangers_are_refused(local: &Local, machine: &str) {
 
 #[test]
 fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
-    if !can_run() {
+    if !can_run() || !can("curl", Command::new("curl").arg("--version").output().is_ok()) {
         return;
     }
     // Use ports below those of a user's own local cell and of the kernel's outgoing connections.
