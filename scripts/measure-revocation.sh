@@ -17,7 +17,7 @@ work=$(mktemp -d)
 cd "$work"
 machine=revoked-$$
 pids=()
-trap 'kill -9 "${pids[@]}"; wait 2>/dev/null; borglet clean --name $machine --data machine; rm -rf "$work"' EXIT
+trap '{ kill -9 "${pids[@]}"; wait; } 2>/dev/null; borglet clean --name $machine --data machine; rm -rf "$work"' EXIT
 
 borgmaster --listen $BORGCFG_CELL --security required --data master 2>/dev/null &
 pids[0]=$!
