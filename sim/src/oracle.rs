@@ -12,6 +12,7 @@ use crate::coverage::op_name;
 use crate::history::History;
 use crate::invariant::agreement::Agreement;
 use crate::invariant::{self, Invariant, Step, Totals};
+use crate::masters::Mutations;
 
 #[derive(Debug)]
 pub(crate) struct Oracle {
@@ -26,12 +27,13 @@ pub(crate) struct Oracle {
 }
 
 impl Oracle {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(mutations: &Mutations) -> Self {
         let mut state = State::default();
         state.skip(1);
+        mutations.switch(&mut state);
         Self {
             state,
-            invariants: invariant::all(),
+            invariants: invariant::all(mutations),
             agreement: Agreement::default(),
             history: History::default(),
             ops: BTreeMap::new(),

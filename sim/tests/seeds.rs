@@ -65,13 +65,25 @@ fn the_same_seed_gives_the_same_trace_byte_for_byte() {
 /// Known bugs exist only in builds with debug assertions.
 #[cfg(debug_assertions)]
 #[test]
-fn known_bugs_are_found() {
-    for name in sim::Mutations::NAMES {
+fn each_known_bug_is_found_by_the_check_that_is_meant_for_it() {
+    let checks = [
+        ("ignore-fsync", "its disk lost something"),
+        ("skip-term-check", "a stale leader changes something"),
+        ("apply-twice", "was carried out twice"),
+        ("forget-quota-on-update", "quota never exceeded"),
+        ("skip-room-check", "than it has"),
+        ("forget-disruption", "limits on disruption hold"),
+        ("restore-numbers", "a restored cell is the saved one"),
+        ("keep-invitations", "nobody belongs who was not let in"),
+    ];
+    assert_eq!(checks.map(|(name, _)| name), sim::Mutations::NAMES);
+    for (name, words) in checks {
         let mutations = sim::Mutations::named(name).expect("it is in the list");
-        let found = (1..=1_000).find_map(|seed| {
+        // Other failures prove nothing: a replica loses the bug with a snapshot, and then differs from the rest.
+        let is_found = (1..=1_000).any(|seed| {
             let options = Options { mutations: mutations.clone(), ..Options::new(seed) };
-            run(&options).err()
+            run(&options).is_err_and(|failure| failure.what.contains(words))
         });
-        assert!(found.is_some(), "{name} was not found in 1,000 seeds");
+        assert!(is_found, "{name} was not found in 1,000 seeds");
     }
 }

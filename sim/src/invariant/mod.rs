@@ -19,6 +19,8 @@ pub mod sound;
 
 use cell::live::{Applied, Entry, State};
 
+use crate::Mutations;
+
 /// A log entry and its effects.
 #[derive(Debug)]
 pub struct Step<'a> {
@@ -60,7 +62,7 @@ pub trait Invariant: std::fmt::Debug {
 
 /// Returns all invariants of the cell's state.
 #[must_use]
-pub fn all() -> Vec<Box<dyn Invariant>> {
+pub fn all(mutations: &Mutations) -> Vec<Box<dyn Invariant>> {
     vec![
         Box::new(sound::Sound::default()),
         Box::new(capacity::Capacity),
@@ -73,6 +75,6 @@ pub fn all() -> Vec<Box<dyn Invariant>> {
         Box::new(life::NoTaskLost::default()),
         Box::new(belonging::Belonging::default()),
         Box::new(restore::Restore::default()),
-        Box::new(replay::Replay::default()),
+        Box::new(replay::Replay::new(mutations.clone())),
     ]
 }

@@ -4,14 +4,25 @@
 use cell::live::State;
 
 use super::{Invariant, Step};
+use crate::Mutations;
 
 /// Number of entries between two checkpoints.
 const EVERY: u64 = 97;
 
 /// The state that follows from the last checkpoint and the log after it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Replay {
     shadow: Option<State>,
+    mutations: Mutations,
+}
+
+impl Replay {
+    /// Makes the check. The copy gets the cell's known bugs, as it would have a real one: otherwise
+    /// each bug would be found here, whether the check that is meant for it works or not.
+    #[must_use]
+    pub const fn new(mutations: Mutations) -> Self {
+        Self { shadow: None, mutations }
+    }
 }
 
 /// Returns the first lines in which two states differ.
@@ -50,7 +61,7 @@ impl Invariant for Replay {
         }
         if step.index.is_multiple_of(EVERY) {
             let back = State::from_bytes(&step.state.to_bytes());
-            self.shadow = Some(back.map_err(|error| error.to_string())?);
+            self.mutations.switch(self.shadow.insert(back.map_err(|error| error.to_string())?));
         }
         Ok(())
     }

@@ -284,8 +284,7 @@ impl World {
                 vec![machines.addition(), Op::Configure(settings())],
             )
         });
-        let mut oracle = Oracle::new();
-        options.mutations.switch(&mut oracle.state);
+        let oracle = Oracle::new(&options.mutations);
         Self {
             now: 0,
             queue: Queue::new(),
