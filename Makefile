@@ -112,6 +112,10 @@ soak: ## run a real cell under load and faults: make soak MINUTES=60
 	@scripts/setup.sh test
 	SOAK_MINUTES=$(MINUTES) cargo test --quiet $(TESTED) --test it -- --nocapture soak::
 
+.PHONY: fuzz
+fuzz: setup ## fuzz the readers of files and messages, each for some minutes: make fuzz MINUTES=15
+	@scripts/fuzz.sh $$(($(MINUTES) * 60))
+
 .PHONY: lint
 lint: ## check format, clippy, docs, and (with cargo-deny) licences and advisories
 	@scripts/setup.sh lint
