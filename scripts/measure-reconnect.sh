@@ -6,22 +6,11 @@
 #
 # Needs root, the programs that `make cell` builds, and `cargo build --release -p loadgen`.
 set -euo pipefail
-[[ ${IS_APART:-} ]] || IS_APART=1 exec unshare --net "$0"
-ip link set lo up
+source "$(dirname "$0")/three-replicas.sh"
 # To addresses of loopback or of an interface, a master would connect by a socket in the file system, without TLS.
 ip route add local 10.1.0.0/16 dev lo
 ulimit -n hard
-PATH=$(realpath "${CARGO_TARGET_DIR:-target}/release"):$PATH
-export USER=admin BORGCFG_CELL=127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103
-work=$(mktemp -d)
-cd "$work"
-pids=()
-trap 'kill -9 "${pids[@]}"; wait 2>/dev/null; rm -rf "$work"' EXIT
 
-printf '%s\n' "data = '$work/cell'" '[cell]' "name = 'three'" "admins = ['admin']" >cell.toml
-for id in 1 2 3; do
-    printf '%s\n' '[[replica]]' "id = $id" "client = '127.0.0.1:710$id'" "peer = '127.0.0.1:720$id'" >>cell.toml
-done
 start_replica() {
     borgmaster --config cell.toml --replica "$1" 2>/dev/null &
     pids[$1]=$!

@@ -6,15 +6,8 @@
 #
 # OLD is the program `borgmaster` of commit bf1e54f. Needs root, and `cargo build --release -p borgmaster -p borgcfg`.
 set -euo pipefail
-[[ ${IS_APART:-} ]] || IS_APART=1 exec unshare --net "$0" "$@"
-ip link set lo up
 old=$(realpath "${1:?usage: $0 OLD}")
-PATH=$(realpath "${CARGO_TARGET_DIR:-target}/release"):$PATH
-export USER=admin BORGCFG_CELL=127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103
-work=$(mktemp -d)
-cd "$work"
-pids=()
-trap '{ kill -9 "${pids[@]}"; wait; } 2>/dev/null; rm -rf "$work"' EXIT
+source "$(dirname "$0")/three-replicas.sh"
 
 fail() {
     tail -n 5 replica-*.log >&2
@@ -58,10 +51,6 @@ submit_under_each_leader() {
     echo "$1: each leader takes a job, and all $job_count are there"
 }
 
-printf '%s\n' "data = '$work/cell'" '[cell]' "name = 'three'" "admins = ['admin']" >cell.toml
-for id in 1 2 3; do
-    printf '%s\n' '[[replica]]' "id = $id" "client = '127.0.0.1:710$id'" "peer = '127.0.0.1:720$id'" >>cell.toml
-done
 for id in 1 2 3; do start_replica $id "$old"; done
 submit_under_each_leader "three old replicas"
 start_replica 1 borgmaster
