@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use nix::unistd::Uid;
@@ -23,6 +23,7 @@ use tokio_rustls::TlsStream;
 use tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
+use crate::intake::{Intake, Rounds, Sender};
 use crate::trust::{HANDSHAKE_MAX, Proof, key_of};
 use crate::{Caller, Socket, Trust, account, place};
 
@@ -48,6 +49,7 @@ pub struct Incoming {
     /// The newest connections, which may not have said yet who they are.
     greetings: VecDeque<AbortHandle>,
     strangers: Arc<Semaphore>,
+    rounds: Rounds,
     to_greeted: mpsc::Sender<Connection>,
     greeted: mpsc::Receiver<Connection>,
 }
@@ -87,6 +89,7 @@ impl Incoming {
             trust,
             greetings: VecDeque::new(),
             strangers: Arc::new(Semaphore::new(STRANGER_COUNT_MAX)),
+            rounds: Rounds::default(),
             to_greeted,
             greeted,
         })
@@ -144,7 +147,7 @@ impl Stream for Incoming {
             if let Some(connection) =
                 Connection::new(socket, proof, Arc::clone(&self.trust), &self.strangers)
             {
-                return Poll::Ready(Some(Ok(connection)));
+                return Poll::Ready(Some(Ok(connection.sharing(&self.rounds))));
             }
         }
         while let Poll::Ready(accepted) = self.tcp.poll_accept(context) {
@@ -153,7 +156,8 @@ impl Stream for Incoming {
                 Err(error) => return Poll::Ready(Some(Err(error))),
             }
         }
-        self.greeted.poll_recv(context).map(|connection| connection.map(Ok))
+        let greeted = ready!(self.greeted.poll_recv(context));
+        Poll::Ready(greeted.map(|connection| Ok(connection.sharing(&self.rounds))))
     }
 }
 
@@ -170,6 +174,7 @@ fn caller(stream: &UnixStream) -> Caller {
 #[derive(Debug)]
 pub struct Connection {
     socket: Socket,
+    intake: Intake,
     proof: Proof,
     stay: Option<Stay>,
     trust: Arc<Trust>,
@@ -201,7 +206,19 @@ impl Connection {
             }
             false => None,
         };
-        Some(Self { socket, proof, stay, trust, checked, was_open })
+        Some(Self { socket, intake: Intake::default(), proof, stay, trust, checked, was_open })
+    }
+
+    /// Lets the connection share its rounds with the others of its user, or of its process if that speaks for all.
+    fn sharing(self, rounds: &Rounds) -> Self {
+        let sender = match (self.trust.caller(&self.proof), &self.socket) {
+            (Caller::User(user), _) => Some(Sender::User(user)),
+            (Caller::Trusted, Socket::Local(stream)) => {
+                stream.peer_cred().ok().and_then(|it| it.pid()).map(Sender::Process)
+            }
+            _ => None,
+        };
+        Self { intake: sender.map(|sender| rounds.intake(sender)).unwrap_or_default(), ..self }
     }
 
     /// Returns whether the connection may go on after a change of the roster. What began when everybody was
@@ -262,7 +279,8 @@ impl AsyncRead for Connection {
         if !self.may_go_on() {
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut self.socket).poll_read(context, into)
+        let Self { intake, socket, .. } = &mut *self;
+        intake.poll_read(socket, context, into)
     }
 }
 
@@ -299,5 +317,56 @@ impl AsyncWrite for Connection {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.socket).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::task::JoinSet;
+
+    use super::*;
+    use crate::{Key, Security};
+
+    #[tokio::test]
+    async fn a_call_is_read_before_the_burst_that_another_caller_sent_earlier() {
+        let trust = Trust::new(&Key::random().unwrap(), Security::Required).unwrap();
+        let (rounds, strangers) = (Rounds::default(), Arc::new(Semaphore::new(0)));
+        // Zeros are a preface of 24 bytes, and then empty frames of 9.
+        let send = async |caller: Caller, frame_count: usize| {
+            let (mut client, server) = UnixStream::pair().unwrap();
+            client.write_all(&vec![0; 24 + 9 * frame_count]).await.unwrap();
+            let (socket, proof) = (Socket::Local(server), Proof::Kernel(caller));
+            Connection::new(socket, proof, Arc::clone(&trust), &strangers).unwrap().sharing(&rounds)
+        };
+        for flooder in [Caller::User("ann".to_owned()), Caller::Trusted] {
+            let mut burst = Vec::new();
+            for _ in 0..100 {
+                burst.push(send(flooder.clone(), 200).await);
+            }
+            let mut ben = send(Caller::User("ben".to_owned()), 2).await;
+
+            let (read, mut reading) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
+            for mut connection in burst {
+                let read = Arc::clone(&read);
+                reading.spawn(async move {
+                    while let count @ 1.. = connection.read(&mut [0; 4_096]).await.unwrap() {
+                        read.fetch_add(count, Ordering::Relaxed);
+                    }
+                });
+            }
+            let so_far = Arc::clone(&read);
+            let before_ben = tokio::spawn(async move {
+                ben.read_exact(&mut [0; 24 + 2 * 9]).await.unwrap();
+                so_far.load(Ordering::Relaxed)
+            });
+            let before_ben = before_ben.await.unwrap();
+            reading.join_all().await;
+            let all = read.load(Ordering::Relaxed);
+            assert_eq!(all, 100 * (24 + 200 * 9));
+            assert!(before_ben < all / 50, "{flooder:?}: {before_ben} of {all} bytes came first");
+        }
     }
 }

@@ -17,6 +17,7 @@
 //! - `trust`: the members that this program knows.
 //! - `socket`: a connection of any kind.
 //! - `incoming`: the connections that a server accepts.
+//! - `intake`: how much of each caller's input it reads before it turns to others.
 //! - `door`: which callers a service answers.
 //! - `limit`, `turns`: how many calls of each user it takes in, and when it works on them.
 //! - `audit`: the log of who did what.
@@ -25,6 +26,7 @@ mod account;
 mod audit;
 mod door;
 mod incoming;
+mod intake;
 mod key;
 mod limit;
 mod place;
