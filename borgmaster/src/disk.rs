@@ -7,16 +7,20 @@
 use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
+use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use borgmaster_replica::Write;
 use borgmaster_replica::engine::{Engine, StorageError};
 use borgmaster_replica::replica::Input;
-use crossbeam_channel::{Receiver, Sender};
+use crossbeam_channel::Sender;
 
 use crate::replica_thread::Message;
 
 /// Writes until the replica is gone.
+///
+/// The writes come by the standard library's channel, which sleeps at once when it is empty. That of crossbeam first
+/// gives the core away, which on a busy machine delays the next write by milliseconds.
 pub(crate) fn run(mut engine: impl Engine, writes: &Receiver<Write>, replica: &Sender<Message>) {
     let mut disk = Disk::default();
     while let Ok(first) = writes.recv() {

@@ -211,7 +211,7 @@ fn run(config: Config) -> anyhow::Result<()> {
     let listeners = runtime.block_on(Listeners::bind(&place, &trust))?;
     let (to_replica, messages) = crossbeam_channel::unbounded();
     let (to_hear, heard) = crossbeam_channel::unbounded();
-    let (to_disk, writes) = crossbeam_channel::unbounded();
+    let (to_disk, writes) = std::sync::mpsc::channel();
     let (to_planners, requests) = crossbeam_channel::unbounded();
     planners::start(scheduler_count, &requests, &to_replica)?;
     let (to_checkpoints, requests) = crossbeam_channel::unbounded();

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use borgmaster_core::{Heard, PlanRequest, Token};
@@ -16,7 +16,7 @@ use borgmaster_replica::replica::{Answer, Input, Output, Replica};
 use borgmaster_replica::{CheckpointRequest, Write};
 use callers::Trust;
 use cell::live::{Event, Member, MemberChange, Op, Request, Settings, Timestamp};
-use crossbeam_channel::{Receiver, Select, Sender, TryRecvError};
+use crossbeam_channel::{Receiver, Sender, TryRecvError, select};
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 
 use crate::links::Links;
@@ -90,7 +90,7 @@ pub(crate) struct ReplicaThread {
     next_token: u64,
     peers: Peers,
     links: Links,
-    disk: Sender<Write>,
+    disk: mpsc::Sender<Write>,
     planners: Sender<Box<PlanRequest>>,
     checkpoints: Sender<Box<CheckpointRequest>>,
     addresses: BTreeMap<u64, String>,
@@ -177,7 +177,7 @@ pub(crate) fn now() -> Timestamp {
 pub(crate) struct Surroundings {
     pub peers: Peers,
     pub links: Links,
-    pub disk: Sender<Write>,
+    pub disk: mpsc::Sender<Write>,
     pub planners: Sender<Box<PlanRequest>>,
     pub checkpoints: Sender<Box<CheckpointRequest>>,
     pub known: BTreeMap<u64, String>,
@@ -233,15 +233,18 @@ impl ReplicaThread {
         let mut end_by: Option<Instant> = None;
         let mut has_more = false;
         loop {
+            let (mut first_message, mut first_heard) = (None, None);
             if !has_more {
-                let mut ready = Select::new();
-                ready.recv(messages);
-                ready.recv(heard);
-                // Messages are taken in also after the deadline.
-                let _ = ready.ready_deadline(next_tick);
+                // This wait sleeps at once. `Select::ready` first gives the core away several times, and on a
+                // busy machine the thread then waits for milliseconds, although a message is there.
+                select! {
+                    recv(messages) -> message => first_message = message.ok(),
+                    recv(heard) -> heard => first_heard = heard.ok(),
+                    default(next_tick.saturating_duration_since(Instant::now())) => {}
+                }
             }
             for _ in 0..BATCH_COUNT_MAX {
-                match messages.try_recv() {
+                match first_message.take().map_or_else(|| messages.try_recv(), Ok) {
                     Ok(Message::Stop) => {
                         end_by.get_or_insert_with(|| self.hand_over(&mut out));
                     }
@@ -251,7 +254,7 @@ impl ReplicaThread {
                     Err(TryRecvError::Disconnected) => return Ok(()),
                 }
             }
-            for heard in heard.try_iter().take(HEARD_COUNT_MAX) {
+            for heard in first_heard.into_iter().chain(heard.try_iter()).take(HEARD_COUNT_MAX) {
                 self.replica.input(now(), Input::Heard(heard), &mut out);
             }
             let at = Instant::now();
