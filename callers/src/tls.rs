@@ -45,8 +45,11 @@ impl Tls {
         )]
         let usual = ring::default_provider();
         // The usual first choice, P-384, takes much longer, which counts when a new leader greets all machines.
-        let provider =
-            Arc::new(CryptoProvider { kx_groups: vec![ring::kx_group::X25519], ..usual });
+        let mut provider = CryptoProvider { kx_groups: vec![ring::kx_group::X25519], ..usual };
+        // So does SHA-384, for which most processors have no instructions.
+        let first = ring::cipher_suite::TLS13_AES_128_GCM_SHA256;
+        provider.cipher_suites.sort_by_key(|suite| *suite != first);
+        let provider = Arc::new(provider);
         let holds_key = Arc::new(HoldsKey(provider.signature_verification_algorithms));
         let signing = ring::sign::any_eddsa_type(&key.private).map_err(io::Error::other)?;
         let own = CertifiedKey::new(vec![CertificateDer::from(key.info())], signing);
