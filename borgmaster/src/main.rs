@@ -76,6 +76,10 @@ use crate::links::Links;
 use crate::peers::Peers;
 use crate::replica_thread::{Message, ReplicaThread, Surroundings};
 
+/// Allocator of the daemon. With thousands of connections it takes less time than that of the C library.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Exit code for bad input, such as a wrong option.
 const BAD_INPUT: u8 = 2;
 

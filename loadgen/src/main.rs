@@ -18,6 +18,10 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Parser, Subcommand};
 
+/// The same allocator as the master's: what this program spends is missing on the cores that they share.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Nice value of fake borglets. Real ones have machines of their own, so these leave the cores that
 /// they share with a master to the master.
 const NICE_OF_BORGLETS: i32 = 10;
