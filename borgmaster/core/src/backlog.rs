@@ -119,14 +119,14 @@ impl Backlog {
             }
         }
         self.freshen(state, now);
-        let mut taken = BTreeSet::new();
+        let mut taken = Vec::new();
         let is_news = self.looked.is_none_or(|(_, seen)| seen != news_count);
         let is_again = self.looked.is_none_or(|(at, _)| now.since_ms(at) >= AGAIN_MS);
         if is_news || is_again || self.left > 0 {
             self.looked = Some((now, news_count));
             for place in self.take_queue(state, is_news, most, &is_wanted) {
                 self.fresh.remove(&place);
-                taken.insert(place.task);
+                taken.push(place.task);
             }
         }
         // During a scan in parts, fresh tasks behind the current part wait for the scan to reach
@@ -138,7 +138,8 @@ impl Backlog {
         let fresh = std::mem::replace(&mut self.fresh, rest);
         self.fresh.append(&mut later);
         taken.extend(fresh.into_iter().map(|place| place.task).filter(|&task| is_wanted(task)));
-        taken
+        // A set that is built at once from keys that are nearly in order costs a fraction of single insertions.
+        taken.into_iter().collect()
     }
 
     /// Makes tasks fresh whose back-off has ended, and once a second those that were refused
