@@ -17,7 +17,7 @@
 //! - [`peers`]: a stream to each other replica. A full queue drops messages.
 //! - [`links`]: while this replica leads, two shards of machines, each with a stream to each
 //!   address.
-//! - [`rpc`]: the service for clients.
+//! - [`rpc`]: the service for clients. A thread of low priority serves a user's connections beyond the first 128.
 //!
 //! Start:
 //! - [`config`]: the command line and `cell.toml`.
@@ -193,13 +193,8 @@ fn run(config: Config) -> anyhow::Result<()> {
     let known = known.or_else(|| membership.map(|it| (0, it.roster)));
     let (known_at, roster) = known.unwrap_or_default();
     trust.learn(&Arc::new(roster));
-    let links = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .worker_threads(links::SHARD_COUNT)
-        .thread_name("links")
-        .on_thread_start(priority::step_back)
-        .build()
-        .context("cannot start threads")?;
+    let links = priority::low_runtime("links", links::SHARD_COUNT)?;
+    let crowd = priority::low_runtime("crowd", 1)?;
     let (cell, known) = match join {
         Some(address) if is_empty || replica.addresses().is_empty() => {
             runtime.block_on(ask_about(&address, connector.clone()))?
@@ -245,7 +240,7 @@ fn run(config: Config) -> anyhow::Result<()> {
     let clients = rpc::Service::new(to_replica.clone(), Arc::clone(&trust), audit.clone());
     // Whoever gets an answer may ask the replica to stop, so signals are heard first.
     let stop = stop_signal(runtime.handle()).context("cannot listen for signals")?;
-    listeners.serve(runtime.handle(), clients, peers, &audit);
+    listeners.serve(runtime.handle(), crowd.handle(), clients, peers, &audit);
     tracing::info!(cell, id, clients = place.client, peers = place.peer, "listening");
     if !trust.needs_proof() {
         tracing::warn!(
@@ -266,6 +261,7 @@ fn run(config: Config) -> anyhow::Result<()> {
     let ended =
         ended.join().map_err(|_| anyhow::anyhow!("a bug: the replica's thread panicked"))?;
     links.shutdown_background();
+    crowd.shutdown_background();
     runtime.shutdown_timeout(Duration::from_millis(200));
     // The disk's queue has ended with the replica. Waiting for the thread puts the rest of it on
     // disk.
@@ -307,8 +303,15 @@ impl Listeners {
         Ok(Self { clients: bind(&place.client, trust).await?, peers, trust: Arc::clone(trust) })
     }
 
-    /// Starts the services for clients and for the other replicas.
-    fn serve(self, runtime: &Handle, clients: rpc::Service, peers: peers::Service, audit: &Audit) {
+    /// Starts the services for clients and for the other replicas. `crowd` serves users with very many connections.
+    fn serve(
+        mut self,
+        runtime: &Handle,
+        crowd: &Handle,
+        clients: rpc::Service,
+        peers: peers::Service,
+        audit: &Audit,
+    ) {
         let (entrance, turns) = (EntranceServer::new(clients.clone()), clients.turns());
         let clients = CellServer::new(clients)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -322,6 +325,8 @@ impl Listeners {
             let ping = Some(Duration::from_secs(10));
             tonic::transport::Server::builder().http2_keepalive_interval(ping)
         };
+        let for_crowd = server().add_service(clients.clone()).add_service(entrance.clone());
+        crowd.spawn(for_crowd.serve_with_incoming(self.clients.crowd()));
         let first = server().add_service(clients).add_service(entrance);
         let first = match self.peers {
             None => first.add_service(peers),

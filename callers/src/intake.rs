@@ -26,7 +26,7 @@ const PREFACE_BYTE_COUNT: usize = 24;
 const HEADER_BYTE_COUNT: usize = 9;
 
 /// Number of frames in a sender's current round. Its connections get the lock in the order in which they ask.
-type Round = tokio::sync::Mutex<usize>;
+type Round = Arc<tokio::sync::Mutex<usize>>;
 
 /// Somebody whose connections share their rounds.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +43,7 @@ pub(crate) struct Rounds(Mutex<BTreeMap<Sender, Weak<Round>>>);
 /// The reading side of a connection. By default it shares its rounds with no other.
 #[derive(Debug, Default)]
 pub(crate) struct Intake {
+    /// Only connections hold this reference, so its count is their number.
     round: Arc<Round>,
     frames: Frames,
     /// Bytes that were read from the socket, and not passed on yet.
@@ -73,6 +74,12 @@ impl Rounds {
             round
         });
         Intake { round, ..Intake::default() }
+    }
+
+    /// Returns the number of connections that share a sender's rounds.
+    pub(crate) fn connection_count(&self, sender: &Sender) -> usize {
+        let rounds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        rounds.get(sender).map_or(0, Weak::strong_count)
     }
 }
 
@@ -112,7 +119,7 @@ impl Intake {
 }
 
 /// Adds frames to a round; `None`: it had room for them.
-fn enter(round: &Arc<Round>, count: usize) -> Option<JoinHandle<()>> {
+fn enter(round: &Round, count: usize) -> Option<JoinHandle<()>> {
     if let Ok(mut taken) = round.try_lock()
         && *taken + count <= FRAME_COUNT_MAX
     {

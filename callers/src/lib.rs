@@ -16,7 +16,7 @@
 //! - `key`, `tls`: a program's key, and encrypted connections by which both ends prove theirs.
 //! - `trust`: the members that this program knows.
 //! - `socket`: a connection of any kind.
-//! - `incoming`: the connections that a server accepts.
+//! - `incoming`, `connection`: the connections that a server accepts, and what each one proves.
 //! - `intake`: how much of each caller's input it reads before it turns to others.
 //! - `door`: which callers a service answers.
 //! - `limit`, `turns`: how many calls of each user it takes in, and when it works on them.
@@ -24,6 +24,7 @@
 
 mod account;
 mod audit;
+mod connection;
 mod door;
 mod incoming;
 mod intake;
@@ -37,8 +38,9 @@ mod turns;
 
 pub use account::system_user;
 pub use audit::{Audit, Deed};
+pub use connection::Connection;
 pub use door::{Door, Security, caller_of};
-pub use incoming::{Connection, Incoming};
+pub use incoming::Incoming;
 pub use key::{Key, hash, secret};
 pub use limit::Fair;
 pub use socket::{Connector, Socket};

@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::os::fd::AsFd as _;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -24,6 +25,22 @@ pub enum Socket {
     Tls(Box<TlsStream<TcpStream>>),
     /// Within this machine, by the file system.
     Local(UnixStream),
+}
+
+impl Socket {
+    /// Lets the runtime of the calling task watch the socket, in place of the one that opened it.
+    pub(crate) fn move_to_this_runtime(&mut self) -> io::Result<()> {
+        let tcp = match self {
+            Self::Tcp(stream) => stream,
+            Self::Tls(stream) => stream.get_mut().0,
+            Self::Local(stream) => {
+                *stream = UnixStream::from_std(stream.as_fd().try_clone_to_owned()?.into())?;
+                return Ok(());
+            }
+        };
+        *tcp = TcpStream::from_std(tcp.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
+    }
 }
 
 /// Connects a gRPC client: `endpoint.connect_with_connector(Connector::default())`.

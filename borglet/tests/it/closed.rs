@@ -187,6 +187,8 @@ fn a_user_who_floods_hears_busy_while_another_is_answered() {
     host.login(&cell, "ben");
     let flood = ["flood", "--master", MASTER, "--user", "ann", "--seconds", "1"];
     let mut flood = host.command("loadgen", "ann", &flood);
+    // The master serves those beyond 128 on another thread.
+    flood.args(["--connections", "200"]);
     let flood = std::thread::spawn(move || said(&mut flood));
     while !flood.is_finished() {
         host.borgcfg("ben", &["quota"]).out();
