@@ -11,6 +11,7 @@ ip link set lo up
 ip route add local 10.1.0.0/16 dev lo
 ulimit -n hard
 PATH=$(realpath "${CARGO_TARGET_DIR:-target}/release"):$PATH
+longest_sync=$(dirname "$0")/longest-sync.py
 export USER=admin BORGCFG_CELL=127.0.0.1:7100
 work=$(mktemp -d)
 trap 'jobs -rp | xargs -r kill; wait; rm -rf "$work"' EXIT
@@ -18,9 +19,12 @@ trap 'jobs -rp | xargs -r kill; wait; rm -rf "$work"' EXIT
 # usage: measure TITLE keys|root HEAD_START [OPTIONS OF THE FLOOD]
 # With a head start of 0 seconds, ben begins just before the flood.
 measure() {
-    local title=$1 proof=$2 head_start=$3 master flood
+    local title=$1 proof=$2 head_start=$3 master flood disk
     shift 3
     rm -rf "${work:?}"/*
+    # The disk of a virtual machine may stall for a while after the row before has freed its memory.
+    sync
+    for _ in {1..6}; do (($("$longest_sync" 8) > 20)) || break; done
     borgmaster --data "$work/master" --listen 0.0.0.0:7100 --advertise 10.1.0.1:7100 --security required 2>/dev/null &
     master=$!
     until borgcfg security --json 2>/dev/null | grep -q '"key"'; do sleep 0.1; done
@@ -38,9 +42,11 @@ measure() {
     )
     (($# == 0)) || read -r -u "$flood"
     sleep "$head_start"
+    exec {disk}< <(echo "longest sync beside the master ms $("$longest_sync" 20)")
     XDG_CONFIG_HOME=$work/ben loadgen clients --masters 10.1.0.1:7100 --user ben --op submit --clients 1 \
-        --every-ms 10 --seconds 20 | grep ' ms ' | cat - /dev/fd/"$flood" | paste -sd , | sed "s/,/, /g; s/^/$title: /"
-    exec {flood}<&-
+        --every-ms 10 --seconds 20 | grep ' ms ' | cat - /dev/fd/{"$flood","$disk"} |
+        paste -sd , | sed "s/,/, /g; s/^/$title: /"
+    exec {flood}<&- {disk}<&-
     kill $master
     wait $master
 }
