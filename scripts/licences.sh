@@ -26,9 +26,11 @@ while IFS='|' read -r crate licence; do
     name=${crate% v*}
     folder=$name-${crate##* v}
     mapfile -t texts < <(texts_of "$folder")
-    # Some crates leave their text to another crate of the same project: tonic-prost to tonic.
+    # Some crates leave their text to another crate of the same project: tonic-prost to tonic, mimalloc to
+    # libmimalloc-sys.
     if ((${#texts[@]} == 0)) && [[ $licence != *Apache-2.0* ]]; then
         mapfile -t texts < <(texts_of "${name%%-*}-${crate##* v}")
+        ((${#texts[@]} > 0)) || mapfile -t texts < <(texts_of "lib$name-sys-${crate##* v}")
         ((${#texts[@]} > 0)) || {
             echo "licences: $crate ($licence) has no text of its licence in $sources" >&2
             exit 1
