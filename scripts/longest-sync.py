@@ -13,18 +13,12 @@ import time
 
 PAUSE_SECONDS = 0.02
 
-
-def main() -> None:
-    end = time.monotonic() + float(sys.argv[1])
-    longest = 0.0
-    with tempfile.TemporaryFile() as file:
-        while (begin := time.monotonic()) < end:
-            os.pwrite(file.fileno(), bytes(4096), 0)
-            os.fdatasync(file.fileno())
-            longest = max(longest, time.monotonic() - begin)
-            time.sleep(PAUSE_SECONDS)
-    print(round(longest * 1000))
-
-
-if __name__ == "__main__":
-    main()
+end = time.monotonic() + float(sys.argv[1])
+longest = 0.0
+with tempfile.TemporaryFile() as file:
+    while (begin := time.monotonic()) < end:
+        os.pwrite(file.fileno(), bytes(4096), 0)
+        os.fdatasync(file.fileno())
+        longest = max(longest, time.monotonic() - begin)
+        time.sleep(PAUSE_SECONDS)
+print(round(longest * 1000))
