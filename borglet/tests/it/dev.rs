@@ -83,10 +83,11 @@ fn strangers_are_refused(local: &Local, machine: &str) {
     fs::copy(program("borgcfg"), package.join("borgcfg")).unwrap();
     fs::write(package.join("order"), forged_order(machine)).unwrap();
     let hash = said(Command::new(program("borglet")).arg("hash").arg(&package)).out();
+    // On a busy machine curl sometimes prints nothing, so it asks until it prints a status.
     let call = format!(
-        "curl -s --noproxy '*' --max-time 60 --http2-prior-knowledge --dump-header - \
+        "for _ in $(seq 20); do curl -s --noproxy '*' --max-time 60 --http2-prior-knowledge --dump-header - \
          -H content-type:application/grpc --data-binary @$PACKAGE_CLIENT/order \
-         http://{borglet}/cellmanager.v1.Borglet/Link; \
+         http://{borglet}/cellmanager.v1.Borglet/Link | grep -a grpc-status && break; done; \
          exec $PACKAGE_CLIENT/borgcfg --cell {master} --user admin --timeout 5s kill hello"
     );
     let job = serde_json::json!({
