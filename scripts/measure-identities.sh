@@ -3,8 +3,9 @@
 #
 # usage: scripts/measure-identities.sh OLD
 #
-# OLD is the folder with the programs that `make cell` builds at commit 2d38698. Needs root, the same programs of this
-# version, and `cargo build --release -p loadgen`.
+# OLD is the folder with the programs that `make cell` builds at commit 2d38698, with the `#[global_allocator]` of
+# today's borgmaster added. Needs root, the same programs of this version,
+# and `cargo build --release -p loadgen`.
 set -euo pipefail
 [[ ${IS_APART:-} ]] || IS_APART=1 exec unshare --net "$0" "$@"
 ip link set lo up
