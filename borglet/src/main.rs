@@ -66,7 +66,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use callers::{Door, Incoming};
+use callers::{Door, Incoming, Listener};
 use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE, TASK_ADDRESS_ATTRIBUTE};
 use cell::quantity::Scalar;
 use cell::spec::MachineSpec;
@@ -74,7 +74,6 @@ use cell::{Bytes, MilliCpu};
 use proto::limits::MESSAGE_BYTES_MAX;
 use proto::wire::borglet_server::BorgletServer;
 use proto::wire::node_server::NodeServer;
-use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
@@ -196,10 +195,10 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
     let init = init(&args)?;
     let is_root = rustix::process::geteuid().is_root();
     let cannot = || format!("cannot listen at {}", args.listen);
-    let listener = TcpListener::bind(args.listen).await.with_context(cannot)?;
+    let listener = Listener::bind(args.listen).await.with_context(cannot)?;
     let address = match &args.address {
         Some(address) => address.clone(),
-        None => listener.local_addr()?.to_string(),
+        None => listener.address()?.to_string(),
     };
     let settings = Settings {
         init: init.clone(),

@@ -52,7 +52,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use borgmaster_replica::node;
 use borgmaster_replica::replica::{Replica, first_write};
-use callers::{Audit, Connector, Door, Fair, Incoming, Key, Trust};
+use callers::{Audit, Connector, Door, Fair, Incoming, Key, Listener, Trust};
 use cell::live::Roster;
 use client::Membership;
 use proto::limits::MESSAGE_BYTES_MAX;
@@ -64,7 +64,6 @@ use proto::wire::cell_client::CellClient;
 use proto::wire::cell_server::CellServer;
 use proto::wire::entrance_server::EntranceServer;
 use proto::wire::replica_server::ReplicaServer;
-use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tonic::service::interceptor::InterceptedService;
@@ -341,7 +340,7 @@ impl Listeners {
 
 async fn bind(address: &str, trust: &Arc<Trust>) -> anyhow::Result<Incoming> {
     let cannot = || format!("cannot listen at {address}");
-    let listener = TcpListener::bind(address).await.with_context(cannot)?;
+    let listener = Listener::bind(address).await.with_context(cannot)?;
     Incoming::new(listener, Arc::clone(trust)).with_context(cannot)
 }
 

@@ -1,24 +1,22 @@
 //! The connections that a server accepts: over the network, and through its socket in the file system.
 
 use std::collections::VecDeque;
-use std::fs;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use nix::unistd::Uid;
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
 
 use crate::intake::Rounds;
-use crate::{Caller, Connection, Proof, Socket, Trust, account, place};
+use crate::listener::Local;
+use crate::{Caller, Connection, Listener, Proof, Socket, Trust, account};
 
 /// Maximum number of connections that have not said yet who they are.
 const GREETING_COUNT_MAX: usize = 1_024;
@@ -32,7 +30,7 @@ const SHARING_COUNT_MAX: usize = 128;
 /// Incoming connections of a server.
 #[derive(Debug)]
 pub struct Incoming {
-    /// Dropped first: the next server may have the address as soon as this one lets go of it.
+    /// Dropped first, as in a [`Listener`].
     local: Option<Local>,
     tcp: TcpListener,
     trust: Arc<Trust>,
@@ -45,27 +43,13 @@ pub struct Incoming {
     greeted: mpsc::Receiver<Connection>,
 }
 
-/// Socket in the file system, which is removed at the end.
-#[derive(Debug)]
-struct Local {
-    listener: UnixListener,
-    place: PathBuf,
-}
-
-impl Drop for Local {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.place);
-    }
-}
-
 impl Incoming {
-    /// Accepts connections to a listener, and makes the socket that belongs to its address. To be called
-    /// inside of a tokio runtime.
+    /// Accepts the connections to a listener.
     ///
     /// # Errors
-    /// If the socket cannot be made, and callers have to be known.
-    pub fn new(listener: TcpListener, trust: Arc<Trust>) -> io::Result<Self> {
-        let local = match listener.local_addr().and_then(Local::new) {
+    /// If its socket in the file system could not be made, and callers have to be known.
+    pub fn new(Listener { local, tcp }: Listener, trust: Arc<Trust>) -> io::Result<Self> {
+        let local = match local {
             Ok(local) => Some(local),
             Err(error) if !trust.needs_proof() => {
                 tracing::warn!(%error, "cannot make a socket for programs of this machine");
@@ -76,7 +60,7 @@ impl Incoming {
         let (to_greeted, greeted) = mpsc::channel(GREETING_COUNT_MAX);
         Ok(Self {
             local,
-            tcp: listener,
+            tcp,
             trust,
             greetings: VecDeque::new(),
             strangers: Arc::new(Semaphore::new(STRANGER_COUNT_MAX)),
@@ -131,21 +115,6 @@ impl Incoming {
     }
 }
 
-impl Local {
-    fn new(address: SocketAddr) -> io::Result<Self> {
-        let place = place::to_listen(address)?;
-        // Left behind by a server that was killed. The address is ours now.
-        match fs::remove_file(&place) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let local = Self { listener: UnixListener::bind(&place)?, place };
-        // Everybody may ask: the kernel tells who does.
-        fs::set_permissions(&local.place, fs::Permissions::from_mode(0o666))?;
-        Ok(local)
-    }
-}
-
 impl Stream for Incoming {
     type Item = io::Result<Connection>;
 
@@ -197,7 +166,7 @@ mod tests {
     #[tokio::test]
     async fn connections_beyond_a_senders_share_go_to_the_crowd() {
         let trust = Trust::new(&Key::random().unwrap(), Security::Required).unwrap();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = Listener::bind("127.0.0.1:0").await.unwrap();
         let mut incoming = Incoming::new(listener, trust).unwrap();
         let mut crowd = incoming.crowd();
         let place = incoming.local.as_ref().unwrap().place.clone();

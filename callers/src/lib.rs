@@ -16,6 +16,7 @@
 //! - `key`, `tls`: a program's key, and encrypted connections by which both ends prove theirs.
 //! - `trust`: the members that this program knows.
 //! - `socket`: a connection of any kind.
+//! - `listener`: the port of a server, and its socket in the file system.
 //! - `incoming`, `connection`: the connections that a server accepts, and what each one proves.
 //! - `intake`: how much of each caller's input it reads before it turns to others.
 //! - `door`: which callers a service answers.
@@ -30,6 +31,7 @@ mod incoming;
 mod intake;
 mod key;
 mod limit;
+mod listener;
 mod place;
 mod socket;
 mod tls;
@@ -43,6 +45,7 @@ pub use door::{Door, Security, caller_of};
 pub use incoming::Incoming;
 pub use key::{Key, hash, secret};
 pub use limit::Fair;
+pub use listener::Listener;
 pub use socket::{Connector, Socket};
 pub use trust::{Proof, Server, Trust};
 pub use turns::{PLACE_COUNT_MAX, Turn, Turns};

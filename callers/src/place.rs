@@ -59,7 +59,7 @@ pub(crate) fn to_listen(address: SocketAddr) -> io::Result<PathBuf> {
 }
 
 /// Returns whether an address belongs to this machine.
-fn is_own(ip: IpAddr) -> bool {
+pub(crate) fn is_own(ip: IpAddr) -> bool {
     let has = |it: InterfaceAddress| {
         let own = it.address.and_then(|own| {
             let v4 = own.as_sockaddr_in().map(|own| IpAddr::V4(own.ip()));
@@ -70,13 +70,10 @@ fn is_own(ip: IpAddr) -> bool {
     ip.is_loopback() || getifaddrs().is_ok_and(|mut all| all.any(has))
 }
 
-/// Returns the places at which a server with this address may have its socket. There are none for
-/// servers on other machines. `has_key`: this program has a key that proves more than that it is a program of
-/// some user, so only a server of the same user is asked this way.
+/// Returns the places at which a server with this address of [this machine](is_own) may have its socket.
+/// `has_key`: this program has a key that proves more than that it is a program of some user, so only a server of
+/// the same user is asked this way.
 pub(crate) fn to_connect(address: SocketAddr, has_key: bool) -> Vec<PathBuf> {
-    if !is_own(address.ip()) {
-        return Vec::new();
-    }
     let any = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
     let ips = [address.ip()].into_iter().chain(any);
     let names: Vec<String> = ips.flat_map(|ip| name(SocketAddr::new(ip, address.port()))).collect();
@@ -97,12 +94,14 @@ mod tests {
     #[test]
     fn only_addresses_of_this_machine_have_places() {
         // Addresses for documentation, which no machine has (RFC 5737 and 3849).
-        for other in ["192.0.2.1:7100", "[2001:db8::1]:7100"] {
-            assert!(to_connect(other.parse().unwrap(), false).is_empty(), "{other}");
+        for other in ["192.0.2.1", "2001:db8::1"] {
+            assert!(!is_own(other.parse().unwrap()), "{other}");
         }
         to_listen("127.0.0.1:1".parse().unwrap()).unwrap();
         for own in ["127.0.0.1:7100", "[::1]:7100"] {
-            let places = to_connect(own.parse().unwrap(), false);
+            let address: SocketAddr = own.parse().unwrap();
+            assert!(is_own(address.ip()));
+            let places = to_connect(address, false);
             assert!(places[0].to_str().unwrap().ends_with(&format!("-{own}")), "{places:?}");
         }
     }

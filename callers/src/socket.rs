@@ -75,14 +75,10 @@ impl Connector {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let addresses: Vec<SocketAddr> =
             lookup_host((host, to.port_u16().unwrap_or(80))).await?.collect();
-        let has_key = self.trust.as_ref().is_some_and(|trust| trust.needs_proof());
-        for place in addresses.iter().flat_map(|&address| place::to_connect(address, has_key)) {
-            match UnixStream::connect(&place).await {
-                Ok(stream) => return Ok(Socket::Local(stream)),
-                // Nobody serves there, or no longer, or not for this user.
-                Err(error) if NOT_THERE.contains(&error.kind()) => {}
-                Err(error) => return Err(error),
-            }
+        let own: Vec<SocketAddr> =
+            addresses.iter().copied().filter(|address| place::is_own(address.ip())).collect();
+        if let Some(socket) = self.by_file_system(&own).await? {
+            return Ok(socket);
         }
         let open = async || {
             let stream = TcpStream::connect(addresses.as_slice()).await?;
@@ -90,6 +86,10 @@ impl Connector {
             io::Result::Ok(stream)
         };
         let stream = open().await?;
+        // The server may have started between the two attempts.
+        if let Some(socket) = self.by_file_system(&own).await? {
+            return Ok(socket);
+        }
         let Some(trust) = &self.trust else { return Ok(Socket::Tcp(stream)) };
         match trust.greet(stream, &self.server).await {
             Ok(stream) => Ok(Socket::Tls(Box::new(stream))),
@@ -97,6 +97,20 @@ impl Connector {
             // The first released version does not know TLS.
             Err(_) => open().await.map(Socket::Tcp),
         }
+    }
+
+    /// Connects to the socket of a server with one of these addresses of this machine; `None`: it has none.
+    async fn by_file_system(&self, addresses: &[SocketAddr]) -> io::Result<Option<Socket>> {
+        let has_key = self.trust.as_ref().is_some_and(|trust| trust.needs_proof());
+        for place in addresses.iter().flat_map(|&address| place::to_connect(address, has_key)) {
+            match UnixStream::connect(&place).await {
+                Ok(stream) => return Ok(Some(Socket::Local(stream))),
+                // Nobody serves there, or no longer, or not for this user.
+                Err(error) if NOT_THERE.contains(&error.kind()) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use callers::{Incoming, Key, Security, Trust};
+use callers::{Incoming, Key, Listener, Security, Trust};
 use cell::borglet::MachineCapacity;
 use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE};
 use cell::live::Op;
@@ -16,7 +16,6 @@ use proto::limits::MESSAGE_BYTES_MAX;
 use proto::link::{batches, read_from_master};
 use proto::wire;
 use proto::wire::borglet_server::{Borglet, BorgletServer};
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
@@ -93,8 +92,8 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let names: Vec<String> = (0..count).map(|number| format!("{prefix}-{number}")).collect();
     let service = Service::new(Fleet::new(names.clone(), capacity, runtime_ms, 0));
     let listener =
-        TcpListener::bind(listen).await.with_context(|| format!("cannot listen at {listen}"))?;
-    let address = listener.local_addr()?;
+        Listener::bind(listen).await.with_context(|| format!("cannot listen at {listen}"))?;
+    let address = listener.address()?;
     let address_of = |number: usize| match first {
         Some(first) => {
             let ip = first.to_bits().saturating_add(u32::try_from(number).unwrap_or(u32::MAX));

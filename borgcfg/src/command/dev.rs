@@ -394,11 +394,9 @@ impl Local {
     async fn wait(&self, count: Option<usize>) -> Result<(), Failure> {
         let (timeout, unreachable_max) = (Duration::from_secs(5), UNREACHABLE_MAX);
         let config = Config { timeout, unreachable_max, ..Config::patient(&self.masters) };
+        let mut client = Client::new(config);
         let give_up = Instant::now() + UP_MAX;
         loop {
-            // A master opens its port just before its socket in the file system. A connection from that moment
-            // proves nothing and is refused for good, so each round connects anew.
-            let mut client = Client::new(config.clone());
             let machines = node::machines(&mut client).await;
             let up = machines.iter().flatten().filter(|it| it.health == Health::Up).count();
             let count = count.or_else(|| Some(machines.as_ref().ok()?.len()));

@@ -171,9 +171,8 @@ async fn tell_members(
 
 #[cfg(test)]
 mod tests {
-    use callers::{Incoming, Key, Security};
+    use callers::{Incoming, Key, Listener, Security};
     use proto::wire::borglet_server::{Borglet, BorgletServer};
-    use tokio::net::TcpListener;
     use tonic::{Request, Response, Status, Streaming};
 
     use super::*;
@@ -204,8 +203,8 @@ mod tests {
     #[tokio::test]
     async fn what_waited_for_a_connection_is_not_sent() {
         let trust = Trust::new(&Key::random().unwrap(), Security::Warn).unwrap();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
+        let listener = Listener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.address().unwrap().to_string();
         let incoming = Incoming::new(listener, Arc::clone(&trust)).unwrap();
         let (to_test, mut linked) = mpsc::unbounded_channel();
         let service = BorgletServer::new(Silent(to_test));
