@@ -28,7 +28,7 @@ trace() {
     done | head -c -1
 }
 
-# Puts the first inputs of the target $1 into the folder $2. `messages` finds its own.
+# Puts the first inputs of the target $1 into the folder $2. `messages` and `frames` find their own.
 begin() {
     local t0=traces/data/google-2011-t0 hours=traces/data/google-2011-4h small=cases/released/bf1e54f/inputs
     case $1 in

@@ -18,7 +18,7 @@
 //! - `socket`: a connection of any kind.
 //! - `listener`: the port of a server, and its socket in the file system.
 //! - `incoming`, `connection`: the connections that a server accepts, and what each one proves.
-//! - `intake`: how much of each caller's input it reads before it turns to others.
+//! - `intake`, `frames`: how much of each caller's input it reads before it turns to others.
 //! - `door`: which callers a service answers.
 //! - `limit`, `turns`: how many calls of each user it takes in, and when it works on them.
 //! - `audit`: the log of who did what.
@@ -27,6 +27,7 @@ mod account;
 mod audit;
 mod connection;
 mod door;
+mod frames;
 mod incoming;
 mod intake;
 mod key;
