@@ -289,13 +289,12 @@ impl Task {
         }
     }
 
-    /// Passes messages to the streams. If a stream's queue is full its messages are dropped; the
-    /// shard sends them again later.
+    /// Passes messages to the streams.
     fn flush(&mut self) {
         for (address, messages) in std::mem::take(&mut self.out) {
             let Some(stream) = self.streams.get(&address) else { continue };
             for messages in batches(messages) {
-                let _ = stream.queue.try_send(wire::FromMaster { messages });
+                stream.send(wire::FromMaster { messages });
             }
         }
     }

@@ -1,7 +1,7 @@
 //! The stream to one address: connects, carries a shard's messages in both directions, and connects again.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use callers::{Connector, Server, Trust};
@@ -12,8 +12,8 @@ use proto::wire::borglet_client::BorgletClient;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Code;
 use tonic::transport::Channel;
+use tonic::{Code, Streaming};
 
 use super::ToShard;
 
@@ -28,6 +28,11 @@ const CONNECT_MAX: Duration = Duration::from_secs(1);
 const CONNECT_COUNT_MAX: usize = 512;
 const BACK_OFF_FIRST: Duration = Duration::from_millis(50);
 const BACK_OFF_MAX: Duration = Duration::from_secs(2);
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// The way into the current connection; `None` while there is none.
+type Queue = Mutex<Option<mpsc::Sender<wire::FromMaster>>>;
 
 /// Places for making connections: for first attempts, and for others.
 #[derive(Debug)]
@@ -48,8 +53,18 @@ impl Default for Places {
 pub(super) struct Stream {
     /// Machines whose borglets may answer.
     pub machines: Arc<BTreeSet<String>>,
-    pub queue: mpsc::Sender<wire::FromMaster>,
+    queue: Arc<Queue>,
     task: JoinHandle<()>,
+}
+
+impl Stream {
+    /// Sends a batch, or drops it if there is no connection or its queue is full. The shard sends anew what the borglet
+    /// needs.
+    pub(super) fn send(&self, batch: wire::FromMaster) {
+        if let Some(queue) = &*lock(&self.queue) {
+            let _ = queue.try_send(batch);
+        }
+    }
 }
 
 impl Drop for Stream {
@@ -67,30 +82,28 @@ pub(super) struct At {
     pub places: Arc<Places>,
 }
 
+fn lock(queue: &Queue) -> MutexGuard<'_, Option<mpsc::Sender<wire::FromMaster>>> {
+    queue.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 pub(super) fn open(at: At, shard: mpsc::UnboundedSender<ToShard>) -> Stream {
-    let (queue, messages) = mpsc::channel(QUEUE_COUNT_MAX);
-    let machines = Arc::clone(&at.machines);
-    let task = tokio::spawn(keep(at, messages, shard));
+    let (machines, queue) = (Arc::clone(&at.machines), Arc::default());
+    let task = tokio::spawn(keep(at, Arc::clone(&queue), shard));
     Stream { machines, queue, task }
 }
 
 /// Keeps a stream to an address open, and reports to the shard whenever it breaks.
-async fn keep(
-    at: At,
-    mut messages: mpsc::Receiver<wire::FromMaster>,
-    shard: mpsc::UnboundedSender<ToShard>,
-) {
+async fn keep(at: At, queue: Arc<Queue>, shard: mpsc::UnboundedSender<ToShard>) {
     let mut back_off = BACK_OFF_FIRST;
     loop {
         let places = if back_off == BACK_OFF_FIRST { &at.places.first } else { &at.places.again };
         let Ok(place) = places.acquire().await else { return };
-        match stream(&at, place, &mut messages, &shard).await {
+        match stream(&at, place, &queue, &shard).await {
             Ok(true) => back_off = BACK_OFF_FIRST,
             Ok(false) => {}
             Err(error) => tracing::debug!(address = at.address, %error, "cannot reach borglet"),
         }
-        // Waiting messages were meant for the broken stream.
-        while messages.try_recv().is_ok() {}
+        *lock(&queue) = None;
         if shard.send(ToShard::Broken { address: at.address.clone() }).is_err() {
             return;
         }
@@ -103,9 +116,9 @@ async fn keep(
 async fn stream(
     At { address, machines, trust, places: _ }: &At,
     place: SemaphorePermit<'_>,
-    messages: &mut mpsc::Receiver<wire::FromMaster>,
+    queue: &Queue,
     shard: &mpsc::UnboundedSender<ToShard>,
-) -> Result<bool, Box<dyn std::error::Error + Send + Sync>> {
+) -> Result<bool, Error> {
     let connector = Connector::new(Arc::clone(trust)).to(Server::Machines(Arc::clone(machines)));
     let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{address}"))?
         .connect_timeout(CONNECT_MAX)
@@ -116,48 +129,53 @@ async fn stream(
         .max_decoding_message_size(proto::limits::MESSAGE_BYTES_MAX)
         .max_encoding_message_size(proto::limits::MESSAGE_BYTES_MAX);
     let mut members = trust.for_machines();
-    let (sender, receiver) = mpsc::channel(4);
+    let (sender, receiver) = mpsc::channel(QUEUE_COUNT_MAX);
     // Both calls travel together. Nothing is sent on the stream before the borglet knows the members.
     let mut linking = client.clone();
     let link = async { Ok(linking.link(ReceiverStream::new(receiver)).await?.into_inner()) };
-    let ((), mut heard) = tokio::try_join!(tell_members(&mut members, &mut client), link)?;
+    let ((), heard) = tokio::try_join!(tell_members(&mut members, &mut client), link)?;
     drop(place);
-    // Messages from before this stream are old: the shard sends anew what the borglet needs now. A new leader would
-    // otherwise send each machine all the polls that came due while it waited for its connection.
-    while messages.try_recv().is_ok() {}
+    *lock(queue) = Some(sender);
+    // All that the shard has sent until now was dropped.
     shard.send(ToShard::Broken { address: address.to_owned() })?;
+    let tell_changes = async {
+        loop {
+            members.changed().await?;
+            tell_members(&mut members, &mut client).await?;
+        }
+    };
+    tokio::select! {
+        has_heard = hear(heard, address, shard) => has_heard,
+        error = tell_changes => error,
+    }
+}
+
+/// Passes what a borglet says to the shard, until the stream ends. Returns whether it said anything.
+async fn hear(
+    mut heard: Streaming<wire::FromBorglet>,
+    address: &str,
+    shard: &mpsc::UnboundedSender<ToShard>,
+) -> Result<bool, Error> {
     let mut has_heard = false;
-    loop {
-        tokio::select! {
-            batch = messages.recv() => match batch {
-                Some(batch) => sender.send(batch).await?,
-                None => return Ok(has_heard),
-            },
-            changed = members.changed() => {
-                changed?;
-                tell_members(&mut members, &mut client).await?;
-            }
-            batch = heard.message() => {
-                let Some(batch) = batch? else { return Ok(has_heard) };
-                has_heard = true;
-                let mut said = Vec::with_capacity(batch.messages.len());
-                for message in read_from_borglet(batch)? {
-                    match message {
-                        Ok(message) => said.push(message),
-                        Err(error) => tracing::warn!(address, %error, "malformed borglet message"),
-                    }
-                }
-                shard.send(ToShard::Said { address: address.to_owned(), messages: said })?;
+    while let Some(batch) = heard.message().await? {
+        has_heard = true;
+        let mut said = Vec::with_capacity(batch.messages.len());
+        for message in read_from_borglet(batch)? {
+            match message {
+                Ok(message) => said.push(message),
+                Err(error) => tracing::warn!(address, %error, "malformed borglet message"),
             }
         }
+        shard.send(ToShard::Said { address: address.to_owned(), messages: said })?;
     }
+    Ok(has_heard)
 }
 
 /// Tells a borglet who may command it and who may enter its tasks.
 async fn tell_members(
     members: &mut watch::Receiver<Arc<Roster>>,
     client: &mut BorgletClient<Channel>,
-) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+) -> Result<(), Error> {
     let roster = Arc::clone(&members.borrow_and_update());
     if roster.keys.is_empty() {
         return Ok(());
@@ -173,7 +191,7 @@ async fn tell_members(
 mod tests {
     use callers::{Incoming, Key, Listener, Security};
     use proto::wire::borglet_server::{Borglet, BorgletServer};
-    use tonic::{Request, Response, Status, Streaming};
+    use tonic::{Request, Response, Status};
 
     use super::*;
 
@@ -218,9 +236,9 @@ mod tests {
         let at = At { address, machines: Arc::default(), trust, places: Arc::default() };
         let stream = open(at, shard);
         // This runtime has one thread, so the stream has not begun to connect.
-        stream.queue.try_send(batch("old")).unwrap();
+        stream.send(batch("old"));
         assert!(matches!(told.recv().await, Some(ToShard::Broken { .. })));
-        stream.queue.try_send(batch("new")).unwrap();
+        stream.send(batch("new"));
         let first = linked.recv().await.unwrap().message().await.unwrap();
         assert_eq!(first, Some(batch("new")));
     }
