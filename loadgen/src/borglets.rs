@@ -12,13 +12,11 @@ use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE};
 use cell::live::Op;
 use cell::spec::MachineSpec;
 use client::{Client, Config, Session};
+use futures_util::{Stream, TryStreamExt as _, future, stream};
 use proto::limits::MESSAGE_BYTES_MAX;
 use proto::link::{batches, read_from_master};
 use proto::wire;
 use proto::wire::borglet_server::{Borglet, BorgletServer};
-use tokio::sync::mpsc;
-use tokio_stream::Stream;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::fleet::Fleet;
@@ -210,28 +208,12 @@ impl Borglet for Service {
         &self,
         request: Request<Streaming<wire::FromMaster>>,
     ) -> Result<Response<Self::LinkStream>, Status> {
-        let mut batches = request.into_inner();
-        let (sender, receiver) = mpsc::channel(64);
         let service = self.clone();
-        tokio::spawn(async move {
-            loop {
-                let replies = match batches.message().await {
-                    Ok(Some(batch)) => service.answer(batch),
-                    Ok(None) => return,
-                    Err(status) => Err(status),
-                };
-                let replies = match replies {
-                    Ok(replies) => replies,
-                    Err(status) => return drop(sender.send(Err(status)).await),
-                };
-                for reply in replies {
-                    if sender.send(Ok(reply)).await.is_err() {
-                        return;
-                    }
-                }
-            }
+        let replies = request.into_inner().and_then(move |batch| {
+            let replies = service.answer(batch);
+            future::ready(replies.map(|replies| stream::iter(replies.into_iter().map(Ok))))
         });
-        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+        Ok(Response::new(Box::pin(replies.try_flatten())))
     }
 
     async fn know(&self, _: Request<wire::Roster>) -> Result<Response<wire::KnowReply>, Status> {
