@@ -17,6 +17,9 @@ const EVERY_MS: u64 = 500;
 /// Maximum number of tasks evicted in one round, whatever the rate allows.
 const EVICTION_COUNT_MAX: usize = 2_000;
 
+/// Number of machines that a new leader connects to in about a second, by `scripts/measure-reconnect.sh`.
+const CONNECTED_PER_SECOND: u64 = 1_000;
+
 /// Time at which this leader last heard each machine.
 #[derive(Debug)]
 pub(crate) struct Contacts {
@@ -26,9 +29,11 @@ pub(crate) struct Contacts {
 }
 
 impl Contacts {
-    /// Creates the contacts of a new leader, which gives every machine the full time to be heard.
+    /// Creates the contacts of a new leader, which gives every machine the full time to be heard. That time begins
+    /// when the leader can have connected to all: the last ones of a large cell are silent only because it has not.
     pub(crate) fn new(now: Timestamp, machine_count: usize) -> Self {
-        Self { heard_at: vec![now; machine_count], is_heard: vec![false; machine_count] }
+        let connected = now.plus_ms(machine_count as u64 / CONNECTED_PER_SECOND * 1_000);
+        Self { heard_at: vec![connected; machine_count], is_heard: vec![false; machine_count] }
     }
 
     pub(crate) fn grow(&mut self, now: Timestamp, machine_count: usize) {
@@ -38,8 +43,8 @@ impl Contacts {
 
     pub(crate) fn heard(&mut self, machine: MachineId, now: Timestamp) {
         if let Some(at) = self.heard_at.get_mut(machine.index()) {
-            *at = (*at).max(now);
-            self.is_heard[machine.index()] = true;
+            let was_heard = std::mem::replace(&mut self.is_heard[machine.index()], true);
+            *at = if was_heard { (*at).max(now) } else { now };
         }
     }
 }

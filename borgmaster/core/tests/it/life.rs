@@ -106,6 +106,22 @@ fn nothing_is_given_up_when_half_of_the_machines_vanish_one_after_the_other() {
 }
 
 #[test]
+fn a_new_leader_of_a_large_cell_has_time_to_connect() {
+    let mut local = Local::new(3_000, Settings::default());
+    let down_count = |local: &Local| local.master.core.state().machine_counts().1;
+    local.machines.cut_off[..2].fill(true);
+    local.another_leads(2, 0);
+    local.run_ms(1_000);
+    local.machines.cut_off[2] = true;
+    local.run_ms(11_000);
+    assert_eq!(down_count(&local), 1, "a machine that was heard has the usual time");
+    local.machines.cut_off[0] = false;
+    local.run_ms(3_000);
+    assert_eq!(down_count(&local), 2);
+    assert!(local.master.core.state().machine_at(cell::MachineId(1)).is_down());
+}
+
+#[test]
 fn a_leader_whose_clock_was_wrong_stops_nothing() {
     let hour = 3_600_000;
     let mut local = Local::new(3, Settings::default());
