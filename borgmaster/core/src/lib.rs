@@ -249,8 +249,8 @@ impl Default for Config {
 struct Leader {
     term: u64,
     clock: Clock,
-    /// Clients that wait for the answer to a proposed request, by its session and sequence number.
-    asked: BTreeMap<(u64, u64), Vec<Token>>,
+    /// Clients that wait for the answer to a proposed request, by its name.
+    asked: BTreeMap<request::Name, Vec<Token>>,
     contacts: Contacts,
     estimates: Estimates,
     autoscale: Autoscale,
@@ -436,7 +436,7 @@ impl Core {
             stats::count_entry(&mut leader.stats, index, &entry, &applied);
             for (request, outcome) in &applied.answers {
                 let Some(request) = request else { continue };
-                let tokens = leader.asked.remove(&(request.session, request.sequence));
+                let tokens = leader.asked.remove(&request::name(request));
                 for token in tokens.unwrap_or_default() {
                     out.push(Output::Answer { token, outcome: outcome.clone() });
                 }

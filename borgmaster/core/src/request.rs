@@ -23,6 +23,14 @@ pub fn check_settings(settings: &Settings) -> Result<(), SpecError> {
     Err(SpecError::new("settings.policy", problem))
 }
 
+/// Session, sequence number and user of a request. The numbers alone would not do: another user can guess them, and
+/// would get the answer.
+pub(crate) type Name = (u64, u64, String);
+
+pub(crate) fn name(request: &Request) -> Name {
+    (request.session, request.sequence, request.user.clone())
+}
+
 impl Core {
     pub(crate) fn ask(
         &mut self,
@@ -73,7 +81,7 @@ impl Core {
         if op == Op::OpenSession {
             request.sequence = mix(self.config.seed ^ mix(leader.term ^ mix(token.0)));
         }
-        let tokens = leader.asked.entry((request.session, request.sequence)).or_default();
+        let tokens = leader.asked.entry(name(&request)).or_default();
         tokens.push(token);
         // A retry of a request that is under way waits for the same answer.
         if tokens.len() == 1 {
