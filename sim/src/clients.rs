@@ -56,20 +56,16 @@ pub(crate) enum Next {
 impl Client {
     pub(crate) fn new(
         number: u32,
-        is_optimizer: bool,
+        user: &'static str,
+        think_ms_max: u64,
         random: ChaCha8Rng,
         script: Vec<Op>,
         again: Vec<Op>,
     ) -> Self {
-        let user = match number {
-            0 => tasks::USERS[0],
-            _ if is_optimizer => tasks::USERS[0],
-            _ => tasks::USERS[1 + number as usize % 2],
-        };
         Self {
             number,
             user,
-            think_ms_max: if is_optimizer { 1_000 } else { 6_000 },
+            think_ms_max,
             session: None,
             sequence: 0,
             current: None,

@@ -12,8 +12,8 @@
 //! converge.
 //!
 //! - `world`: carries out all events in the order of their time. Its modules are `links` (machines
-//!   and the network), `asking` (clients), `optimizing`, `fault`, `restoring`, `end` (healing and convergence),
-//!   and `met` (the effects of crashes, and crashes that wait for a rare operation).
+//!   and the network), `asking` (clients), `optimizing`, `trespassing`, `fault`, `restoring`, `end` (healing and
+//!   convergence), and `met` (the effects of crashes, and crashes that wait for a rare operation).
 //! - `masters`, `machines`, `clients`, `network`: the parts of the cell, each with its own faults.
 //! - `behaviour`, `tasks`: what simulated tasks do, and which jobs clients submit.
 //! - `members`: how clients change who belongs to the cell.
@@ -61,6 +61,7 @@ enum Stream {
     Faults,
     Clients,
     Restores,
+    Trespasses,
 }
 
 fn stream(seed: u64, purpose: Stream) -> rand_chacha::ChaCha8Rng {

@@ -30,23 +30,7 @@ impl Machines {
 
     /// Returns the operation that adds the machines to the cell.
     pub(crate) fn addition(&self) -> Op {
-        let count = u32::try_from(self.borglets.len()).expect("few");
-        let machine = |i: u32| {
-            let spec = MachineSpec {
-                name: name(i),
-                count: None,
-                cpu: MilliCpu(4_000),
-                ram: Bytes(4_096),
-                disk: None,
-                gpus: 0,
-                attributes: [(FORMAT_ATTRIBUTE.to_owned(), Scalar(FORMAT.to_string()))].into(),
-                rack: Some(format!("rack-{}", i % 3)),
-                power: None,
-                packages: std::collections::BTreeSet::new(),
-            };
-            (spec, format!("{}:1", name(i)))
-        };
-        Op::AddMachines { machines: (0..count).map(machine).collect() }
+        addition(0..u32::try_from(self.borglets.len()).expect("few"))
     }
 
     /// Delivers a message to a machine, and returns its borglet's actions.
@@ -99,4 +83,24 @@ impl Machines {
 
 pub(crate) fn name(machine: u32) -> String {
     format!("m{machine}")
+}
+
+/// Returns the operation that adds the machines with these numbers to the cell.
+pub(crate) fn addition(numbers: std::ops::Range<u32>) -> Op {
+    let machine = |i: u32| {
+        let spec = MachineSpec {
+            name: name(i),
+            count: None,
+            cpu: MilliCpu(4_000),
+            ram: Bytes(4_096),
+            disk: None,
+            gpus: 0,
+            attributes: [(FORMAT_ATTRIBUTE.to_owned(), Scalar(FORMAT.to_string()))].into(),
+            rack: Some(format!("rack-{}", i % 3)),
+            power: None,
+            packages: std::collections::BTreeSet::new(),
+        };
+        (spec, format!("{}:1", name(i)))
+    };
+    Op::AddMachines { machines: numbers.map(machine).collect() }
 }

@@ -102,6 +102,7 @@ fn main() -> ExitCode {
             "placed": total.placed_count,
             "restored": total.restored_count,
             "busy": total.busy_count,
+            "forbidden": total.forbidden_count,
             "digest": format!("{:016x}", total.digest),
         });
         println!("{value:#}");
@@ -146,6 +147,7 @@ fn add(total: &mut Summary, one: &Summary) {
     total.placed_count += one.placed_count;
     total.restored_count += one.restored_count;
     total.busy_count += one.busy_count;
+    total.forbidden_count += one.forbidden_count;
     for (fault, count) in &one.faults {
         *total.faults.entry(*fault).or_default() += count;
     }
@@ -159,7 +161,7 @@ fn report(seeds: &[u64], total: &Summary, coverage: &Coverage, fewest: (u64, u64
     println!(
         "{} seeds, {} h of virtual time: {} client operations and {} reads (at least {} \
          operations per seed), {} log entries, {} changes of leader (at least {} per seed), {} \
-         placements, {} restores, {} requests refused by busy replicas",
+         placements, {} restores, {} requests refused by busy replicas, {} for lack of a right",
         seeds.len(),
         total.virtual_ms / 3_600_000,
         total.acknowledged_count,
@@ -170,7 +172,8 @@ fn report(seeds: &[u64], total: &Summary, coverage: &Coverage, fewest: (u64, u64
         fewest.1,
         total.placed_count,
         total.restored_count,
-        total.busy_count
+        total.busy_count,
+        total.forbidden_count
     );
     println!("digest of all traces: {:016x}", total.digest);
     println!("\nfaults by number of occurrences:");

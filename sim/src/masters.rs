@@ -132,7 +132,7 @@ pub struct Mutations {
 impl Mutations {
     /// The names of all known bugs.
     #[cfg(debug_assertions)]
-    pub const NAMES: [&'static str; 8] = [
+    pub const NAMES: [&'static str; 12] = [
         "ignore-fsync",
         "skip-term-check",
         "apply-twice",
@@ -141,6 +141,10 @@ impl Mutations {
         "forget-disruption",
         "restore-numbers",
         "keep-invitations",
+        "ignore-expiry",
+        "forget-revocation",
+        "skip-owner-check",
+        "share-sessions",
     ];
 
     /// Returns the bug of this name; `None` if the name is unknown.
@@ -159,6 +163,10 @@ impl Mutations {
             "forget-disruption" => mutations.state.insert(cell::live::Mutation::ForgetDisruption),
             "restore-numbers" => mutations.state.insert(cell::live::Mutation::RestoreNumbers),
             "keep-invitations" => mutations.state.insert(cell::live::Mutation::KeepInvitations),
+            "ignore-expiry" => mutations.state.insert(cell::live::Mutation::IgnoreExpiry),
+            "forget-revocation" => mutations.state.insert(cell::live::Mutation::ForgetRevocation),
+            "skip-owner-check" => mutations.state.insert(cell::live::Mutation::SkipOwnerCheck),
+            "share-sessions" => mutations.state.insert(cell::live::Mutation::ShareSessions),
             _ => return None,
         };
         Some(mutations)

@@ -4,7 +4,8 @@ use cell::live::{Member, MemberChange};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-fn text(kind: &str, number: u32) -> String {
+/// Returns a text of the length of keys and secrets.
+pub(crate) fn text(kind: &str, number: u32) -> String {
     format!("{kind:-<42}{number}")
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use borgmaster_core::decode;
 use borgmaster_replica::EntryKind;
 use borgmaster_replica::replica::Replica;
-use cell::live::{Applied, Entry, Event, Rejected, State, What};
+use cell::live::{Applied, Entry, Event, Op, Rejected, State, What};
 
 use crate::coverage::op_name;
 use crate::history::History;
@@ -24,6 +24,12 @@ pub(crate) struct Oracle {
     pub ops: BTreeMap<&'static str, u64>,
     /// Number of restores of the cell.
     pub restored_count: u64,
+    /// Number of requests in the log that were refused for lack of a right.
+    pub forbidden_count: u64,
+    /// The latest operation of each kind, except for the opening of sessions.
+    pub latest_ops: BTreeMap<&'static str, Op>,
+    /// Number from which sessions belong to their users, once the cell has the rules for that.
+    pub first_owned_session: Option<u64>,
 }
 
 impl Oracle {
@@ -38,6 +44,9 @@ impl Oracle {
             history: History::default(),
             ops: BTreeMap::new(),
             restored_count: 0,
+            forbidden_count: 0,
+            latest_ops: BTreeMap::new(),
+            first_owned_session: None,
         }
     }
 
@@ -98,6 +107,7 @@ impl Oracle {
         };
         for (request, outcome) in &applied.answers {
             let Some(request) = request else { continue };
+            self.forbidden_count += u64::from(matches!(outcome, Err(Rejected::Forbidden { .. })));
             // Requests for a session are left out, because each attempt opens another one; so are
             // requests that came too late to be carried out.
             let is_late = matches!(
@@ -111,6 +121,12 @@ impl Oracle {
         }
         for command in entry.into_iter().flat_map(|entry| &entry.commands) {
             *self.ops.entry(op_name(&command.op)).or_default() += 1;
+            if command.op != Op::OpenSession {
+                self.latest_ops.insert(op_name(&command.op), command.op.clone());
+            }
+        }
+        if self.state.rules() >= 2 {
+            self.first_owned_session.get_or_insert(self.state.next_numbers().1);
         }
         let is_restored = |event: &&Event| matches!(event.what, What::Restored { .. });
         self.restored_count += applied.events.iter().filter(is_restored).count() as u64;

@@ -17,8 +17,7 @@ use crate::masters::EPOCH_MS;
 /// All users. The first is the administrator.
 pub(crate) const USERS: [&str; 3] = ["root", "ann", "bob"];
 
-/// Returns the job names of one client. No other client uses them, so the client knows what became
-/// of its jobs.
+/// Returns the job names of one client. Of the others, only the trespasser uses them.
 pub(crate) fn names(client: u32) -> Vec<String> {
     let kinds = ["batch", "service", "batch", "free", "in"];
     kinds.iter().enumerate().map(|(i, kind)| format!("{kind}-{client}-{i}")).collect()

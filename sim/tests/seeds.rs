@@ -75,6 +75,10 @@ fn each_known_bug_is_found_by_the_check_that_is_meant_for_it() {
         ("forget-disruption", "limits on disruption hold"),
         ("restore-numbers", "a restored cell is the saved one"),
         ("keep-invitations", "nobody belongs who was not let in"),
+        ("ignore-expiry", "came in at"),
+        ("forget-revocation", "may not ask for this `add machines`"),
+        ("skip-owner-check", "nothing is done without the right to it"),
+        ("share-sessions", "used session"),
     ];
     assert_eq!(checks.map(|(name, _)| name), sim::Mutations::NAMES);
     for (name, words) in checks {

@@ -114,6 +114,14 @@ pub enum Mutation {
     RestoreNumbers,
     /// Lets members use an invitation any number of times.
     KeepInvitations,
+    /// Takes invitations whose time is over.
+    IgnoreExpiry,
+    /// Lets a machine add itself after its key was revoked.
+    ForgetRevocation,
+    /// Lets every user change every job.
+    SkipOwnerCheck,
+    /// Lets every user send requests in every session.
+    ShareSessions,
 }
 
 /// Number of failures of a task of a new version after which the update stops. Our choice: one or two

@@ -14,6 +14,7 @@ pub mod preemption;
 pub mod quota;
 pub mod replay;
 pub mod restore;
+pub mod rights;
 pub mod rollout;
 pub mod sound;
 
@@ -74,6 +75,7 @@ pub fn all(mutations: &Mutations) -> Vec<Box<dyn Invariant>> {
         Box::new(incarnation::OnePlacement::default()),
         Box::new(life::NoTaskLost::default()),
         Box::new(belonging::Belonging::default()),
+        Box::new(rights::Rights::default()),
         Box::new(restore::Restore::default()),
         Box::new(replay::Replay::new(mutations.clone())),
     ]

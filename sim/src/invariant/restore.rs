@@ -79,6 +79,7 @@ impl Invariant for Restore {
                 || matches!(
                     outcome,
                     Err(Rejected::Answered(_)
+                        | Rejected::Forbidden { .. }
                         | Rejected::NoSession(_)
                         | Rejected::TooManyAnswers(_))
                 );

@@ -21,6 +21,9 @@ impl World {
                     self.push(wait, Event::Client { client, what: ToClient::Think });
                     return Ok(());
                 }
+                if client == trespassing::CLIENT {
+                    self.trespass();
+                }
                 let floor = self.oracle.history.floor();
                 let count = u32::try_from(self.machines.borglets.len()).expect("few");
                 self.clients[number].next(floor, count);
@@ -102,8 +105,9 @@ impl World {
         state.attempt += 1;
         let Some(current) = state.current.clone() else { return Ok(()) };
         let (attempt, id) = (state.attempt, state.master);
-        if let Ask::Mutate(_, op) = &current.ask {
+        if let Ask::Mutate(request, op) = &current.ask {
             self.meet_restore(op)?;
+            self.intrude(id, request);
         }
         let row = match current.ask {
             Ask::Mutate(..) => "rpc mutate",

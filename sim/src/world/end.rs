@@ -24,6 +24,8 @@ impl World {
         self.restores.waiting = None;
         // A restored cell has to converge too.
         let mut ops = self.restores.operations().unwrap_or_default();
+        // A late request of the trespasser must not drain a machine again.
+        ops.push(trespassing::grant(BTreeSet::new()));
         ops.push(self.machines.addition());
         ops.extend(names.map(|i| Op::Repair { machine: machines::name(i) }));
         self.clients[0].set_script(ops);

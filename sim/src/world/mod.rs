@@ -7,6 +7,7 @@ mod links;
 mod met;
 mod optimizing;
 mod restoring;
+mod trespassing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -92,6 +93,8 @@ pub struct Summary {
     pub restored_count: u64,
     /// Number of requests that replicas refused because there were too many.
     pub busy_count: u64,
+    /// Number of requests in the log that were refused for lack of a right.
+    pub forbidden_count: u64,
     /// The coverage matrix.
     pub coverage: Coverage,
     /// The trace as text, if requested.
@@ -206,6 +209,7 @@ struct World {
     oracle: Oracle,
     random: ChaCha8Rng,
     disk_random: ChaCha8Rng,
+    trespass_random: ChaCha8Rng,
     /// Requests without an answer: the replica that was asked, the client, and its attempt.
     asked: BTreeMap<Token, (u64, u32, u64)>,
     next_token: u64,
@@ -241,6 +245,7 @@ pub fn run(options: &Options) -> Result<Summary, Failure> {
             summary.entry_count = world.oracle.state.index();
             summary.placed_count = world.oracle.state.next_numbers().0 - 1;
             summary.restored_count = world.oracle.restored_count;
+            summary.forbidden_count = world.oracle.forbidden_count;
             summary.ops = std::mem::take(&mut world.oracle.ops);
             summary.trace = world.trace.take_text();
             Ok(summary)
@@ -273,12 +278,19 @@ impl World {
         for borglet in &mut machines.borglets {
             options.mutations.switch_borglet(borglet);
         }
-        let clients = (0..=optimizing::CLIENT).map(|number| {
+        let clients = (0..=trespassing::CLIENT).map(|number| {
             let random = stream(scheduler::mix(seed ^ u64::from(number)), Stream::Clients);
             let script = if number == 0 { beginning(&machines) } else { Vec::new() };
+            let (user, think_ms_max) = match number {
+                0 => (tasks::USERS[0], 6_000),
+                optimizing::CLIENT => (tasks::USERS[0], 1_000),
+                trespassing::CLIENT => (tasks::USERS[0], 20_000),
+                _ => (tasks::USERS[1 + number as usize % 2], 6_000),
+            };
             Client::new(
                 number,
-                number == optimizing::CLIENT,
+                user,
+                think_ms_max,
                 random,
                 script,
                 vec![machines.addition(), Op::Configure(settings())],
@@ -298,6 +310,7 @@ impl World {
             oracle,
             random,
             disk_random: stream(seed, Stream::Disk),
+            trespass_random: stream(seed, Stream::Trespasses),
             asked: BTreeMap::new(),
             next_token: 1,
             is_healing: false,
@@ -329,6 +342,7 @@ impl World {
         if self.options.seed % 2 == 1 {
             self.push(9_000, Event::Client { client: optimizing::CLIENT, what: ToClient::Think });
         }
+        self.push(10_000, Event::Client { client: trespassing::CLIENT, what: ToClient::Think });
         self.push(15_000, Event::Fault);
         if self.restores.is_on {
             self.push(30_000, Event::Restoring);
@@ -507,6 +521,9 @@ impl World {
             Output::Answer { token, answer } => {
                 let Some((_, client, attempt)) = self.asked.remove(&token) else { return Ok(()) };
                 self.summary.busy_count += u64::from(answer == Answer::Busy);
+                if (client, attempt) == (trespassing::CLIENT, 0) {
+                    return trespassing::check_intruder(&answer);
+                }
                 if attempt == 0 {
                     return Ok(()); // Nobody waits for the answers to a flood.
                 }

@@ -267,6 +267,8 @@ impl State {
 
     /// Checks that a user may change the jobs of an owner.
     fn may_change(&self, user: Option<&str>, owner: &str) -> Result<(), Rejected> {
+        #[cfg(debug_assertions)]
+        let user = user.filter(|_| !self.is_mutated(crate::live::Mutation::SkipOwnerCheck));
         match user {
             Some(user) if user != owner => self.require(Some(user), Capability::AnyJob),
             _ => Ok(()),

@@ -86,6 +86,11 @@ impl State {
     /// Returns what is left of an invitation after a member has used it.
     fn used(&self, secret: &str, member: &Member, is_new: bool) -> Result<Invitation, SpecError> {
         let invitation = self.roster.invitations.get(secret).filter(|it| it.until > self.now);
+        #[cfg(debug_assertions)]
+        let invitation = match self.is_mutated(crate::live::Mutation::IgnoreExpiry) {
+            true => self.roster.invitations.get(secret),
+            false => invitation,
+        };
         let Some(invitation) = invitation else {
             return Err(SpecError::new("invitation", "is unknown, over or used up"));
         };

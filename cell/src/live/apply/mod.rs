@@ -118,6 +118,8 @@ impl State {
     /// read its answers.
     fn session_of(&self, request: &Request) -> Option<&Session> {
         let user = self.session_users.get(&request.session);
+        #[cfg(debug_assertions)]
+        let user = user.filter(|_| !self.is_mutated(super::Mutation::ShareSessions));
         let session = self.sessions.get(&request.session);
         session.filter(|_| user.is_none_or(|user| *user == request.user))
     }
@@ -247,8 +249,10 @@ impl State {
             return false;
         };
         let member = Member::Machine(name.to_owned());
-        self.roster.keys_of(&member).next().is_some()
-            && machines.iter().all(|(machine, _)| machine.name == name)
+        let has_key = self.roster.keys_of(&member).next().is_some();
+        #[cfg(debug_assertions)]
+        let has_key = has_key || self.is_mutated(super::Mutation::ForgetRevocation);
+        has_key && machines.iter().all(|(machine, _)| machine.name == name)
     }
 
     /// Checks that a user has a capability. The master itself (`None`) may do anything.
