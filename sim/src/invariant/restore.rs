@@ -12,8 +12,8 @@
 
 use cell::borglet::TaskKey;
 use cell::live::{
-    AfterStop, DeathCause, Entry, Health, JobRecord, Left, Op, Phase, Rejected, Settings, State,
-    TaskRecord, What, restore_checksum,
+    AfterStop, Capability, DeathCause, Entry, Health, JobRecord, Left, Op, Phase, Rejected,
+    Settings, State, TaskRecord, What, restore_checksum,
 };
 use cell::{Host, Priority};
 
@@ -141,8 +141,12 @@ fn compare(before: &State, saved: &State, step: &Step<'_>) -> Result<(), String>
     let settings = Settings { cell_name, admins, ..saved.settings().clone() };
     must(*after.settings() == settings, "the settings differ from the saved ones")?;
     must(after.quotas().eq(saved.quotas()), "the quotas differ from the saved ones")?;
-    let capabilities_are = after.all_capabilities().eq(saved.all_capabilities());
-    must(capabilities_are, "the capabilities differ from the saved ones")?;
+    // Under version 1 of the rules, `machines` included two capabilities that have names now.
+    let rights = |state: &State| -> Vec<_> {
+        let of = |user: &str| (user.to_owned(), Capability::ALL.map(|it| state.may(user, it)));
+        state.all_capabilities().map(|(user, _)| of(user)).collect()
+    };
+    must(rights(after) == rights(saved), "the capabilities differ from the saved ones")?;
     must(after.session_count() == before.session_count(), "the sessions have changed")?;
     must(after.now() >= before.now(), "the time goes back")?;
     let (numbers, old) = (before.next_numbers(), saved.next_numbers());
