@@ -7,8 +7,10 @@ use crate::config::Place;
 use crate::container::{self, Cri, Settings};
 use crate::folder::Folder;
 use crate::names;
+use crate::secrets::Secrets;
 
-/// Ends the proxy and every task of a machine, and removes its control groups. `cri` is the runtime's socket.
+/// Ends the proxy and every task of a machine, and removes its control groups and copies of secrets.
+/// `cri` is the runtime's socket.
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn run(place: &Place, cri: &Path) -> anyhow::Result<()> {
     let machine = place.machine()?;
@@ -44,5 +46,5 @@ pub(crate) async fn run(place: &Place, cri: &Path) -> anyhow::Result<()> {
     for record in folder.records()? {
         folder.forget(record.task.incarnation)?;
     }
-    Ok(())
+    Secrets::remove_all(&place.data)
 }

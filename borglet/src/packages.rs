@@ -7,10 +7,10 @@
 //! task's packages.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -80,28 +80,19 @@ const FILES: &str = "files";
 const NAME_FILE: &str = "name";
 
 fn unpack(from: &Path, to: &Path, wanted: &str, known: &str) -> anyhow::Result<()> {
-    let found = hash(from)?;
+    // The error leaves the true hash out: with it, a job could fetch any file that root can read.
     ensure!(
-        found == wanted,
-        "{} has the SHA-256 {found}, but the job expects {wanted}",
+        hash(from)? == wanted,
+        "{} does not have the SHA-256 {wanted}: `borglet hash` on the machine prints the one that it has",
         from.display()
     );
     let draft = to.with_extension("draft");
     crate::folder::remove(&draft)?;
-    let files = draft.join(FILES);
-    fs::create_dir_all(&files).with_context(|| format!("{}", files.display()))?;
-    if from.is_dir() {
-        copy(from, &files)?;
-    } else {
-        let file = File::open(from).with_context(|| format!("{}", from.display()))?;
-        let mut archive = tar::Archive::new(plain(file)?);
-        archive.set_preserve_ownerships(false);
-        archive.set_preserve_permissions(false);
-        archive.unpack(&files).with_context(|| format!("{} is not a tarball", from.display()))?;
+    if let Err(error) = fill(&draft, from, wanted) {
+        crate::folder::remove(&draft)?;
+        return Err(error);
     }
-    // The tarball may have changed since it was hashed.
-    let after = hash(from)?;
-    ensure!(after == wanted, "{} changed while it was being unpacked", from.display());
+    let files = draft.join(FILES);
     fs::write(draft.join(NAME_FILE), known)?;
     fs::set_permissions(&draft, fs::Permissions::from_mode(0o755))?;
     open_to_all(&files)?;
@@ -111,6 +102,49 @@ fn unpack(from: &Path, to: &Path, wanted: &str, known: &str) -> anyhow::Result<(
     rustix::fs::syncfs(File::open(&draft).with_context(path_text)?).with_context(path_text)?;
     fs::rename(&draft, to).with_context(path_text)?;
     crate::folder::sync_folder(to.parent().unwrap_or(to))
+}
+
+/// Puts the files of a package into a new folder, closed to others. It checks the hash of the copy, because whoever
+/// owns the source could swap that for a link to other files meanwhile, and back again.
+fn fill(draft: &Path, from: &Path, wanted: &str) -> anyhow::Result<()> {
+    let (files, tarball) = (draft.join(FILES), draft.join("tarball"));
+    let made = DirBuilder::new().recursive(true).mode(0o700).create(&files);
+    made.with_context(|| format!("{}", files.display()))?;
+    let check = |copy: &Path| {
+        ensure!(hash(copy)? == wanted, "{} changed while it was being unpacked", from.display());
+        Ok(())
+    };
+    if from.is_dir() {
+        copy(from, &files)?;
+        return check(&files);
+    }
+    copy_file(from, &tarball).with_context(|| format!("{}", from.display()))?;
+    check(&tarball)?;
+    let mut archive = tar::Archive::new(plain(File::open(&tarball)?)?);
+    archive.set_preserve_ownerships(false);
+    archive.set_preserve_permissions(false);
+    archive.unpack(&files).with_context(|| format!("{} is not a tarball", from.display()))?;
+    Ok(fs::remove_file(tarball)?)
+}
+
+/// Opens a file, but no device or named pipe, which might never end.
+fn open_file(path: &Path) -> io::Result<File> {
+    let check = |about: fs::Metadata| match about.is_file() {
+        true => Ok(()),
+        false => Err(io::Error::other("is neither a file nor a folder")),
+    };
+    // Some devices act as soon as they are opened.
+    check(fs::metadata(path)?)?;
+    let flags = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
+    let file = File::options().read(true).custom_flags(flags).open(path)?;
+    check(file.metadata()?).map(|()| file)
+}
+
+fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
+    let mut from = open_file(from)?;
+    let mode = 0o600 | (from.metadata()?.permissions().mode() & 0o100);
+    let mut to = File::options().write(true).create_new(true).mode(mode).open(to)?;
+    io::copy(&mut from, &mut to).map(drop)
 }
 
 /// Returns the content of a tarball, decompressed if it is gzipped.
@@ -135,7 +169,7 @@ fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
         } else if kind.is_symlink() {
             std::os::unix::fs::symlink(fs::read_link(&source)?, &target).with_context(path_text)?;
         } else if kind.is_file() {
-            fs::copy(&source, &target).with_context(path_text)?;
+            copy_file(&source, &target).with_context(path_text)?;
         }
     }
     Ok(())
@@ -183,7 +217,7 @@ pub(crate) fn hash(path: &Path) -> anyhow::Result<String> {
     if fs::metadata(path).with_context(path_text)?.is_dir() {
         hash_folder(path, Path::new(""), &mut sum)?;
     } else {
-        io::copy(&mut File::open(path).with_context(path_text)?, &mut Summed(&mut sum))
+        io::copy(&mut open_file(path).with_context(path_text)?, &mut Summed(&mut sum))
             .with_context(path_text)?;
     }
     Ok(sum.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
@@ -210,7 +244,7 @@ fn hash_folder(top: &Path, inside: &Path, sum: &mut Sha256) -> anyhow::Result<()
         } else if kind.is_file() {
             let mode = if kind.permissions().mode() & 0o100 == 0 { "-" } else { "x" };
             line("f", mode, kind.len());
-            io::copy(&mut File::open(&full).with_context(path_text)?, &mut Summed(sum))
+            io::copy(&mut open_file(&full).with_context(path_text)?, &mut Summed(sum))
                 .with_context(path_text)?;
         }
     }
@@ -284,9 +318,23 @@ mod tests {
         let error = packages.fetch("tools", &spec(&from, &"0".repeat(64))).await.unwrap_err();
         let said = format!("{error:#}");
         assert!(said.contains("package \"tools\"") && said.contains("SHA-256"), "{said}");
+        assert!(!said.contains(&hash(&from).unwrap()), "{said}");
         assert_eq!(fs::read_dir(folder.path().join("packages")).unwrap().count(), 0);
         let gone = packages.fetch("tools", &spec(Path::new("/nowhere"), &"0".repeat(64))).await;
         assert!(format!("{:#}", gone.unwrap_err()).contains("/nowhere"));
+        let endless = packages.fetch("tools", &spec(Path::new("/dev/zero"), &"0".repeat(64))).await;
+        assert!(format!("{:#}", endless.unwrap_err()).contains("neither a file nor a folder"));
+    }
+
+    #[test]
+    fn a_source_that_was_swapped_after_its_check_is_refused_and_its_copy_stays_closed() {
+        let (source, packages) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let checked = hash(source.path()).unwrap();
+        for (name, from) in [("a", tarball(source.path())), ("b", source.path().to_owned())] {
+            let draft = packages.path().join(name);
+            assert!(fill(&draft, &from, &checked).unwrap_err().to_string().contains("changed"));
+            assert_eq!(fs::metadata(draft).unwrap().permissions().mode() & 0o077, 0);
+        }
     }
 
     #[tokio::test]

@@ -63,7 +63,8 @@ fn target(task: &Contained, probe: &ProbeSpec) -> String {
     match (&probe.http, &probe.tcp) {
         (Some(http), _) => format!("of {} on port {}", http.path, at(&http.port)),
         (None, Some(port)) => format!("of port {}", at(port)),
-        (None, None) => format!("`{}`", probe.command.join(" ")),
+        // Every user sees the status of a task, and arguments may hold a password.
+        (None, None) => format!("`{}`", probe.command.first().map_or("", String::as_str)),
     }
 }
 

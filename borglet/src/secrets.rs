@@ -7,9 +7,9 @@
 //! tasks do not see that of the machine, even where they run as the borglet's user. Nothing that a
 //! secret says is in the borglet's folder, in a log, or among the words of a command.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, chown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -108,16 +108,27 @@ impl Secrets {
     /// Makes the folder for all copies. Anybody can make folders in `/dev/shm`, so it has to be ours.
     fn make_top(&self) -> anyhow::Result<()> {
         let path_text = || format!("{}", self.top.display());
-        match DirBuilder::new().mode(0o711).create(&self.top) {
+        match DirBuilder::new().mode(0o700).create(&self.top) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                 return Err(error).with_context(path_text);
             }
             _ => {}
         }
-        let about = fs::symlink_metadata(&self.top).with_context(path_text)?;
-        let is_own = about.is_dir() && about.uid() == rustix::process::geteuid().as_raw();
-        ensure!(is_own, "{} belongs to another user: remove it", self.top.display());
-        Ok(())
+        ensure!(self.has_top(), "{} belongs to another user: remove it", self.top.display());
+        // An earlier borglet may have left it open.
+        fs::set_permissions(&self.top, Permissions::from_mode(0o700)).with_context(path_text)
+    }
+
+    /// Returns whether the folder for all copies is there, and is neither a link nor another user's.
+    fn has_top(&self) -> bool {
+        let about = fs::symlink_metadata(&self.top);
+        about.is_ok_and(|it| it.is_dir() && it.uid() == rustix::process::geteuid().as_raw())
+    }
+
+    /// Removes all copies that the borglet of a folder has made.
+    pub(crate) fn remove_all(data: &Path) -> anyhow::Result<()> {
+        let secrets = Self::new(PathBuf::new(), data)?;
+        if secrets.has_top() { folder::remove(&secrets.top) } else { Ok(()) }
     }
 
     /// Removes the copies for all tasks but these.
@@ -125,12 +136,10 @@ impl Secrets {
         &self,
         known: impl Iterator<Item = &'a Incarnation> + Clone,
     ) -> anyhow::Result<()> {
-        let entries = match fs::read_dir(&self.top) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(error).with_context(|| format!("{}", self.top.display())),
-        };
-        for entry in entries {
+        if !self.has_top() {
+            return Ok(());
+        }
+        for entry in fs::read_dir(&self.top).with_context(|| format!("{}", self.top.display()))? {
             let entry = entry?;
             let is_known = |it: &Incarnation| entry.file_name() == *it.0.to_string();
             if !known.clone().any(is_known) {
@@ -143,9 +152,25 @@ impl Secrets {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::os::unix::fs::symlink;
 
     use super::*;
+
+    #[test]
+    fn the_folder_of_copies_is_closed_and_no_link_in_its_place_is_followed() {
+        let data = tempfile::tempdir().unwrap();
+        let secrets = Secrets::new(PathBuf::new(), data.path()).unwrap();
+        secrets.make_top().unwrap();
+        assert_eq!(fs::metadata(&secrets.top).unwrap().mode() & 0o077, 0);
+        Secrets::remove_all(data.path()).unwrap();
+
+        fs::create_dir(data.path().join("precious")).unwrap();
+        symlink(data.path(), &secrets.top).unwrap();
+        secrets.remove_others([].iter()).unwrap();
+        secrets.make_top().unwrap_err();
+        fs::remove_file(&secrets.top).unwrap();
+        assert!(data.path().join("precious").exists());
+    }
 
     #[test]
     fn a_job_reads_the_secrets_of_its_user_alone() {
@@ -154,13 +179,13 @@ mod tests {
         for user in ["ann", "ben"] {
             fs::create_dir(top.join(user)).unwrap();
             fs::write(top.join(user).join("key"), user).unwrap();
-            let closed = fs::Permissions::from_mode(0o600);
+            let closed = Permissions::from_mode(0o600);
             fs::set_permissions(top.join(user).join("key"), closed).unwrap();
         }
         fs::write(top.join("ann/open"), "").unwrap();
-        fs::set_permissions(top.join("ann/open"), fs::Permissions::from_mode(0o644)).unwrap();
+        fs::set_permissions(top.join("ann/open"), Permissions::from_mode(0o644)).unwrap();
         fs::File::create(top.join("ann/long")).unwrap().set_len(BYTES_MAX + 1).unwrap();
-        fs::set_permissions(top.join("ann/long"), fs::Permissions::from_mode(0o600)).unwrap();
+        fs::set_permissions(top.join("ann/long"), Permissions::from_mode(0o600)).unwrap();
         symlink("/etc", top.join("ann/folder")).unwrap();
         let secrets = Secrets::new(top.to_owned(), top).unwrap();
         let read = |user: &str, path: &str| {
