@@ -47,8 +47,13 @@ pub(crate) async fn invite(
     let for_ms = u64::try_from(args.good.as_millis()).unwrap_or(u64::MAX);
     let (hash, invited) = (callers::hash(&secret), member.clone());
     let change = MemberChange::Invite { secret: hash, member: invited, for_ms, uses };
-    Session::open(&mut *client, options.user()?).await?.change(Op::Members(change)).await?;
+    // A new cell takes invitations once it has these keys. If it never has them, its refusal says why.
     let replicas = replicas_with_keys(client).await?;
+    Session::open(&mut *client, options.user()?).await?.change(Op::Members(change)).await?;
+    if replicas.is_empty() {
+        let problem = "the cell does not know the keys of its replicas yet: try again in a moment";
+        return Err(Failure::Failed(problem.to_owned()));
+    }
     let is_local = |address: &str| {
         let ip: Result<IpAddr, _> = address.parse().map(|it: SocketAddr| it.ip());
         ip.map_or(address.starts_with("localhost:"), |ip| ip.is_loopback() || ip.is_unspecified())
@@ -65,7 +70,7 @@ pub(crate) async fn invite(
     answer(options.json, &invited, |invited| invited.invitation.clone())
 }
 
-/// Returns the addresses of the replicas, with their keys.
+/// Returns the addresses of the replicas, with their keys; none if the cell does not learn any in time.
 async fn replicas_with_keys(client: &mut Client) -> Result<Vec<(String, String)>, Failure> {
     let give_up = Instant::now() + KEYS_MAX;
     loop {
@@ -77,13 +82,8 @@ async fn replicas_with_keys(client: &mut Client) -> Result<Vec<(String, String)>
             Some((replica.client_address, key))
         });
         let found: Vec<_> = found.collect();
-        if !found.is_empty() {
+        if !found.is_empty() || Instant::now() >= give_up {
             return Ok(found);
-        }
-        if Instant::now() >= give_up {
-            let problem =
-                "the cell does not know the keys of its replicas yet: try again in a moment";
-            return Err(Failure::Failed(problem.to_owned()));
         }
         sleep(AGAIN).await;
     }

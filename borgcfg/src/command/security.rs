@@ -106,7 +106,7 @@ struct Changed {
 
 async fn report(options: &Options, client: &mut Client) -> Result<Report, Failure> {
     let list = client.members(None).await?;
-    let Roster { needs_proof, keys, .. } = list.roster;
+    let Roster { mut needs_proof, keys, .. } = list.roster;
     let has_key: BTreeSet<&Member> = keys.values().collect();
     // Replicas that do not tell, and others without a key.
     let (mut silent, mut unready) = (Vec::new(), Vec::new());
@@ -121,6 +121,8 @@ async fn report(options: &Options, client: &mut Client) -> Result<Report, Failur
         };
         let member = Member::Replica(replica.id);
         let told = Client::new(config).members(Some(member.clone())).await;
+        // One open replica passes everybody's requests on.
+        needs_proof &= told.iter().all(|told| told.roster.needs_proof);
         if told.is_err() {
             silent.push(member);
         } else if !has_key.contains(&member) {
