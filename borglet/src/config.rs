@@ -126,8 +126,8 @@ pub(crate) struct RunArgs {
     /// Callers that are answered
     #[arg(long, value_enum, default_value_t = Security::Warn)]
     pub security: Security,
-    /// User who registers the machine and needs the right to do so; may see and enter the tasks of
-    /// all users
+    /// User who registers the machine and needs the right to do so; under this name root, and
+    /// everybody in a cell that needs no proof, may see and enter the tasks of all users
     #[arg(long, value_name = "NAME", default_value = "admin")]
     pub user: String,
     /// CPU offered to tasks, in cores [default: all]
@@ -151,6 +151,9 @@ pub(crate) struct RunArgs {
     /// Folder with the secrets of each user's tasks: FILE of ann's jobs is DIR/ann/FILE
     #[arg(long, value_name = "DIR", default_value = "/etc/cell-secrets")]
     pub secrets: PathBuf,
+    /// Folder that tasks see as empty, such as that of a master under the same user; can be repeated
+    #[arg(long, value_name = "DIR")]
+    pub hide: Vec<PathBuf>,
     /// Range of ports for tasks that ask for any free port
     #[arg(long, value_name = "FROM-TO", default_value = "20000-23999", value_parser = range::<u16>)]
     pub ports: RangeInclusive<u16>,

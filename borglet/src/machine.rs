@@ -677,12 +677,12 @@ impl Machine {
         }
     }
 
-    /// Returns the usage of the machine and of the user's tasks; the administrator sees all tasks.
-    pub(crate) fn usage(&self, user: &str, admin: &str) -> MachineUsage {
+    /// Returns the usage of the machine and of a user's tasks; `None`: of all tasks.
+    pub(crate) fn usage(&self, user: Option<&str>) -> MachineUsage {
         let mut tasks: Vec<TaskUsage> = self
             .live
             .iter()
-            .filter(|(_, live)| user == admin || live.record.task.user == user)
+            .filter(|(_, live)| user.is_none_or(|user| live.record.task.user == user))
             .map(|(&incarnation, live)| {
                 let sample = live.sampled.map(|(_, sample)| sample).unwrap_or_default();
                 let task = &live.record.task;

@@ -27,6 +27,7 @@
 //! - `names`: lets tasks find services, by their hosts files and the machine's proxy.
 //! - `packages`: unpacks packages, once for each hash.
 //! - `secrets`: copies secrets to where a single task can read them.
+//! - `hidden`: folders that tasks see as empty.
 //! - `members`: this machine's key, and who commands it.
 //! - `register`: registers the machine and its packages with the master.
 //! - `enter`: runs commands inside containers, for users and health checks; `pty` makes terminals for
@@ -43,6 +44,7 @@ mod enter;
 mod folder;
 mod grants;
 mod health;
+mod hidden;
 mod journal;
 mod kept;
 mod machine;
@@ -66,7 +68,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use callers::{Door, Incoming, Listener};
+use callers::{Door, Fair, Incoming, Listener};
 use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE, TASK_ADDRESS_ATTRIBUTE};
 use cell::quantity::Scalar;
 use cell::spec::MachineSpec;
@@ -84,6 +86,7 @@ use crate::config::{Cli, Command, Place, RunArgs};
 use crate::container::{Cri, SOCKET_DEFAULT, Settings, Shim, Spares};
 use crate::folder::Folder;
 use crate::grants::{Granter, usable_cpus};
+use crate::hidden::Hidden;
 use crate::machine::{Host, Machine};
 use crate::members::Members;
 use crate::names::Names;
@@ -205,6 +208,8 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
         oci_runtime: args.oci_runtime.clone().or_else(|| in_path(&["runc", "crun"])),
         log_bytes_max: args.log_size.0,
         log_file_count: args.log_files,
+        hidden: Some(Hidden::new(&args, &place.data, Arc::clone(&members.trust))),
+        uids: Some(args.uids.clone()),
     };
     // The socket need not exist yet: the runtime may start after the borglet.
     let socket = args.cri.clone().unwrap_or_else(|| PathBuf::from(SOCKET_DEFAULT));
@@ -299,11 +304,13 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let programs = Door::for_programs(Arc::clone(&trust), audit.clone());
     let users = Door::for_users(Arc::clone(&trust), audit);
+    let busy = tonic::Status::resource_exhausted("you have too many open calls at this borglet");
+    let node = Fair::new(NodeServer::new(service), Arc::clone(&trust), Arc::default(), busy);
     let server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(5)))
         .http2_keepalive_timeout(Some(Duration::from_secs(5)))
         .add_service(InterceptedService::new(links, programs))
-        .add_service(NodeServer::with_interceptor(service, users))
+        .add_service(InterceptedService::new(node, users))
         .serve_with_incoming(Incoming::new(listener, trust).with_context(cannot)?);
     let mut terminated = signal(SignalKind::terminate())?;
     tokio::select! {

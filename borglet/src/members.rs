@@ -4,7 +4,7 @@
 //! `roster.json`, which the master keeps up to date.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, ensure};
 use callers::{Audit, Key, Security, Trust};
@@ -23,6 +23,8 @@ pub(crate) struct Members {
     /// Whether the machine joined by an invitation.
     pub is_invited: bool,
     roster: PathBuf,
+    /// Whether the file is older than the roster in memory. Its lock also keeps changes in order.
+    is_unsaved: Arc<Mutex<bool>>,
 }
 
 /// Reads an invitation for a machine.
@@ -78,15 +80,47 @@ impl Members {
         let is_invited = membership.is_some();
         let masters = membership.map(|it| it.masters).unwrap_or_default();
         let audit = Audit::open(&at("audit.jsonl")).context("audit.jsonl")?;
-        Ok(Self { trust, audit, masters, is_invited, roster })
+        Ok(Self { trust, audit, masters, is_invited, roster, is_unsaved: Arc::default() })
     }
 
     /// Learns from the master who belongs to the cell, and remembers it.
-    pub(crate) fn learn(&self, roster: &Arc<Roster>) -> std::io::Result<()> {
-        if *self.trust.roster() != **roster {
-            client::keep(&self.roster, &**roster)?;
-            self.trust.learn(roster);
+    pub(crate) fn learn(&self, roster: Roster) {
+        self.change(|_| Some(roster));
+    }
+
+    /// Replaces the roster by what `change` makes of it; `None`: it stays. The new one holds even if the disk is full,
+    /// and the next call tries again to store it.
+    pub(crate) fn change(&self, change: impl FnOnce(&Roster) -> Option<Roster>) {
+        let mut is_unsaved = self.is_unsaved.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.trust.roster();
+        if let Some(roster) = change(&known).filter(|roster| *roster != *known) {
+            self.trust.learn(&Arc::new(roster));
+            *is_unsaved = true;
         }
-        Ok(())
+        if *is_unsaved {
+            match client::keep(&self.roster, &*self.trust.roster()) {
+                Ok(()) => *is_unsaved = false,
+                Err(error) => tracing::warn!(%error, "cannot store who belongs to the cell"),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_roster_that_cannot_be_stored_holds_and_is_stored_later() {
+        let data = tempfile::tempdir().unwrap();
+        let open = async || Members::open(data.path(), "m", Security::Warn, None).await.unwrap();
+        let (members, obstacle) = (open().await, data.path().join("roster.new"));
+        let closed = || Roster { needs_proof: true, ..Roster::default() };
+        std::fs::create_dir(&obstacle).unwrap();
+        members.learn(closed());
+        assert!(members.trust.needs_proof() && !open().await.trust.needs_proof());
+        std::fs::remove_dir(obstacle).unwrap();
+        members.learn(closed());
+        assert!(open().await.trust.needs_proof());
     }
 }

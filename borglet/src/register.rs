@@ -104,26 +104,45 @@ impl Registration {
     }
 
     /// Makes the machine a member of the cell by its key, so that it can prove who it is once the cell needs
-    /// that, and learns who else belongs: only the leader tells that, and a new leader may be unknown here.
+    /// that, and learns who else belongs. The leader tells that by itself, but only if this machine knows its key.
     /// Returns whether it did.
     async fn settle_members(&self) -> bool {
         let member = Member::Machine(self.spec.name.clone());
-        let trust = || Arc::clone(&self.members.trust);
-        let known = match client::newest_roster(&self.masters, trust(), &member).await {
+        let ask = || client::newest_roster(&self.masters, Arc::clone(&self.members.trust), &member);
+        let before = self.members.trust.roster();
+        let known = match ask().await {
             Err(Error::Rejected(_)) => match self.vouch(member.clone()).await {
-                Ok(()) => client::newest_roster(&self.masters, trust(), &member).await,
-                Err(error) => Err(error),
+                Ok(()) => ask().await,
+                Err(error) => {
+                    self.forget_users();
+                    Err(error)
+                }
             },
             known => known,
         };
-        let learnt = match known {
-            Ok(roster) => self.members.learn(&Arc::new(roster)).map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
-        };
-        if let Err(error) = &learnt {
-            tracing::debug!(error, "the master does not know this machine's key");
+        match known {
+            // What the leader has told meanwhile may be newer.
+            Ok(roster) => self.members.change(|now| (*now == *before).then_some(roster)),
+            Err(error) => {
+                tracing::debug!(%error, "the master does not know this machine's key");
+                return false;
+            }
         }
-        learnt.is_ok()
+        true
+    }
+
+    /// Forgets the keys of users, because a machine that is no member does not hear who is revoked.
+    fn forget_users(&self) {
+        self.members.change(|known| {
+            let mut roster = known.clone();
+            roster.keys.retain(|_, member| !matches!(member, Member::User(_)));
+            if !roster.keys.is_empty() {
+                tracing::warn!(
+                    "the cell refuses this machine's key; `borgcfg machines invite` lets it in"
+                );
+            }
+            Some(roster)
+        });
     }
 
     async fn vouch(&self, member: Member) -> Result<(), Error> {

@@ -52,7 +52,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use borgmaster_replica::node;
 use borgmaster_replica::replica::{Replica, first_write};
-use callers::{Audit, Connector, Door, Fair, Incoming, Key, Listener, Trust};
+use callers::{Audit, Connector, Door, Fair, Incoming, Key, Listener, Security, Trust};
 use cell::live::Roster;
 use client::Membership;
 use proto::limits::MESSAGE_BYTES_MAX;
@@ -159,8 +159,6 @@ fn run(config: Config) -> anyhow::Result<()> {
         data.display()
     );
     let key = Key::open(&folder.join(KEY)).context(KEY)?;
-    let trust = Trust::new(&key, security)?;
-    let connector = Connector::new(Arc::clone(&trust));
     let seed = RandomState::new().hash_one(id);
     let core = borgmaster_core::Config { seed, scheduler_count, ..Default::default() };
     let replica = Replica::new(node::Config::new(id, seed), core, loaded)
@@ -187,6 +185,10 @@ fn run(config: Config) -> anyhow::Result<()> {
         joined.keep(&note).context(MEMBERSHIP)?;
         membership = Some(joined);
     }
+    // The cell may be closed by the command lines of the other replicas alone, of which its log says nothing.
+    let was_closed = membership.as_ref().is_some_and(|it| it.roster.needs_proof);
+    let trust = Trust::new(&key, if was_closed { Security::Required } else { security })?;
+    let connector = Connector::new(Arc::clone(&trust));
     // Until this replica has the log, it knows the others from its last run or its invitation.
     let known: Option<(u64, Roster)> = client::read(&folder.join(ROSTER)).context(ROSTER)?;
     let known = known.or_else(|| membership.map(|it| (0, it.roster)));
@@ -316,6 +318,7 @@ impl Listeners {
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
         let trust = Arc::clone(&self.trust);
+        let entrance = Fair::new(entrance, Arc::clone(&trust), Arc::default(), rpc::busy().into());
         let clients = Fair::new(clients, Arc::clone(&trust), turns, rpc::busy().into());
         let clients = InterceptedService::new(clients, Door::for_users(trust, audit.clone()));
         let peers = ReplicaServer::new(peers).max_decoding_message_size(MESSAGE_BYTES_MAX);

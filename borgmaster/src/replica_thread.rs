@@ -263,6 +263,7 @@ impl ReplicaThread {
                 next_tick = at + TICK;
                 self.replica.input(now(), Input::Tick, &mut out);
                 self.promote(&mut out);
+                self.trust.set_overseers(self.replica.state().overseers());
             }
             has_more = self.replica.advance(now(), &mut out);
             self.follow(&mut out)?;

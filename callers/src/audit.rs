@@ -7,8 +7,9 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 use tonic::Request;
@@ -17,6 +18,9 @@ use crate::{Caller, Proof, Trust};
 
 /// Size at which the file is moved aside; the one before is deleted then.
 const BYTES_MAX: u64 = 64 << 20;
+
+/// Shortest time between two lines about [`Refusals`] of one kind.
+const TELL_EVERY: Duration = Duration::from_secs(60);
 
 /// Deed of a caller, done or only tried.
 #[derive(Debug, Serialize)]
@@ -71,6 +75,64 @@ impl Audit {
         line.push(b'\n');
         // If this fails, the thread has said why.
         let _ = self.lines.send(line);
+    }
+
+    /// Begins a deed whose outcome is not known yet. The arguments are the fields of a [`Deed`].
+    #[must_use]
+    pub fn begin<'a>(
+        &'a self,
+        who: &'a str,
+        user: &'a str,
+        what: &'a str,
+        on: &'a str,
+    ) -> Attempt<'a> {
+        let outcome = "unknown: the caller left before the answer";
+        Attempt { audit: self, deed: Deed { who, user, what, on, outcome }, outcome: None }
+    }
+}
+
+/// A deed under way. It is noted when it is dropped, because a change takes effect even if its caller hangs up.
+#[derive(Debug)]
+pub struct Attempt<'a> {
+    audit: &'a Audit,
+    deed: Deed<'a>,
+    outcome: Option<String>,
+}
+
+impl Attempt<'_> {
+    /// Notes the deed with its outcome.
+    pub fn end(mut self, outcome: String) {
+        self.outcome = Some(outcome);
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        let outcome = self.outcome.as_deref().unwrap_or(self.deed.outcome);
+        self.audit.note(&Deed { outcome, ..self.deed });
+    }
+}
+
+/// Refusals of one kind, of which the log gets one a minute: a task may ask as often as it likes.
+#[derive(Clone, Debug, Default)]
+pub struct Refusals {
+    /// Number of refusals since the last line, and the time of that line.
+    untold: Arc<Mutex<(u64, Option<Instant>)>>,
+}
+
+impl Refusals {
+    /// Counts a refusal. If it is time for a line, writes one and returns for how many refusals it stands.
+    pub fn note(&self, audit: &Audit, who: &str, what: &str, on: &str) -> Option<u64> {
+        let mut untold = self.untold.lock().unwrap_or_else(PoisonError::into_inner);
+        let (count, told_at) = *untold;
+        if told_at.is_some_and(|at| at.elapsed() < TELL_EVERY) {
+            untold.0 += 1;
+            return None;
+        }
+        *untold = (0, Some(Instant::now()));
+        let outcome = format!("refused, with {count} others before");
+        audit.note(&Deed { who, user: "", what, on, outcome: &outcome });
+        Some(count + 1)
     }
 }
 
@@ -132,7 +194,10 @@ impl Trust {
     /// Says who sent a request, as far as that is proven, for the audit log.
     #[must_use]
     pub fn name_of<T>(&self, request: &Request<T>) -> String {
-        let Some(proof) = request.extensions().get::<Proof>() else { return "nobody".to_owned() };
+        request.extensions().get().map_or_else(|| "nobody".to_owned(), |proof| self.name_by(proof))
+    }
+
+    pub(crate) fn name_by(&self, proof: &Proof) -> String {
         match (self.caller(proof), proof) {
             (Caller::Unknown, Proof::Nothing(address)) => format!("somebody at {address}"),
             (Caller::Unknown, Proof::Key(key)) => format!("unknown key {key}"),

@@ -94,12 +94,15 @@ impl Connection {
         if self.checked == change_count || self.stay.is_some() || !self.trust.needs_proof() {
             return true;
         }
-        self.checked = change_count;
-        match self.trust.caller(&self.proof) {
+        let may = match self.trust.caller(&self.proof) {
             Caller::Unknown => false,
             Caller::User(_) | Caller::Machine(_) => !self.was_open,
             Caller::Replica(_) | Caller::Trusted => true,
+        };
+        if may {
+            self.checked = change_count;
         }
+        may
     }
 
     /// Finds out who comes over the network; `None`: the connection is not taken in.

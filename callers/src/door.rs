@@ -1,17 +1,13 @@
 //! Decides which callers a service answers.
 
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
 use clap::ValueEnum;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 use crate::trust::Proof;
-use crate::{Audit, Caller, Deed, Trust};
-
-/// Shortest time between two lines in the logs about unknown callers. A task may ask as often as it likes.
-const TELL_EVERY: Duration = Duration::from_secs(60);
+use crate::{Audit, Caller, Refusals, Trust};
 
 /// Whether callers have to be known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -29,21 +25,22 @@ pub struct Door {
     /// Whether only the cell's own programs are let in.
     is_strict: bool,
     audit: Audit,
-    refused: Arc<Mutex<Refused>>,
-}
-
-/// Unknown callers that the logs do not tell yet.
-#[derive(Debug, Default)]
-struct Refused {
-    count: u64,
-    told: Option<Instant>,
+    strangers: Refusals,
+    /// Refusals of members who are none of the cell's own programs.
+    members: Refusals,
 }
 
 impl Door {
     /// Returns a check for a service that users call.
     #[must_use]
     pub fn for_users(trust: Arc<Trust>, audit: Audit) -> Self {
-        Self { trust, is_strict: false, audit, refused: Arc::default() }
+        Self {
+            trust,
+            is_strict: false,
+            audit,
+            strangers: Refusals::default(),
+            members: Refusals::default(),
+        }
     }
 
     /// Returns a check for a service that the cell's own programs call.
@@ -54,17 +51,12 @@ impl Door {
 
     /// Notes an unknown caller in the logs, but not each one.
     fn tell(&self, request: &Request<()>) {
-        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
-        refused.count += 1;
-        if refused.told.is_none_or(|at| at.elapsed() >= TELL_EVERY) {
+        let who = self.trust.name_of(request);
+        if let Some(count) = self.strangers.note(&self.audit, &who, "call", "") {
             tracing::warn!(
-                count = refused.count,
+                count,
                 "refused callers that nobody knows; they may be tasks of this machine"
             );
-            let outcome = format!("refused, with {} others before", refused.count - 1);
-            let who = &self.trust.name_of(request);
-            self.audit.note(&Deed { who, user: "", what: "call", on: "", outcome: &outcome });
-            *refused = Refused { count: 0, told: Some(Instant::now()) };
         }
     }
 
@@ -75,8 +67,8 @@ impl Door {
         if self.trust.needs_proof() {
             return known;
         }
-        if let Some(Proof::Nothing(address)) = proof {
-            self.trust.met(*address);
+        if let Some(proof) = proof.filter(|_| known == Caller::Unknown) {
+            self.trust.met(proof);
         }
         Caller::Trusted
     }
@@ -90,6 +82,7 @@ impl Interceptor for Door {
             return Err(unknown());
         }
         if self.is_strict && !matches!(caller, Caller::Trusted | Caller::Replica(_)) {
+            self.members.note(&self.audit, &self.trust.name_of(&request), "call as master", "");
             return Err(Status::permission_denied("only the cell's own programs may call this"));
         }
         request.extensions_mut().insert(caller);
@@ -140,7 +133,11 @@ mod tests {
             [Door::for_users, Door::for_programs].map(|it| it(trust.clone(), audit.clone()));
         // An open one takes everybody's word, and remembers it.
         assert_eq!(ask(programs.clone(), Some(&nobody)), Ok(Caller::Trusted));
-        assert_eq!(trust.strangers().len(), 1);
+        for key in ["a", "x"] {
+            ask(users.clone(), Some(&Proof::Key(key.to_owned()))).unwrap();
+        }
+        let strangers = || trust.strangers().into_iter().map(|(name, ..)| name).collect::<Vec<_>>();
+        assert_eq!(strangers(), ["192.0.2.1", "unknown key a", "unknown key x"]);
 
         let keys = [
             ("a".to_owned(), Member::User("ann".to_owned())),
@@ -149,6 +146,7 @@ mod tests {
         ];
         let roster = Roster { needs_proof: true, keys: keys.into(), ..Roster::default() };
         trust.learn(&Arc::new(roster.clone()));
+        assert_eq!(strangers(), ["192.0.2.1", "unknown key x"]);
         let key = |key: &str| Proof::Key(key.to_owned());
         for door in [&users, &programs] {
             let unknown = [None, Some(nobody.clone()), Some(key("x"))];
@@ -164,15 +162,15 @@ mod tests {
             assert_eq!(ask(programs.clone(), Some(&proof)), Err(Code::PermissionDenied));
         }
         assert_eq!(ask(programs, Some(&key("m"))), Err(Code::PermissionDenied));
-        // However many were refused, each service tells it once.
+        // However many were refused, each service tells each kind of refusal once.
         let told = loop {
             let told = std::fs::read_to_string(&file).unwrap();
-            if told.lines().count() >= 2 {
+            if told.lines().count() >= 3 {
                 break told;
             }
             std::thread::yield_now();
         };
-        assert_eq!(told.matches("refused, with 0 others before").count(), 2, "{told}");
+        assert_eq!(told.matches("refused, with 0 others before").count(), 3, "{told}");
         // Whoever is revoked is out at the next request.
         trust.learn(&Arc::new(Roster { keys: [].into(), ..roster }));
         assert_eq!(ask(users, Some(&key("a"))), Err(Code::Unauthenticated));

@@ -40,13 +40,14 @@ mod trust;
 mod turns;
 
 pub use account::system_user;
-pub use audit::{Audit, Deed};
+pub use audit::{Attempt, Audit, Deed, Refusals};
 pub use connection::Connection;
 pub use door::{Door, Security, caller_of};
 pub use incoming::Incoming;
 pub use key::{Key, hash, secret};
 pub use limit::Fair;
 pub use listener::Listener;
+pub use place::shared_socket_folders;
 pub use socket::{Connector, Socket};
 pub use trust::{Proof, Server, Trust};
 pub use turns::{PLACE_COUNT_MAX, Turn, Turns};
@@ -54,7 +55,7 @@ pub use turns::{PLACE_COUNT_MAX, Turn, Turns};
 use tonic::Status;
 
 /// The program at the other end of a connection.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Caller {
     /// Nobody knows who it is.
     Unknown,

@@ -1,4 +1,4 @@
-//! Limits how many calls of one proven user a service takes in at a time.
+//! Limits how many calls of one proven user or machine a service takes in at a time.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -22,13 +22,15 @@ pub struct Fair<S> {
     service: S,
     trust: Arc<Trust>,
     turns: Arc<Turns>,
+    /// Lines of machines. They are apart, because no user would ever count as alone beside thousands of machines.
+    of_machines: Arc<Turns>,
     refusal: Status,
 }
 
 impl<S> Fair<S> {
     /// Puts the lines in front of a service, which waits for each call's turn by [`Turns::take`].
-    pub const fn new(service: S, trust: Arc<Trust>, turns: Arc<Turns>, refusal: Status) -> Self {
-        Self { service, trust, turns, refusal }
+    pub fn new(service: S, trust: Arc<Trust>, turns: Arc<Turns>, refusal: Status) -> Self {
+        Self { service, trust, turns, of_machines: Arc::default(), refusal }
     }
 }
 
@@ -51,8 +53,14 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let caller = request.extensions().get::<Proof>().map(|proof| self.trust.caller(proof));
-        let Some(Caller::User(user)) = caller else { return Box::pin(self.service.call(request)) };
-        let place = match self.turns.enter(&user, Instant::now()) {
+        let (turns, name) = match caller {
+            Some(Caller::User(name)) => (&self.turns, name),
+            Some(Caller::Machine(name)) => (&self.of_machines, name),
+            Some(Caller::Unknown | Caller::Replica(_) | Caller::Trusted) | None => {
+                return Box::pin(self.service.call(request));
+            }
+        };
+        let place = match turns.enter(&name, Instant::now()) {
             Ok(place) => place,
             Err(refused_at) => {
                 let refusal = self.refusal.clone();
@@ -102,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_user_with_many_calls_keeps_nobody_out() {
+    async fn a_user_or_machine_with_many_calls_keeps_nobody_out() {
         let trust = Trust::new(&Key::random().unwrap(), Security::Required).unwrap();
         let mut fair = Fair::new(Slow, trust, Arc::default(), Status::resource_exhausted("busy"));
         let mut call = async |caller: Caller| {
@@ -112,17 +120,19 @@ mod tests {
             let code = Status::from_header_map(answer.headers()).map(|status| status.code());
             (answer, code)
         };
-        let ann = || Caller::User("ann".to_owned());
-        let mut unread = Vec::new();
-        for _ in 0..PLACE_COUNT_MAX {
-            let (answer, code) = call(ann()).await;
-            assert_eq!(code, None);
-            unread.push(answer);
+        for kind in [Caller::User, Caller::Machine] {
+            let ann = || kind("ann".to_owned());
+            let mut unread = Vec::new();
+            for _ in 0..PLACE_COUNT_MAX {
+                let (answer, code) = call(ann()).await;
+                assert_eq!(code, None);
+                unread.push(answer);
+            }
+            assert_eq!(call(ann()).await.1, Some(Code::ResourceExhausted));
+            assert_eq!(call(kind("ben".to_owned())).await.1, None);
+            assert_eq!(call(Caller::Trusted).await.1, None);
+            unread.pop();
+            assert_eq!(call(ann()).await.1, None);
         }
-        assert_eq!(call(ann()).await.1, Some(Code::ResourceExhausted));
-        assert_eq!(call(Caller::User("ben".to_owned())).await.1, None);
-        assert_eq!(call(Caller::Trusted).await.1, None);
-        unread.pop();
-        assert_eq!(call(ann()).await.1, None);
     }
 }

@@ -24,6 +24,12 @@ fn folder(uid: u32) -> PathBuf {
 /// (`deploy/borgmaster.service`). Nobody but root can make another one there.
 const OF_SERVICE: &str = "/run/borgmaster";
 
+/// Returns the folders with the sockets of root's programs and of the system's master, which all accounts may use.
+#[must_use]
+pub fn shared_socket_folders() -> [PathBuf; 2] {
+    [folder(0), OF_SERVICE.into()]
+}
+
 /// Returns whether only this user can have put sockets into a folder.
 fn is_safe(folder: &Path, uid: u32) -> io::Result<bool> {
     let about = fs::symlink_metadata(folder)?;

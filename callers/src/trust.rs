@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cell::live::{Member, Roster, Timestamp};
+use cell::live::{Member, Overseers, Roster, Timestamp};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -24,7 +24,7 @@ pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 /// Time for which callers without proof are remembered.
 const REMEMBERED: Duration = Duration::from_secs(3_600);
 
-/// Maximum number of addresses from which callers without proof are remembered.
+/// Maximum number of callers without proof that are remembered.
 const STRANGER_COUNT_MAX: usize = 1_000;
 
 /// The servers that a client means.
@@ -40,7 +40,7 @@ pub enum Server {
 }
 
 /// Proof of who the program at the other end of a connection is.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Proof {
     /// Nothing. The connection comes from this address.
     Nothing(IpAddr),
@@ -60,7 +60,7 @@ pub struct Trust {
     roster: RwLock<Arc<Roster>>,
     /// The part of the roster that machines are told.
     told: watch::Sender<Arc<Roster>>,
-    strangers: Mutex<BTreeMap<IpAddr, (u32, SystemTime)>>,
+    strangers: Mutex<BTreeMap<Proof, (u32, SystemTime)>>,
     /// Number of changes of the roster.
     change_count: AtomicU64,
 }
@@ -110,8 +110,27 @@ impl Trust {
     pub fn learn(&self, roster: &Arc<Roster>) {
         *self.roster.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(roster);
         self.change_count.fetch_add(1, Ordering::Release);
+        // A new member calls with its key before the cell knows that.
+        let is_member =
+            |proof: &Proof| matches!(proof, Proof::Key(key) if roster.keys.contains_key(key));
+        self.strangers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .retain(|proof, _| !is_member(proof));
         let told = Roster { needs_proof: self.needs_proof(), ..roster.for_machines() };
+        self.tell_machines(|before| Roster { overseers: before.overseers.clone(), ..told });
+    }
+
+    /// Sets whom machines let into the tasks of all users.
+    pub fn set_overseers(&self, overseers: Overseers) {
+        if self.told.borrow().overseers != overseers {
+            self.tell_machines(|before| Roster { overseers, ..before.clone() });
+        }
+    }
+
+    fn tell_machines(&self, change: impl FnOnce(&Roster) -> Roster) {
         self.told.send_if_modified(|before| {
+            let told = change(before);
             let is_new = **before != told;
             if is_new {
                 *before = Arc::new(told);
@@ -177,25 +196,30 @@ impl Trust {
     }
 
     /// Remembers a caller who was answered without proof.
-    pub(crate) fn met(&self, address: IpAddr) {
+    pub(crate) fn met(&self, proof: &Proof) {
         let mut strangers = self.strangers.lock().unwrap_or_else(PoisonError::into_inner);
-        if strangers.len() < STRANGER_COUNT_MAX || strangers.contains_key(&address) {
-            let entry = strangers.entry(address).or_insert((0, UNIX_EPOCH));
+        if strangers.len() < STRANGER_COUNT_MAX || strangers.contains_key(proof) {
+            let entry = strangers.entry(proof.clone()).or_insert((0, UNIX_EPOCH));
             *entry = (entry.0.saturating_add(1), SystemTime::now());
         }
     }
 
-    /// Returns from where callers came without proof in the last hour, with the number of their requests
+    /// Returns who came without proof in the last hour, with the number of their requests
     /// and the time of the last one.
     #[must_use]
-    pub fn strangers(&self) -> Vec<(IpAddr, u32, Timestamp)> {
+    pub fn strangers(&self) -> Vec<(String, u32, Timestamp)> {
         let mut strangers = self.strangers.lock().unwrap_or_else(PoisonError::into_inner);
         strangers.retain(|_, (_, last)| last.elapsed().is_ok_and(|since| since < REMEMBERED));
         let at = |time: SystemTime| {
             let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
             Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
         };
-        strangers.iter().map(|(&address, &(count, last))| (address, count, at(last))).collect()
+        let name = |proof: &Proof| match proof {
+            Proof::Nothing(address) => address.to_string(),
+            Proof::Key(_) | Proof::Kernel(_) => self.name_by(proof),
+        };
+        let unknown = strangers.iter().filter(|(proof, _)| self.caller(proof) == Caller::Unknown);
+        unknown.map(|(proof, &(count, last))| (name(proof), count, at(last))).collect()
     }
 }
 

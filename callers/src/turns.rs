@@ -68,6 +68,8 @@ struct Gate {
     /// way as soon as another user asks.
     first: tokio::sync::Mutex<()>,
     room: Arc<Semaphore>,
+    /// The one place for work that keeps a core busy.
+    slow: Arc<Semaphore>,
 }
 
 /// A call's place in its user's line.
@@ -81,7 +83,18 @@ pub(crate) struct Place {
 /// A call's right to be at work.
 #[derive(Debug)]
 pub struct Turn {
-    _held: Option<(OwnedSemaphorePermit, Arc<Place>)>,
+    held: Option<(OwnedSemaphorePermit, Arc<Place>)>,
+}
+
+impl Turn {
+    /// Waits until no other call of the user does slow work, and returns the turn for that; `None`: the wait was too
+    /// long.
+    pub async fn for_slow_work(&self) -> Option<Self> {
+        let Some((_, place)) = &self.held else { return Some(Self { held: None }) };
+        let slow =
+            timeout(WAIT_MAX, Arc::clone(&place.gate.slow).acquire_owned()).await.ok()?.ok()?;
+        Some(Self { held: Some((slow, Arc::clone(place))) })
+    }
 }
 
 impl Turns {
@@ -92,7 +105,7 @@ impl Turns {
     pub async fn take(self: &Arc<Self>, request: &Extensions, named: Option<&str>) -> Option<Turn> {
         let place = match (request.get::<Arc<Place>>(), named) {
             (Some(place), _) => Arc::clone(place),
-            (None, None) => return Some(Turn { _held: None }),
+            (None, None) => return Some(Turn { held: None }),
             (None, Some(user)) => match self.enter(user, Instant::now()) {
                 Ok(place) => place,
                 Err(refused_at) => {
@@ -113,7 +126,11 @@ impl Turns {
         }
         let line = lines.by_user.entry(user.to_owned()).or_insert_with(|| {
             let room = Arc::new(Semaphore::new(ALONE_COUNT_MAX as usize));
-            let gate = Arc::new(Gate { first: tokio::sync::Mutex::default(), room });
+            let gate = Arc::new(Gate {
+                first: tokio::sync::Mutex::default(),
+                room,
+                slow: Arc::new(Semaphore::new(1)),
+            });
             Line { place_count: 0, refused_at: None, gate }
         });
         if line.place_count == PLACE_COUNT_MAX {
@@ -143,7 +160,7 @@ impl Place {
         }
         let needed = if is_shared { ALONE_COUNT_MAX / SHARED_COUNT_MAX } else { 1 };
         let room = Arc::clone(&self.gate.room).acquire_many_owned(needed).await.ok()?;
-        Some(Turn { _held: Some((room, Arc::clone(&self))) })
+        Some(Turn { held: Some((room, Arc::clone(&self))) })
     }
 }
 
@@ -167,6 +184,19 @@ mod tests {
     use super::*;
 
     type Call = Pin<Box<dyn Future<Output = Option<Turn>>>>;
+
+    #[tokio::test]
+    async fn a_user_does_one_piece_of_slow_work_at_a_time() {
+        let turns = Arc::new(Turns::default());
+        let turn = async |user| turns.take(&Extensions::new(), Some(user)).await.unwrap();
+        let first = turn("ann").await.for_slow_work().await.unwrap();
+        let second = turn("ann").await;
+        let mut second = Box::pin(second.for_slow_work());
+        assert!(second.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        assert!(turn("ben").await.for_slow_work().await.is_some());
+        drop(first);
+        assert!(second.await.is_some());
+    }
 
     fn ask(turns: &Arc<Turns>, user: &str, count: usize, at: Instant) -> Vec<Call> {
         (0..count).map(|_| Box::pin(turns.enter(user, at).unwrap().turn()) as Call).collect()

@@ -6,7 +6,7 @@
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use callers::{Connector, Key, Security, Trust};
@@ -24,7 +24,9 @@ struct Login {
     note: PathBuf,
 }
 
-fn folder() -> Option<PathBuf> {
+/// Returns the folder with the user's key and logins.
+#[must_use]
+pub fn folder() -> Option<PathBuf> {
     let home = |name: &str| std::env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
     let config = home("XDG_CONFIG_HOME").or_else(|| Some(home("HOME")?.join(".config")));
     Some(config?.join("cell-manager"))
@@ -100,6 +102,18 @@ pub async fn join(ticket: &Ticket) -> Result<Membership, Error> {
     DirBuilder::new().recursive(true).mode(0o700).create(&cells).map_err(failed)?;
     let key = Key::open(&folder.join("key.pem")).map_err(failed)?;
     let membership = Membership::join(ticket, &ticket.member, &key).await?;
-    membership.keep(&cells.join(format!("{}.json", membership.cell))).map_err(failed)?;
+    membership.keep(&note_for(&cells, &membership)).map_err(failed)?;
     Ok(membership)
+}
+
+/// Returns the file for a login. Many cells have the same name, so it replaces only a login to one of its addresses.
+fn note_for(cells: &Path, new: &Membership) -> PathBuf {
+    let is_elsewhere = |old: Membership| !old.masters.iter().any(|it| new.masters.contains(it));
+    let mut note = cells.join(format!("{}.json", new.cell));
+    let mut number = 1;
+    while Membership::read(&note).ok().flatten().is_some_and(is_elsewhere) {
+        number += 1;
+        note.set_file_name(format!("{}-{number}.json", new.cell));
+    }
+    note
 }

@@ -1,6 +1,6 @@
 //! Members of a cell: the list for operators, what machines are told, and how new members join.
 
-use cell::live::{Invitation, Member, Roster, Timestamp};
+use cell::live::{Invitation, Member, Overseers, Roster, Timestamp};
 
 use crate::error::WireError;
 use crate::field::{Field, List, message, part};
@@ -29,7 +29,7 @@ pub struct MemberList {
 /// Callers who came without proof, from one address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stranger {
-    /// Address of their machine, without a port.
+    /// Address of their machine, without a port; or words that name an unknown key or account.
     pub address: String,
     /// Number of their requests.
     pub count: u32,
@@ -103,13 +103,27 @@ impl TryFrom<wire::Member> for Holder {
 part!(Holder = wire::Member);
 part!(Roster = wire::Roster);
 
+/// Checks the names of users.
+fn users<T: FromIterator<String>>(
+    field: &str,
+    names: impl IntoIterator<Item = String>,
+) -> Result<T, WireError> {
+    let names = list(field, names.into_iter().collect(), MEMBER_COUNT_MAX, |it| name("name", it))?;
+    Ok(names.into_iter().collect())
+}
+
 impl TryFrom<Roster> for wire::Roster {
     type Error = WireError;
 
     fn try_from(own: Roster) -> Result<Self, WireError> {
         let members = own.keys.into_iter().map(|(key, member)| Holder(member, key)).collect();
         let members = list("members", members, MEMBER_COUNT_MAX, wire::Member::try_from)?;
-        Ok(Self { needs_proof: own.needs_proof, members })
+        Ok(Self {
+            needs_proof: own.needs_proof,
+            members,
+            reading_users: users("reading_users", own.overseers.reading)?,
+            entering_users: users("entering_users", own.overseers.entering)?,
+        })
     }
 }
 
@@ -119,7 +133,11 @@ impl TryFrom<wire::Roster> for Roster {
     fn try_from(message: wire::Roster) -> Result<Self, WireError> {
         let holders = list("members", message.members, MEMBER_COUNT_MAX, Holder::try_from)?;
         let keys = holders.into_iter().map(|Holder(member, key)| (key, member)).collect();
-        Ok(Self { needs_proof: message.needs_proof, keys, ..Self::default() })
+        let overseers = Overseers {
+            reading: users("reading_users", message.reading_users)?,
+            entering: users("entering_users", message.entering_users)?,
+        };
+        Ok(Self { needs_proof: message.needs_proof, keys, overseers, ..Self::default() })
     }
 }
 

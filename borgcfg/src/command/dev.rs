@@ -8,10 +8,11 @@
 
 use std::ffi::OsStr;
 use std::fmt::Write as _;
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::net::TcpListener;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -29,6 +30,9 @@ use crate::failure::Failure;
 use crate::node;
 use crate::options::{Options, UNREACHABLE_MAX};
 use crate::output::answer;
+
+/// First user of tasks: the one after those of a borglet without `--uids`. `deploy/tasks.nft` covers both.
+const FIRST_UID: u32 = 2_100_004_096;
 
 /// Maximum time for all machines to come up.
 const UP_MAX: Duration = Duration::from_secs(60);
@@ -194,7 +198,11 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
     }
     let programs = [program("borgmaster")?, program("borglet")?];
     program("borglet-init")?;
-    fs::create_dir_all(folder.join("logs")).map_err(failed(folder.display()))?;
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(folder.join("logs"))
+        .map_err(failed(folder.display()))?;
     let mut local = Local::default();
     let user = options.user()?;
     let started = local
@@ -336,7 +344,7 @@ impl Local {
             let name = format!("{}-{number}", args.prefix);
             let data = folder.join(&name);
             let address = format!("127.0.0.1:{}", port + 200 + number);
-            let (uid, task_port) = (200_000 + u32::from(number) * 1024, 20_000 + number * 512);
+            let (uid, task_port) = (FIRST_UID + u32::from(number) * 1024, 20_000 + number * 512);
             let mut command = Command::new(borglet);
             command.arg("--data").arg(&data).args(["--name", &name, "--listen", &address]);
             command.args(["--master", &self.masters.join(","), "--security", "required"]);
@@ -344,6 +352,10 @@ impl Local {
             command.args(["--sample-ms", &args.sample_ms.to_string()]);
             command.args(["--uids", &format!("{uid}-{}", uid + 1023)]);
             command.args(["--ports", &format!("{task_port}-{}", task_port + 511)]);
+            if !rustix::process::geteuid().is_root() {
+                // Tasks run as this user, and could read the keys of the masters.
+                command.arg("--hide").arg(folder);
+            }
             if self.borglets.is_empty() {
                 command.args(["--dns", &format!("127.0.0.1:{}", port + 53)]);
             }

@@ -119,6 +119,9 @@ pub struct Process {
     /// File that appears read-only as `/etc/hosts`.
     #[serde(default)]
     pub hosts: Option<PathBuf>,
+    /// Folders of the machine that appear empty.
+    #[serde(default)]
+    pub hidden: Vec<PathBuf>,
     /// Maximum number of open files.
     pub files_max: u64,
 }

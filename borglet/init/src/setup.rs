@@ -102,6 +102,11 @@ pub(crate) fn enter(process: &Process, cgroups: &[PathBuf], program: Pid) -> Ste
         }
     }
     let flags = NO_DEVICES | MsFlags::MS_NOEXEC;
+    // A folder is gone already if it lies in one that was hidden before.
+    for folder in process.hidden.iter().filter(|folder| folder.is_dir()) {
+        mount(Some("tmpfs"), folder, Some("tmpfs"), flags | MsFlags::MS_RDONLY, none)
+            .at(&folder.to_string_lossy())?;
+    }
     mount(Some("proc"), "/proc", Some("proc"), flags, none).at("/proc")?;
     if let [group] = cgroups
         && has_version_2()

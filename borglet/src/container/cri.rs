@@ -564,13 +564,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_runtime_without_the_interface_is_explained() {
-        let settings = Settings {
-            init: PathBuf::new(),
-            oci_runtime: None,
-            log_bytes_max: 1,
-            log_file_count: 1,
-        };
-        let cri = Cri::new(Path::new("/run/none"), "m", &settings).unwrap();
+        let cri = Cri::new(Path::new("/run/none"), "m", &Settings::default()).unwrap();
         let words = cri.words(&Status::unimplemented("unknown service runtime.v1.ImageService"));
         assert!(words.contains("disabled_plugins") && words.contains("ImageService"), "{words}");
         assert_eq!(cri.words(&Status::not_found("gone")), "gone");

@@ -17,6 +17,7 @@ mod groups;
 
 use std::fs;
 use std::io;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -61,7 +62,12 @@ pub(super) fn limits_with_runtime(limits: &Limits) -> Limits {
 ///
 /// # Errors
 /// What is wrong with the bundle, or why the machine cannot run any.
-pub(super) fn prepare(task: &Contained, bundle: &Path, runtime: &Path) -> Result<Prepared, String> {
+pub(super) fn prepare(
+    task: &Contained,
+    uids: Option<&RangeInclusive<u32>>,
+    bundle: &Path,
+    runtime: &Path,
+) -> Result<Prepared, String> {
     if !rustix::process::geteuid().is_root() {
         return Err("only a borglet that runs as root can run bundles".to_owned());
     }
@@ -83,7 +89,7 @@ pub(super) fn prepare(task: &Contained, bundle: &Path, runtime: &Path) -> Result
         tmp: &tmp,
         cgroup: &groups.path.join(CONTAINER_GROUP),
     };
-    let spec = bundle::read(bundle, &additions).map_err(named)?;
+    let spec = bundle::read(bundle, uids, &additions).map_err(named)?;
 
     let failed = |path: &Path| {
         let path = path.display().to_string();

@@ -3,6 +3,7 @@
 //! The first process writes the logs and notes the exit, so that nothing is lost while no borglet
 //! runs.
 
+use std::ops::RangeInclusive;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use super::command::filled;
 use super::spare::{FirstProcess, NotLaunched};
 use super::{Contained, Containers, Found, Keep, Spare, oci};
 use crate::cgroup::Limits;
+use crate::hidden::Hidden;
 
 /// Settings for all containers.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +34,10 @@ pub(crate) struct Settings {
     pub log_bytes_max: u64,
     /// Number of log files kept for each stream.
     pub log_file_count: u32,
+    /// Folders that tasks see as empty.
+    pub hidden: Option<Hidden>,
+    /// Users that tasks run as.
+    pub uids: Option<RangeInclusive<u32>>,
 }
 
 /// Runs both kinds: OCI bundles for tasks that name one, else the machine's own programs.
@@ -71,6 +77,7 @@ impl Shim {
                     kept: task.kept.clone(),
                     secrets: task.secrets.clone(),
                     hosts: task.hosts.as_ref().map(|file| file.path.clone()),
+                    hidden: self.settings.hidden.iter().flat_map(Hidden::folders).collect(),
                     files_max: files_max.unwrap_or(FILES_DEFAULT).into(),
                 };
                 if wanted.command.is_empty() {
@@ -88,7 +95,7 @@ impl Shim {
                     "the machine has no OCI runtime: install runc or crun, or start borglet with --oci-runtime",
                 )?;
                 let oci::Prepared { pid_file, command, cgroups } =
-                    oci::prepare(task, bundle.as_ref(), runtime)?;
+                    oci::prepare(task, self.settings.uids.as_ref(), bundle.as_ref(), runtime)?;
                 // The runtime runs as root on the machine, so it must not see the job's variables,
                 // such as LD_PRELOAD. The program gets its environment from the bundle.
                 let path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::{Service, internal};
+use super::{Access, Service, internal};
 use crate::container::Contained;
 use crate::enter;
 use crate::pty::Pty;
@@ -48,7 +48,7 @@ impl Service {
         let contained = contained.ok_or_else(|| {
             Status::not_found(format!("{task} is not running on machine {}", self.host.name))
         })?;
-        self.check(user, &contained.record)?;
+        self.check(caller, user, Access::Enter, &contained.record)?;
         Ok(contained)
     }
 

@@ -1,7 +1,5 @@
 //! Links to masters: what they want arrives here, reports and refusals leave.
 
-use std::sync::Arc;
-
 use cell::live::Roster;
 use proto::link::{FromMachine, batches, read_from_master};
 use proto::wire;
@@ -84,8 +82,7 @@ impl Borglet for Service {
     ) -> Result<Response<wire::KnowReply>, Status> {
         let roster = Roster::try_from(request.into_inner())?;
         let members = self.members.clone();
-        let kept = tokio::task::spawn_blocking(move || members.learn(&Arc::new(roster))).await;
-        kept.map_err(internal)?.map_err(internal)?;
+        tokio::task::spawn_blocking(move || members.learn(roster)).await.map_err(internal)?;
         Ok(Response::new(wire::KnowReply {}))
     }
 }

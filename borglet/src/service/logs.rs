@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use callers::Caller;
 use cell::borglet::Incarnation;
 use proto::node::LogsQuery;
 use proto::wire;
@@ -14,7 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::written::{Begin, Written};
-use super::{Service, internal};
+use super::{Access, Service, internal};
 use crate::folder::Record;
 
 /// Interval between two looks at logs that are followed.
@@ -26,14 +27,18 @@ type Pieces = ReceiverStream<Result<wire::LogsPiece, Status>>;
 type Sender = mpsc::Sender<Result<wire::LogsPiece, Status>>;
 
 impl Service {
-    pub(super) async fn read_logs(&self, query: LogsQuery) -> Result<Pieces, Status> {
+    pub(super) async fn read_logs(
+        &self,
+        caller: &Caller,
+        query: LogsQuery,
+    ) -> Result<Pieces, Status> {
         let record = self.logged(&query).await?.ok_or_else(|| {
             Status::not_found(format!(
                 "machine {} has no logs of {}: it may have run elsewhere, or its logs have expired",
                 self.host.name, query.task
             ))
         })?;
-        self.check(&query.user, &record)?;
+        self.check(caller, &query.user, Access::Read, &record)?;
         let (sender, receiver) = mpsc::channel(4);
         let own = self.clone();
         tokio::spawn(async move {

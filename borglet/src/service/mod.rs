@@ -13,7 +13,7 @@ mod written;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use callers::{Deed, caller_of};
+use callers::{Caller, Deed, caller_of};
 use proto::node::{LogsQuery, MachineUsage, UsageQuery, with_version};
 use proto::wire;
 use proto::wire::node_server::Node;
@@ -25,12 +25,19 @@ use crate::folder::Record;
 use crate::machine::{Event, Events, Host, Machine};
 use crate::members::Members;
 
+/// Way in which a user looks into a task.
+#[derive(Clone, Copy, Debug)]
+enum Access {
+    Read,
+    Enter,
+}
+
 /// The implementation of both services.
 #[derive(Clone, Debug)]
 pub(crate) struct Service {
     events: Events,
     host: Arc<Host>,
-    /// The user who may see and enter the tasks of all users.
+    /// The name under which trusted callers may see and enter the tasks of all users.
     admin: String,
     members: Members,
 }
@@ -63,9 +70,26 @@ impl Service {
         self.members.audit.note(&Deed { who, user, what, on, outcome });
     }
 
-    fn check(&self, user: &str, record: &Record) -> Result<(), Status> {
+    /// Returns whether a user may look into the tasks of all users. A proven user needs the cell's right to that,
+    /// whatever their name is.
+    fn oversees(&self, caller: &Caller, user: &str, access: Access) -> bool {
+        let overseers = &self.members.trust.roster().overseers;
+        let users = match access {
+            Access::Read => &overseers.reading,
+            Access::Enter => &overseers.entering,
+        };
+        users.contains(user) || (*caller == Caller::Trusted && user == self.admin)
+    }
+
+    fn check(
+        &self,
+        caller: &Caller,
+        user: &str,
+        access: Access,
+        record: &Record,
+    ) -> Result<(), Status> {
         let owner = &record.task.user;
-        if user == self.admin || user == owner {
+        if user == owner || self.oversees(caller, user, access) {
             return Ok(());
         }
         let task = &record.task.name;
@@ -92,11 +116,14 @@ impl Node for Service {
         &self,
         request: Request<wire::UsageRequest>,
     ) -> Result<Response<wire::UsageReply>, Status> {
-        let caller = caller_of(&request);
+        let (caller, who) = (caller_of(&request), self.members.trust.name_of(&request));
         let UsageQuery { user } = request.into_inner().try_into()?;
-        caller.speaks_for(&user)?;
-        let admin = self.admin.clone();
-        let mut usage: MachineUsage = self.ask(move |machine| machine.usage(&user, &admin)).await?;
+        caller
+            .speaks_for(&user)
+            .inspect_err(|denied| self.note(&who, &user, "usage", "", Some(denied)))?;
+        let only = (!self.oversees(&caller, &user, Access::Read)).then_some(user);
+        let mut usage: MachineUsage =
+            self.ask(move |machine| machine.usage(only.as_deref())).await?;
         for task in &mut usage.tasks {
             let name = task.name.clone();
             let contained = self.ask(move |machine| machine.running(&name)).await?;
@@ -118,7 +145,7 @@ impl Node for Service {
         let query: LogsQuery = request.into_inner().try_into()?;
         let (user, task) = (query.user.clone(), query.task.clone());
         let pieces = match caller.speaks_for(&user) {
-            Ok(()) => self.read_logs(query).await,
+            Ok(()) => self.read_logs(&caller, query).await,
             Err(status) => Err(status),
         };
         self.note(&who, &user, "logs", &task, pieces.as_ref().err());

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cell::live::{Done, Op, Rejected, Request, Settings};
+use cell::live::{Capability, Done, Op, Rejected, Request, Settings};
 use client::{Error, Repeat, Service, Session, answer};
 use proto::mutate::Mutation;
 use proto::wire;
@@ -224,4 +224,85 @@ fn nobody_asks_in_the_session_of_another() {
     assert!(matches!(ask(&ann, "ben"), Err(Error::Refused(_))));
     // A second submission would be refused, as the name is taken: this is the answer that was kept.
     assert_eq!(ask(&ben, "ben").unwrap(), first);
+}
+
+#[test]
+fn a_revoked_machine_on_the_masters_host_is_out_until_it_is_invited() {
+    let Some((host, mut cell)) = closed_cell() else { return };
+    cell.add_machine("10.213.0.2:7300", &[], host.networks.inside(0));
+    cell.wait_for_machines();
+    let name = cell.machines[0].name.clone();
+    until("the machine has a key, and is revoked", || {
+        (cell.borgcfg(&["revoke", &format!("machine/{name}")]).code == Some(0)).then_some(())
+    });
+    // A borglet vouches for itself at each start.
+    cell.machines[0].kill();
+    cell.machines[0].start();
+    host.wait_for_audit("masters/replica-1", "was revoked");
+    until("the machine is lost", || (state(&cell, &name)? == "down").then_some(()));
+    cell.borgcfg(&["machines", "invite", &name]).out();
+    cell.submit(&once("back", &["true"]));
+    cell.wait("back", "finished");
+}
+
+#[test]
+fn the_cells_rights_decide_who_looks_into_a_task_and_refusals_are_on_record() {
+    let Some((host, mut cell)) = closed_cell() else { return };
+    let name = machine_name();
+    host.login(&cell, "ann");
+    host.add_machine(&mut cell, &name, 7300);
+    cell.submit(&service("web", 1));
+    cell.wait("web", "running");
+    // On the machine's own host, the kernel would vouch for root.
+    let from_afar = |arguments: &[&str]| {
+        let mut command = cell.command("borgcfg");
+        command.env("XDG_CONFIG_HOME", host.folder.join("ann")).env("BORGCFG_CELL", MASTER);
+        said(command.args(arguments))
+    };
+    let may = || {
+        [&["logs", "web/0"][..], &["exec", "web/0", "--", "true"]]
+            .map(|it| from_afar(it).code == Some(0))
+    };
+    assert_eq!(may(), [false, false]);
+    host.wait_for_audit(
+        &name,
+        r#""who":"user/ann","user":"ann","what":"exec","on":"web/0","outcome":"web/0 belongs"#,
+    );
+
+    assert_refused(&host.borgcfg("ann", &["--user", "admin", "kill", "web"]), "you are ann");
+    assert_refused(&host.borgcfg("ann", &["history", "web"]), "read-all");
+    assert_refused(&host.borgcfg("ann", &["replicas", "remove", "1"]), "cell");
+    for what in ["act as", "read spec", "replicas"] {
+        let line = host.wait_for_audit("masters/replica-1", &format!(r#""what":"{what}""#));
+        assert!(
+            line["who"] == "user/ann" && line["outcome"].as_str().unwrap().contains("ann"),
+            "{line}"
+        );
+    }
+
+    let admin = host.folder.join("admin/cell-manager/key.pem");
+    for (right, expected) in [
+        (Capability::ReadAll, [true, false]),
+        (Capability::AnyJob, [true, true]),
+        (Capability::Machines, [false, false]),
+    ] {
+        let op = Op::SetCapabilities { user: "ann".to_owned(), capabilities: [right].into() };
+        host.with_key(&admin, async |client| {
+            Session::open(client, "admin").await.unwrap().change(op).await.unwrap()
+        });
+        until("the borglet follows the cell's rights", || (may() == expected).then_some(()));
+    }
+}
+
+#[test]
+fn a_login_to_another_cell_of_the_same_name_stays() {
+    let Some((host, cell)) = closed_cell() else { return };
+    let cells = host.folder.join("admin/cell-manager/cells");
+    let other = fs::read_to_string(cells.join("test.json")).unwrap().replace(MASTER, REPLICA);
+    fs::write(cells.join("test.json"), &other).unwrap();
+    host.login(&cell, "admin");
+    host.login(&cell, "admin");
+    assert_eq!(fs::read_to_string(cells.join("test.json")).unwrap(), other);
+    assert_eq!(fs::read_dir(cells).unwrap().count(), 2);
+    host.borgcfg("admin", &["status"]).out();
 }

@@ -8,7 +8,7 @@ use crate::cell::{can, can_run, said};
 const TRIES: &str = r#"
 import os, socket
 servers = [socket.create_server(("127.0.0.1", port)) for port in (7100, 7300, 8080)]
-for uid in (1000, 2100000000, 2100004095):
+for uid in (1000, 2100000000, 2100069631):
     os.seteuid(uid)
     for server in servers:
         if socket.socket().connect_ex(server.getsockname()) == 0:
@@ -31,6 +31,6 @@ fn the_rule_keeps_tasks_off_the_ports_of_the_cell_and_nothing_else() {
     );
     assert_eq!(
         through.out(),
-        "1000 7100\n1000 7300\n1000 8080\n2100000000 8080\n2100004095 8080\n"
+        "1000 7100\n1000 7300\n1000 8080\n2100000000 8080\n2100069631 8080\n"
     );
 }

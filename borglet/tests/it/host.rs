@@ -63,6 +63,14 @@ impl Host {
         std::thread::scope(|threads| threads.spawn(inside).join().unwrap())
     }
 
+    /// Waits for a line with this text in the audit log of the program with this folder, and returns the line.
+    pub(crate) fn wait_for_audit(&self, folder: &str, text: &str) -> serde_json::Value {
+        until(&format!("the audit log has {text}"), || {
+            let audit = fs::read_to_string(self.folder.join(folder).join("audit.jsonl")).ok()?;
+            serde_json::from_str(audit.lines().find(|line| line.contains(text))?).ok()
+        })
+    }
+
     pub(crate) fn write(&self, name: &str, text: &str) -> String {
         let file = self.folder.join(name);
         fs::write(&file, text).unwrap();

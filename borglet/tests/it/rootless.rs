@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 
 use crate::address::free_address;
-use crate::cell::{Cell, can_run, has_version_2, is_alive, once, service};
+use crate::cell::{Cell, can_run, has_version_2, is_alive, once, service, until};
 
 /// Does the work of an administrator or systemd (`Delegate=`, `User=`): delegates a control group
 /// to the user `nobody` and starts the borglet in it as that user. `nobody` may not reach the
@@ -146,5 +146,28 @@ fn a_service_whose_tasks_have_another_group_can_be_started_again() {
     cell.wait("after", "finished");
     assert_eq!(cell.pid("stays/0"), pid);
     // Ends the borglet too, and the process that kept the tasks' group in being.
+    std::fs::write(format!("/sys/fs/cgroup/{group}/cgroup.kill"), "1").unwrap();
+}
+
+#[test]
+fn a_closed_cell_hides_its_folders_from_tasks_of_the_borglets_own_user() {
+    if !can_delegate() {
+        return;
+    }
+    let group = format!("hidden-{}", std::process::id());
+    // Folders below `/tmp` are hidden anyway, so `/mnt` with the programs stands for the secrets.
+    let cell = start(&group, &["--secrets", "/mnt", "--hide", "/usr/share"]);
+    let passes = |name: &str, test: &str| {
+        cell.submit(&once(name, &["sh", "-c", test]));
+        cell.wait(name, "finished");
+    };
+    passes("open", r#"test -e /mnt/borglet && test -z "$(ls /usr/share)""#);
+    until("the borglet knows that the cell is closed", || {
+        let members = cell.borgcfg(&["security", "--json"]).json()["members"].as_array()?.len();
+        (members == 2).then(|| cell.borgcfg(&["security", "required", "--force"]))?;
+        let roster = std::fs::read_to_string(cell.machines[0].data.join("roster.json")).ok()?;
+        roster.contains(r#""needs_proof": true"#).then_some(())
+    });
+    passes("closed", r#"test -z "$(ls /mnt; ls /run/cell-manager)""#);
     std::fs::write(format!("/sys/fs/cgroup/{group}/cgroup.kill"), "1").unwrap();
 }

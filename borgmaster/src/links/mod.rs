@@ -4,6 +4,7 @@
 //! In: the tasks that machines have to run, and the list of machines. Out: news from machines.
 //! [`LinkShard`] decides what is polled and sent when.
 
+mod later_terms;
 mod stream;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use self::later_terms::LaterTerms;
 use self::stream::{At, Places, Stream, open};
 use crate::replica_thread::{Message, now};
 
@@ -39,6 +41,7 @@ pub(crate) struct Links {
     replica: Sender<Heard>,
     outranked: Sender<Message>,
     shards: Vec<Shard>,
+    later_terms: Arc<LaterTerms>,
     places: Arc<Places>,
 }
 
@@ -61,6 +64,7 @@ type Machines = BTreeMap<MachineId, (String, String)>;
 enum ToShard {
     Machines {
         machines: Arc<Machines>,
+        revoked: Arc<BTreeSet<String>>,
         poll_interval_ms: u64,
     },
     Wanted(WantedSet),
@@ -86,7 +90,15 @@ impl Links {
         replica: Sender<Heard>,
         outranked: Sender<Message>,
     ) -> Self {
-        Self { runtime, trust, replica, outranked, shards: Vec::new(), places: Arc::default() }
+        Self {
+            runtime,
+            trust,
+            replica,
+            outranked,
+            shards: Vec::new(),
+            later_terms: Arc::default(),
+            places: Arc::default(),
+        }
     }
 
     /// Starts the links, because this replica became leader.
@@ -101,6 +113,8 @@ impl Links {
                 places: Arc::clone(&self.places),
                 began: (now(), Instant::now()),
                 later_term: term,
+                later_terms: Arc::clone(&self.later_terms),
+                revoked: Arc::default(),
                 shard: LinkShard::new(term, state.settings().poll_interval_ms),
                 replica: self.replica.clone(),
                 outranked: self.outranked.clone(),
@@ -136,7 +150,8 @@ impl Links {
         for shard in &self.shards {
             let machines = Arc::clone(&machines);
             let poll_interval_ms = state.settings().poll_interval_ms;
-            let _ = shard.inputs.send(ToShard::Machines { machines, poll_interval_ms });
+            let revoked = Arc::clone(state.revoked_machines());
+            let _ = shard.inputs.send(ToShard::Machines { machines, revoked, poll_interval_ms });
         }
     }
 
@@ -167,6 +182,9 @@ struct Task {
     began: (Timestamp, Instant),
     /// Highest term that a borglet has reported.
     later_term: u64,
+    later_terms: Arc<LaterTerms>,
+    /// Machines that are neither told nor heard, so that they count as lost.
+    revoked: Arc<BTreeSet<String>>,
     shard: LinkShard,
     replica: Sender<Heard>,
     outranked: Sender<Message>,
@@ -209,7 +227,8 @@ impl Task {
 
     fn take(&mut self, input: ToShard) {
         match input {
-            ToShard::Machines { machines, poll_interval_ms } => {
+            ToShard::Machines { machines, revoked, poll_interval_ms } => {
+                self.revoked = revoked;
                 self.shard.poll_every(poll_interval_ms);
                 self.settle(machines);
             }
@@ -243,10 +262,17 @@ impl Task {
         if self.machines.get(&id).is_none_or(|(_, at)| at != address) {
             return;
         }
-        self.step(match message {
+        let input = match message {
             FromMachine::Report(report) => ShardInput::Report(id, report),
             FromMachine::Refusal(refusal) => ShardInput::Refused(id, refusal),
+        };
+        let mut out = self.shard.step(self.now(), input);
+        out.retain(|output| {
+            let is_later =
+                matches!(output, ShardOutput::Deposed { term } if *term > self.later_term);
+            !is_later || self.later_terms.believes(id, Instant::now())
         });
+        self.follow(out);
     }
 
     fn step(&mut self, input: ShardInput) {
@@ -283,6 +309,9 @@ impl Task {
     /// Queues a message for a machine.
     fn tell(&mut self, machine: MachineId, message: MasterMessage) {
         let Some((name, address)) = self.machines.get(&machine) else { return };
+        if self.revoked.contains(name) {
+            return;
+        }
         match wire::ToMachine::try_from(ToMachine { machine: name.clone(), message }) {
             Ok(message) => self.out.entry(address.clone()).or_default().push(message),
             Err(error) => tracing::error!(machine = name, %error, "cannot encode message"),
@@ -311,7 +340,11 @@ impl Task {
             }
         }
         self.machines = machines;
-        let own = || self.machines.iter().filter(|(machine, _)| shard_of(**machine) == self.number);
+        let own = || {
+            self.machines.iter().filter(|(machine, (name, _))| {
+                shard_of(**machine) == self.number && !self.revoked.contains(name)
+            })
+        };
         self.ids = own().map(|(&machine, (name, _))| (name.clone(), machine)).collect();
         let mut streams = std::mem::take(&mut self.streams);
         let mut named: BTreeMap<&String, BTreeSet<String>> = BTreeMap::new();

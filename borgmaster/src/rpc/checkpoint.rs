@@ -4,6 +4,7 @@
 //! writes the file in pieces, as fast as the client reads.
 
 use std::io::{self, Write};
+use std::sync::Arc;
 
 use borgmaster_replica::History;
 use proto::limits::CHUNK_BYTES_MAX;
@@ -15,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::{Service, Streamed};
+use super::{Service, Streamed, busy};
 
 /// Maximum number of pieces that wait for a client.
 const PIECE_COUNT_MAX: usize = 4;
@@ -27,6 +28,7 @@ impl Service {
         &self,
         checkpoint: Checkpoint,
     ) -> Result<Streamed<wire::CheckpointReply>, Status> {
+        let place = Arc::clone(&self.files).try_acquire_owned().map_err(|_| busy())?;
         let past = self.ask(Consistency::Linearizable, |thread| thread.replica.past()).await??;
         let indexes = past.indexes();
         let (oldest_index, newest_index) = (*indexes.start(), *indexes.end());
@@ -35,7 +37,10 @@ impl Service {
             return Err(Unserved::NotInLog { oldest_index, newest_index }.into());
         }
         let (pieces, receiver) = mpsc::channel(PIECE_COUNT_MAX);
-        tokio::task::spawn_blocking(move || write(past, until, &pieces));
+        tokio::task::spawn_blocking(move || {
+            let _place = place;
+            write(past, until, &pieces);
+        });
         Ok(Box::pin(ReceiverStream::new(receiver)))
     }
 }

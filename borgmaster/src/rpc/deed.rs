@@ -1,8 +1,8 @@
 //! Names what clients ask for, and what came of it, for the audit log.
 
-use cell::live::{Done, MemberChange, Op, ReleaseStep};
+use cell::live::{MemberChange, Op, ReleaseStep};
+use proto::WireError;
 use proto::reply::Reply;
-use proto::wire;
 use tonic::{Response, Status};
 
 /// Returns the kind of an operation and what it is about; `None`: it is not noted.
@@ -52,15 +52,22 @@ pub(super) fn of(op: &Op) -> Option<(&'static str, String)> {
 }
 
 /// Says what came of a request.
-pub(super) fn outcome(reply: &Result<Response<wire::MutateReply>, Status>) -> String {
+pub(super) fn outcome<T, W: Clone>(reply: &Result<Response<W>, Status>) -> String
+where
+    Reply<T>: TryFrom<W, Error = WireError>,
+{
     let reply = match reply {
-        Ok(reply) => Reply::<Done>::try_from(reply.get_ref().clone()),
+        Ok(reply) => Reply::<T>::try_from(reply.get_ref().clone()),
         Err(status) => return status.message().to_owned(),
     };
+    reply.as_ref().map_or_else(WireError::to_string, words)
+}
+
+/// Says what a reply means.
+pub(super) fn words<T>(reply: &Reply<T>) -> String {
     match reply {
-        Ok(Ok(Ok(_))) => "done".to_owned(),
-        Ok(Ok(Err(rejected))) => rejected.to_string(),
-        Ok(Err(unserved)) => unserved.to_string(),
-        Err(error) => error.to_string(),
+        Ok(Ok(_)) => "done".to_owned(),
+        Ok(Err(rejected)) => rejected.to_string(),
+        Err(unserved) => unserved.to_string(),
     }
 }

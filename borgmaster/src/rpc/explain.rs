@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use borgmaster_core::ask;
 use borgmaster_replica::replica::Answer;
+use callers::Turn;
 use cell::JobKind;
 use cell::live::view::{Fits, Plan, Why, WhyScale};
 use cell::live::{Rejected, State};
@@ -16,7 +17,6 @@ use proto::plan::PlanQuery;
 use proto::reply::Reply;
 use proto::status::Consistency;
 use scheduler::Policy;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -37,16 +37,20 @@ const PLAN_TASK_COUNT_MAX: u64 = 1_000_000;
 
 impl Service {
     /// Explains a task.
-    pub(super) async fn explain(&self, query: WhyQuery) -> Result<Reply<Why>, Status> {
+    pub(super) async fn explain(&self, query: WhyQuery, turn: &Turn) -> Result<Reply<Why>, Status> {
         let WhyQuery { task, consistency } = query;
-        self.in_turn(consistency, move |state, policy| {
+        self.in_turn(turn, consistency, move |state, policy| {
             ask::why_at(&state, now(), &task, policy, SEED)
         })
         .await
     }
 
     /// Says what applying job files would change.
-    pub(super) async fn plan_files(&self, query: PlanQuery) -> Result<Reply<Plan>, Status> {
+    pub(super) async fn plan_files(
+        &self,
+        query: PlanQuery,
+        turn: &Turn,
+    ) -> Result<Reply<Plan>, Status> {
         let PlanQuery { user, jobs, group, prunes, places } = query;
         let task_count: u64 = jobs
             .iter()
@@ -63,7 +67,7 @@ impl Service {
         let answer = move |state, policy: &Policy| {
             Ok(ask::plan(state, files, places.then_some((policy, SEED))))
         };
-        self.in_turn(Consistency::Linearizable, answer).await
+        self.in_turn(turn, Consistency::Linearizable, answer).await
     }
 
     /// Explains the autoscaler's decisions, or names the leader, which alone knows them.
@@ -83,13 +87,15 @@ impl Service {
     /// Works out an answer once it is the question's turn.
     async fn in_turn<T: Send + 'static>(
         &self,
+        turn: &Turn,
         consistency: Consistency,
         answer: impl FnOnce(State, &Policy) -> Result<T, Rejected> + Send + 'static,
     ) -> Result<Reply<T>, Status> {
+        let Some(of_user) = turn.for_slow_work().await else { return Ok(Err(busy())) };
         let Ok(_place) = self.whys_waiting.try_acquire() else { return Ok(Err(busy())) };
         let turn = Arc::clone(&self.whys).acquire_owned();
         let Ok(turn) = timeout(WAIT_MAX, turn).await else { return Ok(Err(busy())) };
-        self.work_out(consistency, turn.map_err(|_| stopping())?, answer).await
+        self.work_out(consistency, (of_user, turn.map_err(|_| stopping())?), answer).await
     }
 
     /// Counts how many more tasks of a job would fit.
@@ -108,7 +114,7 @@ impl Service {
     async fn work_out<T: Send + 'static>(
         &self,
         consistency: Consistency,
-        turn: OwnedSemaphorePermit,
+        turn: impl Send + Sync + 'static,
         answer: impl FnOnce(State, &Policy) -> Result<T, Rejected> + Send + 'static,
     ) -> Result<Reply<T>, Status> {
         let turn = Arc::new(turn);

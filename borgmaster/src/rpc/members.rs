@@ -2,39 +2,30 @@
 
 use std::sync::Arc;
 
-use callers::{Caller, Deed, Trust};
+use callers::Trust;
 use cell::live::{Invitation, MemberChange, Op, Request, Roster};
 use proto::members::{JoinQuery, Joined, MemberList, MembersQuery, Stranger};
 use proto::reply::Reply;
 use proto::status::Consistency;
 use proto::wire;
 use proto::wire::entrance_server::Entrance;
+use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Response, Status};
 
-use super::{Service, busy, invalid, malformed, too_large};
+use super::{Service, busy, deed, invalid, malformed, too_large};
 use crate::replica_thread::ReplicaThread;
 
 /// User under whose name new members ask. What they may do is up to the invitation.
 const INVITED: &str = "invited";
 
 impl Service {
-    /// Checks whether a caller may ask for something in the name of a user. Administrators may do so from other
-    /// machines too.
-    pub(super) async fn check_speaker(&self, caller: &Caller, user: &str) -> Result<(), Status> {
-        let Err(denied) = caller.speaks_for(user) else { return Ok(()) };
-        let Caller::User(own) = caller.clone() else { return Err(denied) };
-        let is_admin =
-            self.peek(move |thread| thread.replica.state().settings().admins.contains(&own));
-        if is_admin.await? { Ok(()) } else { Err(denied) }
-    }
-
     pub(super) async fn list_members(&self, query: MembersQuery) -> Result<MemberList, Status> {
         let roster = self.peek(|thread| Arc::clone(thread.replica.state().roster())).await?;
         let is_asked = |it: &_| query.member.as_ref().is_none_or(|member| member == it);
         let keys = roster.keys.iter().filter(|(_, member)| is_asked(member));
         let invitations = roster.invitations.values().filter(|it| is_asked(&it.member));
         let strangers = self.trust.strangers().into_iter().map(|(address, count, last)| Stranger {
-            address: address.to_string(),
+            address,
             count,
             last,
         });
@@ -49,32 +40,40 @@ impl Service {
         })
     }
 
-    async fn admit(&self, query: JoinQuery) -> Result<Reply<Joined>, Status> {
-        let Ok(permit) = Arc::clone(&self.joins).try_acquire_owned() else {
-            return Ok(Err(busy()));
-        };
+    /// Lets a new member in. A known one may have missed the answer, or wants to know who else belongs by now.
+    async fn enter(&self, who: &str, query: JoinQuery) -> Result<Reply<Joined>, Status> {
         let JoinQuery { secret, member, key } = query;
-        let secret = callers::hash(&secret);
-        // A member may have missed the answer, or wants to know who else belongs by now.
-        let (holder, theirs) = (member.clone(), key.clone());
-        let is_member = move |thread: &mut ReplicaThread| {
-            thread.replica.state().roster().keys.get(&theirs) == Some(&holder)
+        let (secret, on) = (callers::hash(&secret), member.to_string());
+        let is_member = |roster: &Roster| roster.keys.get(&key) == Some(&member);
+        // Strangers may take all places for joins, so members need none of those.
+        let places = if is_member(&self.trust.roster()) { &self.room } else { &self.joins };
+        let Ok(permit) = Arc::clone(places).try_acquire_owned() else { return Ok(Err(busy())) };
+        // A replica that is cut off must not tell a machine of members who were revoked meanwhile.
+        let roster = |thread: &mut ReplicaThread| Arc::clone(thread.replica.state().roster());
+        let roster = match self.ask(Consistency::Linearizable, roster).await? {
+            Ok(roster) => roster,
+            Err(unserved) => return Ok(Err(unserved)),
         };
-        if self.peek(is_member).await? {
+        if is_member(&roster) {
             return self.joined().await;
         }
-        // Strangers may ask, so nothing goes into the log for a bad secret.
-        let shown = secret.clone();
-        let is_invited = move |thread: &mut ReplicaThread| {
-            thread.replica.state().roster().invitations.contains_key(&shown)
-        };
-        match self.ask(Consistency::Linearizable, is_invited).await? {
-            Ok(true) => {}
-            Ok(false) => {
-                return Ok(Ok(Err(invalid("invitation", "is unknown, over or used up"))));
-            }
-            Err(unserved) => return Ok(Err(unserved)),
+        // Strangers may ask, so nothing goes into the cell's log for a bad secret.
+        if !roster.invitations.contains_key(&secret) {
+            self.refused_joins.note(&self.audit, who, "join", &on);
+            return Ok(Ok(Err(invalid("invitation", "is unknown, over or used up"))));
         }
+        let attempt = self.audit.begin(who, INVITED, "join", &on);
+        let reply =
+            self.admit(MemberChange::Admit { member, key, secret: Some(secret) }, permit).await;
+        attempt.end(reply.as_ref().map_or_else(|status| status.message().to_owned(), deed::words));
+        reply
+    }
+
+    async fn admit(
+        &self,
+        change: MemberChange,
+        permit: OwnedSemaphorePermit,
+    ) -> Result<Reply<Joined>, Status> {
         let held = Arc::new(permit);
         let session = match self.open_session(INVITED, &held).await? {
             Ok(Ok(session)) => session,
@@ -83,8 +82,7 @@ impl Service {
         };
         let user = INVITED.to_owned();
         let request = Request { user, session, sequence: 1, answered_below: 1 };
-        let op = Op::Members(MemberChange::Admit { member, key, secret: Some(secret) });
-        match self.propose(request, op, &held).await? {
+        match self.propose(request, Op::Members(change), &held).await? {
             Ok(Ok(_)) => {}
             Ok(Err(rejected)) => return Ok(Ok(Err(rejected))),
             Err(unserved) => return Ok(Err(unserved)),
@@ -97,7 +95,11 @@ impl Service {
         let needs_proof = self.trust.needs_proof();
         self.peek(move |thread| {
             let state = thread.replica.state();
-            let roster = Roster { needs_proof, ..state.roster().for_machines() };
+            let roster = Roster {
+                needs_proof,
+                overseers: state.overseers(),
+                ..state.roster().for_machines()
+            };
             Ok(Ok(Joined { cell: state.settings().cell_name.clone(), roster }))
         })
         .await
@@ -117,13 +119,7 @@ impl Entrance for Service {
         if !is_holder {
             return Err(Status::unauthenticated("the caller does not prove to hold the key"));
         }
-        let on = query.member.to_string();
-        let reply = self.admit(query).await?;
-        // Strangers could fill the log with what is refused.
-        if let Ok(Ok(_)) = &reply {
-            let (user, what, outcome) = (INVITED, "join", "done");
-            self.audit.note(&Deed { who: &who, user, what, on: &on, outcome });
-        }
+        let reply = self.enter(&who, query).await?;
         wire::JoinReply::try_from(reply).map(Response::new).map_err(too_large)
     }
 }

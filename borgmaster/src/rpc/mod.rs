@@ -11,6 +11,7 @@
 //! turn among the calls of its user ([`Turns`]).
 //!
 //! - `checkpoint`: streams a cell file, written as fast as the client reads.
+//! - `rights`: checks what a caller may ask and read.
 //! - `deed`: names requests for the audit log.
 //! - `restore`: reads a cell file as it arrives, and brings its state through the log in parts.
 //! - `events`: streams events. A replica that restored a snapshot has none of the entries before
@@ -30,6 +31,7 @@ mod follow;
 mod members;
 mod replicas;
 mod restore;
+mod rights;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -39,8 +41,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use borgmaster_replica::replica::Answer;
-use callers::{Audit, Caller, Connector, Deed, PLACE_COUNT_MAX, Trust, Turn, Turns, caller_of};
-use cell::live::{Capability, Member, MemberChange, Rejected, State};
+use callers::{Audit, Caller, Connector, PLACE_COUNT_MAX, Refusals, Trust, Turn, Turns, caller_of};
+use cell::live::{Member, MemberChange, Rejected};
 use crossbeam_channel::Sender;
 use proto::explain::{FitsQuery, JobQuery};
 use proto::limits::MESSAGE_BYTES_MAX;
@@ -59,6 +61,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status, Streaming};
 
+use self::rights::{check_reader, was_passed_on};
 use crate::config::Place;
 use crate::replica_thread::{Held, Message, ReplicaThread};
 
@@ -74,6 +77,9 @@ const STREAM_COUNT_MAX: usize = 4 * PLACE_COUNT_MAX;
 
 /// Maximum number of schedulers that follow the cell. Each begins with a copy of the state.
 const FOLLOWER_COUNT_MAX: usize = 8;
+
+/// Maximum number of cell files that are written at the same time. Each takes a thread until its client has read it.
+const FILE_COUNT_MAX: usize = 16;
 
 /// Maximum number of tasks explained at the same time. Each needs a copy of the state, which the
 /// replica's own thread makes.
@@ -107,6 +113,8 @@ pub(crate) struct Service {
     replica: Sender<Message>,
     trust: Arc<Trust>,
     audit: Audit,
+    refused_machines: Refusals,
+    refused_joins: Refusals,
     turns: Arc<Turns>,
     room: Arc<Semaphore>,
     reads: Arc<Semaphore>,
@@ -116,6 +124,9 @@ pub(crate) struct Service {
     whys_waiting: Arc<Semaphore>,
     /// Places for long questions ([`LONG_COUNT_MAX`]).
     long: Arc<Semaphore>,
+    /// The one place for a restore, which no question of another user can take.
+    restores: Arc<Semaphore>,
+    files: Arc<Semaphore>,
     joins: Arc<Semaphore>,
     followers: Arc<Semaphore>,
     watches: Arc<services::Watches>,
@@ -142,10 +153,6 @@ pub(crate) fn busy() -> Unserved {
     Unserved::Busy { retry_after_ms: RETRY_AFTER_MS }
 }
 
-fn was_passed_on<T>(request: &Request<T>) -> bool {
-    request.metadata().contains_key(PASSED_ON)
-}
-
 impl Service {
     pub(crate) fn new(replica: Sender<Message>, trust: Arc<Trust>, audit: Audit) -> Self {
         let places = |count| Arc::new(Semaphore::new(count));
@@ -153,6 +160,8 @@ impl Service {
             replica,
             trust,
             audit,
+            refused_machines: Refusals::default(),
+            refused_joins: Refusals::default(),
             turns: Arc::default(),
             room: places(REQUEST_COUNT_MAX),
             reads: places(READ_COUNT_MAX),
@@ -160,6 +169,8 @@ impl Service {
             whys: places(WHY_COUNT_MAX),
             whys_waiting: places(WHY_COUNT_MAX + WHY_WAITING_COUNT_MAX),
             long: places(LONG_COUNT_MAX),
+            restores: places(1),
+            files: places(FILE_COUNT_MAX),
             followers: places(FOLLOWER_COUNT_MAX),
             joins: places(JOIN_COUNT_MAX),
             watches: Arc::default(),
@@ -173,7 +184,7 @@ impl Service {
 
     /// Returns who asks a question, once it is the question's turn.
     async fn asker<T: Sync>(&self, request: &Request<T>) -> Result<(Caller, Turn), Status> {
-        let caller = person(request)?;
+        let caller = self.person(request)?;
         Ok((caller, self.turns.take(request.extensions(), None).await.ok_or_else(busy)?))
     }
 
@@ -302,21 +313,6 @@ impl Service {
         self.peek(move |thread| thread.places().contains_key(&id)).await
     }
 
-    /// Checks that a caller may read the whole cell, and notes that in the audit log.
-    async fn check_reader_of_all<T: Sync>(
-        &self,
-        request: &Request<T>,
-        what: &'static str,
-    ) -> Result<(), Status> {
-        let (caller, who) = (person(request)?, self.trust.name_of(request));
-        let may = self.peek(move |thread| check_reader(thread.replica.state(), &caller, None));
-        let may = may.await?.map_err(|rejected| Status::permission_denied(rejected.to_string()));
-        let outcome =
-            may.as_ref().map_or_else(|status| status.message().to_owned(), |()| "done".to_owned());
-        self.audit.note(&Deed { who: &who, user: "", what, on: "", outcome: &outcome });
-        may
-    }
-
     /// Has the leader carry out an operation.
     async fn carry_out(
         &self,
@@ -393,16 +389,16 @@ impl Cell for Service {
         let Mutation { request, op } = Mutation::try_from(message.clone()).map_err(malformed)?;
         let deed = (!is_last).then(|| deed::of(&op)).flatten();
         let user = request.user.clone();
-        let reply = match self.check_speaker(&caller, &user).await {
-            Ok(()) if self.is_needed(&op).await? => Err(Status::failed_precondition(
+        self.check_speaker(&caller, &who, &user).await?;
+        let attempt = deed.as_ref().map(|(what, on)| self.audit.begin(&who, &user, what, on));
+        let reply = match self.is_needed(&op).await? {
+            true => Err(Status::failed_precondition(
                 "that replica takes part in the cell: `borgcfg replicas remove` ends that, and takes its key away",
             )),
-            Ok(()) => self.carry_out(message, request, op, is_last).await,
-            Err(status) => Err(status),
+            false => self.carry_out(message, request, op, is_last).await,
         };
-        if let Some((what, on)) = deed {
-            let outcome = deed::outcome(&reply);
-            self.audit.note(&Deed { who: &who, user: &user, what, on: &on, outcome: &outcome });
+        if let Some(attempt) = attempt {
+            attempt.end(deed::outcome::<cell::live::Done, _>(&reply));
         }
         reply
     }
@@ -422,7 +418,7 @@ impl Cell for Service {
             }
             Ok(proto::status::Status { index: core.state().index(), answer })
         });
-        let reply: Reply<proto::status::Status> = answer.await?;
+        let reply: Reply<proto::status::Status> = self.note_reader(answer.await?);
         wire::StatusReply::try_from(reply).map(Response::new).map_err(too_large)
     }
 
@@ -430,9 +426,9 @@ impl Cell for Service {
         &self,
         request: Request<wire::WhyRequest>,
     ) -> Result<Response<wire::WhyReply>, Status> {
-        let (_, _turn) = self.asker(&request).await?;
+        let (_, turn) = self.asker(&request).await?;
         let query = proto::explain::WhyQuery::try_from(request.into_inner()).map_err(malformed)?;
-        let reply = self.explain(query).await?;
+        let reply = self.explain(query, &turn).await?;
         wire::WhyReply::try_from(reply).map(Response::new).map_err(too_large)
     }
 
@@ -450,10 +446,11 @@ impl Cell for Service {
         &self,
         request: Request<wire::PlanRequest>,
     ) -> Result<Response<wire::PlanReply>, Status> {
-        let (caller, _turn) = self.asker(&request).await?;
+        let (caller, turn) = self.asker(&request).await?;
+        let who = self.trust.name_of(&request);
         let query = PlanQuery::try_from(request.into_inner()).map_err(malformed)?;
-        self.check_speaker(&caller, &query.user).await?;
-        self.plan_files(query).await?.try_into().map(Response::new).map_err(too_large)
+        self.check_speaker(&caller, &who, &query.user).await?;
+        self.plan_files(query, &turn).await?.try_into().map(Response::new).map_err(too_large)
     }
 
     async fn history(
@@ -468,7 +465,7 @@ impl Cell for Service {
             check_reader(state, &caller, Some(&state.job_at(slot).spec.user))
                 .map(|()| state.versions(slot))
         });
-        answer.await?.try_into().map(Response::new).map_err(too_large)
+        self.note_reader(answer.await?).try_into().map(Response::new).map_err(too_large)
     }
 
     async fn why_scale(
@@ -545,32 +542,6 @@ impl Cell for Service {
         let list = Ok(Ok(self.list_members(query).await?));
         wire::MembersReply::try_from(list).map(Response::new).map_err(too_large)
     }
-}
-
-/// Returns who asks, unless it is a machine: these may only ask to be added, and for services.
-fn person<T>(request: &Request<T>) -> Result<Caller, Status> {
-    match caller_of(request) {
-        Caller::Machine(name) => {
-            let problem =
-                format!("machine {name} may ask for nothing but to be added, and for services");
-            Err(Status::permission_denied(problem))
-        }
-        caller @ (Caller::Unknown | Caller::User(_) | Caller::Replica(_) | Caller::Trusted) => {
-            Ok(caller)
-        }
-    }
-}
-
-/// Checks whether a caller may read what jobs hold, environments included: those of `owner`, or all.
-fn check_reader(state: &State, caller: &Caller, owner: Option<&str>) -> Result<(), Rejected> {
-    let Caller::User(user) = caller else { return Ok(()) };
-    // Whoever may change a job may see it.
-    let may_change = owner.is_some() && state.may(user, Capability::AnyJob);
-    if owner == Some(user) || may_change || state.may(user, Capability::ReadAll) {
-        return Ok(());
-    }
-    let capability = Capability::ReadAll.name().to_owned();
-    Err(Rejected::Forbidden { user: user.clone(), capability })
 }
 
 fn unknown() -> Status {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use borgmaster_replica::node::Membership;
 use borgmaster_replica::replica::{Answer, Input};
-use callers::Deed;
 use cell::live::{Capability, Rejected};
 use proto::operate::{ReplicaChange, ReplicaList, ReplicaRole, ReplicaStatus, ReplicasQuery};
 use proto::reply::{Reply, Unserved};
@@ -12,7 +11,7 @@ use proto::wire;
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
-use super::{Service, busy, invalid, malformed, person, stopping, too_large, was_passed_on};
+use super::{Service, busy, deed, invalid, malformed, stopping, too_large, was_passed_on};
 use crate::config::Place;
 use crate::replica_thread::{Held, Message, ReplicaThread};
 
@@ -21,18 +20,28 @@ impl Service {
         &self,
         request: Request<wire::ReplicasRequest>,
     ) -> Result<Response<wire::ReplicasReply>, Status> {
-        let (is_last, caller) = (was_passed_on(&request), person(&request)?);
+        let (is_last, caller) = (was_passed_on(&request), self.person(&request)?);
         let who = self.trust.name_of(&request);
         let message = request.into_inner();
         let query = ReplicasQuery::try_from(message.clone()).map_err(malformed)?;
-        if query.change != ReplicaChange::List {
-            self.check_speaker(&caller, &query.user).await?;
-            if !is_last {
-                let (user, on) = (&query.user, format!("{:?}", query.change));
-                let (what, outcome) = ("replicas", "asked for");
-                self.audit.note(&Deed { who: &who, user, what, on: &on, outcome });
-            }
+        if query.change == ReplicaChange::List || is_last {
+            return self.at_leader(message, query, is_last).await;
         }
+        let (user, on) = (query.user.clone(), format!("{:?}", query.change));
+        self.check_speaker(&caller, &who, &user).await?;
+        let attempt = self.audit.begin(&who, &user, "replicas", &on);
+        let reply = self.at_leader(message, query, is_last).await;
+        attempt.end(deed::outcome::<ReplicaList, _>(&reply));
+        reply
+    }
+
+    /// Has the leader answer a request about replicas.
+    async fn at_leader(
+        &self,
+        message: wire::ReplicasRequest,
+        query: ReplicasQuery,
+        is_last: bool,
+    ) -> Result<Response<wire::ReplicasReply>, Status> {
         let reply = match Arc::clone(&self.reads).try_acquire_owned() {
             Ok(permit) => self.change(query, &Arc::new(permit)).await?,
             Err(_) => Err(busy()),

@@ -12,7 +12,6 @@ use std::io::{self, BufReader, Read};
 use std::sync::Arc;
 
 use borgmaster_replica::replica::Answer;
-use callers::Deed;
 use cell::file::CellFile;
 use cell::live::{
     Blob, Capability, Done, Op, Outcome, RESTORE_BYTES_MAX, RESTORE_PART_BYTES_MAX, Rejected,
@@ -27,7 +26,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 
 use super::{
-    AGAIN, Held, Service, WAIT_MAX, busy, invalid, malformed, person, too_large, unknown,
+    AGAIN, Held, Service, WAIT_MAX, busy, deed, invalid, malformed, too_large, unknown,
     was_passed_on,
 };
 
@@ -60,7 +59,7 @@ impl Service {
         &self,
         request: tonic::Request<Streaming<wire::RestoreRequest>>,
     ) -> Result<Response<wire::RestoreReply>, Status> {
-        let (is_last, caller) = (was_passed_on(&request), person(&request)?);
+        let (is_last, caller) = (was_passed_on(&request), self.person(&request)?);
         let who = self.trust.name_of(&request);
         let mut stream = request.into_inner();
         let nothing = || Status::invalid_argument("part: `start` comes first");
@@ -69,15 +68,26 @@ impl Service {
         let RestorePart::Start { user, total_bytes, until_index, request } = part else {
             return Err(nothing());
         };
-        self.check_speaker(&caller, &user).await?;
-        let (what, outcome) = ("restore", "asked for");
-        self.audit.note(&Deed { who: &who, user: &user, what, on: "", outcome });
+        self.check_speaker(&caller, &who, &user).await?;
         let Ok(permit) = Arc::clone(&self.room).try_acquire_owned() else {
             let reply: Reply<Restored> = Err(busy());
             return wire::RestoreReply::try_from(reply).map(Response::new).map_err(too_large);
         };
         let held = Arc::new(permit);
-        let start = Start { user, total_bytes, until_index, request, held };
+        let start = Start { user: user.clone(), total_bytes, until_index, request, held };
+        let attempt = self.audit.begin(&who, &user, "restore", "");
+        let reply = self.restore_at_leader(start, first, stream, is_last).await;
+        attempt.end(deed::outcome::<Restored, _>(&reply));
+        reply
+    }
+
+    async fn restore_at_leader(
+        &self,
+        start: Start,
+        first: wire::RestoreRequest,
+        stream: Streaming<wire::RestoreRequest>,
+        is_last: bool,
+    ) -> Result<Response<wire::RestoreReply>, Status> {
         let give_up = Instant::now() + WAIT_MAX;
         let reply = loop {
             match self.standing(&start).await? {
@@ -147,7 +157,7 @@ impl Service {
         start: Start,
         stream: Streaming<wire::RestoreRequest>,
     ) -> Result<Reply<Restored>, Status> {
-        let Ok(_permit) = Arc::clone(&self.long).try_acquire_owned() else {
+        let Ok(_permit) = Arc::clone(&self.restores).try_acquire_owned() else {
             return Ok(Err(busy()));
         };
         if start.total_bytes > FILE_BYTES_MAX {

@@ -139,3 +139,22 @@ async fn a_replica_with_too_many_event_streams_is_busy() {
     assert_eq!(queue.len(), 1);
     first.abort();
 }
+
+#[tokio::test]
+async fn a_change_is_in_the_audit_log_although_its_user_plays_a_replica_and_hangs_up() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("audit.jsonl");
+    let (service, queue) = service(1);
+    let service = Service { audit: Audit::open(&file).unwrap(), ..service };
+    let user = "ann".to_owned();
+    let request =
+        cell::live::Request { user: user.clone(), session: 1, sequence: 1, answered_below: 1 };
+    let op = cell::live::Op::Undo { job: "web".to_owned() };
+    let mut request = Service::passed_on(Mutation { request, op }.try_into().unwrap());
+    request.extensions_mut().insert(Caller::User(user));
+    let call = tokio::spawn(async move { service.mutate(request).await });
+    until_queued(&queue, 1).await;
+    call.abort();
+    let line = r#""user":"ann","what":"undo","on":"web","outcome":"unknown"#;
+    until(|| std::fs::read_to_string(&file).unwrap().contains(line)).await;
+}

@@ -52,6 +52,7 @@ enum Kind {
     History,
     Choice,
     Move,
+    Revoked,
 }
 
 fn of(kind: Kind, record: &impl Serialize) -> u128 {
@@ -227,6 +228,7 @@ impl State {
         for entry in &self.roster.invitations {
             sum.add(of(Kind::Invitation, &entry));
         }
+        self.revoked_machines.iter().for_each(|name| sum.add(of(Kind::Revoked, name)));
         if self.roster.needs_proof {
             sum.add(of(Kind::Proof, &()));
         }
@@ -359,6 +361,18 @@ impl State {
             self.put_invitation(secret, Some(invitation.clone()));
         }
         self.put_needs_proof(roster.needs_proof);
+    }
+
+    /// Sets whether a machine is revoked, and the hash with it.
+    pub(super) fn put_revoked(&mut self, machine: &str, is_revoked: bool) {
+        let revoked = Arc::make_mut(&mut self.revoked_machines);
+        if revoked.remove(machine) {
+            self.sum.remove(of(Kind::Revoked, &machine));
+        }
+        if is_revoked {
+            self.sum.add(of(Kind::Revoked, &machine));
+            revoked.insert(machine.to_owned());
+        }
     }
 
     /// Sets whether callers have to prove who they are, and the hash with it.

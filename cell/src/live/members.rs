@@ -6,15 +6,15 @@
 //!
 //! A new member shows an invitation: a secret of which the cell keeps only a hash.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::State;
 use super::op::Timestamp;
+use super::{Capability, State};
 use crate::spec::{SpecError, check_name};
 
 /// Length of a public key, or of the hash of a secret, as text: 32 bytes in Base64.
@@ -98,6 +98,18 @@ pub struct Roster {
     pub keys: BTreeMap<String, Member>,
     /// Invitations by the hashes of their secrets.
     pub invitations: BTreeMap<String, Invitation>,
+    /// Empty except in the roster that machines are told. It follows from the cell's rights, so it is not stored.
+    #[serde(skip)]
+    pub overseers: Overseers,
+}
+
+/// Users who may look into the tasks of all users.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Overseers {
+    /// Users who may read logs and usage.
+    pub reading: BTreeSet<String>,
+    /// Users who may run commands in tasks.
+    pub entering: BTreeSet<String>,
 }
 
 impl Roster {
@@ -115,7 +127,7 @@ impl Roster {
         Self {
             needs_proof: self.needs_proof,
             keys: keys.map(|(key, member)| (key.clone(), member.clone())).collect(),
-            invitations: BTreeMap::new(),
+            ..Self::default()
         }
     }
 }
@@ -189,5 +201,23 @@ impl State {
     #[must_use]
     pub const fn roster(&self) -> &Arc<Roster> {
         &self.roster
+    }
+
+    /// Returns the machines that were revoked and not invited again. A machine on a master's host needs no key, and
+    /// others could get a new one by a fleet's invitation, so the lack of a key would not keep them out.
+    #[must_use]
+    pub const fn revoked_machines(&self) -> &Arc<BTreeSet<String>> {
+        &self.revoked_machines
+    }
+
+    /// Returns who may look into the tasks of all users.
+    #[must_use]
+    pub fn overseers(&self) -> Overseers {
+        let with = |capability| -> BTreeSet<String> {
+            let users = self.settings.admins.iter().chain(self.capabilities.keys());
+            users.filter(|user| self.may(user, capability)).cloned().collect()
+        };
+        let entering = with(Capability::AnyJob);
+        Overseers { reading: &entering | &with(Capability::ReadAll), entering }
     }
 }

@@ -66,7 +66,7 @@ pub use choice::{Choice, Destination};
 pub use disruption::DisruptionsLeft;
 pub use history::{History, Release, Trial};
 pub use home::DataOf;
-pub use members::{Invitation, KEY_CHAR_COUNT, Member, MemberChange, Roster};
+pub use members::{Invitation, KEY_CHAR_COUNT, Member, MemberChange, Overseers, Roster};
 pub use op::{
     Assignment, Command, Entry, EvictCause, Needs, Observation, Op, Proposal, ReleaseStep, Request,
     Seen, Target, Timestamp,
@@ -159,6 +159,8 @@ pub struct State {
     /// Users to whom sessions belong. Sessions that were opened under version 1 of the rules have none.
     session_users: BTreeMap<u64, String>,
     roster: Arc<Roster>,
+    /// Names of machines that were revoked, and not invited again.
+    revoked_machines: Arc<BTreeSet<String>>,
     /// Histories of the jobs that were updated.
     histories: BTreeMap<JobId, Arc<History>>,
     /// Reasons for the places that the master's own scheduler did not choose.
@@ -237,6 +239,7 @@ impl State {
             kept: BTreeMap::new(),
             session_users: BTreeMap::new(),
             roster: Arc::default(),
+            revoked_machines: Arc::default(),
             histories: BTreeMap::new(),
             choices: BTreeMap::new(),
             moves: BTreeMap::new(),

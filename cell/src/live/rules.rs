@@ -15,6 +15,7 @@
 //! - Tasks may belong to a machine: one of a job on each, or where a task's data stays.
 //! - A session belongs to the user who opened it. Jobs may have secrets.
 //! - A cell knows its members by their keys, and a machine with a key may add itself.
+//! - A revoked machine stays out until it is invited by its name.
 //! - The capability `machines` no longer includes `cell` and `read-all`.
 //! - What one user may have at most, in sessions and tasks, is limited.
 //! - Jobs may have a service, drain, be scaled without a new version, and have canaries and a history.

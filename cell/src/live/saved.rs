@@ -25,7 +25,7 @@ use crate::resources::Resources;
 use crate::spec::{read_job, read_machine};
 
 /// The fields from [`Saved::details`] on, all empty, as bytes. The first format ends before them.
-const NOTHING_NEW: [u8; 9] = [0; 9];
+const NOTHING_NEW: [u8; 10] = [0; 10];
 
 /// State as it is read.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -67,6 +67,9 @@ pub struct Saved {
     /// Missing in the first format.
     #[serde(default)]
     pub(crate) moves: Vec<(TaskId, Destination)>,
+    /// Missing in the first format.
+    #[serde(default)]
+    pub(crate) revoked_machines: Vec<String>,
 }
 
 /// State as it is written: the fields of [`Saved`], borrowed.
@@ -93,6 +96,7 @@ pub(crate) struct Saving<'a> {
     pub(crate) histories: Vec<(JobId, &'a History)>,
     pub(crate) choices: Vec<(&'a TaskId, &'a Choice)>,
     pub(crate) moves: Vec<(&'a TaskId, &'a Destination)>,
+    pub(crate) revoked_machines: Vec<&'a String>,
 }
 
 /// Reason why a state cannot be read.
@@ -158,6 +162,7 @@ impl State {
             kept,
             session_users,
             roster,
+            revoked_machines,
             histories,
             choices,
             moves,
@@ -198,6 +203,7 @@ impl State {
             kept: kept.clone(),
             session_users: session_users.clone(),
             roster: Arc::clone(roster),
+            revoked_machines: Arc::clone(revoked_machines),
             histories: histories.clone(),
             choices: choices.clone(),
             moves: moves.clone(),
@@ -270,6 +276,7 @@ impl State {
             histories: self.histories.iter().map(|(&slot, it)| (slot, &**it)).collect(),
             choices: self.choices.iter().collect(),
             moves: self.moves.iter().collect(),
+            revoked_machines: self.revoked_machines.iter().collect(),
         }
     }
 
@@ -313,6 +320,7 @@ impl State {
             state.put_session_user(id, Some(user));
         }
         state.put_roster(&saved.roster);
+        saved.revoked_machines.iter().for_each(|name| state.put_revoked(name, true));
         state.put_staged(saved.staged);
         for (of, machine) in saved.kept {
             if machine.index() >= state.machines.len() {

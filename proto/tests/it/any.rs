@@ -806,8 +806,15 @@ fn member_change() -> BoxedStrategy<MemberChange> {
 }
 
 pub(crate) fn roster() -> BoxedStrategy<Roster> {
-    (any::<bool>(), btree_map(name(), member(), 0..4))
-        .prop_map(|(needs_proof, keys)| Roster { needs_proof, keys, ..Roster::default() })
+    let overseers = (btree_set(name(), 0..3), btree_set(name(), 0..3))
+        .prop_map(|(reading, entering)| cell::live::Overseers { reading, entering });
+    (any::<bool>(), btree_map(name(), member(), 0..4), overseers)
+        .prop_map(|(needs_proof, keys, overseers)| Roster {
+            needs_proof,
+            keys,
+            overseers,
+            ..Roster::default()
+        })
         .boxed()
 }
 

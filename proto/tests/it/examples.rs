@@ -326,6 +326,8 @@ fn invitation() -> Invitation {
 fn members() -> Vec<Example> {
     let keys = [(text("kE-_y"), Member::Replica(3)), (text("oTher"), Member::User(text("ann")))];
     let roster = || Roster { needs_proof: true, keys: keys.clone().into(), ..Roster::default() };
+    let overseers =
+        cell::live::Overseers { reading: [text("ann")].into(), entering: [text("ben")].into() };
     let stranger =
         Stranger { address: text("10.0.0.5"), count: 7, last: Timestamp(1_700_000_000_000) };
     let list =
@@ -335,6 +337,7 @@ fn members() -> Vec<Example> {
     let busy = || Unserved::Busy { retry_after_ms: 100 };
     examples! {
         "roster": Roster = roster(),
+        "roster-overseers": Roster = Roster { overseers, ..Roster::default() },
         "know": KnowReply = wire::KnowReply {},
         "members-all": MembersRequest = MembersQuery { member: None },
         "members-one": MembersRequest = MembersQuery { member: Some(member.clone()) },

@@ -1,6 +1,6 @@
-//! Nobody belongs to the cell who was not let in: by an invitation that was still good and for them, by
-//! themselves as a known user, or by somebody who may. Keys and invitations are counted here anew, from the
-//! log alone.
+//! Nobody belongs to the cell who was not let in: by an invitation that was still good and for them, or by
+//! somebody who may. A revoked machine stays out until it is invited by its name. Keys and invitations are counted
+//! here anew, from the log alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +14,7 @@ pub struct Belonging {
     keys: BTreeMap<String, Member>,
     /// By secret: who is invited, until when, and how many times are left.
     invitations: BTreeMap<String, (Member, Timestamp, u32)>,
+    revoked: BTreeSet<Member>,
     /// Requests that were carried out, by session and number. A repeated one only gets its answer again.
     done: BTreeSet<(u64, u64)>,
 }
@@ -27,6 +28,11 @@ impl Belonging {
     ) -> Result<(), String> {
         if self.keys.get(key) == Some(member) {
             return Ok(());
+        }
+        if matches!(member, Member::Machine(_)) && self.revoked.contains(member) {
+            return Err(format!(
+                "{member} was revoked, and came in again without being invited by name"
+            ));
         }
         match secret.map(|secret| self.invitations.get_mut(secret)) {
             Some(Some((invited, until, left))) => {
@@ -72,18 +78,16 @@ impl Invariant for Belonging {
                 MemberChange::Invite { secret, member, for_ms, uses } => {
                     let invitation = (member.clone(), now.plus_ms(*for_ms), *uses);
                     self.invitations.insert(secret.clone(), invitation);
+                    self.revoked.remove(member);
                 }
                 MemberChange::Admit { member, key, secret } => {
-                    let vouches = || {
-                        let may = |user| step.state.may(user, Capability::Cell);
-                        let is_own = |user| *member == Member::User(String::from(user));
-                        user.is_none_or(|user| may(user) || is_own(user))
-                    };
+                    let vouches = || user.is_none_or(|user| step.state.may(user, Capability::Cell));
                     self.admit((member, key, secret.as_ref()), now, vouches)?;
                 }
                 MemberChange::Revoke { member } => {
                     self.keys.retain(|_, holder| holder != member);
                     self.invitations.retain(|_, (invited, ..)| invited != member);
+                    self.revoked.insert(member.clone());
                 }
                 MemberChange::NeedProof(_) => {}
             }

@@ -49,8 +49,10 @@ impl World {
     fn changes_of_rights(&mut self) -> Vec<Op> {
         let random = &mut self.trespass_random;
         let member = Member::Machine(machines::name(0));
-        let change = match random.random_range(0..2) {
-            0 => MemberChange::Admit { member, key: members::text("machine", 0), secret: None },
+        let text = members::text("machine", 0);
+        let change = match random.random_range(0..4) {
+            0 | 1 => MemberChange::Admit { member, key: text, secret: None },
+            2 => MemberChange::Invite { secret: text, member, for_ms: 60_000, uses: 1 },
             _ => MemberChange::Revoke { member },
         };
         let capabilities = Capability::ALL.into_iter().filter(|_| random.random_range(0..4) == 0);

@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Read};
+use std::ops::RangeInclusive;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use cell::borglet::WantedTask;
@@ -62,15 +64,20 @@ const OWN_SYSCTLS: [&str; 14] = [
 /// Variables that every task has, but whose values in the bundle are better.
 const LEFT_TO_BUNDLE: [&str; 4] = ["PATH", "HOME", "TMPDIR", "USER"];
 
-/// Reads the configuration of a bundle and makes the task's own from it.
+/// Reads the configuration of a bundle and makes the task's own from it. `uids` are the users of tasks.
 ///
 /// # Errors
 /// What is wrong with the bundle.
-pub(super) fn read(bundle: &Path, additions: &Additions<'_>) -> Result<Spec, String> {
+pub(super) fn read(
+    bundle: &Path,
+    uids: Option<&RangeInclusive<u32>>,
+    additions: &Additions<'_>,
+) -> Result<Spec, String> {
     let bundle = &bundle.canonicalize().map_err(|error| {
         let is_missing = error.kind() == io::ErrorKind::NotFound;
         if is_missing { "the folder does not exist".to_owned() } else { error.to_string() }
     })?;
+    check_place(bundle, uids)?;
     let find = |path: &Path| find(bundle, path);
     let config = find(Path::new("config.json"))?;
     let failed = |error: io::Error| format!("config.json: {error}");
@@ -91,6 +98,24 @@ pub(super) fn read(bundle: &Path, additions: &Additions<'_>) -> Result<Spec, Str
         }
         Some(_) | None => Ok(spec),
     }
+}
+
+/// Checks that no task can change a bundle. The runtime follows its paths again, as root, and by then a task could have
+/// put a link to the machine's files in their place.
+fn check_place(bundle: &Path, uids: Option<&RangeInclusive<u32>>) -> Result<(), String> {
+    for folder in bundle.ancestors() {
+        let about = fs::symlink_metadata(folder).map_err(|error| error.to_string())?;
+        // Programs of bundles and images write there as any user.
+        let is_of_borglet = ["tasks", "kept"].iter().any(|name| folder.ends_with(name))
+            && folder.with_file_name("journal").exists();
+        if is_of_borglet || about.is_symlink() || uids.is_some_and(|it| it.contains(&about.uid())) {
+            return Err(format!(
+                "tasks can write to {}: put the bundle elsewhere",
+                folder.display()
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Resolves a path inside a bundle. It must not lead out of the bundle, because a job may not read
@@ -662,6 +687,18 @@ mod tests {
     }
 
     #[test]
+    fn a_bundle_that_a_task_can_change_is_refused() {
+        let data = tempfile::tempdir().unwrap();
+        let bundle = data.path().canonicalize().unwrap().join("tasks/7/home/bundle");
+        fs::create_dir_all(&bundle).unwrap();
+        let owner = fs::metadata(&bundle).unwrap().uid();
+        check_place(&bundle, Some(&(owner + 1..=owner + 9))).unwrap();
+        check_place(&bundle, Some(&(owner..=owner + 9))).unwrap_err();
+        fs::write(data.path().join("journal"), "").unwrap();
+        assert!(check_place(&bundle, None).unwrap_err().contains("tasks can write to"));
+    }
+
+    #[test]
     fn an_incomplete_bundle_is_refused_with_the_reason() {
         let folder = tempfile::tempdir().unwrap();
         let place = folder.path().canonicalize().unwrap();
@@ -677,7 +714,7 @@ mod tests {
                 tmp: nowhere,
                 cgroup: nowhere,
             };
-            read(bundle, &additions).map(|spec| spec.root().clone().unwrap().path().clone())
+            read(bundle, None, &additions).map(|spec| spec.root().clone().unwrap().path().clone())
         };
         let check = |expected: &str| {
             let error = read_it(&place).unwrap_err();

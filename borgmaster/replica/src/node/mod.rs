@@ -473,8 +473,7 @@ impl Node {
             self.out.push(Output::Lost { acknowledged, last_index });
             return;
         }
-        // Raft rejects messages that are outdated or from replicas that are no members. They are
-        // dropped.
+        // Raft rejects answers from replicas that are no members. They are dropped.
         let _ = self.raw.step(message);
         self.incoming.settle(self.raw.raft.term, self.committed());
         self.settle_timeout();

@@ -15,11 +15,37 @@ impl State {
     pub(super) fn add_machines(
         &mut self,
         context: &mut Context,
+        user: Option<&str>,
         machines: &[(MachineSpec, String)],
     ) -> Outcome {
+        if user.is_some_and(|user| user.starts_with("machine/")) {
+            self.check_own_addresses(machines)?;
+        }
         self.check_machines(machines)?;
         self.put_machines(context, machines);
         Ok(Done::Done)
+    }
+
+    /// Checks that a machine that adds itself does not take another one's address. Machines at one address share a
+    /// link, on which each could speak for the other.
+    fn check_own_addresses(&self, machines: &[(MachineSpec, String)]) -> Result<(), SpecError> {
+        let claims: BTreeSet<_> = machines.iter().map(|(spec, at)| (at, &spec.name)).collect();
+        if claims.len() > 1 {
+            return Err(SpecError::new("address", "a machine has only one"));
+        }
+        let Some(&(address, name)) = claims.first() else { return Ok(()) };
+        if self.machine(name).is_some_and(|id| self.machine_at(id).address == *address) {
+            return Ok(());
+        }
+        let there = self.machines.iter().filter(|it| !it.is_removed && it.address == *address);
+        match there.map(|it| &it.spec.name).find(|it| !self.revoked_machines.contains(*it)) {
+            Some(other) => {
+                let problem =
+                    format!("is that of machine {other:?}: remove or revoke that one first");
+                Err(SpecError::new("address", problem))
+            }
+            None => Ok(()),
+        }
     }
 
     fn check_machines(&self, machines: &[(MachineSpec, String)]) -> Result<(), SpecError> {

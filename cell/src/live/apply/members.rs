@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Capability, Done, Outcome, Rejected, SpecError, State};
+use super::{Capability, Change, Context, Done, Outcome, Rejected, SpecError, State};
 use crate::live::members::{Invitation, Member, MemberChange};
 
 /// Maximum number of keys of one user. Our choice: each device has its own.
@@ -12,19 +12,38 @@ const KEY_COUNT_MAX: usize = 16;
 const INVITATION_COUNT_MAX: usize = 10_000;
 
 impl State {
-    pub(super) fn change_members(&mut self, user: Option<&str>, change: &MemberChange) -> Outcome {
+    pub(super) fn change_members(
+        &mut self,
+        context: &mut Context,
+        user: Option<&str>,
+        change: &MemberChange,
+    ) -> Outcome {
         match change {
             MemberChange::Invite { secret, member, for_ms, uses } => {
                 let until = self.now.plus_ms(*for_ms);
                 self.invite(secret, Invitation { member: member.clone(), until, uses: *uses })?;
+                self.set_revoked(context, member, false);
             }
             MemberChange::Admit { member, key, secret } => {
                 self.admit(user, member, key, secret.as_deref())?;
             }
-            MemberChange::Revoke { member } => self.revoke(member)?,
+            MemberChange::Revoke { member } => {
+                self.revoke(member)?;
+                self.set_revoked(context, member, true);
+            }
             MemberChange::NeedProof(needs_proof) => self.put_needs_proof(*needs_proof),
         }
         Ok(Done::Done)
+    }
+
+    fn set_revoked(&mut self, context: &mut Context, member: &Member, is_revoked: bool) {
+        if let Member::Machine(name) = member
+            && !name.is_empty()
+            && self.revoked_machines.contains(name) != is_revoked
+        {
+            self.put_revoked(name, is_revoked);
+            context.change(Change::Machines);
+        }
     }
 
     fn invite(&mut self, secret: &str, invitation: Invitation) -> Result<(), SpecError> {
@@ -60,14 +79,18 @@ impl State {
         let keys: Vec<&str> = roster.keys_of(member).collect();
         let used = secret.map(|secret| self.used(secret, member, keys.is_empty())).transpose()?;
         if used.is_none() {
-            let is_own = matches!(member, Member::User(name) if Some(name.as_str()) == user);
-            if !is_own {
-                self.require(user, Capability::Cell)?;
-            }
+            // Users need the right for their own keys too: a request that was under way would undo a revocation.
+            self.require(user, Capability::Cell)?;
             if !matches!(member, Member::User(_)) && !keys.is_empty() {
-                let problem = format!("has another key: `borgcfg revoke {member}` takes it away");
+                let problem = "has another key: it gets a new one by an invitation";
                 return Err(SpecError::new(member.to_string(), problem).into());
             }
+        }
+        if let Member::Machine(name) = member
+            && self.revoked_machines.contains(name)
+        {
+            let problem = format!("was revoked: `borgcfg machines invite {name}` lets it in again");
+            return Err(SpecError::new(member.to_string(), problem).into());
         }
         if !matches!(member, Member::User(_)) {
             keys.iter().for_each(|key| self.put_key(key, None));

@@ -180,7 +180,7 @@ impl State {
                 self.put_capabilities(user.clone(), capabilities.clone());
                 Ok(Done::Done)
             }
-            Op::AddMachines { machines } => self.add_machines(context, machines),
+            Op::AddMachines { machines } => self.add_machines(context, user, machines),
             Op::Drain { machine } => self.set_drained(context, machine, true),
             Op::Repair { machine } => self.set_drained(context, machine, false),
             Op::RemoveMachine { machine } => self.remove_machine(context, machine),
@@ -228,7 +228,7 @@ impl State {
                 self.restart(context, user, job, indexes.as_ref(), *leaves_data)
             }
             Op::Schedule { job, at } => self.schedule(context, *job, *at),
-            Op::Members(change) => self.change_members(user, change),
+            Op::Members(change) => self.change_members(context, user, change),
             Op::Scale { job, count, why } => self.scale(context, user, job, *count, why),
             Op::SetLimits { job, cpu_milli, ram_bytes, why } => {
                 self.set_limits(context, job, (cpu_milli.map(MilliCpu), ram_bytes.map(Bytes)), why)

@@ -94,6 +94,7 @@ impl State {
             state.put_session_user(id, Some(user.clone()));
         }
         state.put_roster(&self.roster);
+        self.revoked_machines.iter().for_each(|name| state.put_revoked(name, true));
         for quota in saved.quotas.into_values() {
             state.put_quota(quota);
         }

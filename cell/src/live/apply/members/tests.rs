@@ -100,14 +100,46 @@ fn whoever_is_revoked_is_out_with_all_keys_and_invitations() {
     cell.invite('s', "user/ben", 1);
     cell.join(10_100, 's', "user/ben", 'a').unwrap();
     let own = MemberChange::Admit { member: named("user/ben"), key: text('b'), secret: None };
-    cell.change(10_100, "ben", own).unwrap();
+    cell.change(10_100, "ann", own.clone()).unwrap();
     cell.invite('t', "user/ben", 1);
     assert_eq!(cell.state.roster().keys_of(&named("user/ben")).count(), 2);
     let revoke = || MemberChange::Revoke { member: named("user/ben") };
     assert!(matches!(cell.change(10_200, "ben", revoke()), Err(Rejected::Forbidden { .. })));
     cell.change(10_200, "ann", revoke()).unwrap();
+    // A request of ben's may have been under way.
+    assert!(matches!(cell.change(10_200, "ben", own), Err(Rejected::Forbidden { .. })));
     assert!(cell.state.roster().keys.is_empty() && cell.state.roster().invitations.is_empty());
     assert!(matches!(cell.change(10_200, "ann", revoke()), Err(Rejected::Unknown { .. })));
+}
+
+#[test]
+fn a_revoked_machine_stays_out_until_it_is_invited_by_name() {
+    let mut cell = Cell::new();
+    let member = || named("machine/m-1");
+    cell.invite('s', "machine/", 9);
+    cell.join(10_100, 's', "machine/m-1", 'a').unwrap();
+    cell.change(10_100, "ann", MemberChange::Revoke { member: member() }).unwrap();
+    cell.state = State::from_bytes(&cell.state.to_bytes()).unwrap();
+    assert!(cell.join(10_100, 's', "machine/m-1", 'b').unwrap_err().contains("was revoked"));
+    let vouch = MemberChange::Admit { member: member(), key: text('a'), secret: None };
+    assert!(cell.change(10_100, "ann", vouch).unwrap_err().to_string().contains("was revoked"));
+    cell.invite('t', "machine/m-1", 1);
+    cell.join(10_100, 't', "machine/m-1", 'b').unwrap();
+}
+
+#[test]
+fn a_machine_takes_no_address_of_another() {
+    let mut cell = Cell::new();
+    cell.invite('s', "machine/", 2);
+    cell.join(10_100, 's', "machine/m-1", 'a').unwrap();
+    cell.join(10_100, 's', "machine/m-2", 'b').unwrap();
+    let add = |name| Op::AddMachines { machines: vec![(machine(name).0, "here:1".to_owned())] };
+    cell.ask(10_100, "machine/m-1", add("m-1")).unwrap();
+    cell.ask(10_100, "machine/m-1", add("m-1")).unwrap();
+    let refused = cell.ask(10_100, "machine/m-2", add("m-2")).unwrap_err().to_string();
+    assert!(refused.contains("is that of machine \"m-1\""), "{refused}");
+    cell.change(10_100, "ann", MemberChange::Revoke { member: named("machine/m-1") }).unwrap();
+    cell.ask(10_100, "machine/m-2", add("m-2")).unwrap();
 }
 
 #[test]
