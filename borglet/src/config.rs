@@ -126,8 +126,8 @@ pub(crate) struct RunArgs {
     /// Callers that are answered
     #[arg(long, value_enum, default_value_t = Security::Warn)]
     pub security: Security,
-    /// User who registers the machine and needs the right to do so; under this name root, and
-    /// everybody in a cell that needs no proof, may see and enter the tasks of all users
+    /// User who registers the machine and needs the right to do so. Root may use this name to
+    /// see and enter all tasks; in a cell that needs no proof, anybody may
     #[arg(long, value_name = "NAME", default_value = "admin")]
     pub user: String,
     /// CPU offered to tasks, in cores [default: all]

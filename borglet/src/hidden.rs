@@ -14,8 +14,8 @@ use crate::config::RunArgs;
 pub(crate) struct Hidden {
     /// Folders that the command line names.
     named: Vec<PathBuf>,
-    /// Folders with the cell's keys, sockets and secrets. They are hidden once the cell needs proof: until then a task
-    /// gains nothing by them, and jobs of earlier versions may use files there.
+    /// Folders with the cell's keys, sockets and secrets. They are hidden only in a cell that needs proof, because
+    /// jobs of earlier versions may use files there.
     of_cell: Vec<PathBuf>,
     trust: Arc<Trust>,
 }

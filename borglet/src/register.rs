@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use callers::Connector;
-use cell::live::{Member, MemberChange, Op};
+use cell::live::{Member, MemberChange, Op, Overseers, Roster};
 use cell::spec::MachineSpec;
 use client::{Client, Config, Error, Session};
 use tokio::sync::watch;
@@ -68,6 +68,10 @@ pub(crate) async fn keep(
                     %error,
                     "cannot register machine with the master; trying again"
                 );
+                if matches!(error, Error::Refused(_)) {
+                    // The machine may have been revoked while its borglet was off.
+                    registration.settle_members().await;
+                }
                 tokio::time::sleep(back_off).await;
                 back_off = (back_off * 2).min(BACK_OFF_MAX);
             }
@@ -131,10 +135,10 @@ impl Registration {
         true
     }
 
-    /// Forgets the keys of users, because a machine that is no member does not hear who is revoked.
+    /// Forgets the keys and rights of users, because a machine that is no member does not hear who is revoked.
     fn forget_users(&self) {
         self.members.change(|known| {
-            let mut roster = known.clone();
+            let mut roster = Roster { overseers: Overseers::default(), ..known.clone() };
             roster.keys.retain(|_, member| !matches!(member, Member::User(_)));
             if !roster.keys.is_empty() {
                 tracing::warn!(

@@ -185,7 +185,7 @@ fn run(config: Config) -> anyhow::Result<()> {
         joined.keep(&note).context(MEMBERSHIP)?;
         membership = Some(joined);
     }
-    // The cell may be closed by the command lines of the other replicas alone, of which its log says nothing.
+    // `--security required` of other replicas is not in the log, so a replica remembers it from its join.
     let was_closed = membership.as_ref().is_some_and(|it| it.roster.needs_proof);
     let trust = Trust::new(&key, if was_closed { Security::Required } else { security })?;
     let connector = Connector::new(Arc::clone(&trust));

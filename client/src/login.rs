@@ -106,9 +106,15 @@ pub async fn join(ticket: &Ticket) -> Result<Membership, Error> {
     Ok(membership)
 }
 
-/// Returns the file for a login. Many cells have the same name, so it replaces only a login to one of its addresses.
+/// Returns the file for a login. Many cells have the same name, so it replaces only a login with one of its addresses
+/// or replicas.
 fn note_for(cells: &Path, new: &Membership) -> PathBuf {
-    let is_elsewhere = |old: Membership| !old.masters.iter().any(|it| new.masters.contains(it));
+    let is_elsewhere = |old: Membership| {
+        let mut replicas =
+            old.roster.keys.iter().filter(|(_, it)| matches!(it, Member::Replica(_)));
+        !old.masters.iter().any(|it| new.masters.contains(it))
+            && !replicas.any(|(key, _)| new.roster.keys.contains_key(key))
+    };
     let mut note = cells.join(format!("{}.json", new.cell));
     let mut number = 1;
     while Membership::read(&note).ok().flatten().is_some_and(is_elsewhere) {

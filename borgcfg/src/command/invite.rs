@@ -47,9 +47,10 @@ pub(crate) async fn invite(
     let for_ms = u64::try_from(args.good.as_millis()).unwrap_or(u64::MAX);
     let (hash, invited) = (callers::hash(&secret), member.clone());
     let change = MemberChange::Invite { secret: hash, member: invited, for_ms, uses };
-    // A new cell takes invitations once it has these keys. If it never has them, its refusal says why.
-    let replicas = replicas_with_keys(client).await?;
+    // A new cell refuses invitations for a moment; once it has the keys of its replicas, that is over.
+    replicas_with_keys(client).await?;
     Session::open(&mut *client, options.user()?).await?.change(Op::Members(change)).await?;
+    let replicas = replicas_with_keys(client).await?;
     if replicas.is_empty() {
         let problem = "the cell does not know the keys of its replicas yet: try again in a moment";
         return Err(Failure::Failed(problem.to_owned()));

@@ -91,7 +91,7 @@ pub(crate) async fn run(
         let text = match changed.needs_proof {
             true => state(true),
             false => {
-                "the cell needs no proof any more; programs started with `--security required` still do"
+                "the cell needs no proof any more; programs started with `--security required` or an invitation may still do"
             }
         };
         text.to_owned()

@@ -298,7 +298,8 @@ fn the_cells_rights_decide_who_looks_into_a_task_and_refusals_are_on_record() {
 fn a_login_to_another_cell_of_the_same_name_stays() {
     let Some((host, cell)) = closed_cell() else { return };
     let cells = host.folder.join("admin/cell-manager/cells");
-    let other = fs::read_to_string(cells.join("test.json")).unwrap().replace(MASTER, REPLICA);
+    let other = fs::read_to_string(cells.join("test.json")).unwrap();
+    let other = other.replace(MASTER, REPLICA).replace("replica/1", "user/another");
     fs::write(cells.join("test.json"), &other).unwrap();
     host.login(&cell, "admin");
     host.login(&cell, "admin");

@@ -45,8 +45,8 @@ impl Service {
         let JoinQuery { secret, member, key } = query;
         let (secret, on) = (callers::hash(&secret), member.to_string());
         let is_member = |roster: &Roster| roster.keys.get(&key) == Some(&member);
-        // Strangers may take all places for joins, so members need none of those.
-        let places = if is_member(&self.trust.roster()) { &self.room } else { &self.joins };
+        // Strangers may take all places for joins, so members have their own.
+        let places = if is_member(&self.trust.roster()) { &self.rosters } else { &self.joins };
         let Ok(permit) = Arc::clone(places).try_acquire_owned() else { return Ok(Err(busy())) };
         // A replica that is cut off must not tell a machine of members who were revoked meanwhile.
         let roster = |thread: &mut ReplicaThread| Arc::clone(thread.replica.state().roster());

@@ -95,6 +95,10 @@ const LONG_COUNT_MAX: usize = 1;
 /// Maximum number of new members that join at the same time. Each takes two entries of the log.
 const JOIN_COUNT_MAX: usize = 64;
 
+/// Maximum number of members who ask for the roster at the same time. Without a leader all machines would wait for it,
+/// and leave no place for the questions of users.
+const ROSTER_COUNT_MAX: usize = READ_COUNT_MAX / 2;
+
 /// Longest time that a request waits while no leader is known.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 const AGAIN: Duration = Duration::from_millis(50);
@@ -128,6 +132,7 @@ pub(crate) struct Service {
     restores: Arc<Semaphore>,
     files: Arc<Semaphore>,
     joins: Arc<Semaphore>,
+    rosters: Arc<Semaphore>,
     followers: Arc<Semaphore>,
     watches: Arc<services::Watches>,
     channels: Arc<Mutex<BTreeMap<String, Channel>>>,
@@ -173,6 +178,7 @@ impl Service {
             files: places(FILE_COUNT_MAX),
             followers: places(FOLLOWER_COUNT_MAX),
             joins: places(JOIN_COUNT_MAX),
+            rosters: places(ROSTER_COUNT_MAX),
             watches: Arc::default(),
             channels: Arc::default(),
         }

@@ -8,7 +8,8 @@ use tonic::{Request, Status};
 
 use super::{PASSED_ON, Service};
 
-/// Returns whether another replica passed a request on, and so has it in its audit log. Anybody can send the header.
+/// Returns whether another replica passed a request on, and so has it in its audit log. Anybody can send the header,
+/// so it counts only from callers who may speak for everybody.
 pub(super) fn was_passed_on<T>(request: &Request<T>) -> bool {
     request.metadata().contains_key(PASSED_ON)
         && matches!(caller_of(request), Caller::Replica(_) | Caller::Trusted)

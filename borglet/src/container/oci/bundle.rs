@@ -77,8 +77,7 @@ pub(super) fn read(
         let is_missing = error.kind() == io::ErrorKind::NotFound;
         if is_missing { "the folder does not exist".to_owned() } else { error.to_string() }
     })?;
-    check_place(bundle, uids)?;
-    let find = |path: &Path| find(bundle, path);
+    let find = |path: &Path| find(bundle, path).and_then(|it| check_place(&it, uids).map(|()| it));
     let config = find(Path::new("config.json"))?;
     let failed = |error: io::Error| format!("config.json: {error}");
     if !fs::metadata(&config).map_err(failed)?.is_file() {
@@ -100,15 +99,21 @@ pub(super) fn read(
     }
 }
 
-/// Checks that no task can change a bundle. The runtime follows its paths again, as root, and by then a task could have
-/// put a link to the machine's files in their place.
-fn check_place(bundle: &Path, uids: Option<&RangeInclusive<u32>>) -> Result<(), String> {
-    for folder in bundle.ancestors() {
+/// Checks that no task can replace a part of a bundle. The runtime follows its path again, as root, and by then a task
+/// could have put a link to the machine's files there.
+fn check_place(part: &Path, uids: Option<&RangeInclusive<u32>>) -> Result<(), String> {
+    for folder in part.ancestors() {
         let about = fs::symlink_metadata(folder).map_err(|error| error.to_string())?;
         // Programs of bundles and images write there as any user.
         let is_of_borglet = ["tasks", "kept"].iter().any(|name| folder.ends_with(name))
             && folder.with_file_name("journal").exists();
-        if is_of_borglet || about.is_symlink() || uids.is_some_and(|it| it.contains(&about.uid())) {
+        // With the sticky bit, users can replace only their own entries.
+        let is_open = folder != part && about.mode() & 0o1002 == 0o002;
+        if is_of_borglet
+            || is_open
+            || about.is_symlink()
+            || uids.is_some_and(|it| it.contains(&about.uid()))
+        {
             return Err(format!(
                 "tasks can write to {}: put the bundle elsewhere",
                 folder.display()
@@ -694,6 +699,11 @@ mod tests {
         let owner = fs::metadata(&bundle).unwrap().uid();
         check_place(&bundle, Some(&(owner + 1..=owner + 9))).unwrap();
         check_place(&bundle, Some(&(owner..=owner + 9))).unwrap_err();
+        for (mode, is_safe) in [(0o777, false), (0o1777, true)] {
+            let mode = std::os::unix::fs::PermissionsExt::from_mode(mode);
+            fs::set_permissions(bundle.parent().unwrap(), mode).unwrap();
+            assert_eq!(check_place(&bundle, None).is_ok(), is_safe);
+        }
         fs::write(data.path().join("journal"), "").unwrap();
         assert!(check_place(&bundle, None).unwrap_err().contains("tasks can write to"));
     }
