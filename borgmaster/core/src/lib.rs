@@ -249,7 +249,7 @@ impl Default for Config {
 struct Leader {
     term: u64,
     clock: Clock,
-    /// Clients that wait for the answer to a proposed request, by its name.
+    /// Clients that wait for the answer to a proposed request, by its session, sequence number and user.
     asked: BTreeMap<request::Name, Vec<Token>>,
     contacts: Contacts,
     estimates: Estimates,

@@ -37,11 +37,10 @@ impl State {
         if self.machine(name).is_some_and(|id| self.machine_at(id).address == *address) {
             return Ok(());
         }
-        let there = self.machines.iter().filter(|it| !it.is_removed && it.address == *address);
-        match there.map(|it| &it.spec.name).find(|it| !self.revoked_machines.contains(*it)) {
+        match self.machines.iter().find(|it| !it.is_removed && it.address == *address) {
             Some(other) => {
                 let problem =
-                    format!("is that of machine {other:?}: remove or revoke that one first");
+                    format!("is that of machine {:?}: remove that one first", other.spec.name);
                 Err(SpecError::new("address", problem))
             }
             None => Ok(()),

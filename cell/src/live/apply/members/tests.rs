@@ -139,6 +139,9 @@ fn a_machine_takes_no_address_of_another() {
     let refused = cell.ask(10_100, "machine/m-2", add("m-2")).unwrap_err().to_string();
     assert!(refused.contains("is that of machine \"m-1\""), "{refused}");
     cell.change(10_100, "ann", MemberChange::Revoke { member: named("machine/m-1") }).unwrap();
+    // A revoked machine may be invited again, and then has its old address.
+    cell.ask(10_100, "machine/m-2", add("m-2")).unwrap_err();
+    cell.ask(10_100, "ann", Op::RemoveMachine { machine: "m-1".to_owned() }).unwrap();
     cell.ask(10_100, "machine/m-2", add("m-2")).unwrap();
 }
 
