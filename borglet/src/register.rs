@@ -125,7 +125,7 @@ impl Registration {
             known => known,
         };
         match known {
-            // What the leader has told meanwhile may be newer.
+            // A roster that the leader sent during this question may be newer than the answer, so it stays.
             Ok(roster) => self.members.change(|now| (*now == *before).then_some(roster)),
             Err(error) => {
                 tracing::debug!(%error, "the master does not know this machine's key");

@@ -121,7 +121,7 @@ async fn report(options: &Options, client: &mut Client) -> Result<Report, Failur
         };
         let member = Member::Replica(replica.id);
         let told = Client::new(config).members(Some(member.clone())).await;
-        // One open replica passes everybody's requests on.
+        // The cell is closed only if all replicas are: an open one passes anybody's requests to the leader.
         needs_proof &= told.iter().all(|told| told.roster.needs_proof);
         if told.is_err() {
             silent.push(member);
