@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 #[expect(clippy::print_stderr, reason = "a skipped test says so")]
 fn outside(path: &str) -> Option<PathBuf> {
     let root = std::env::var_os("CELL_TRACES_DIR").map_or_else(
-        || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/traces"),
+        || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/traces"),
         PathBuf::from,
     );
     let path = root.join(path);
