@@ -29,13 +29,16 @@ help: ## list these targets
 setup: ## see to the tools that building needs
 	@scripts/setup.sh
 
+COMPARISON := --policies borg-hybrid,best-fit,kube-default --systems borg-hybrid,kube-default --trials 5 --seed 1 $(KUBE)
 .PHONY: demo
-demo: setup ## compare Borg's and Kubernetes' placement on a real cell: out/demo/index.html
+demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)
-	$(EXPERIMENTS) compare --trace $(TRACE) \
-	  --policies borg-hybrid,best-fit,kube-default \
-	  --systems borg-hybrid,kube-default \
-	  --trials 5 --seed 1 $(KUBE) --out out/demo
+	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
+
+.PHONY: comparison
+comparison: setup ## the same on the whole cell, as in the README: out/comparison/index.html
+	$(BUILD)
+	$(EXPERIMENTS) compare --trace $(TRACE) $(COMPARISON) --out out/comparison
 
 .PHONY: report
 report: setup ## the same with every policy, a sweep, 11 trials, and the GPU experiment: out/report/index.html
@@ -63,7 +66,7 @@ optimize: ## prove how few machines the bundled cell's workload needs, and come 
 	  --pending-allowance 0 --trials 3 --seed 1 --certificate out/optimize/certificate.json
 
 .PHONY: optimizer
-optimizer: ## build the optimiser, for `borgcfg dev up --optimize` and `optimizer replay`
+optimizer: ## build the optimizer, for `borgcfg dev up --optimize` and `optimizer replay`
 	@scripts/setup.sh optimizer
 	cargo build --release --locked -p optimizer
 
@@ -82,22 +85,13 @@ PACKAGE = $(wildcard out/package/*)
 test-package: ## install packages on a bare Debian and start a cell there: make test-package PACKAGE=FILE
 	scripts/test-package.sh $(PACKAGE)
 
-# The suite goes last, so that its closing lines close the output. Without nextest `--tests` leaves out
-# the doc tests, which have run by then.
-# `benches` has no tests, but asks for features with which most of the workspace would be compiled once more.
-TESTED := --workspace --exclude benches --locked
+.PHONY: check
+check: ## format, clippy and the tests of the crates that differ from HEAD, or from BASE=COMMIT
+	@scripts/check.py $(BASE)
+
 .PHONY: test
-test: ## run the whole test suite
-	@scripts/setup.sh test
-	scripts/outside.sh test
-	cargo test --quiet --doc $(TESTED)
-	@if cargo nextest --version >/dev/null 2>&1; then \
-	  echo cargo nextest run $(TESTED); \
-	  cargo nextest run $(TESTED); \
-	else \
-	  echo cargo test $(TESTED) --tests; \
-	  cargo test $(TESTED) --tests; \
-	fi
+test: ## run the whole test suite, and list what was skipped
+	@scripts/test.sh
 
 # In the build that tests use, where known bugs can be switched on.
 SEEDS ?= 100
@@ -110,7 +104,7 @@ MINUTES ?= 2
 .PHONY: soak
 soak: ## run a real cell under load and faults: make soak MINUTES=60
 	@scripts/setup.sh test
-	SOAK_MINUTES=$(MINUTES) cargo test --quiet $(TESTED) --test it -- --nocapture soak::
+	SOAK_MINUTES=$(MINUTES) cargo test --quiet --workspace --exclude benches --locked --test it -- --nocapture soak::
 
 .PHONY: fuzz
 fuzz: setup ## fuzz the readers of files and messages, each for some minutes: make fuzz MINUTES=15
@@ -118,17 +112,7 @@ fuzz: setup ## fuzz the readers of files and messages, each for some minutes: ma
 
 .PHONY: lint
 lint: ## check format, clippy, docs, and (with cargo-deny) licences and advisories
-	@scripts/setup.sh lint
-	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --locked -- -D warnings
-	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --workspace --locked
-	scripts/outside.sh lint
-	@if cargo deny --version >/dev/null 2>&1; then \
-	  echo cargo deny check; \
-	  cargo deny check; \
-	else \
-	  echo "skipped: cargo deny check (cargo-deny is not installed)"; \
-	fi
+	@scripts/lint.sh
 
 .PHONY: fmt
 fmt: ## format all code

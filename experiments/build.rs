@@ -1,29 +1,29 @@
 //! Passes the commit that the program is built from to the compiler, for the manifest of a report.
 //!
-//! `COMMIT` is the full hash. It ends in `-dirty` if the lock file or a crate that decides the
-//! results differs from that commit, and is `unknown` outside a git checkout.
+//! `COMMIT` is the full hash. It ends in `-dirty` if any crate, the lock file or a build setting
+//! differs from that commit, and is `unknown` outside a git checkout.
 
 use std::path::Path;
 use std::process::Command;
 
-/// Files that the results depend on, seen from this crate's folder. The rest of this crate is left
-/// out: it also holds figures of a run, which follow from the results.
-const CODE: [&str; 10] = [
-    "../cell",
-    "../scheduler",
-    "../traces",
-    "../fauxmaster",
-    "../Cargo.toml",
-    "../Cargo.lock",
-    "build.rs",
-    "Cargo.toml",
-    "src",
-    "templates",
-];
+/// Returns the folders and files that builds depend on, seen from this crate's folder: each folder
+/// of the repository with a manifest. This crate's `figures` are left
+/// out, because they follow from results.
+fn code() -> Vec<String> {
+    let own = ["build.rs", "Cargo.toml", "src", "templates"];
+    let workspace = ["../.cargo", "../Cargo.toml", "../Cargo.lock"];
+    let manifests = git(&["ls-files", "--", "../*/Cargo.toml"]).unwrap_or_default();
+    let crates = manifests.lines().filter_map(|path| path.strip_suffix("/Cargo.toml"));
+    own.into_iter().chain(workspace).chain(crates).map(str::to_owned).collect()
+}
 
 fn main() {
-    println!("cargo::rustc-env=COMMIT={}", commit().unwrap_or_else(|| "unknown".to_owned()));
-    for path in CODE.into_iter().filter(|path| Path::new(path).exists()) {
+    let code = code();
+    println!("cargo::rustc-env=COMMIT={}", commit(&code).unwrap_or_else(|| "unknown".to_owned()));
+    // Files, not their folders: these may hold what builds and tests leave behind. A new source
+    // file counts only once a tracked one names it.
+    let files = git_on(&["ls-files", "-z"], &code).unwrap_or_default();
+    for path in files.split('\0').chain(["build.rs"]).filter(|path| Path::new(path).exists()) {
         println!("cargo::rerun-if-changed={path}");
     }
     // A commit changes neither sources nor HEAD, but always the log of HEAD.
@@ -36,13 +36,15 @@ fn main() {
     }
 }
 
-fn commit() -> Option<String> {
+fn commit(code: &[String]) -> Option<String> {
     let head = git(&["rev-parse", "HEAD"])?;
-    let present = CODE.into_iter().filter(|path| Path::new(path).exists());
-    let mut arguments = vec!["--no-optional-locks", "status", "--porcelain", "--"];
-    arguments.extend(present);
-    let changes = git(&arguments)?;
+    let changes = git_on(&["--no-optional-locks", "status", "--porcelain"], code)?;
     Some(if changes.is_empty() { head } else { format!("{head}-dirty") })
+}
+
+fn git_on(arguments: &[&str], paths: &[String]) -> Option<String> {
+    let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
+    git(&[arguments, &["--"], &paths].concat())
 }
 
 /// Returns the trimmed output of git, or `None` if there is no git, no checkout, or an error.

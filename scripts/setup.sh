@@ -2,12 +2,12 @@
 # Checks that everything that building needs is installed.
 #
 # usage: scripts/setup.sh             for most of the workspace
-#        scripts/setup.sh optimizer   also for the optimiser's solver, which is written in C++
+#        scripts/setup.sh optimizer   also for the optimizer's solver, which is written in C++
 #        scripts/setup.sh master      also for the master's storage (RocksDB), also written in C++
 #        scripts/setup.sh package     for all programs, and for packages of them
 #        scripts/setup.sh lint        like optimizer, with rustfmt and clippy
 #        scripts/setup.sh test        like optimizer, with the programs that the borglet's tests run,
-#                                     and a virtual machine with control groups of version 2, in a
+#                                     and a virtual machine with cgroup v2, in a
 #                                     cache (scripts/guest.sh)
 #
 # As root on Debian or Ubuntu it installs what is missing, except Rust; elsewhere it installs
@@ -68,7 +68,7 @@ can_install() { [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null; }
 # Rust links with the C compiler. On Debian the compiler can be installed without the C library's
 # headers.
 has_c() { cc -E -x c - <<<'#include <stdio.h>' >/dev/null 2>&1; }
-# CMake builds HiGHS, the optimiser's solver; RocksDB does without. Both need libclang for their
+# CMake builds HiGHS, the optimizer's solver; RocksDB does without. Both need libclang for their
 # bindings.
 has_libclang() {
     [[ -n ${LIBCLANG_PATH:-} ]] || ldconfig -p 2>/dev/null | grep -q 'libclang\(-[0-9]*\)\?\.so' ||
@@ -113,7 +113,7 @@ if [[ ${1:-} == test && -e /etc/debian_version ]]; then
 fi
 if [[ ${1:-} == test ]]; then
     scripts/guest.sh --fetch </dev/null ||
-        echo "set-up: skipping the tests under control groups of version 2: no virtual machine (scripts/guest.sh)" >&2
+        echo "set-up: skipping the tests under cgroup v2: no virtual machine (scripts/guest.sh)" >&2
 fi
 
 if [[ ${1:-} == lint ]]; then

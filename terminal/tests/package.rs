@@ -11,17 +11,13 @@ fn output_of(command: &mut Command) -> String {
 }
 
 #[test]
-#[expect(clippy::print_stderr, reason = "whoever runs the tests reads it")]
 fn packages_hold_programs_with_pages_completions_units_and_licences() {
     let test = std::env::current_exe().unwrap();
     // Tests are one folder below programs.
     let programs = test.ancestors().nth(2).unwrap();
-    if !["optimizer", "borglet-init", "loadgen"].iter().all(|name| programs.join(name).exists()) {
-        assert!(std::env::var_os("CI").is_none(), "CI builds all programs");
-        eprintln!(
-            "skipped: not all programs are in {} (test with --workspace)",
-            programs.display()
-        );
+    let are_built =
+        ["optimizer", "borglet-init", "loadgen"].iter().all(|name| programs.join(name).exists());
+    if !test_support::requires("all programs (test with --workspace)", are_built) {
         return;
     }
     let out = tempfile::tempdir().unwrap();

@@ -119,7 +119,7 @@ pub const FORMATS: &[(&str, &str)] = &[
         "part:N[,seed=S]:TRACE: N machines of another trace's cell, drawn at random, with their share of its \
          tasks",
     ),
-    ("swf", "swf:FILE: a log of a parallel computer in the Standard Workload Format, for replays"),
+    ("swf", "swf:FILE: an HPC job log in the Standard Workload Format, for replays"),
     (
         "alibaba-2017",
         "alibaba-2017:DIR: the batch jobs of Alibaba's trace of 2017 (server_event.csv[.gz] and \
@@ -127,7 +127,7 @@ pub const FORMATS: &[(&str, &str)] = &[
     ),
     (
         "synthetic",
-        "synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE]: work like that of a recording, for replays",
+        "synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE]: a workload like that of a trace, for replays",
     ),
 ];
 

@@ -1,7 +1,6 @@
 //! Helpers for the tests of several readers.
 
-use std::env;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::history::{History, HistoryOptions};
 use crate::{ReadOptions, TraceError};
@@ -9,30 +8,6 @@ use crate::{ReadOptions, TraceError};
 /// Strict and lenient reading.
 pub(crate) const STRICT: ReadOptions = ReadOptions { lenient: false };
 pub(crate) const LENIENT: ReadOptions = ReadOptions { lenient: true };
-
-/// Returns a folder of traces that are not in the repository: `name` in `CELL_TRACES_DIR`, or else
-/// in `../shared/traces` as seen from the workspace. If the folder is missing, the test is to be
-/// skipped: the function returns `None` and says so on stderr. With `CI=true` a missing folder
-/// fails the test, so that CI never passes by skipping.
-#[expect(clippy::print_stderr, reason = "a skipped test says so")]
-pub(crate) fn outside_traces(name: &str) -> Option<PathBuf> {
-    let root = env::var_os("CELL_TRACES_DIR").map_or_else(
-        || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/traces"),
-        PathBuf::from,
-    );
-    let folder = root.join(name);
-    if folder.is_dir() {
-        return Some(folder);
-    }
-    assert_ne!(
-        env::var("CI").as_deref(),
-        Ok("true"),
-        "{} is not there, and with CI=true no test is skipped",
-        folder.display()
-    );
-    eprintln!("skipped: {} is not there (CELL_TRACES_DIR names another place)", folder.display());
-    None
-}
 
 /// Creates a temporary folder with these files. Their names may contain folders.
 pub(crate) fn folder_with(files: &[(&str, &[u8])]) -> tempfile::TempDir {

@@ -79,7 +79,7 @@ fn a_rate_is_not_measured_in_memory() {
     let memory = std::path::Path::new("/dev/shm");
     let mounts = std::fs::read_to_string("/proc/mounts").unwrap();
     if !mounts.lines().any(|line| line.split(' ').skip(1).take(2).eq(["/dev/shm", "tmpfs"])) {
-        return;
+        return test_support::skip("/dev/shm is no tmpfs");
     }
     let folder = tempfile::TempDir::new_in(memory).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_loadgen"));

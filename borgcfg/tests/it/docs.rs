@@ -15,16 +15,11 @@ fn root() -> &'static Path {
 
 /// Returns the folder of the built programs, or `None` if some are missing: `cargo test -p borgcfg`
 /// builds only its own.
-#[expect(clippy::print_stderr, reason = "whoever runs the tests reads it")]
 fn programs() -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_BIN_EXE_borgcfg")).parent().unwrap();
-    let missing: Vec<_> = PROGRAMS.into_iter().filter(|name| !folder.join(name).exists()).collect();
-    if missing.is_empty() {
-        return Some(folder.to_owned());
-    }
-    assert!(std::env::var("CI").is_err(), "not built: {}", missing.join(", "));
-    eprintln!("skipped: {} are not built (test with --workspace)", missing.join(", "));
-    None
+    let are_built = PROGRAMS.into_iter().all(|name| folder.join(name).exists());
+    test_support::requires("all programs (test with --workspace)", are_built)
+        .then(|| folder.to_owned())
 }
 
 /// A page with its code blocks taken apart.
@@ -57,6 +52,14 @@ impl Page {
             }
         }
         Self { path, prose, code }
+    }
+
+    /// Returns whether a heading has this anchor, as GitHub makes it.
+    fn has_anchor(&self, anchor: &str) -> bool {
+        self.prose.lines().filter(|line| line.starts_with('#')).any(|heading| {
+            let words = heading.replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
+            words.trim().to_lowercase().replace(' ', "-") == anchor
+        })
     }
 
     /// Returns the `code spans` of the prose.
@@ -118,9 +121,10 @@ fn links_and_paths_lead_to_files() {
     for page in pages() {
         let folder = page.path.parent().unwrap();
         let links = page.prose.split("](").skip(1).map(|rest| rest.split(')').next().unwrap());
-        for link in links.filter(|link| !link.starts_with("http") && !link.starts_with('#')) {
-            let (path, _) = link.split_once('#').unwrap_or((link, ""));
-            if !folder.join(path).exists() {
+        for link in links.filter(|link| !link.starts_with("http")) {
+            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if path.is_empty() { page.path.clone() } else { folder.join(path) };
+            if !target.exists() || !(anchor.is_empty() || Page::read(target).has_anchor(anchor)) {
                 missing.push(format!("{}: link to {link}", page.path.display()));
             }
         }
@@ -141,6 +145,34 @@ fn links_and_paths_lead_to_files() {
         }
     }
     assert!(missing.is_empty(), "{}", missing.join("\n"));
+}
+
+/// Words that nobody searches for, each with the field's term.
+const TERMS: [(&str, &str); 9] = [
+    ("control group", "cgroup"),
+    ("% interval", "% confidence interval"),
+    ("needs proof", "requires authentication"),
+    ("an invitation", "a join token"),
+    ("data that stays", "local persistent volume"),
+    ("parallel computer", "HPC job log"),
+    ("oddit", "warning"),
+    ("optimiser", "optimizer"),
+    ("weighted work", "weighted waiting time"),
+];
+
+#[test]
+fn pages_and_help_use_the_standard_terms() {
+    let Some(programs) = programs() else { return };
+    let helps = PROGRAMS.map(|name| {
+        let mut surface = Surface::default();
+        surface.add(&programs.join(name), &[]);
+        (PathBuf::from(name), surface.text)
+    });
+    for (path, text) in pages().into_iter().map(|page| (page.path, page.prose)).chain(helps) {
+        for (word, term) in TERMS {
+            assert!(!text.to_lowercase().contains(word), "{path:?}: write {term:?} for {word:?}");
+        }
+    }
 }
 
 #[test]
@@ -175,6 +207,7 @@ fn identifiers_are_in_the_sources() {
 struct Surface {
     commands: BTreeSet<String>,
     options: BTreeSet<String>,
+    text: String,
 }
 
 impl Surface {
@@ -186,6 +219,7 @@ impl Surface {
             path => command.arg("help").args(path),
         };
         let help = String::from_utf8(command.output().unwrap().stdout).unwrap();
+        self.text.push_str(&help);
         let options = help.split(|c: char| !c.is_alphanumeric() && c != '-');
         self.options.extend(options.filter(|word| word.starts_with("--")).map(str::to_owned));
         let commands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
@@ -194,7 +228,8 @@ impl Surface {
             let name = line.strip_prefix("  ").filter(|line| !line.starts_with(' '));
             let Some(name) = name.and_then(|line| line.split_whitespace().next()) else { continue };
             if name != "help" {
-                self.commands.insert(name.to_owned());
+                let alias = line.split_once("[alias").and_then(|(_, it)| identifiers(it).last());
+                self.commands.extend(alias.into_iter().chain([name]).map(str::to_owned));
                 self.add(program, &[path, &[name.to_owned()]].concat());
             }
         }

@@ -29,22 +29,12 @@ pub(crate) fn program(name: &str) -> PathBuf {
 
 /// Returns whether this machine can run real tasks. On CI it has to.
 pub(crate) fn can_run() -> bool {
-    can("tasks of their own users under control groups", rustix::process::geteuid().is_root())
+    test_support::requires("root", rustix::process::geteuid().is_root())
 }
 
 /// Returns whether the machine has control groups of version 2 only.
 pub(crate) fn has_version_2() -> bool {
     Path::new("/sys/fs/cgroup/cgroup.controllers").exists()
-}
-
-/// Returns `is_possible`, and prints that the test is skipped if it is `false`.
-#[allow(clippy::print_stderr, reason = "whoever runs the tests reads it")]
-pub(crate) fn can(what: &str, is_possible: bool) -> bool {
-    if !is_possible {
-        assert!(std::env::var_os("CI").is_none(), "CI's machine has {what}");
-        eprintln!("skipped: this machine has no {what}");
-    }
-    is_possible
 }
 
 /// A machine with its borglet.
@@ -227,7 +217,7 @@ impl Cell {
         before: Vec<String>,
     ) {
         let ([uids, ports], claim) = ranges();
-        let arguments = ["--invitation", ticket, "--data", data.to_str().unwrap()]
+        let arguments = ["--join-token", ticket, "--data", data.to_str().unwrap()]
             .into_iter()
             .chain(["--listen", address, "--uids", &uids, "--ports", &ports])
             .chain(["--cpu", "1", "--ram", "1GiB"]);

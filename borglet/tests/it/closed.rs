@@ -11,7 +11,7 @@ use proto::mutate::Mutation;
 use proto::wire;
 use serde_json::{Value, json};
 
-use crate::cell::{Cell, Process, Said, can, is_alive, machine_name, once, said, service, until};
+use crate::cell::{Cell, Process, Said, is_alive, machine_name, once, said, service, until};
 use crate::host::{Host, MASTER, REPLICA, state};
 
 /// Starts a cell that needs proof, whose administrator has a key on the second host.
@@ -100,7 +100,7 @@ fn a_cell_that_was_off_for_a_year_starts_without_a_command() {
     let Some((host, mut cell)) = closed_cell() else { return };
     // `faketime` would stay the parent of a program, so its library is loaded without it.
     let library = Command::new("faketime").args(["-m", "now", "printenv", "LD_PRELOAD"]).output();
-    if !can("faketime", library.is_ok()) {
+    if !test_support::requires("faketime", library.is_ok()) {
         return;
     }
     let library = String::from_utf8(library.unwrap().stdout).unwrap();

@@ -17,7 +17,7 @@ use cell::live::view::describe_death;
 use serde_json::{Value, json};
 
 use crate::address::free_address;
-use crate::cell::{Cell, SILENT_AFTER_MS, can, can_run, is_alive, said, until};
+use crate::cell::{Cell, SILENT_AFTER_MS, can_run, is_alive, said, until};
 use crate::containerd::Containerd;
 
 /// A kind of container: the job's settings for it, and the borglet's arguments.
@@ -275,7 +275,7 @@ fn bundles(runtime: &str) {
     let runtime = installed(runtime);
     let is_there =
         runtime.is_some() && installed("runc").is_some() && installed("busybox").is_some();
-    if !can("an OCI runtime and a static busybox", is_there) {
+    if !test_support::requires("an OCI runtime and a static busybox", is_there) {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -302,10 +302,9 @@ fn is_hybrid() -> bool {
 }
 
 #[test]
-#[allow(clippy::print_stderr, reason = "whoever runs the tests reads it")]
 fn bundles_by_crun() {
     if is_hybrid() {
-        eprintln!("skipped: crun does not support a mixture of control groups of versions 1 and 2");
+        test_support::skip("crun does not support the hybrid cgroup hierarchy");
         return;
     }
     bundles("crun");

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::cell::{can, is_alive, said, until};
+use crate::cell::{is_alive, said, until};
 use crate::conformance::installed;
 
 /// A containerd that only this test uses, with its image.
@@ -32,7 +32,7 @@ impl Containerd {
     pub(crate) fn start(before: &[String]) -> Option<Self> {
         let needed = ["containerd", "ctr", "runc", "busybox", "python3"];
         let is_there = needed.iter().all(|it| installed(it).is_some());
-        if !can("containerd, runc and a static busybox", is_there) {
+        if !test_support::requires("containerd, runc and a static busybox", is_there) {
             return None;
         }
         let containerd = Self { folder: tempfile::tempdir().unwrap() };

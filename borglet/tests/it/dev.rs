@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
-use crate::cell::{Said, can, can_run, is_alive, machine_name, program, said, until};
+use crate::cell::{Said, can_run, is_alive, machine_name, program, said, until};
 
 struct Local {
     folder: TempDir,
@@ -133,7 +133,9 @@ fn strangers_are_refused(local: &Local, machine: &str) {
 
 #[test]
 fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
-    if !can_run() || !can("curl", Command::new("curl").arg("--version").output().is_ok()) {
+    if !can_run()
+        || !test_support::requires("curl", Command::new("curl").arg("--version").output().is_ok())
+    {
         return;
     }
     // Use ports below those of a user's own local cell and of the kernel's outgoing connections.
@@ -152,7 +154,7 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     let told = local.borgcfg(&up).out();
     assert!(told.contains("borgcfg submit examples/hello.yaml"), "{told}");
     assert_eq!(local.borgcfg(&up).out(), told, "it runs already");
-    assert!(local.borgcfg(&["dev", "up", "--optimize"]).out().contains("the optimiser places"));
+    assert!(local.borgcfg(&["dev", "up", "--optimize"]).out().contains("the optimizer places"));
     let example = format!("{}/../examples/hello.yaml", env!("CARGO_MANIFEST_DIR"));
     local.borgcfg(&["submit", &example, "--wait"]).out();
     // The processes of the job's three tasks, once all borglets report them.
@@ -166,7 +168,7 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     };
     let before = until("all have a process", pids);
     strangers_are_refused(&local, &format!("{prefix}-0"));
-    // Kill a master, a borglet and the optimiser, and start them again: the optimiser only if it is asked for.
+    // Kill a master, a borglet and the optimizer, and start them again: the optimiser only if it is asked for.
     let lost = [local.pid("master-1"), local.pid(&format!("{prefix}-0")), local.pid("optimizer")];
     for lost in lost {
         assert_eq!(said(Command::new("kill").args(["-9", &lost.to_string()])).code, Some(0));
@@ -177,7 +179,7 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     local.borgcfg(&["status", "hello"]).out();
     assert_eq!(local.borgcfg(&up).out(), told);
     assert_eq!(until("all are found again", pids), before);
-    assert!(local.borgcfg(&["dev", "up", "--optimize"]).out().contains("the optimiser places"));
+    assert!(local.borgcfg(&["dev", "up", "--optimize"]).out().contains("the optimizer places"));
     let optimizer = local.pid("optimizer");
     local.borgcfg(&["dev", "down"]).out();
     for pid in before.into_iter().chain([optimizer]) {

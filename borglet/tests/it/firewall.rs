@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::cell::{can, can_run, said};
+use crate::cell::{can_run, said};
 
 /// Listens at the ports, connects to each as each of the users, and prints who got through.
 const TRIES: &str = r#"
@@ -21,7 +21,7 @@ fn the_rule_keeps_tasks_off_the_ports_of_the_cell_and_nothing_else() {
     // Not everybody has `sbin` in their PATH.
     let path = "/usr/sbin:/usr/bin:/sbin:/bin";
     let has_nft = || Command::new("nft").env("PATH", path).arg("--version").output().is_ok();
-    if !can_run() || !can("nft", has_nft()) {
+    if !can_run() || !test_support::requires("nft", has_nft()) {
         return;
     }
     let rule = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/tasks.nft");

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::cell::{Cell, Machine, can, can_run, program, said, until};
+use crate::cell::{Cell, Machine, can_run, program, said, until};
 use crate::containerd::Containerd;
 use crate::load::{Load, enter};
 use crate::networks::{HOSTS, Networks};
@@ -12,7 +12,9 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 #[test]
 fn the_shop_answers_while_a_machine_dies_a_release_rolls_and_the_service_doubles() {
-    let networks = can_run().then(|| Networks::new(4)).filter(|it| can(HOSTS, it.is_some()));
+    let networks = can_run()
+        .then(|| Networks::new(4))
+        .filter(|it| test_support::requires(HOSTS, it.is_some()));
     let Some(networks) = networks.flatten() else { return };
     let runtimes: Option<Vec<_>> =
         (0..4).map(|host| Containerd::start(&networks.inside(host))).collect();

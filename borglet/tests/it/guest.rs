@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::cell::{can, said};
+use crate::cell::said;
 
 /// The tests that depend on the version of control groups. Not all are run, because the virtual
 /// machine is several times as slow.
@@ -27,7 +27,13 @@ fn limits_and_ends_are_the_same_with_control_groups_of_version_2() {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/guest.sh");
     let guest = |words: &[&str]| said(Command::new(&script).args(words));
     let is_ready = guest(&["--ready"]).code == Some(0);
-    if !can("QEMU with a kernel for it (scripts/guest.sh --fetch)", is_ready) {
+    if !test_support::requires("QEMU with a kernel for it (scripts/guest.sh --fetch)", is_ready) {
+        return;
+    }
+    // The guest runs the programs of this machine, and skips nothing.
+    let search = "PATH=/usr/sbin:/usr/bin:/sbin:/bin; for it in runc busybox python3 ps; do command -v $it; done";
+    let has_programs = said(Command::new("sh").args(["-ec", search])).code == Some(0);
+    if !test_support::requires("runc, busybox, python3 and ps", has_programs) {
         return;
     }
     let tests = std::env::current_exe().unwrap();

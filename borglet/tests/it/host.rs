@@ -8,7 +8,7 @@ use std::sync::Arc;
 use callers::{Connector, Key, Security, Trust};
 use client::{Client, Config, Membership};
 
-use crate::cell::{Cell, Process, Said, can, can_run, program, said, until};
+use crate::cell::{Cell, Process, Said, can_run, program, said, until};
 use crate::networks::{HOSTS, Networks};
 
 pub(crate) const MASTER: &str = "10.213.0.2:7100";
@@ -25,7 +25,7 @@ impl Host {
     /// Starts an open cell of one replica on the first host; `None`: this machine cannot.
     pub(crate) fn beside_a_cell() -> Option<(Self, Cell)> {
         let networks = can_run().then(|| Networks::new(2))?;
-        let networks = can(HOSTS, networks.is_some()).then_some(networks)??;
+        let networks = test_support::requires(HOSTS, networks.is_some()).then_some(networks)??;
         let masters = vec![[MASTER.to_owned(), "10.213.0.2:7200".to_owned()]];
         let cell = Cell::of(masters, networks.inside(0), 2_000);
         Some((Self { networks, folder: cell.folder.path().to_owned() }, cell))
@@ -97,7 +97,7 @@ impl Host {
     /// Starts replica 2 with an invitation. It waits to be added.
     pub(crate) fn start_replica(&self, cell: &Cell) -> Process {
         let ticket = self.write("replica.txt", &cell.borgcfg(&["replicas", "invite", "2"]).out());
-        let arguments = ["--invitation", &ticket, "--listen", REPLICA, "--security", "required"];
+        let arguments = ["--join-token", &ticket, "--listen", REPLICA, "--security", "required"];
         let mut master = self.command("borgmaster", "nobody", &arguments);
         Process::start(master.arg("--data").arg(self.folder.join("replica-2")))
     }

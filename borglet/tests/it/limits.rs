@@ -59,9 +59,13 @@ fn a_machine_that_runs_out_of_memory_gives_up_the_lowest_priority() {
 
 #[test]
 fn ram_of_tasks_is_protected_by_the_groups_around_them_too() {
-    // Version 1 does not need it; the guest with version 2 runs this.
-    if !can_run() || !has_version_2() {
+    if !can_run() {
         return;
+    }
+    if !has_version_2() {
+        return test_support::skip(
+            "cgroup v1 has no memory.low; the cgroup v2 guest runs this test",
+        );
     }
     let cell = Cell::new(1);
     let group = format!("/sys/fs/cgroup/cell-manager/{}/memory.low", cell.machines[0].name);

@@ -4,7 +4,7 @@
 
 use serde_json::json;
 
-use crate::cell::{Cell, can, can_run, is_alive, service, until};
+use crate::cell::{Cell, can_run, is_alive, service, until};
 use crate::networks::{HOSTS, Networks};
 
 #[test]
@@ -13,7 +13,7 @@ fn no_second_copy_outlives_the_bound_once_a_machine_is_heard_again() {
         return;
     }
     let networks = Networks::new(2);
-    if !can(HOSTS, networks.is_some()) {
+    if !test_support::requires(HOSTS, networks.is_some()) {
         return;
     }
     let networks = networks.unwrap();

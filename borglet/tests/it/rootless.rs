@@ -58,12 +58,9 @@ exec setpriv --reuid 65534 --regid 65534 --clear-groups "/mnt/${program##*/}" "$
 "#;
 
 /// Returns whether this machine can delegate control groups.
-#[allow(clippy::print_stderr, reason = "whoever runs the tests reads it")]
 fn can_delegate() -> bool {
     if can_run() && !has_version_2() {
-        eprintln!(
-            "skipped: groups of version 1 are not delegated; the guest with version 2 runs this"
-        );
+        test_support::skip("cgroup v1 has no delegation; the cgroup v2 guest runs this test");
     }
     can_run() && has_version_2()
 }

@@ -9,7 +9,7 @@ use proto::status::Consistency;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::cell::{Cell, SILENT_AFTER_MS, can, can_run, is_alive, service, until};
+use crate::cell::{Cell, SILENT_AFTER_MS, can_run, is_alive, service, until};
 use crate::load::{Load, enter, get};
 use crate::networks::{HOSTS, Networks};
 
@@ -21,7 +21,7 @@ fn two_hosts() -> Option<(Networks, Cell)> {
 /// Does the same with the master and this thread on a given host, which may be a third one.
 fn two_hosts_and_master_on(master: usize) -> Option<(Networks, Cell)> {
     let networks = can_run().then(|| Networks::new(2.max(master + 1)))?;
-    can(HOSTS, networks.is_some());
+    test_support::requires(HOSTS, networks.is_some());
     let networks = networks?;
     let at = |host, port| format!("{}:{port}", Networks::ip(host));
     let mut cell = Cell::of(

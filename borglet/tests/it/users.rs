@@ -154,7 +154,7 @@ impl Typist {
 #[test]
 fn a_command_at_a_terminal_gets_one_and_gives_it_back() {
     let can_make = rustix::fs::open("/dev/ptmx", OFlags::RDWR, Mode::empty()).is_ok();
-    if !can_run() || !crate::cell::can("/dev/ptmx", can_make) {
+    if !can_run() || !test_support::requires("/dev/ptmx", can_make) {
         return;
     }
     let cell = Cell::new(1);

@@ -79,6 +79,7 @@ fn a_seed_decides_everything() {
 
 #[test]
 fn switches_of_speed_give_the_same_assignments() {
+    let part = load("part:700:google-2011-t0", ReadOptions::default()).unwrap();
     let on = Speed::default();
     let switches = [
         Speed { equivalence: false, ..on },
@@ -89,10 +90,10 @@ fn switches_of_speed_give_the_same_assignments() {
     for policy in policies() {
         let hash = |speed| {
             let mut options = PackOptions::new(policy.clone(), 7);
-            // The whole cell takes several seconds with all switches off.
+            // Too few for the workload, so that tasks stay pending.
             options.machines = Some(600);
             options.speed = speed;
-            pack(&TRACE, &options).unwrap().report.assignment_hash
+            pack(&part, &options).unwrap().report.assignment_hash
         };
         let expected = hash(on);
         for speed in switches {

@@ -7,16 +7,7 @@ use fauxmaster::kube::{check, decisions};
 /// Returns a folder of the reference material beside the checkout. If it is missing, the test is
 /// skipped; in CI it fails.
 fn reference(name: &str) -> Option<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let folder = root.join("shared/reference").join(name);
-    if folder.is_dir() {
-        return Some(folder);
-    }
-    let is_ci = std::env::var("CI").is_ok_and(|ci| ci == "true");
-    assert!(!is_ci, "{} is missing", folder.display());
-    let message = format!("skipped: {} is not there\n", folder.display());
-    std::io::Write::write_all(&mut std::io::stderr(), message.as_bytes()).unwrap();
-    None
+    test_support::shared(&format!("reference/{name}"))
 }
 
 fn check_cases(folder: &Path) {

@@ -8,6 +8,7 @@ mod examples;
 mod google;
 mod kube;
 mod openb;
+mod program;
 mod regressions;
 mod released;
 mod replay;

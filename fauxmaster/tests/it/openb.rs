@@ -1,30 +1,14 @@
 //! Packs Alibaba's GPU cluster of 2023. The trace is read from outside the repository because its
 //! license does not allow redistribution.
 
-use std::path::PathBuf;
-
 use fauxmaster::{PackOptions, pack};
 use scheduler::policies;
 use traces::{ReadOptions, Trace, load};
 
 /// Loads the trace with the default pod list. If its folder is missing, the test is skipped with a
 /// message; in CI it fails.
-#[expect(clippy::print_stderr, reason = "a skipped test says so")]
 fn trace() -> Option<Trace> {
-    let root = std::env::var_os("CELL_TRACES_DIR").map_or_else(
-        || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../shared/traces"),
-        PathBuf::from,
-    );
-    let folder = root.join("alibaba-openb-2023");
-    if !folder.is_dir() {
-        let is_ci = std::env::var("CI").is_ok_and(|ci| ci == "true");
-        assert!(!is_ci, "{} is not there", folder.display());
-        eprintln!(
-            "skipped: {} is not there (CELL_TRACES_DIR names another place)",
-            folder.display()
-        );
-        return None;
-    }
+    let folder = test_support::outside_trace("alibaba-openb-2023")?;
     let file = |name: &str| folder.join(name).display().to_string();
     let source = format!(
         "openb:{},{}",

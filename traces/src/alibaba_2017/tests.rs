@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::history::{Act, Outside, What};
-use crate::testing::{LENIENT, STRICT, history_of, outside_traces, work_us};
+use crate::testing::{LENIENT, STRICT, history_of, work_us};
 
 const SERVERS: &str = "0,5,add,,64,0.5,0.5\n0,6,add,,64,1,1\n";
 const SECOND: u64 = 1_000_000;
@@ -134,7 +134,7 @@ fn tables_without_rows_or_files_are_errors() {
 
 #[test]
 fn the_tables_have_the_numbers_that_awk_counts() {
-    let Some(folder) = outside_traces("alibaba-2017") else { return };
+    let Some(folder) = test_support::outside_trace("alibaba-2017") else { return };
     let source = format!("alibaba-2017:{}", folder.display());
     // The whole trace has 11,840,766 tasks, too many for a test. Those of the first hour:
     // awk -F, '$1 <= 3600 && !($2 <= 0 && /Terminated|Failed/) { jobs++; tasks += $5 }'

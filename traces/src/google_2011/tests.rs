@@ -2,7 +2,7 @@
 
 use cell::{Host, MachineId, TaskState};
 
-use crate::testing::{LENIENT, STRICT, folder_with, gzip, message, outside_traces};
+use crate::testing::{LENIENT, STRICT, folder_with, gzip, message};
 use crate::{FindingKind, ReadOptions, Trace, Workload, load};
 
 const MACHINES: &str = "0,5,0,hashB,0.5,0.2493\n0,6,0,hashA,0.25,0.25\n700,7,0,hashA,1,1\n";
@@ -87,7 +87,7 @@ fn the_tables_and_the_derived_files_give_the_same_cell() {
 
 #[test]
 fn google_2011_raw_tables_give_the_bundled_cell() {
-    let Some(folder) = outside_traces("google-2011") else { return };
+    let Some(folder) = test_support::outside_trace("google-2011") else { return };
     let bundled = load("google-2011-t0", STRICT).unwrap();
     let raw = load(&format!("google-2011:{}", folder.display()), STRICT).unwrap();
     assert!(raw.cell == bundled.cell, "the two cells differ");

@@ -153,7 +153,7 @@ impl Times {
 mod tests {
     use super::*;
     use crate::history::{Act, Outside, What};
-    use crate::testing::{LENIENT, STRICT, history_of, outside_traces, work_us};
+    use crate::testing::{LENIENT, STRICT, history_of, work_us};
 
     const SECOND: u64 = 1_000_000;
     const HEADER: &str = "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,qos,pod_phase,\
@@ -252,7 +252,7 @@ mod tests {
     fn the_default_list_has_the_numbers_that_awk_counts() {
         // awk -F, '/Succeeded|Failed/ { acts++; work += $10 - $11 } $11 == "" { held++ }
         //          /Running|Pending/ && $10 < 12902960 { kills++ }'
-        let Some(folder) = outside_traces("alibaba-openb-2023") else { return };
+        let Some(folder) = test_support::outside_trace("alibaba-openb-2023") else { return };
         let folder = folder.display();
         let source = format!(
             "openb:{folder}/openb_node_list_all_node.csv.gz,{folder}/openb_pod_list_default.csv.gz"

@@ -3,7 +3,7 @@
 use cell::{GpuRequest, MilliGpu};
 
 use super::*;
-use crate::testing::{LENIENT, STRICT, folder_with, message, outside_traces};
+use crate::testing::{LENIENT, STRICT, folder_with, message};
 use crate::{ReadOptions, Trace, Workload, load};
 
 const NODES: &str = "sn,cpu_milli,memory_mib,gpu,model\nn0,32000,1024,0,\nn1,8000,2048,2,T4\n";
@@ -216,7 +216,7 @@ fn a_list_of_five_columns_takes_all_pods_for_latency_sensitive() {
 
 #[test]
 fn openb_has_the_numbers_of_its_readme() {
-    let Some(folder) = outside_traces("alibaba-openb-2023") else { return };
+    let Some(folder) = test_support::outside_trace("alibaba-openb-2023") else { return };
     let folder = folder.display();
     let lists = |pods: &str| {
         let nodes = "openb_node_list_all_node.csv.gz";

@@ -4,7 +4,7 @@ use cell::Band;
 
 use super::*;
 use crate::history::{Act, Outside, What};
-use crate::testing::{LENIENT, STRICT, history_of, history_until, outside_traces, work_us};
+use crate::testing::{LENIENT, STRICT, history_of, history_until, work_us};
 
 const HEADER: &str = "; Version: 2.2\n; MaxNodes: 4\n; MaxProcs: 8\n;\n";
 const SECOND: u64 = 1_000_000;
@@ -201,7 +201,7 @@ fn a_log_is_the_same_however_it_was_saved() {
 fn the_logs_have_the_numbers_that_awk_counts() {
     // awk '!/^;/ { r = $4 < 0 ? $6 : $4; jobs++; tasks += $5; work += r * $5 }
     //      { e = $2 + ($3 > 0 ? $3 : 0) + ($4 > 0 ? $4 : 0); if (e > last) last = e }'
-    let Some(folder) = outside_traces("swf") else { return };
+    let Some(folder) = test_support::outside_trace("swf") else { return };
     let read = |name: &str| {
         let source = format!("swf:{}/{name}.swf.gz", folder.display());
         crate::history(&source, STRICT, HistoryOptions::default()).unwrap()

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use super::asking::{Asking, Login};
 use super::strangers::Strangers;
-use crate::cell::{Cell, Process, can, program, until};
+use crate::cell::{Cell, Process, program, until};
 use crate::host::connector;
 use crate::mount::Mount;
 use crate::networks::{HOSTS, Networks};
@@ -50,7 +50,7 @@ impl Site {
     /// Starts everything; `None` if this machine cannot.
     pub(super) fn start() -> Option<Self> {
         let networks = Networks::new(PEOPLE + 1);
-        if !can(HOSTS, networks.is_some()) {
+        if !test_support::requires(HOSTS, networks.is_some()) {
             return None;
         }
         let disks: Vec<Mount> =
@@ -114,6 +114,17 @@ impl Site {
         self.cell.borgcfg(&["login", &ticket]).out();
         // Nobody but this test came without a key, and it has one by now.
         self.cell.borgcfg(&["security", "required", "--force"]).out();
+        // The command returns once the change is committed; followers and borglets hear of it later.
+        for machine in &self.cell.machines {
+            until("the borglet requires authentication", || {
+                let roster = fs::read_to_string(machine.data.join("roster.json")).ok()?;
+                roster.contains(r#""needs_proof": true"#).then_some(())
+            });
+        }
+        for address in &self.cell.addresses {
+            // A linearizable read waits until the replica has applied the change.
+            self.cell.borgcfg(&["--cell", address, "status"]).out();
+        }
     }
 
     fn write(&self, name: &str, text: &str) -> String {

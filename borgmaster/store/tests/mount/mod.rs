@@ -20,7 +20,6 @@ impl Mount {
     ///
     /// # Panics
     /// If it is not possible here and `CI` is `true`.
-    #[allow(clippy::print_stderr, reason = "says why the test is skipped")]
     pub(crate) fn new(megabytes: u32) -> Option<Self> {
         let folder = TempDir::new().unwrap();
         let size = format!("size={megabytes}m");
@@ -28,13 +27,8 @@ impl Mount {
             .args(["-t", "tmpfs", "-o", &size, "tmpfs"])
             .arg(folder.path())
             .output();
-        if done.is_ok_and(|done| done.status.success()) {
-            return Some(Self { folder });
-        }
-        let is_ci = std::env::var("CI").is_ok_and(|ci| ci == "true");
-        assert!(!is_ci, "cannot mount a file system here: that needs root");
-        eprintln!("skipped: cannot mount a file system here: that needs root");
-        None
+        let is_mounted = done.is_ok_and(|done| done.status.success());
+        test_support::requires("root, to mount a file system", is_mounted).then(|| Self { folder })
     }
 
     pub(crate) fn path(&self) -> &Path {

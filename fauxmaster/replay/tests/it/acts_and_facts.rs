@@ -10,8 +10,6 @@ use traces::events::{Event, TaskEvent, TaskEventKind, TaskKey};
 use traces::history::{ActEnd, Arrival, History, HistoryOptions, Outside, TaskNumber, What};
 use traces::recorded::Recorded;
 
-use crate::outside;
-
 const STRICT: ReadOptions = ReadOptions { lenient: false };
 
 /// Checks that `ours` has all values of `theirs`. Fractions may differ in the last decimal.
@@ -33,8 +31,10 @@ fn compare(at: &str, ours: &Value, theirs: &Value) {
 
 #[test]
 fn the_recorded_cell_has_the_known_numbers_at_each_hour() {
-    let Some(folder) = outside("google-2011") else { return };
-    let Some(facts) = outside("../reference/replay-facts-google-2011.json") else { return };
+    let Some(folder) = test_support::outside_trace("google-2011") else { return };
+    let Some(facts) = test_support::shared("reference/replay-facts-google-2011.json") else {
+        return;
+    };
     let facts: Value = serde_json::from_slice(&std::fs::read(facts).unwrap()).unwrap();
     let mut recorded = Recorded::default();
     traces::follow(&format!("google-2011:{}", folder.display()), STRICT, &mut |event| {
@@ -136,7 +136,7 @@ impl Driven<'_> {
 
 #[test]
 fn tasks_on_their_recorded_machines_end_and_return_at_the_recorded_microsecond() {
-    let Some(folder) = outside("google-2011") else { return };
+    let Some(folder) = test_support::outside_trace("google-2011") else { return };
     let trace = format!("google-2011:{}", folder.display());
     let history = traces::history(&trace, STRICT, HistoryOptions::default()).unwrap();
     let mut tasks: BTreeMap<TaskKey, Driven<'_>> = BTreeMap::new();

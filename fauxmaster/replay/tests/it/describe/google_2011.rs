@@ -16,7 +16,7 @@ fn agree<const N: usize>(what: &str, decimals: i32, ours: [Option<f64>; N], thei
 
 #[test]
 fn the_trace_has_the_known_figures_over_time() {
-    let Some(folder) = crate::outside("google-2011") else { return };
+    let Some(folder) = test_support::outside_trace("google-2011") else { return };
     let of = super::describe(&folder).unwrap();
     assert_eq!((of.jobs, of.new_tasks), (10_503, 319_665));
     let [free, batch, production, monitoring] = &of.bands[..] else { panic!("{:?}", of.bands) };
@@ -81,7 +81,7 @@ fn the_trace_has_the_known_figures_over_time() {
 
 #[test]
 fn machines_leave_and_return_as_often_as_known() {
-    let Some(trace) = crate::outside("google-2011") else { return };
+    let Some(trace) = test_support::outside_trace("google-2011") else { return };
     // The table of machines has all 29 days; events of tasks say how far it is read.
     let folder = tempfile::tempdir().unwrap();
     for table in ["machine_events", "task_events"] {

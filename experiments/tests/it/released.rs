@@ -2,11 +2,11 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-#[path = "../../cases/released/commands.rs"]
+#[path = "../../../cases/released/commands.rs"]
 mod commands;
 
 #[test]
 fn commands_answer_as_released() {
-    let recorded = include_str!("../../cases/released/bf1e54f/experiments.txt");
+    let recorded = include_str!("../../../cases/released/bf1e54f/experiments.txt");
     commands::check(recorded, env!("CARGO_BIN_EXE_experiments"), &[]);
 }

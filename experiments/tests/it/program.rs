@@ -406,17 +406,12 @@ jobs:
 "#;
 
 /// Returns whether a real cell can be started here. On the CI machine it has to be possible.
-#[expect(clippy::print_stderr, reason = "whoever runs the tests reads it")]
 fn has_real_cells() -> bool {
     let here = Path::new(env!("CARGO_BIN_EXE_experiments"));
     let programs = ["borgmaster", "borgcfg", "borglet", "borglet-init"];
     let is_possible = fs::metadata("/proc/self").unwrap().uid() == 0
         && programs.iter().all(|name| here.with_file_name(name).exists());
-    if !is_possible {
-        assert!(std::env::var_os("CI").is_none(), "CI's machine has root and all programs");
-        eprintln!("skipped: no real cell without root and {programs:?} (test with --workspace)");
-    }
-    is_possible
+    test_support::requires("root and all programs (test with --workspace)", is_possible)
 }
 
 /// Returns a port for a real cell, from `from` on.
@@ -587,7 +582,9 @@ fn a_replay_report_is_the_same_on_any_number_of_threads_and_can_be_verified() {
         assert!(read("one") == read("two"), "{name} depends on the number of threads");
     }
     let page = fs::read_to_string(folder.join("one/index.html")).unwrap();
-    for part in ["--machines-fail 2", "--accounting limits", "Differences", "95 % interval"] {
+    for part in
+        ["--machines-fail 2", "--accounting limits", "Differences", "95 % confidence interval"]
+    {
         assert!(page.contains(part), "{part} is not on the page");
     }
     assert!(succeeds(&experiments(folder, &["verify", "one"])).contains("all the same"));

@@ -1,7 +1,5 @@
 //! Tests the program `fauxmaster` as users run it: JSON keys, exit codes and one-line errors.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
@@ -493,4 +491,19 @@ fn an_autoscaled_replay_is_neither_saved_nor_written_down() {
         is_refused(&["replay", option, "--events", "events"], &[option, "--events"]);
         is_refused(&["replay", option, "--recorded"], &[option, "--recorded"]);
     }
+}
+
+#[test]
+fn the_standard_names_of_options_mean_the_same() {
+    let replay = |options: &str| {
+        let line =
+            format!("replay --trace steady:20,rate=1 --warm-up 0s --until 10m --json {options}");
+        json(&line.split_whitespace().collect::<Vec<_>>())["bands"].clone()
+    };
+    let released = replay("--pass-every 7s --master-away 1m/3m --children open");
+    assert_eq!(
+        released,
+        replay("--scheduling-interval 7s --master-outage 1m/3m --children open-loop")
+    );
+    assert_ne!(released, replay("--children closed-loop"));
 }

@@ -1,0 +1,4 @@
+//! Tests of a replica through its public interface.
+
+mod engine;
+mod history;

@@ -1,0 +1,5 @@
+//! Tests of the program `experiments`.
+
+mod commit;
+mod program;
+mod released;

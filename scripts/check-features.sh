@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Fails if a crate of the laboratory, built alone, gives a dependency other features than the test build does. Cargo
+# would then compile our crates once more for the Python package, the released programs or `make check`.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+features() { cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed 's/ (\*)$//' | sort -u; }
+all=$(features --workspace --exclude benches)
+for package in cell scheduler traces replay fauxmaster experiments fauxmaster-python; do
+    own=$(features --package "$package" --edges no-dev)
+    different=$(comm -23 <(echo "$own") <(echo "$all"))
+    [[ -n $different ]] || continue
+    echo "\`$package\` alone lacks some of these features; add them to cell/features/Cargo.toml:" >&2
+    grep -F "$(cut -d ' ' -f 1,2 <<<"$different")" <<<"$all" >&2
+    exit 1
+done
+# The template's sources are tested through cases/template. Its own manifest and lock file have to resolve, too.
+dependencies() { cargo tree --locked --prefix none --depth 1 "$@" | tail -n +2; }
+diff <(dependencies --package own-policy) <(dependencies --manifest-path examples/own-policy/Cargo.toml) || {
+    echo "cases/template and examples/own-policy differ in their dependencies" >&2
+    exit 1
+}

@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Checks the Python package in python/ and the scripts in Python.
+#
+# usage: scripts/python.sh lint      ruff and the type checker
+#        scripts/python.sh install   builds the package in the dev profile, from the libraries of the test build
+#        scripts/python.sh test      runs the tests of the installed package and of the scripts
+#
+# The package is installed into a virtual environment in the cache, with what its tests need from PyPI. Without Python
+# 3.11 it is skipped, with a message; with CI=true that is an error.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/cell-manager
+environment=$cache/python
+if ! python3 -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+    printf 'needs Python 3.11 or newer, with venv\tthe Python package\n' | tee -a "${SKIPPED_TESTS:-/dev/null}" >&2
+    [[ ${CI:-false} != true ]]
+    exit
+fi
+"$environment/bin/python" -c '' 2>/dev/null || python3 -m venv --clear "$environment"
+export PATH=$environment/bin:$PATH
+# maturin runs cargo in python/.
+[[ -z ${CARGO_TARGET_DIR:-} ]] || CARGO_TARGET_DIR=$(realpath -m "$CARGO_TARGET_DIR")
+install() { python -m pip --disable-pip-version-check --quiet install --no-compile "$@"; }
+
+cd python
+case ${1:-} in
+lint)
+    install ruff==0.17.8 mypy==2.5.0 numpy gymnasium
+    ruff format --check . ../scripts
+    ruff check . ../scripts
+    mypy --cache-dir "$cache/mypy" src ../scripts
+    ;;
+install)
+    # An isolated build has a new PATH each time, for which cargo would compile PyO3 again.
+    install 'maturin>=1.9,<2'
+    MATURIN_PEP517_ARGS='--profile dev' install --no-build-isolation '.[dev,examples]'
+    ;;
+test)
+    python -m pytest --quiet -rs --durations 5 | tee "$cache/python-tests.log"
+    if [[ ${CI:-false} == true ]] && grep '^SKIPPED' "$cache/python-tests.log"; then
+        echo "with CI=true no test is skipped" >&2
+        exit 1
+    fi
+    ;;
+*)
+    sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' ../scripts/python.sh >&2
+    exit 2
+    ;;
+esac

@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Checks that what worked with the released versions still does, with the programs and libraries that `make test` has
+# just built. Without ../shared/released it is skipped; with CI=true that is an error.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+released=$(realpath -m ../shared/released)
+if [[ ! -x $released/check ]]; then
+    echo "skipped: ../shared/released/check is not there" >&2
+    [[ ${CI:-false} != true ]]
+    exit
+fi
+built=$(realpath "${CARGO_TARGET_DIR:-target}/debug")
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+
+# The Rust programs are linked by rustc: in a package of their own, cargo would compile the libraries once more.
+crates=(cell scheduler traces replay fauxmaster experiments)
+cargo build --locked --lib "${crates[@]/#/--package=}"
+libraries=(-L "dependency=$built/deps")
+for crate in "${crates[@]}"; do libraries+=(--extern "$crate=$built/lib$crate.rlib"); done
+for program in "$released"/*/programs/*.rs; do
+    echo "program ${program#"$released"/}"
+    rustc --edition 2024 "${libraries[@]}" -o "$work/program" "$program"
+    (cd "$work" && timeout 600 ./program "$released/input" >/dev/null)
+done
+
+RELEASED_BIN=$built RELEASED_PROGRAMS=skip "$released/check" "$PWD"
