@@ -46,7 +46,7 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg status --phase pending
     Status(status::StatusArgs),
-    /// Update jobs to new specs, task by task, or undo the last update
+    /// Start a rolling update of jobs to new specs, or roll the last one back
     ///
     /// Example: borgcfg status hello --spec > hello.yaml; edit it; borgcfg update hello.yaml
     ///
@@ -78,7 +78,7 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg kill web/3 web/4
     Kill(change::KillArgs),
-    /// Start jobs again task by task, as in an update, or some of their tasks at once
+    /// Start jobs again task by task, as in a rolling update, or some of their tasks at once
     ///
     /// Tasks that were killed or failed come back, too.
     ///
@@ -137,9 +137,10 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg quota set ann production --cpu 100 --ram 400GiB
     Quota(quota::QuotaArgs),
-    /// Set a user's capabilities, such as changing the jobs of others, to those named
+    /// Set a user's permissions, such as changing the jobs of others, to those named
     ///
-    /// Example: borgcfg capabilities ann machines quota
+    /// Example: borgcfg permissions ann machines quota
+    #[command(visible_alias = "permissions")]
     Capabilities(capabilities::CapabilitiesArgs),
     /// Show the settings of the cell, or change some
     ///
@@ -171,7 +172,7 @@ pub(crate) enum Command {
     Top(top::TopArgs),
     /// Start or stop a local cell on this machine
     ///
-    /// Its tasks are real: this needs Linux, and root or control groups that were delegated to you.
+    /// Its tasks are real: this needs Linux, and root or cgroups that were delegated to you.
     ///
     /// Example: borgcfg dev up
     Dev(dev::DevArgs),
@@ -194,7 +195,7 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg users invite ann > ann.txt
     Users(members::UsersArgs),
-    /// Join a cell by an invitation, so that it knows you from this machine
+    /// Join a cell by a join token, so that it knows you from this machine
     ///
     /// Example: borgcfg login ann.txt
     Login(members::LoginArgs),
@@ -202,7 +203,7 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg revoke machine/m-17
     Revoke(members::RevokeArgs),
-    /// Show who belongs to the cell and who came without proof lately, or decide whether it needs proof
+    /// Show who belongs to the cell and who called unauthenticated lately, or require authentication
     ///
     /// Example: borgcfg security
     ///

@@ -113,7 +113,7 @@ fn rejection(rejected: &Rejected) -> String {
             )
         }
         Rejected::Forbidden { .. } => format!(
-            "{rejected}; an administrator can grant it with `borgcfg capabilities`, \
+            "{rejected}; an administrator can grant it with `borgcfg permissions`, \
              and --user NAME acts as another user"
         ),
         Rejected::Invalid { .. }

@@ -34,7 +34,7 @@ pub(crate) struct Options {
         value_parser = address
     )]
     cell: Option<Vec<String>>,
-    /// User name to act under: your own, unless the cell takes everybody's word [default: the name of
+    /// User name to act under: your own, unless the cell requires no authentication [default: the name of
     /// `borgcfg login`, or $USER]
     #[arg(long, global = true, value_name = "NAME")]
     user: Option<String>,

@@ -13,8 +13,8 @@ use clap::{Args, Parser, Subcommand};
 
 /// Runs the tasks that a cell's master assigns to this machine.
 ///
-/// As root, borglet gives each task its own user. Without root, it runs in a delegated control
-/// group (systemd: Delegate=yes). Tasks keep running when borglet exits; a borglet started with the
+/// As root, borglet gives each task its own user. Without root, it runs in a delegated
+/// cgroup (systemd: Delegate=yes). Tasks keep running when borglet exits; a borglet started with the
 /// same --data finds them again.
 ///
 /// Exit codes: 0 done, 1 failure, 2 bad input.
@@ -36,7 +36,7 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// End every task and the proxy of a machine whose borglet is not running, and remove its control groups
+    /// End every task and the proxy of a machine whose borglet is not running, and remove its cgroups
     ///
     /// Example: borglet clean --data /var/lib/borglet
     Clean {
@@ -70,7 +70,7 @@ pub(crate) struct Place {
     /// Name of the machine [default: the host name]
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// Parent of the machine's control groups, as a path from the top of the hierarchy [default:
+    /// Parent of the machine's cgroups, as a path from the top of the hierarchy [default:
     /// the top for root, else the group that borglet was started in]
     #[arg(long, value_name = "PATH")]
     pub cgroup_parent: Option<String>,
@@ -89,7 +89,7 @@ pub(crate) struct RunArgs {
     /// Name of the machine [default: the host name]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Parent of the machine's control groups, as a path from the top of the hierarchy [default:
+    /// Parent of the machine's cgroups, as a path from the top of the hierarchy [default:
     /// the top for root, else the group that borglet was started in]
     #[arg(long, value_name = "PATH")]
     cgroup_parent: Option<String>,
@@ -97,9 +97,9 @@ pub(crate) struct RunArgs {
     /// (borgcfg machines add)
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub master: Vec<String>,
-    /// Join a cell by the invitation in this file, which `borgcfg machines invite` printed. It holds the
+    /// Join a cell by the join token in this file, which `borgcfg machines invite` printed. It holds the
     /// cell's addresses, and the machine's name if it invites only one
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, visible_alias = "join-token", value_name = "FILE")]
     pub invitation: Option<PathBuf>,
     /// Address to listen on; port 0 picks a free port
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7300")]
@@ -110,7 +110,7 @@ pub(crate) struct RunArgs {
     /// Address at which other machines reach this one's tasks and public ports [default: that of the borglet]
     #[arg(long, value_name = "IP")]
     pub task_address: Option<IpAddr>,
-    /// Answer DNS questions for borg.internal at this address
+    /// Answer DNS queries for borg.internal at this address
     #[arg(long, value_name = "IP:PORT")]
     pub dns: Option<SocketAddr>,
     /// Answer HTTP at this address with 200 once DNS has the cell's names, and with 503 before
@@ -119,15 +119,15 @@ pub(crate) struct RunArgs {
     /// Run no proxy, and leave the /etc/hosts of tasks alone: they then find no service by name
     #[arg(long, conflicts_with = "dns")]
     pub no_proxy: bool,
-    /// Allow --listen on an address that other machines can reach, although callers need not prove who
-    /// they are
+    /// Allow --listen on an address that other machines can reach, although callers are not
+    /// authenticated
     #[arg(long, conflicts_with = "security")]
     pub insecure: bool,
     /// Callers that are answered
     #[arg(long, value_enum, default_value_t = Security::Warn)]
     pub security: Security,
-    /// User who registers the machine and needs the right to do so. Root may use this name to
-    /// see and enter all tasks; in a cell that needs no proof, anybody may
+    /// User who registers the machine and needs the permission. Root may use this name to
+    /// see and enter all tasks; in a cell that requires no authentication, anybody may
     #[arg(long, value_name = "NAME", default_value = "admin")]
     pub user: String,
     /// CPU offered to tasks, in cores [default: all]
@@ -245,8 +245,8 @@ impl RunArgs {
         let is_safe = self.security == Security::Required || self.invitation.is_some();
         ensure!(
             self.listen.ip().is_loopback() || is_safe || self.insecure,
-            "{} can be reached from other machines, and callers need not prove who they are: \
-             join the cell with --invitation, use a loopback address, or allow it with --insecure",
+            "{} can be reached from other machines, and callers are not authenticated: \
+             join the cell with --join-token, use a loopback address, or allow it with --insecure",
             self.listen
         );
         Ok(())

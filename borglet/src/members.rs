@@ -42,7 +42,7 @@ pub(crate) fn name(place: &Place, ticket: Option<&Ticket>) -> anyhow::Result<Str
     match ticket.map(|ticket| &ticket.member) {
         Some(Member::Machine(invited)) if !invited.is_empty() => {
             let is_same = place.name.as_ref().is_none_or(|name| name == invited);
-            ensure!(is_same, "the invitation is for machine {invited:?}: leave --name out");
+            ensure!(is_same, "the join token is for machine {invited:?}: leave --name out");
             Ok(invited.clone())
         }
         Some(_) | None => place.machine(),

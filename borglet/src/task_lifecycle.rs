@@ -159,9 +159,9 @@ fn make(contained: &Contained, limits: &Limits, is_begun: bool) -> anyhow::Resul
     }
     std::fs::set_permissions(&home, std::fs::Permissions::from_mode(0o700))?;
     if !is_begun {
-        contained.group.create().context("control group")?;
+        contained.group.create().context("cgroup")?;
     }
-    contained.group.limit_all_but_cpu(limits).context("control group")?;
+    contained.group.limit_all_but_cpu(limits).context("cgroup")?;
     kept::prepare(contained)
 }
 
@@ -207,7 +207,7 @@ pub(crate) async fn end(host: &Arc<Host>, contained: &Arc<Contained>, cause: &Ex
     let ended = spawn_blocking(move || -> anyhow::Result<()> {
         // Do every step, even if an earlier one failed.
         let noted = kept.folder.keep_end(own.record.task.incarnation, &why);
-        let ended = own.group.end().context("control group");
+        let ended = own.group.end().context("cgroup");
         let removed = folder::remove(&own.folder.join("home"));
         let forgotten = own.secrets.as_deref().map_or(Ok(()), folder::remove);
         noted.and(ended).and(removed).and(forgotten)

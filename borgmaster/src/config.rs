@@ -42,9 +42,9 @@ pub(crate) struct Args {
     /// Number of this replica in the cell that it joins
     #[arg(long, requires = "join")]
     id: Option<u64>,
-    /// Join a cell by the invitation in this file, which `borgcfg replicas invite` printed. It holds the cell's
+    /// Join a cell by the join token in this file, which `borgcfg replicas invite` printed. It holds the cell's
     /// addresses and this replica's number
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["config", "join"])]
+    #[arg(long, visible_alias = "join-token", value_name = "FILE", conflicts_with_all = ["config", "join"])]
     invitation: Option<PathBuf>,
     /// Address to listen at, without --config
     #[arg(long, default_value = "127.0.0.1:7100", conflicts_with = "config")]
@@ -60,7 +60,7 @@ pub(crate) struct Args {
     /// Number of schedulers that plan at the same time
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     schedulers: u32,
-    /// Allow addresses that other machines can reach, although callers need not prove who they are
+    /// Allow addresses that other machines can reach, although callers are not authenticated
     #[arg(long, conflicts_with = "security")]
     insecure: bool,
     /// Callers that are answered
@@ -236,7 +236,7 @@ impl Config {
         for address in [&config.place.client, &config.place.peer] {
             ensure!(
                 insecure || security == Security::Required || is_loopback(address)?,
-                "{address} can be reached from other machines, and callers need not prove who they are: \
+                "{address} can be reached from other machines, and callers are not authenticated: \
                  add --security required, or --insecure if you mean it, or use a loopback address"
             );
         }

@@ -246,7 +246,7 @@ fn run(config: Config) -> anyhow::Result<()> {
     if !trust.needs_proof() {
         tracing::warn!(
             "whoever reaches this replica may act as any user, tasks of this machine included, until the cell \
-             needs proof: `borgcfg security` shows what that takes"
+             requires authentication: `borgcfg security` shows what that takes"
         );
     }
 

@@ -63,13 +63,13 @@ pub struct ContainerSpec {
     /// Packages by name. The program finds the folder of the package `tools` in `PACKAGE_TOOLS`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub packages: BTreeMap<String, PackageSpec>,
-    /// Directories by name, with their sizes, that stay on the machine when the task ends, and that the task
-    /// returns to. The program finds the directory `db` in `KEPT_DB`. The sizes count as disk, in addition to
+    /// Local persistent volumes by name, with their sizes: directories that outlive the task, which returns
+    /// to them. The program finds the directory `db` in `KEPT_DB`. The sizes count as disk, in addition to
     /// the limit.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(alias = "volumes", skip_serializing_if = "BTreeMap::is_empty")]
     pub kept: BTreeMap<String, Bytes>,
     /// Absolute paths in a bundle or an image at which directories of `kept` appear too, by their names.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(alias = "volume_mounts", skip_serializing_if = "BTreeMap::is_empty")]
     pub kept_at: BTreeMap<String, String>,
     /// Secrets by name. The program finds the path of a file with the secret `db` in `SECRET_DB`; no other
     /// task can read that file.
@@ -126,16 +126,16 @@ pub struct SecretSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct HealthSpec {
-    /// Check that is tried from the start until it passes once. The task is unhealthy until then,
+    /// Startup probe: tried from the start until it passes once. The task is unhealthy until then,
     /// and is killed if the check fails too often.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "startup", skip_serializing_if = "Option::is_none")]
     pub start_up: Option<ProbeSpec>,
-    /// Check that is repeated from then on, as long as the task runs.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Liveness probe: repeated from then on, as long as the task runs.
+    #[serde(alias = "liveness", skip_serializing_if = "Option::is_none")]
     pub live: Option<ProbeSpec>,
-    /// Check that never kills: the task gets traffic once it passes, and none after too many failures in a
+    /// Readiness probe, which never kills: the task gets traffic once it passes, and none after too many failures in a
     /// row.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "readiness", skip_serializing_if = "Option::is_none")]
     pub ready: Option<ProbeSpec>,
 }
 

@@ -252,7 +252,7 @@ pub struct JobSpec {
     /// Limits that follow what the tasks use; their values in `limit` then hold only at submission.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto: Option<Auto>,
-    /// Bounds and pace of `auto`.
+    /// Bounds and interval of `auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_rules: Option<Box<AutoRules>>,
     /// Group of jobs that are applied and pruned together; `borgcfg apply --group` sets it.

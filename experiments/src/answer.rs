@@ -162,6 +162,12 @@ fn sentence(
     text
 }
 
+/// Returns an answer as pages and the terminal show it. `results.json` keeps the released wording,
+/// because `verify` compares its bytes.
+pub(crate) fn for_display(answer: &str) -> String {
+    answer.replace(" interval", " confidence interval")
+}
+
 /// Continues a sentence about a row with the verdict against Borg's best.
 fn against(table: &Table, row: &RowResult, borg: Option<&RowResult>) -> String {
     let pair = borg.and_then(|borg| table.pair(&row.id, &borg.id));

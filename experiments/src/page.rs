@@ -101,6 +101,7 @@ pub(crate) fn render<C: Serialize>(
     environment.set_syntax(syntax);
     environment.set_auto_escape_callback(|_| AutoEscape::Html);
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.add_filter("for_display", crate::answer::for_display);
     environment.add_filter("count", |value: u64| number::count(value));
     environment.add_filter("counted", |value: usize, noun: &str| number::counted(value, noun));
     environment.add_filter("decimal", number::decimal);
@@ -246,7 +247,7 @@ impl PairView {
             Verdict::SecondNeedsFewer => "the second needs fewer",
             Verdict::TooFewTrials => "no winner: too few trials",
             Verdict::NoDifference => "no winner: no difference",
-            Verdict::IntervalSpansZero => "no winner: the interval spans 0",
+            Verdict::IntervalSpansZero => "no winner: the confidence interval spans 0",
             Verdict::NotAfterCorrection => "no winner after Holm’s correction",
         };
         Self {
@@ -412,7 +413,7 @@ mod tests {
     fn the_page_answers_the_question_and_tells_how() {
         let (results, page) = page_of(&example::run());
         for answer in &results.answers {
-            let sentence = crate::svg::escape(&answer.sentence);
+            let sentence = crate::svg::escape(&crate::answer::for_display(&answer.sentence));
             assert!(page.contains(&sentence), "{sentence}");
         }
         for part in [

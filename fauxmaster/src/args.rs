@@ -30,7 +30,7 @@ pub struct TraceArgs {
     /// Skip and count wrong rows instead of stopping at the first.
     #[arg(long)]
     pub lenient: bool,
-    /// Do not report oddities of the trace on stderr.
+    /// Do not print warnings about the trace on stderr.
     #[arg(long)]
     pub quiet: bool,
 }

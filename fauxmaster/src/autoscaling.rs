@@ -54,9 +54,9 @@ pub fn rows(both: &Autoscaled) -> Vec<[String; 3]> {
     vec![
         row("relative slack, CPU", |it| percent(it.slack.cpu)),
         row("relative slack, memory", |it| percent(it.slack.memory)),
-        row("memory shortages of tasks", |it| grouped(it.task_shortages)),
-        row("memory shortages per task-day", |it| format!("{:.4}", it.shortages_per_task_day)),
-        row("memory shortages of machines", |it| grouped(it.machine_shortages)),
+        row("OOM events of tasks", |it| grouped(it.task_shortages)),
+        row("OOM events per task-day", |it| format!("{:.4}", it.shortages_per_task_day)),
+        row("OOM events of machines", |it| grouped(it.machine_shortages)),
         row("load not served: above limits", |it| percent(it.load_above_limits)),
         row("load not served: no place", |it| percent(it.load_without_place)),
         row("tasks running", |it| tenths(it.tasks_running)),

@@ -47,9 +47,11 @@ pub enum NeverRanName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ChildrenName {
-    /// As the controller runs and ends in the replay.
+    /// Closed loop (alias `closed-loop`): as the controller runs and ends in the replay.
+    #[value(alias = "closed-loop")]
     Follow,
-    /// At the recorded times.
+    /// Open loop (alias `open-loop`): at the recorded times.
+    #[value(alias = "open-loop")]
     Open,
 }
 
@@ -85,7 +87,7 @@ pub struct ReplayArgs {
     /// Effect of an eviction on the work of a task.
     #[arg(long, value_enum, default_value_t = AfterEvictionName::Continue)]
     pub after_eviction: AfterEvictionName,
-    /// Treatment of tasks that never ran in the recording.
+    /// Treatment of tasks that never ran in the trace.
     #[arg(long, value_enum, default_value_t = NeverRanName::Hold)]
     pub never_ran: NeverRanName,
     /// When jobs arrive and end that a controller begins and ends.
@@ -107,7 +109,7 @@ pub struct ReplayArgs {
     #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "autopilot")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_limits: Option<LimitsName>,
-    /// Change the work that arrives: 1.2 is a fifth more, 0.5 half as much, drawn by whole jobs.
+    /// Scale the arriving workload: 1.2 is a fifth more, 0.5 half as much, drawn by whole jobs.
     #[arg(long, value_name = "FACTOR")]
     pub load: Option<FactorArg>,
     /// Split the machines into this many cells of equal size, and the jobs among them.
@@ -117,17 +119,17 @@ pub struct ReplayArgs {
     #[arg(long, value_name = "FACTOR")]
     pub machines_fail: Option<FactorArg>,
     /// Time between two scheduling passes; 0s for a pass after each event.
-    #[arg(long, value_name = "TIME", default_value = "1s")]
+    #[arg(long, visible_alias = "scheduling-interval", value_name = "TIME", default_value = "1s")]
     pub pass_every: TimeArg,
-    /// Most trials of the optimiser in a pass, such as 500steps, for a policy whose name ends in `+optimizer`
+    /// Most iterations of the optimizer in a pass, such as 500steps, for a policy whose name ends in `+optimizer`
     /// [default: 2000steps]
     #[arg(long, value_name = "STEPS", value_parser = steps)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<u64>,
-    /// Let nobody schedule for some time, again and again: 10s/6h is 10 seconds every 6 hours.
-    #[arg(long, value_name = "TIME/EVERY")]
+    /// Periodic master outage, in which nothing is scheduled: 10s/6h is 10 seconds every 6 hours.
+    #[arg(long, visible_alias = "master-outage", value_name = "TIME/EVERY")]
     pub master_away: Option<AwayArg>,
-    /// Time at the beginning that counts in no figure, because the recorded scheduler placed the
+    /// Time at the beginning that counts in no metric, because the recorded scheduler placed the
     /// tasks that run then.
     #[arg(long, value_name = "TIME", default_value = "1h")]
     pub warm_up: TimeArg,
@@ -194,7 +196,7 @@ impl ReplayArgs {
         let policy = policy(base.unwrap_or(name))?;
         if base.is_some() && matches!(policy.base, scheduler::Base::Kube(_)) {
             bail!(
-                "{name}: the optimiser keeps Borg's rules of preemption, and so improves no policy of Kubernetes"
+                "{name}: the optimizer keeps Borg's rules of preemption, and so improves no policy of Kubernetes"
             );
         }
         let search_steps = base.map(|_| self.budget.unwrap_or(Options::SEARCH_STEPS));
@@ -468,15 +470,15 @@ pub fn of_replay(report: &Report) -> String {
     let tasks = &report.tasks;
     format!(
         "{policy}, by {accounting}, seed {seed}: {begin:.2} h to {end:.2} h of {trace}, \
-         the first {warm:.2} h left out of the figures\n\
+         the first {warm:.2} h left out of the metrics\n\
          {waits}\n{ends}\n\
-         requests of running tasks over capacity: CPU {cpu}, memory {memory}; the policy placed {placed} of \
+         allocation (limits of running tasks over capacity): CPU {cpu}, memory {memory}; the policy placed {placed} of \
          the running CPU\n{shortages}\
          {begun} submissions: {ended} ended, {running} run, {waiting} wait, {held} are held back or wait \
          for a machine of their own{autoscaled}",
         autoscaled = report
             .autoscaling
-            .map_or(String::new(), |both| format!("\n{}", of_autoscaled("figure", &both))),
+            .map_or(String::new(), |both| format!("\n{}", of_autoscaled("metric", &both))),
         policy = report.policy,
         accounting = match report.accounting {
             "usage" => "reservations that follow usage",
@@ -496,10 +498,7 @@ pub fn of_replay(report: &Report) -> String {
         waiting = grouped(tasks.waiting),
         held = grouped(tasks.held),
         shortages = report.memory_shortages.map_or(String::new(), |count| {
-            format!(
-                "short of memory, machine by machine: {} times in five minutes\n",
-                grouped(count)
-            )
+            format!("OOM events of machines: {} five-minute periods\n", grouped(count))
         }),
     )
 }

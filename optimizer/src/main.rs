@@ -80,7 +80,7 @@ enum Command {
     /// Example: optimizer serve --cell 127.0.0.1:7100 --budget 500ms
     #[cfg(target_os = "linux")]
     Serve(ServeArgs),
-    /// Replay the same hours of a cell with the optimiser, without it, and by Kubernetes' rules, and write a page.
+    /// Replay the same hours of a cell with the optimizer, without it, and by Kubernetes' rules, and write a page.
     ///
     /// Example: optimizer replay --usage-ratio cpu=0.92,ram=0.92 --seeds 0
     #[command(
@@ -94,7 +94,7 @@ enum Command {
 #[derive(Args, Debug)]
 #[group(skip)]
 struct ReplayArgs {
-    /// Policy to replay with the optimiser and without it, instead of --policies.
+    /// Policy to replay with the optimizer and without it, instead of --policies.
     #[arg(long, value_name = "NAME", conflicts_with = "policies")]
     policy: Option<String>,
     #[command(flatten)]

@@ -51,7 +51,7 @@ pub struct ServeArgs {
     )]
     #[arg(default_value = "127.0.0.1:7100", value_parser = client::address)]
     cell: Vec<String>,
-    /// User to act as, who needs the capabilities `cell` and `read-all`; without it, that of `borgcfg login`, or
+    /// User to act as, who needs the permissions `cell` and `read-all`; without it, that of `borgcfg login`, or
     /// $USER.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,

@@ -124,7 +124,7 @@ fn of_against(compact: &CompactReport, report: &AgainstReport) -> String {
         "\nmachines that other policies need on the same trials\n{trials}\n\
          saved: mean paired difference in per cent of the other policy's machines, {interval}{clones}",
         interval = match compact.trials {
-            1 => "without an interval, which needs two trials",
+            1 => "without a confidence interval, which needs two trials",
             _ => "with its 95 % confidence interval",
         },
         clones = clones.unwrap_or_default(),
@@ -141,7 +141,7 @@ fn fewer(fewer: Fewer) -> String {
 
 /// Headings of [`plan_cells`].
 const PLAN: [&str; 6] =
-    ["placed", "waiting", "net worth", "victims", "placed again", "machine hours lost"];
+    ["placed", "waiting", "net utility", "victims", "placed again", "machine hours lost"];
 
 fn plan_cells(plan: &PlanReport) -> [String; 6] {
     [
@@ -180,7 +180,7 @@ pub fn of_batches(report: &BatchesReport) -> String {
     let (better, of) = (report.better_count, report.batches.len());
     let facts = [
         ("better than greedy", format!("in {better} of {of} batches; worse in none")),
-        ("net worth", NET_WORTH.to_owned()),
+        ("net utility", NET_WORTH.to_owned()),
         ("policy", format!("{}, by {}", report.policy, report.accounting)),
         ("machines", grouped(report.machine_count)),
         ("budget", format!("{} per batch", report.budget)),
@@ -211,7 +211,7 @@ pub fn of_preempt(report: &PreemptReport) -> String {
         ("waiting", format!("{} because of {group}", counted(count, "task")))
     }));
     facts.extend([
-        ("net worth", NET_WORTH.to_owned()),
+        ("net utility", NET_WORTH.to_owned()),
         ("policy", format!("{}, by {}", report.policy, report.accounting)),
         ("machines", grouped(report.machine_count)),
         ("arriving", counted(report.task_count, "task")),
@@ -248,7 +248,7 @@ pub fn of_packed(report: &PackedReport) -> String {
         format!("{resource} {} (greedy {greedy})", percent(share))
     });
     let facts = [
-        ("table", "worth of the placed tasks, in mean machines".to_owned()),
+        ("table", "utility of the placed tasks, in mean machines".to_owned()),
         ("placed", format!("{} of {} tasks", grouped(pack.placed_count), grouped(pack.task_count))),
         ("waiting", format!("{} (greedy {greedy})", grouped(pack.pending_count))),
         ("requests without a place", unplaced.collect::<Vec<_>>().join(", ")),
@@ -292,9 +292,9 @@ pub fn of_pareto(report: &ParetoReport) -> String {
         row
     });
     add(
-        "a batch of 1,000 tasks arrives in a cell that is 99 % full; net worth in mean machines",
+        "a batch of 1,000 tasks arrives in a cell that is 99 % full; net utility in mean machines",
         "evictions allowed",
-        ["net worth (evicted)", "upper bound"],
+        ["net utility (evicted)", "upper bound"],
         evictions.collect(),
     );
     let moves = report.moves.iter().map(|point| {

@@ -257,7 +257,7 @@ fn write_change(change: MemberChange) -> Result<wire::op::Op, WireError> {
         }
         // The log and cell files hold the hash, which must not serve as the secret itself.
         MemberChange::Admit { secret: Some(_), .. } => {
-            return Err(WireError::new("admit", "needs the secret itself: join by the invitation"));
+            return Err(WireError::new("admit", "needs the secret itself: use the join token"));
         }
         MemberChange::Revoke { member } => {
             To::Revoke(to::Revoke { member: member.write("revoke.member")? })

@@ -1,4 +1,4 @@
-"""An integer program for each batch of tasks, solved by HiGHS.
+"""A MILP for each batch of tasks, solved by HiGHS.
 
 It places as many tasks of the batch as possible, and leaves as much CPU as RAM where it does.
 """

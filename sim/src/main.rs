@@ -161,7 +161,7 @@ fn report(seeds: &[u64], total: &Summary, coverage: &Coverage, fewest: (u64, u64
     println!(
         "{} seeds, {} h of virtual time: {} client operations and {} reads (at least {} \
          operations per seed), {} log entries, {} changes of leader (at least {} per seed), {} \
-         placements, {} restores, {} requests refused by busy replicas, {} for lack of a right",
+         placements, {} restores, {} requests refused by busy replicas, {} for lack of a permission",
         seeds.len(),
         total.virtual_ms / 3_600_000,
         total.acknowledged_count,

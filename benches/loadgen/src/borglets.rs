@@ -44,7 +44,7 @@ pub(crate) struct Args {
     /// Addresses of the masters to register the machines with, HOST:PORT separated by commas
     #[arg(long, value_delimiter = ',')]
     master: Vec<String>,
-    /// User who registers the machines; needs the capability `machines`
+    /// User who registers the machines; needs the permission `machines`
     #[arg(long, default_value = "admin")]
     user: String,
     /// Prefix of the machines' names: PREFIX-0 and so on

@@ -30,7 +30,7 @@ pub(crate) struct Args {
     /// Prefix of jobs and users: jobs are called PREFIX-CLIENT-NUMBER
     #[arg(long, default_value = "load")]
     prefix: String,
-    /// User who asks; needs the rights for the changes
+    /// User who asks; needs the permissions for the changes
     #[arg(long, default_value = "admin")]
     user: String,
     /// Spread the clients over all masters; by default all ask the leader

@@ -13,14 +13,14 @@ use crate::output::answer;
 
 #[derive(Args, Debug)]
 pub(crate) struct CapabilitiesArgs {
-    /// User whose capabilities are set
+    /// User whose permissions are set
     #[arg(value_name = "USER", value_parser = options::user)]
     owner: String,
-    /// any-job (change and kill all jobs), quota (grant quota and capabilities), machines (add, drain
+    /// any-job (change and kill all jobs), quota (grant quota and permissions), machines (add, drain
     /// and remove machines), monitoring (submit jobs in that band), cell (change settings, replicas
     /// and members, restore the cell) or read-all (read the specs of all jobs); without any the user
     /// loses all
-    #[arg(value_name = "CAPABILITY", value_parser = capability)]
+    #[arg(value_name = "PERMISSION", value_parser = capability)]
     capabilities: Vec<Capability>,
 }
 

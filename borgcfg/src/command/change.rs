@@ -44,8 +44,8 @@ pub(crate) struct UpdateArgs {
     file: Option<PathBuf>,
     #[command(flatten)]
     libraries: Libraries,
-    /// Return to the spec that this job had before its last update
-    #[arg(long, value_name = "JOB", conflicts_with = "file")]
+    /// Roll back to the spec that this job had before its last update
+    #[arg(long, visible_alias = "rollback", value_name = "JOB", conflicts_with = "file")]
     undo: Option<String>,
     /// Return to this version of `borgcfg history`, with as many tasks as the job has now
     #[arg(long, value_name = "VERSION", requires = "undo", conflicts_with = "file")]

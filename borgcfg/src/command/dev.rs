@@ -98,7 +98,7 @@ struct UpArgs {
     /// ones
     #[arg(long, value_name = "NAME", default_value = "m")]
     prefix: String,
-    /// Let the optimiser place tasks, also in a cell that runs already; `make optimizer` builds it
+    /// Let the optimizer place tasks, also in a cell that runs already; `make optimizer` builds it
     #[arg(long)]
     optimize: bool,
 }
@@ -272,7 +272,7 @@ impl Local {
         let masters = self.masters.join(",");
         let borglets: Vec<String> =
             self.borglets.iter().map(|it| format!("{} at {}", it.name, it.address)).collect();
-        let optimizer = if self.has_optimizer() { "; the optimiser places its tasks" } else { "" };
+        let optimizer = if self.has_optimizer() { "; the optimizer places its tasks" } else { "" };
         let usual = Where { folder: None }.folder();
         let is_usual = usual.is_ok_and(|usual| usual == folder);
         let export =
@@ -425,7 +425,7 @@ impl Local {
             if Instant::now() >= give_up {
                 return Err(Failure::Failed(match count {
                     Some(count) if count == up => {
-                        format!("after {UP_MAX:?} the optimiser is not at work")
+                        format!("after {UP_MAX:?} the optimizer is not running")
                     }
                     Some(count) => format!("after {UP_MAX:?} only {up} of {count} machines are up"),
                     None => format!("no master has answered for {UP_MAX:?}"),

@@ -23,7 +23,7 @@ const AGAIN: Duration = Duration::from_millis(100);
 
 #[derive(Args, Debug)]
 pub(crate) struct InviteArgs {
-    /// Time for which the invitation is good
+    /// Time for which the join token is good
     #[arg(long = "for", value_name = "DURATION", default_value = "1h", value_parser = duration)]
     good: Duration,
 }
@@ -61,7 +61,7 @@ pub(crate) async fn invite(
     };
     if replicas.iter().all(|(address, _)| is_local(address)) {
         note(&format!(
-            "other machines cannot reach {}, so this invitation is good on this machine alone: `borgmaster \
+            "other machines cannot reach {}, so this join token is good on this machine alone: `borgmaster \
              --listen` sets the address of a new cell",
             replicas[0].0
         ));

@@ -47,14 +47,14 @@ enum Change {
         #[arg(long, value_name = "HOST:PORT", value_parser = address)]
         address: String,
     },
-    /// Print an invitation for a machine, whose borglet takes it as --invitation
+    /// Print a join token for a machine, whose borglet takes it as --join-token
     ///
     /// Example: borgcfg machines invite m-17 > m-17.txt
     Invite {
         /// Machine that is invited; without a name, any that is not in the cell yet
         #[arg(value_name = "NEW", value_parser = options::user)]
         name: Option<String>,
-        /// Number of machines that may use the invitation, if it has no name
+        /// Number of machines that may use the join token, if it has no name
         #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "name", value_parser = clap::value_parser!(u32).range(1..))]
         uses: u32,
         #[command(flatten)]

@@ -22,7 +22,7 @@ pub(crate) struct UsersArgs {
 
 #[derive(Debug, Subcommand)]
 enum UsersCommand {
-    /// Print an invitation for a user, who takes it to `borgcfg login`
+    /// Print a join token for a user, who takes it to `borgcfg login`
     ///
     /// Whoever has the line can be that user: send it like a password.
     ///
@@ -74,7 +74,7 @@ pub(crate) async fn revoke(
 
 #[derive(Args, Debug)]
 pub(crate) struct LoginArgs {
-    /// File with the invitation; - is the standard input
+    /// File with the join token; - is the standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
 }

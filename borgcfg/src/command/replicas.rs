@@ -49,7 +49,7 @@ enum Change {
         #[arg(long, value_name = "HOST:PORT", value_parser = address)]
         client: Option<String>,
     },
-    /// Print an invitation for a replica, which `borgmaster` takes as --invitation; `add` or `replace` it then
+    /// Print a join token for a replica, which `borgmaster` takes as --join-token; `add` or `replace` it then
     ///
     /// Example: borgcfg replicas invite 4 > r-4.txt
     Invite {

@@ -17,7 +17,7 @@ pub(crate) struct RestartArgs {
     /// Jobs, or tasks as JOB/INDEX
     #[arg(value_name = "JOB[/INDEX]", required = true)]
     names: Vec<String>,
-    /// Let the tasks go to other machines, without the data that they keep on theirs
+    /// Let the tasks go to other machines, without their local persistent volumes
     #[arg(long)]
     leave_data: bool,
     #[command(flatten)]

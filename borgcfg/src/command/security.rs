@@ -22,7 +22,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Args, Debug)]
 pub(crate) struct SecurityArgs {
-    /// Whether callers have to prove who they are
+    /// Whether the cell requires authentication
     #[arg(value_name = "MODE")]
     mode: Option<Mode>,
     /// Close the cell although some would be locked out
@@ -34,7 +34,7 @@ pub(crate) struct SecurityArgs {
 enum Mode {
     /// Answer only members, and programs of the same machine
     Required,
-    /// Answer everybody, as whoever they say they are
+    /// No authentication: believe the name that a caller states
     Warn,
 }
 
@@ -91,7 +91,7 @@ pub(crate) async fn run(
         let text = match changed.needs_proof {
             true => state(true),
             false => {
-                "the cell needs no proof any more; programs started with `--security required` or an invitation may still do"
+                "the cell no longer requires authentication; programs started with `--security required` or a join token may still require it"
             }
         };
         text.to_owned()
@@ -165,8 +165,10 @@ async fn report(options: &Options, client: &mut Client) -> Result<Report, Failur
 
 const fn state(needs_proof: bool) -> &'static str {
     match needs_proof {
-        true => "callers have to prove who they are",
-        false => "everybody is answered, as whoever they say they are",
+        true => "authentication is required",
+        false => {
+            "authentication is not required: everybody is answered, under the name that they state"
+        }
     }
 }
 
@@ -179,7 +181,7 @@ fn locked_out(report: &Report) -> Vec<String> {
     let now = show::now();
     let strangers = report.strangers.iter().map(|From { address, count: times, last_ms }| {
         let (times, since) = (count(*times, "request"), show::since(Timestamp(*last_ms), now));
-        format!("without proof: {times} from {address}, the last one {since} ago")
+        format!("unauthenticated: {times} from {address}, the last one {since} ago")
     });
     let unready = report.unready.iter().map(|member| match member {
         Member::Replica(_) => format!("without a key: {member}; it may be of an early version"),

@@ -13,7 +13,7 @@ use crate::output::answer;
 const SETTINGS: &str = "\
 Settings:
   cell_name                    name of the cell
-  admins                       users with all capabilities
+  admins                       users with all permissions
   needs_quota                  whether jobs above the free band need quota
   poll_interval_ms             time between two reports of a machine
   silent_after_ms              silence after which a machine is down

@@ -212,7 +212,7 @@ fn totals_text(cell: &CellStatus) -> String {
 /// were.
 fn planning_text(planning: Option<PlanningStatus>) -> String {
     let Some(planning) = planning else {
-        return "no figures about passes: only the leader has them, and another replica was asked"
+        return "no metrics about passes: only the leader has them, and another replica was asked"
             .to_owned();
     };
     let PlanningStatus { replica, term, pass_count, conflicted_count, .. } = planning;
@@ -221,7 +221,7 @@ fn planning_text(planning: Option<PlanningStatus>) -> String {
     #[expect(clippy::cast_precision_loss, reason = "for people")]
     let share = |part: u64, whole: u64| part as f64 / whole.max(1) as f64;
     let optimizer = planning.optimizer.map(|it| format!(
-"\nthe optimiser {}: plans {}, of them in conflict {} ({:.1} %); tasks placed {}, refused {}; plans {:.1} log entries old",
+"\nthe optimizer {}: plans {}, of them in conflict {} ({:.1} %); tasks placed {}, refused {}; plans {:.1} log entries old",
 if it.is_present { "places waiting tasks" } else { "is away, and the master places tasks itself" },
 show::grouped(it.plan_count), show::grouped(it.conflicted_count), 100.0 * share(it.conflicted_count, it.plan_count),
 show::grouped(it.placed_count), show::grouped(it.refused_count), share(it.staleness_entries_sum, it.plan_count)));

@@ -101,7 +101,7 @@ pub(super) async fn check_not_given_up(
         && history.versions.last().is_some_and(|it| it.by.is_none() && it.version == job.version)
     {
         return Err(Failure::Failed(format!(
-            "{name}: the update made no progress, and the cell has taken it back"
+            "{name}: the update made no progress, and the cell has rolled it back"
         )));
     }
     Ok(())
@@ -172,7 +172,7 @@ pub(super) async fn hopeless(
         let cause = task.and_then(|task| task.last_cause).unwrap_or_else(|| "it fails".to_owned());
         return Ok(Some(Failure::Failed(format!(
             "{name}: the update has stopped, because {name}/{index} fails again and again ({cause}); \
-             `borgcfg update --undo {name}` takes it back, `borgcfg logs {name}/{index}` shows its output"
+             `borgcfg update --undo {name}` rolls it back, `borgcfg logs {name}/{index}` shows its output"
         ))));
     }
     if job.backing_off_count == 0 {

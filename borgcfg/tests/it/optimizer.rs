@@ -50,16 +50,16 @@ fn serve(cell: &Cell, user: &str, patience: &str) -> Command {
     command
 }
 
-/// Waits until the leader, whichever replica that is, leaves tasks to the optimiser.
+/// Waits until the leader, whichever replica that is, leaves tasks to the optimizer.
 fn until_optimised(addresses: &[String]) {
     let is_there =
-        |at: &String| crate::cell::borgcfg(at, &["status"]).out.contains("the optimiser places");
-    until("the optimiser is at work", || addresses.iter().any(is_there).then_some(()));
+        |at: &String| crate::cell::borgcfg(at, &["status"]).out.contains("the optimizer places");
+    until("the optimizer is at work", || addresses.iter().any(is_there).then_some(()));
 }
 
 #[test]
 fn the_optimiser_fills_a_machine_better() {
-    // The cell has one replica, because a new leader places tasks itself until it hears of the optimiser.
+    // The cell has one replica, because a new leader places tasks itself until it hears of the optimizer.
     let cell = Cell::alone().with_machines(1);
     let _optimizer = Process::start(&mut serve(&cell, "ann", "60s"));
     until_optimised(&cell.addresses);
@@ -71,9 +71,9 @@ fn the_optimiser_fills_a_machine_better() {
     until_it_says(
         &cell,
         &["why", "whole/0"],
-        "the optimiser placed it there: the policy alone would have left",
+        "the optimizer placed it there: the policy alone would have left",
     );
-    until_it_says(&cell, &["events"], "whole/0 scheduled on m-0 by the optimiser");
+    until_it_says(&cell, &["events"], "whole/0 scheduled on m-0 by the optimizer");
 }
 
 #[test]
@@ -82,15 +82,15 @@ fn the_optimiser_outlives_its_replica() {
     let _optimizer = Process::start(&mut serve(&cell, "admin", "2s"));
     until_optimised(&cell.addresses);
     cell.masters[0].kill();
-    // The master places tasks until the optimiser follows another replica.
+    // The master places tasks until the optimizer follows another replica.
     let mut names = (0..).map(|number| format!("web-{number}"));
-    until("the optimiser places a task again", || {
+    until("the optimizer places a task again", || {
         let name = names.next()?;
         submit(&cell, &name, 1, 1);
         cell.borgcfg(&["wait", &name, "--for", "running"]).out();
         let why = cell.borgcfg(&["why", &format!("{name}/0")]).out();
         cell.borgcfg(&["kill", &name]).out();
-        why.contains("the optimiser placed it").then_some(())
+        why.contains("the optimizer placed it").then_some(())
     });
 }
 
@@ -102,7 +102,7 @@ fn the_master_takes_over_from_a_killed_optimiser() {
     optimizer.kill();
     submit(&cell, "web", 1, 1);
     until_it_says(&cell, &["why", "web/0"], "the master's scheduler placed it");
-    until_it_says(&cell, &["status"], "the optimiser is away");
+    until_it_says(&cell, &["status"], "the optimizer is away");
 }
 
 #[test]

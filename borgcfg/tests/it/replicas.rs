@@ -23,7 +23,7 @@ fn the_leader_is_killed_and_the_job_goes_on() {
     let (old, follower) = (cell.addresses[position].clone(), &cell.addresses[(position + 1) % 3]);
     assert!(planning["placed_count"].as_u64() > Some(0), "{planning}");
     let stale = borgcfg(follower, &["status", "--stale"]).out();
-    assert!(stale.contains("\nno figures about passes: only the leader has them"), "{stale}");
+    assert!(stale.contains("\nno metrics about passes: only the leader has them"), "{stale}");
     let before = cell.borgcfg(&["status", "hello", "--json"]).json();
     cell.masters[position].kill();
 

@@ -82,7 +82,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 const TAKE_IN_EVERY: Duration = Duration::from_millis(2);
 
 /// Explains the error of a runtime that expects systemd slices as control groups.
-const WANTS_SLICES: &str = "the container runtime leaves control groups to systemd, but borglet \
+const WANTS_SLICES: &str = "the container runtime leaves cgroups to systemd, but borglet \
     makes those of tasks itself: set SystemdCgroup = false for containerd, or \
     cgroup_manager = \"cgroupfs\" for CRI-O";
 
@@ -371,7 +371,7 @@ impl Cri {
         };
         if !groups::holds(group, &groups) {
             return Err(format!(
-                "the container runtime did not put the container into control group {group}, \
+                "the container runtime did not put the container into cgroup {group}, \
                  so no limit would hold"
             ));
         }
@@ -440,7 +440,7 @@ impl Containers for Cri {
             }
             done => done?,
         };
-        task.group.limit_cpu(&limits).map_err(|error| format!("control group: {error}"))?;
+        task.group.limit_cpu(&limits).map_err(|error| format!("cgroup: {error}"))?;
         let status = self.status(&container).await;
         let (_, verbose) =
             status.map_err(|status| failed("cannot inspect the container", &status))?;
@@ -552,7 +552,7 @@ impl Containers for Cri {
             if let Err(error) = finished {
                 tracing::warn!(task = task.record.task.name, %error, "cannot write the last logs of a task");
             }
-            groups::remove_others(&task.group.folders()).context("control groups")
+            groups::remove_others(&task.group.folders()).context("cgroups")
         })
         .await?
     }

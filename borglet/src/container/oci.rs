@@ -131,7 +131,7 @@ pub(super) fn clean(task: &Contained, runtime: &Path) -> anyhow::Result<()> {
 /// # Errors
 /// If something could not be removed.
 pub(crate) fn remove_groups(group: &Group) -> anyhow::Result<()> {
-    Groups::of(group)?.remove().context("control group")
+    Groups::of(group)?.remove().context("cgroup")
 }
 
 fn delete(task: &Contained, runtime: &Path) -> anyhow::Result<()> {

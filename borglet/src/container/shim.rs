@@ -153,7 +153,7 @@ impl Containers for Shim {
         keep: Keep<'_>,
     ) -> Result<(), String> {
         let launch = self.launch(&task)?;
-        let failed = |error| format!("control group: {error}");
+        let failed = |error| format!("cgroup: {error}");
         let is_bundle = matches!(launch.container, Container::Oci { .. });
         if is_bundle {
             task.group.limit_all_but_cpu(&oci::limits_with_runtime(&limits)).map_err(failed)?;

@@ -145,7 +145,7 @@ impl Spare {
         has_user: bool,
     ) -> anyhow::Result<Self> {
         let group = hierarchy.group(&name);
-        group.create().context("control group")?;
+        group.create().context("cgroup")?;
         let waits = || -> anyhow::Result<FirstProcess> {
             let mut first = FirstProcess::start(init, "wait").map_err(anyhow::Error::msg)?;
             let spare = borglet_init::Spare { cgroups: group.folders(), has_user };

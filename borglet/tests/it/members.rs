@@ -63,15 +63,15 @@ fn a_cell_of_two_hosts_closes_and_only_members_get_in() {
 
     // Whoever is revoked is out, and a program that serves for them ends.
     let mut optimizer = Process::start(&mut host.command("optimizer", "admin", &["serve"]));
-    until("the optimiser is at work", || {
-        cell.borgcfg(&["status"]).out.contains("the optimiser places").then_some(())
+    until("the optimizer is at work", || {
+        cell.borgcfg(&["status"]).out.contains("the optimizer places").then_some(())
     });
     cell.borgcfg(&["revoke", "machine/second", "user/admin"]).out();
     until("the revoked machine is lost", || (state(&cell, "second")? == "down").then_some(()));
     assert_eq!(state(&cell, &first).as_deref(), Some("up"));
     let gone = host.borgcfg("admin", &["status"]);
     assert!(gone.code == Some(1) && gone.err.contains("does not know you"), "{gone:?}");
-    let ended = until("the optimiser ends", || optimizer.child.try_wait().unwrap());
+    let ended = until("the optimizer ends", || optimizer.child.try_wait().unwrap());
     assert_eq!(ended.code(), Some(2));
     let audit = fs::read_to_string(folder.join("masters/replica-1/audit.jsonl")).unwrap();
     let lines: Vec<serde_json::Value> =

@@ -18,7 +18,7 @@ async fn addresses_beyond_loopback_need_insecure() {
     let data = folder.path().to_str().unwrap();
     for address in ["0.0.0.0:0", "[::]:0", "192.0.2.1:7100"] {
         let said = Daemon::start(&["--data", data, "--listen", address]).refusal(2);
-        assert!(said.contains("need not prove") && said.contains("--insecure"), "{said}");
+        assert!(said.contains("not authenticated") && said.contains("--insecure"), "{said}");
         assert!(said.contains(address), "{said}");
     }
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0, "nothing is written");

@@ -9,6 +9,7 @@
 //! - [`schema`] and [`tables`] describe every field of a job.
 //! - [`read_jobs`], [`read_job`] and [`read_machines`] read a file whose fields are all in range.
 
+mod alias;
 mod file;
 mod lines;
 mod place;

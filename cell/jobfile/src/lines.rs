@@ -99,6 +99,7 @@ impl Next {
             }
             Self::Key => {
                 let key = if let Event::Scalar(key, ..) = node { key } else { "?" };
+                let key = crate::alias::canonical(around, key);
                 let dot = if around.is_empty() { "" } else { "." };
                 let path = format!("{around}{dot}{key}");
                 *self = Self::Value(path.clone());

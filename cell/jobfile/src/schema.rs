@@ -7,9 +7,20 @@ use cell::spec::JobSpec;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
+use crate::alias::{ALIASES, alias_of};
+
 /// Returns the JSON Schema of a job.
 #[must_use]
 pub fn schema() -> Value {
+    let mut schema = without_aliases();
+    for (path, field, alias) in ALIASES {
+        let object = path.split('.').fold(&mut schema, |it, step| &mut it["properties"][step]);
+        object["properties"][alias] = object["properties"][field].clone();
+    }
+    schema
+}
+
+fn without_aliases() -> Value {
     let mut settings = SchemaSettings::draft07();
     settings.inline_subschemas = true;
     let mut schema = settings.into_generator().into_root_schema_for::<JobSpec>().to_value();
@@ -100,7 +111,7 @@ fn find<'a>(objects: &mut Vec<Object<'a>>, path: &str, schema: &'a Value, exampl
 /// together use every field.
 #[must_use]
 pub fn tables(examples: &[Value]) -> String {
-    let (schema, mut objects) = (schema(), Vec::new());
+    let (schema, mut objects) = (without_aliases(), Vec::new());
     find(&mut objects, "", &schema, &examples.iter().collect::<Vec<_>>());
     objects.iter().map(|object| table(object, &objects)).collect()
 }
@@ -126,8 +137,9 @@ fn table(object: &Object<'_>, all: &[Object<'_>]) -> String {
         };
         let example = examples.iter().find_map(|it| it.get(name)).filter(|_| part.is_none());
         let example = example.map(|it| format!("`{}`", flow(it))).unwrap_or_default();
+        let alias = alias_of(path, name).map(|it| format!(" or `{it}`")).unwrap_or_default();
         text.push_str(&format!(
-            "| `{name}` | {} | {left_out} | {} |\n",
+            "| `{name}`{alias} | {} | {left_out} | {} |\n",
             cell_text(format!("{kind} {about}").trim()),
             cell_text(&example)
         ));
@@ -265,7 +277,7 @@ mod tests {
             let spec = crate::owned(spec, "somebody");
             cell::spec::read_job(&spec, JobKind::Job, UserId(0), None).unwrap();
         }
-        let (schema, mut objects) = (schema(), Vec::new());
+        let (schema, mut objects) = (without_aliases(), Vec::new());
         find(&mut objects, "", &schema, &examples.iter().collect::<Vec<_>>());
         for Object { path, schema, examples } in &objects {
             for name in schema["properties"].as_object().unwrap().keys() {

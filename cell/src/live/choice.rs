@@ -29,7 +29,7 @@ impl Choice {
     #[must_use]
     pub const fn by(self) -> &'static str {
         match self {
-            Self::BestScore | Self::FoundRoom | Self::LessHarm | Self::MakesWay => "the optimiser",
+            Self::BestScore | Self::FoundRoom | Self::LessHarm | Self::MakesWay => "the optimizer",
             Self::Moved => "`borgcfg repack`",
         }
     }

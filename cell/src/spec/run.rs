@@ -36,8 +36,9 @@ pub struct RunSpec {
     /// Jobs that must finish before this job's tasks may start (Borg §2.3).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub start_after: Vec<String>,
-    /// Maximum number of tasks that an update may have down at once, at least 1; `max_disrupted`
+    /// Maximum number of tasks that a rolling update may have down at once, at least 1; `max_disrupted`
     /// limits an update too.
+    #[serde(alias = "max_unavailable")]
     pub update_max_down: u32,
     /// Time that a task must run well before an update continues with the next, in seconds,
     /// 0..=86400.
@@ -46,9 +47,9 @@ pub struct RunSpec {
     /// does not wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub canary: Option<u32>,
-    /// Time without progress after which the cell takes an update back, in seconds, 1..=86400; left out:
+    /// Progress deadline: time without progress after which an update is rolled back, in seconds, 1..=86400; left out:
     /// never.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "progress_deadline_seconds", skip_serializing_if = "Option::is_none")]
     pub give_up_seconds: Option<u32>,
     /// Whether the tasks are latency-sensitive: their threads run before those of batch tasks.
     #[serde(deserialize_with = "truth")]

@@ -33,10 +33,10 @@ pub struct ScaleSpec {
     /// Time between two decisions in seconds, 1..=3600.
     #[serde(default = "usual_period")]
     pub every_seconds: u32,
-    /// Pace of adding tasks; left out: at once, and 4 tasks or 100 % in a period.
+    /// Scaling policy for adding tasks; left out: at once, and 4 tasks or 100 % in a period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up: Option<PaceSpec>,
-    /// Pace of removing tasks; left out: after 300 seconds, and any number.
+    /// Scaling policy for removing tasks; left out: after 300 seconds, and any number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub down: Option<PaceSpec>,
     /// Whether the cell only says what it would do, in `borgcfg why-scale`.

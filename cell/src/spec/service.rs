@@ -21,7 +21,7 @@ pub struct ServiceSpec {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ports: BTreeMap<String, u16>,
     /// Ports from 1024 on at which every machine takes connections from outside of the cell, by the names of
-    /// the container's ports. Opening one needs the right `machines`.
+    /// the container's ports. Opening one needs the permission `machines`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub public: BTreeMap<String, u16>,
     /// Whether all connections of one client machine go to the same task.

@@ -388,7 +388,7 @@ impl Report {
         let mut table = Table::new();
         table.load_style(presets::ASCII_MARKDOWN);
         let heads =
-            ["job", "figure", "simulated", "real, median", "real, range", "real − simulated"];
+            ["job", "metric", "simulated", "real, median", "real, range", "real − simulated"];
         table.set_header(heads);
         for job in &self.jobs {
             for (what, unit, of) in MEASURES {

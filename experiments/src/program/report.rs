@@ -41,7 +41,7 @@ pub struct ReportArgs {
     /// Print the results as JSON instead of a table
     #[arg(long)]
     pub json: bool,
-    /// Do not report oddities of the trace on standard error
+    /// Do not print warnings about the trace on standard error
     #[arg(long)]
     pub quiet: bool,
 }

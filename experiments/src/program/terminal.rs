@@ -182,7 +182,7 @@ pub(crate) fn replay_summary(
         "wait p50",
         "p90",
         "task-hours waited",
-        "weighted work waiting",
+        "weighted waiting time",
         "evictions per task-week",
     ]);
     let bands = cell::Band::ALL.into_iter().rev();
@@ -211,8 +211,8 @@ pub(crate) fn replay_summary(
     parts.extend(caveats(args, accounting).into_iter().map(str::to_owned));
     let shown = parts.join("\n");
     format!(
-        "{shown}\n\nWith the recorded arrivals; {} for the intervals, {} s; the page: {}\n",
-        number::counted(results.draw_count, "draw"),
+        "{shown}\n\nWith the recorded arrivals; {} for the confidence intervals, {} s; the page: {}\n",
+        number::counted(results.draw_count, "resample"),
         number::decimal(seconds, 1),
         out.join(PAGE).display()
     )
@@ -229,7 +229,7 @@ pub(crate) fn summary(run: &Run, results: &Results, out: &Path, seconds: f64) ->
         text.push_str(&format!("{title}\n{}\n\n", summary_table(table, measured)));
     }
     for answer in &results.answers {
-        text.push_str(&format!("{}\n", answer.sentence));
+        text.push_str(&format!("{}\n", crate::answer::for_display(&answer.sentence)));
     }
     text.push_str(&format!(
         "\n{} per row, seed {}, {} s; the page: {}\n",

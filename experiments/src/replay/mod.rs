@@ -39,7 +39,7 @@ pub struct ReplayFlags {
     /// Trace to replay: google-2011-4h, which is bundled, google-2011:DIR, or another of `fauxmaster replay --help`
     #[arg(long, value_name = "TRACE", default_value = "google-2011-4h")]
     pub trace: String,
-    /// Policies to compare; differences are to the first. The optimiser improves NAME+optimizer
+    /// Policies to compare; differences are to the first. The optimizer improves NAME+optimizer
     #[arg(
         long,
         value_name = "NAMES",
@@ -47,10 +47,10 @@ pub struct ReplayFlags {
         default_value = "borg-hybrid,kube-default,best-fit"
     )]
     pub policies: Vec<String>,
-    /// Number of draws of the arriving jobs, for the intervals
+    /// Number of bootstrap resamples of the arriving jobs, for the confidence intervals
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub seeds: usize,
-    /// Seed of all random numbers; each draw derives its own from it
+    /// Seed of all random numbers; each resample derives its own from it
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// The resources that a task is charged for

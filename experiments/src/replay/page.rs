@@ -102,7 +102,7 @@ pub fn page(
     let policies = rows().map(|(index, (name, report))| PolicyView {
         name,
         about: known.iter().find(|policy| policy.name() == name).map_or(
-            "the policy of that name, with each pass improved by the optimiser’s search",
+            "the policy of that name, with each pass improved by the optimizer’s search",
             |policy| policy.about(),
         ),
         colour: colour(index),
@@ -149,7 +149,7 @@ pub fn page(
         };
         let what = match difference.measure {
             Measure::TaskHoursWaited => "task-hours waited",
-            Measure::WorthHoursWaited => "weighted work waiting",
+            Measure::WorthHoursWaited => "weighted waiting time",
             Measure::EvictionsPerTaskWeek => "evictions per task-week",
             Measure::CpuAllocated => "CPU allocated, % of capacity",
         };

@@ -27,13 +27,13 @@ pub(crate) struct Arguments {
     #[arg(value_name = "TRACE", default_value = "google-2011-4h")]
     trace: String,
     /// Leave out what happens after this time on the trace's clock, such as 6h. Only traces of the
-    /// same length have the same figures.
+    /// same length have the same metrics.
     #[arg(long, value_name = "TIME")]
     until: Option<TimeArg>,
     /// Skip and count wrong rows instead of stopping at the first.
     #[arg(long)]
     lenient: bool,
-    /// Do not report oddities of the trace on stderr.
+    /// Do not print warnings about the trace on stderr.
     #[arg(long)]
     quiet: bool,
     /// Print JSON instead of tables.
@@ -183,7 +183,7 @@ fn runs(of: &Description) -> terminal::Table {
 
 /// Returns the figures of all bands together.
 fn others(of: &Description) -> terminal::Table {
-    let mut rows = table(["all bands", "figure"]);
+    let mut rows = table(["all bands", "value"]);
     let figures = [
         rate(&of.rate),
         bursts(&of.bursts),

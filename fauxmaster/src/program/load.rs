@@ -94,7 +94,7 @@ enum Question {
     /// Replay the rest of the log under another policy, and compare the outcomes.
     ///
     /// Actions of users and machines are repeated at their recorded times; the policy decides where
-    /// tasks go. A task that ended by itself runs for as long as in the recording.
+    /// tasks go. A task that ended by itself runs for as long as in the cell file.
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell fork --policy best-fit --seed 1
     Fork {

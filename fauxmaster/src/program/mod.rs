@@ -50,13 +50,13 @@ enum Command {
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell fork --policy best-fit --seed 1
     Load(load::LoadArgs),
-    /// Let the recorded work of a cell run again while time passes: tasks arrive, run, fail, are
+    /// Replay a trace in a discrete-event simulation: tasks arrive, run, fail, are
     /// evicted and come back, and the policy places them.
     ///
     /// Example: fauxmaster replay --policy kube-default --until 2h
     #[command(mut_arg("accounting", |arg| arg.default_value("reclaimed")))]
     Replay(replay::Arguments),
-    /// Describe a trace over time in figures, to hold two traces side by side: how jobs arrive, how
+    /// Describe a trace over time by statistics, to hold two traces side by side: how jobs arrive, how
     /// large they are, how long they run, and what they have in common.
     ///
     /// Example: fauxmaster describe google-2011-4h

@@ -35,16 +35,16 @@ use crate::work::Work;
 pub(crate) struct Arguments {
     /// The bundled trace google-2011-4h; google-2011:DIR, a folder with the tables of
     /// clusterdata-2011-2, from the first part on; openb:NODES,PODS, lists of nodes and pods;
-    /// swf:FILE, a log of a parallel computer; alibaba-2017:DIR, a folder with Alibaba's tables;
+    /// swf:FILE, an HPC job log; alibaba-2017:DIR, a folder with Alibaba's tables;
     /// part:N:TRACE, N machines of one of these with their share of the tasks;
     /// steady:MACHINES[,fill=SHARE][,rate=N], a cell that stays so full by its limits; or
-    /// synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE], work like that of a recording.
+    /// synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE], a workload like that of a trace.
     #[arg(long, value_name = "TRACE", default_value = "google-2011-4h")]
     trace: String,
     /// Skip and count wrong rows instead of stopping at the first.
     #[arg(long)]
     lenient: bool,
-    /// Do not report oddities of the trace on stderr.
+    /// Do not print warnings about the trace on stderr.
     #[arg(long)]
     quiet: bool,
     #[command(flatten)]

@@ -5,6 +5,9 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
+/// A part of the bundled cell, for tests that are not about its size.
+const PART: &str = "--trace=part:1500:google-2011-t0";
+
 fn optimizer(folder: &Path, args: &[&str]) -> Output {
     let program =
         Command::new(env!("CARGO_BIN_EXE_optimizer")).args(args).current_dir(folder).output();
@@ -78,7 +81,7 @@ fn verify_refuses_foreign_and_damaged_certificates() {
 fn a_budget_of_zero_keeps_greedys_plan_and_steps_give_the_same_on_any_number_of_threads() {
     let folder = tempfile::tempdir().unwrap();
     let compact = |more: &[&str]| {
-        let args = ["compact", "--pending-allowance", "0", "--trials", "2", "--json"];
+        let args = ["compact", PART, "--pending-allowance", "0", "--trials", "2", "--json"];
         let mut answer = json(&optimizer(folder.path(), &[&args[..], more].concat()));
         answer["seconds"].take();
         answer["search_seconds_by_trial"].take();
@@ -100,7 +103,8 @@ fn a_budget_of_zero_keeps_greedys_plan_and_steps_give_the_same_on_any_number_of_
 #[test]
 fn more_budget_is_never_worse() {
     let folder = tempfile::tempdir().unwrap();
-    let args = ["pareto", "--pending-allowance", "0", "--trials", "1", "--json", "--trade", "none"];
+    let args =
+        ["pareto", PART, "--pending-allowance", "0", "--trials", "1", "--json", "--trade", "none"];
     let budgets = ["--budgets", "15000steps,5000steps,10000steps"];
     let answer = json(&optimizer(folder.path(), &[&args[..], &budgets[..]].concat()));
     let points = answer["points"].as_array().unwrap();
@@ -133,7 +137,8 @@ fn a_workload_that_does_not_fit_exits_with_1_and_names_the_constraints_to_blame(
 #[test]
 fn other_policies_are_compared_on_the_same_trials() {
     let folder = tempfile::tempdir().unwrap();
-    let args = ["compact", "--pending-allowance", "0", "--trials", "2", "--budget", "3000steps"];
+    let args =
+        ["compact", PART, "--pending-allowance", "0", "--trials", "2", "--budget", "3000steps"];
     let against = ["--against", "best-fit,borg-hybrid"];
     let answer = json(&optimizer(folder.path(), &[&args[..], &against, &["--json"]].concat()));
     let others = answer["against"].as_array().unwrap();
@@ -155,7 +160,7 @@ fn other_policies_are_compared_on_the_same_trials() {
     let one = ["compact", "--trace", &examples(), "--pending-allowance", "0.2", "--trials", "1"];
     let output = optimizer(folder.path(), &[&one[..], &["--against", "best-fit"]].concat());
     let said = String::from_utf8_lossy(&output.stdout);
-    assert!(said.contains("an interval, which needs two trials"), "{said}");
+    assert!(said.contains("a confidence interval, which needs two trials"), "{said}");
 }
 
 #[test]

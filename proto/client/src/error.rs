@@ -56,6 +56,6 @@ impl From<WireError> for Error {
 #[must_use]
 pub fn wrong_answer() -> Error {
     Error::Failed(
-        "the answer does not match the question; the master may be of another version".to_owned(),
+        "the answer does not match the request; the master may be of another version".to_owned(),
     )
 }

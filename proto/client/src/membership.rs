@@ -53,7 +53,7 @@ impl FromStr for Ticket {
 
     fn from_str(text: &str) -> Result<Self, SpecError> {
         let wrong =
-            || SpecError::new("invitation", "is not a line that `borgcfg … invite` printed");
+            || SpecError::new("invitation", "is not a join token that `borgcfg … invite` printed");
         let mut words = text.trim_start_matches('\u{feff}').split_whitespace();
         let member = words.next().filter(|kind| *kind == KIND).and_then(|_| words.next());
         let (member, secret) = member.zip(words.next()).ok_or_else(wrong)?;

@@ -12,9 +12,9 @@ use crate::{Audit, Caller, Refusals, Trust};
 /// Whether callers have to be known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Security {
-    /// Answer everybody, as whoever they say they are, unless the cell needs proof (`borgcfg security`)
+    /// No authentication: believe the name that a caller states, unless the cell requires authentication (`borgcfg security`)
     Warn,
-    /// Answer only those who prove who they are: members of the cell, and programs of this machine
+    /// Require authentication: members of the cell (mutual TLS), and programs of this machine
     Required,
 }
 
@@ -98,7 +98,7 @@ pub fn caller_of<T>(request: &Request<T>) -> Caller {
 
 pub(crate) fn unknown() -> Status {
     Status::unauthenticated(
-        "this cell does not know you: `borgcfg login` with an invitation changes that, and an administrator \
+        "this cell does not know you: `borgcfg login` with a join token changes that, and an administrator \
          makes one with `borgcfg users invite`; tasks get no answer",
     )
 }

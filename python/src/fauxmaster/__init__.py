@@ -1,4 +1,4 @@
-"""Try a cluster scheduler of your own on recorded cells, beside Borg's and Kubernetes'.
+"""Try a custom scheduling policy on recorded cells, beside Borg's and Kubernetes'.
 
 >>> import fauxmaster as fm
 >>> cell = fm.load("google-2011-t0")

@@ -18,11 +18,11 @@ class Compaction:
     """A finished compaction."""
 
     report: dict[str, Any]
-    """The figures, with the keys of `fauxmaster compact --json`."""
+    """The metrics, with the keys of `fauxmaster compact --json`."""
     _text: str = field(compare=False)
 
     def summary(self) -> str:
-        """Return the figures as a table to print."""
+        """Return the metrics as a table to print."""
         return self._text
 
     def __repr__(self) -> str:

@@ -21,7 +21,7 @@ class Packing:
     """A finished packing."""
 
     report: dict[str, Any]
-    """The figures, with the keys of `fauxmaster pack --json`."""
+    """The metrics, with the keys of `fauxmaster pack --json`."""
     placements: pa.Table = field(compare=False)
     """A row for each task that was to be placed: `job`, `index`, and its `machine` or null."""
     refused: Refused
@@ -29,7 +29,7 @@ class Packing:
     _text: str = field(compare=False)
 
     def summary(self) -> str:
-        """Return the figures as a table to print."""
+        """Return the metrics as a table to print."""
         return self._text + self.refused.line()
 
     def __repr__(self) -> str:

@@ -1,4 +1,4 @@
-"""Replays: the recorded work of a cell under a policy, while time passes."""
+"""Replays: discrete-event simulations of a trace under a policy."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ class Replay:
     """A finished replay."""
 
     report: dict[str, Any]
-    """The figures, with the keys of `fauxmaster replay --json`."""
+    """The metrics, with the keys of `fauxmaster replay --json`."""
     refused: Refused
     """What a plan put where it did not fit."""
     _text: str = field(compare=False)
 
     def summary(self) -> str:
-        """Return the figures as tables to print."""
+        """Return the metrics as tables to print."""
         return self._text + self.refused.line()
 
     @cached_property
@@ -65,7 +65,7 @@ def replay(
     lenient: bool = False,
     **options: str | float | bool,
 ) -> Replay:
-    """Let the recorded work of a cell run again: tasks arrive, run, end, are evicted and come back.
+    """Replay a trace in a discrete-event simulation: tasks arrive, run, end, are evicted and come back.
 
     `trace` is one that says when its tasks came, such as `google-2011-4h` or `synthetic:7`. Times are written
     as `"90m"` or `"2h"`; `until` is on the trace's clock. `accounting` and `usage_ratio` are as in `pack`,

@@ -105,7 +105,7 @@ class _Env(gymnasium.Env):
         """Carry out an action: the number of a machine, or that of machines to let the task wait.
 
         A machine outside of the mask is refused, and the task waits too. `info` has `placed`, whether the
-        task got its machine, and at the end `report`, the figures of the whole run.
+        task got its machine, and at the end `report`, the metrics of the whole run.
         """
         if self._run is None or self._seen is None:
             raise RuntimeError("call reset() first: there is no episode, or it is over")

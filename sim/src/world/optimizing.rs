@@ -30,7 +30,7 @@ impl World {
         }
         if self.random.random_range(0..200) == 0 {
             self.optimizer = None;
-            self.trace.note(self.now, format_args!("the optimiser dies"));
+            self.trace.note(self.now, format_args!("the optimizer dies"));
             return Ok(Some(self.random.random_range(1_000..30_000)));
         }
         let Some(mut it) = self.follow_log()? else { return Ok(Some(500)) };
@@ -79,7 +79,7 @@ impl World {
         }
         if it.mirror.state().hash() != state.hash() {
             return Err(format!(
-                "the optimiser's copy differs from replica {id} at entry {}",
+                "the optimizer's copy differs from replica {id} at entry {}",
                 state.index()
             ));
         }

@@ -80,7 +80,7 @@ enum What {
     Borglet,
     /// News of a ready task to 1,000 proxies, and a plan for 1,000 jobs. Runs only if it is named
     Services,
-    /// A nearly full cell without the optimiser and with it. Runs only if it is named
+    /// A nearly full cell without the optimizer and with it. Runs only if it is named
     Optimizer,
 }
 

@@ -25,7 +25,7 @@ const SHORT: Duration = Duration::from_secs(4);
 pub(super) async fn run(args: &Args, folder: &Path, report: &mut Report) -> anyhow::Result<()> {
     let load = Arc::new(Load::new(args.machines)?);
     let length = Duration::from_secs(args.seconds);
-    for (name, optimizes) in [("greedy", false), ("optimised", true)] {
+    for (name, optimizes) in [("greedy", false), ("optimized", true)] {
         let folder = folder.join(name);
         std::fs::create_dir(&folder)?;
         let mut cluster = Cluster::start(&folder).await?;
@@ -33,7 +33,7 @@ pub(super) async fn run(args: &Args, folder: &Path, report: &mut Report) -> anyh
         let optimizer = if optimizes { Some(cluster.optimize().await?) } else { None };
         let mut waits = Waits::begin(&cluster, &load).await?;
         report.row(
-            format!("{name}: weighted work waiting at first"),
+            format!("{name}: utility of pending tasks at first"),
             waits.worth(),
             "machines",
             None,
@@ -42,7 +42,7 @@ pub(super) async fn run(args: &Args, folder: &Path, report: &mut Report) -> anyh
         let seen = waits.watch(length).await?;
         arrivals.try_join_next().transpose()?.transpose()?;
         report.row(
-            format!("{name}: weighted work waiting, mean"),
+            format!("{name}: utility of pending tasks, mean"),
             seen.worth_waiting,
             "machines",
             None,
@@ -84,8 +84,8 @@ pub(super) async fn run(args: &Args, folder: &Path, report: &mut Report) -> anyh
             "%",
             None,
         );
-        report.row("optimiser: CPU", optimizer.cpu_time()?.div_duration_f64(length), "cores", None);
-        report.row("optimiser: peak memory", (optimizer.memory()?.1 >> 20) as f64, "MiB", None);
+        report.row("optimizer: CPU", optimizer.cpu_time()?.div_duration_f64(length), "cores", None);
+        report.row("optimizer: peak memory", (optimizer.memory()?.1 >> 20) as f64, "MiB", None);
         drop(optimizer);
         let longest = waits.watch(SHORT).await?.urgent.last().copied().unwrap_or_default();
         report.row("longest wait after kill -9, above the free band", longest as f64, "ms", None);
@@ -120,12 +120,12 @@ async fn rates(args: &Args, cluster: &Cluster, report: &mut Report) -> anyhow::R
         sleep(SHORT / 2).await;
     }
     report.row(
-        "placements of the optimiser meanwhile",
+        "placements of the optimizer meanwhile",
         f64::from(u32::try_from(placed_count)?) / (args.rounds * SHORT).as_secs_f64(),
         "/s",
         None,
     );
-    report.row("changes without the optimiser", without / f64::from(args.rounds), "/s", None);
+    report.row("changes without the optimizer", without / f64::from(args.rounds), "/s", None);
     report.row("changes with it, of these", 100.0 * with / without, "%", Some(Bar::AtLeast(90.0)));
     Ok(())
 }

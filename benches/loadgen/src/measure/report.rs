@@ -98,7 +98,7 @@ impl Report {
     pub(super) fn print_table(&self) {
         let mut table = comfy_table::Table::new();
         table.load_style(comfy_table::presets::ASCII_MARKDOWN);
-        table.set_header(["figure", "measured", "unit", "bar", "met"]);
+        table.set_header(["metric", "measured", "unit", "bar", "met"]);
         for Row { what, value, unit, bar } in &self.rows {
             let (text, is_met) = match bar {
                 Some(bar) => (bar.text(), if bar.is_met(*value) { "yes" } else { "NO" }),

@@ -10,7 +10,11 @@ use crate::tree::{Node, Value, below};
 
 /// Fields by their paths without indexes, with what to say about them.
 const LEFT_OUT: &[(&str, Level, &str)] = &[
-    ("privileged cap_add", Impossible, "the task has to do without further rights on its machine"),
+    (
+        "privileged cap_add",
+        Impossible,
+        "the task has to do without further privileges on its machine",
+    ),
     ("devices device_cgroup_rules", Impossible, "the task has to do without the machine's devices"),
     ("network_mode", Impossible, "the task has to do with the network of its machine"),
     ("pid ipc uts cgroup userns_mode", Impossible, "the task cannot choose or share namespaces"),
@@ -61,7 +65,7 @@ const LEFT_OUT: &[(&str, Level, &str)] = &[
         "deploy.update_config.failure_action deploy.update_config.max_failure_ratio \
          deploy.rollback_config",
         Noted,
-        "an update that fails stops; `run.give_up_seconds` takes it back",
+        "an update that fails stops; `run.give_up_seconds` rolls it back",
     ),
     (
         "deploy.restart_policy.delay deploy.restart_policy.window",

@@ -116,7 +116,7 @@ fn dropping_volumes_does_not_excuse_the_docker_socket() {
     for (drops_volumes, level) in [(false, Impossible), (true, Changed)] {
         let imported = import(&Options { drops_volumes, ..options(sample("socket")) }).unwrap();
         says(&imported, Impossible, "router.volumes[0]", "Docker socket");
-        says(&imported, Impossible, "router.privileged", "rights");
+        says(&imported, Impossible, "router.privileged", "privileges");
         says(&imported, level, "router.volumes[1]", "lost");
     }
 }

@@ -108,7 +108,12 @@ fn wanted<'a>(program: &Command, line: &'a str) -> Wanted<'a> {
                 Some((name, value)) => (name, Some(value)),
                 None => (long, None),
             };
-            (own(&|arg| arg.get_long() == Some(name)), value)
+            (
+                own(&|arg| {
+                    arg.get_long_and_visible_aliases().is_some_and(|all| all.contains(&name))
+                }),
+                value,
+            )
         } else if let Some(short) = word.strip_prefix('-').and_then(|it| it.chars().last()) {
             (own(&|arg| arg.get_short() == Some(short)), None)
         } else {
@@ -189,6 +194,7 @@ mod tests {
         check("borgcfg machines drain m-1 m", Some(Kind::Machines), "m");
         check("borgcfg top --machine ", Some(Kind::Machines), "");
         check("borgcfg top --job web", Some(Kind::Jobs), "web");
+        check("borgcfg update --rollback w", Some(Kind::Jobs), "w");
         check("borgcfg update --undo w", Some(Kind::Jobs), "w");
         check("borgcfg fits w", Some(Kind::Jobs), "w");
         check("borgcfg submit w", None, "w");

@@ -37,14 +37,14 @@ pub(super) fn path(folders: &[PathBuf]) -> Result<String, String> {
         match &found {
             Some(found) if *found != path => {
                 return Err(format!(
-                    "containers from images need the same control group in each hierarchy, but this \
+                    "containers from images need the same cgroup in each hierarchy, but this \
                      borglet has {found} and {path}: start it as root, or with --cgroup-parent"
                 ));
             }
             Some(_) | None => found = Some(path),
         }
     }
-    found.ok_or_else(|| "the task has no control group".to_owned())
+    found.ok_or_else(|| "the task has no cgroup".to_owned())
 }
 
 /// Returns whether a process is in a group or in one inside it. `groups` is the content of

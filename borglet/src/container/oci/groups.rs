@@ -63,7 +63,7 @@ impl Groups {
             if !is_seen {
                 let point = point.display();
                 return Err(format!(
-                    "control groups are mounted at {point}, but OCI runtimes expect them at {CGROUPS}"
+                    "cgroups are mounted at {point}, but OCI runtimes expect them at {CGROUPS}"
                 ));
             }
             let inside = folder.strip_prefix(point).unwrap_or(folder);
@@ -71,7 +71,7 @@ impl Groups {
             match &found {
                 Some((other, _)) if *other != path => {
                     return Err(format!(
-                        "the task's control groups are at {} and at {}, but an OCI runtime needs \
+                        "the task's cgroups are at {} and at {}, but an OCI runtime needs \
                          the same path in each hierarchy: start borglet with --cgroup-parent",
                         other.display(),
                         path.display()
@@ -81,7 +81,7 @@ impl Groups {
                 None => found = Some((path, is_v2)),
             }
         }
-        let (path, is_v2) = found.ok_or("the task has no control group")?;
+        let (path, is_v2) = found.ok_or("the task has no cgroup")?;
         let mut others = Vec::new();
         if !is_v2 {
             let beside =
@@ -218,7 +218,7 @@ mod tests {
             Groups { path: "/cell-manager/m/7".into(), own, is_v2: true, others: vec![] }
         );
         let error = Groups::parse(paths(&["/elsewhere/unified/m/7"]), HYBRID).unwrap_err();
-        assert!(error.starts_with("control groups are mounted at /elsewhere/unified"), "{error}");
+        assert!(error.starts_with("cgroups are mounted at /elsewhere/unified"), "{error}");
         assert!(Groups::parse(paths(&["/cgroups/m/7"]), HYBRID).is_err());
     }
 }

@@ -65,7 +65,7 @@ fn a_plan_is_checked_counted_and_remembered() {
     let saved = State::from_bytes(&local.master.core.state().to_bytes()).unwrap();
     let why = ask::why(&saved, "web/0", &local.master.core.policy(), 1).unwrap();
     assert!(
-        why.text.contains("the optimiser placed it there: this leaves better room"),
+        why.text.contains("the optimizer placed it there: this leaves better room"),
         "{}",
         why.text
     );
