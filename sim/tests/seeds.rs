@@ -65,29 +65,32 @@ fn the_same_seed_gives_the_same_trace_byte_for_byte() {
 /// Known bugs exist only in builds with debug assertions.
 #[cfg(debug_assertions)]
 #[test]
+#[expect(clippy::print_stdout, reason = "to keep the seeds of the table current")]
 fn each_known_bug_is_found_by_the_check_that_is_meant_for_it() {
+    // Each bug with the seed that is tried first, because it found the bug last time.
     let checks = [
-        ("ignore-fsync", "its disk lost something"),
-        ("skip-term-check", "a stale leader changes something"),
-        ("apply-twice", "was carried out twice"),
-        ("forget-quota-on-update", "quota never exceeded"),
-        ("skip-room-check", "than it has"),
-        ("forget-disruption", "limits on disruption hold"),
-        ("restore-numbers", "a restored cell is the saved one"),
-        ("keep-invitations", "nobody belongs who was not let in"),
-        ("ignore-expiry", "came in at"),
-        ("forget-revocation", "may not ask for this `add machines`"),
-        ("skip-owner-check", "nothing is done without the right to it"),
-        ("share-sessions", "used session"),
+        ("ignore-fsync", 1, "its disk lost something"),
+        ("skip-term-check", 5, "a stale leader changes something"),
+        ("apply-twice", 1, "was carried out twice"),
+        ("forget-quota-on-update", 1, "quota never exceeded"),
+        ("skip-room-check", 1, "than it has"),
+        ("forget-disruption", 2, "limits on disruption hold"),
+        ("restore-numbers", 3, "a restored cell is the saved one"),
+        ("keep-invitations", 84, "nobody belongs who was not let in"),
+        ("ignore-expiry", 2, "came in at"),
+        ("forget-revocation", 1, "may not ask for this `add machines`"),
+        ("skip-owner-check", 1, "nothing is done without the right to it"),
+        ("share-sessions", 1, "used session"),
     ];
-    assert_eq!(checks.map(|(name, _)| name), sim::Mutations::NAMES);
-    for (name, words) in checks {
+    assert_eq!(checks.map(|(name, ..)| name), sim::Mutations::NAMES);
+    for (name, likely, words) in checks {
         let mutations = sim::Mutations::named(name).expect("it is in the list");
         // Other failures prove nothing: a replica loses the bug with a snapshot, and then differs from the rest.
-        let is_found = (1..=1_000).any(|seed| {
+        let found = [likely].into_iter().chain(1..=1_000).find(|&seed| {
             let options = Options { mutations: mutations.clone(), ..Options::new(seed) };
             run(&options).is_err_and(|failure| failure.what.contains(words))
         });
-        assert!(is_found, "{name} was not found in 1,000 seeds");
+        let seed = found.unwrap_or_else(|| panic!("{name} was not found in 1,000 seeds"));
+        println!("{name} was found by seed {seed}");
     }
 }
