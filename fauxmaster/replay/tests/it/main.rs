@@ -1,6 +1,6 @@
 //! Tests of replays and of the statistics of traces, on small histories and on Google's trace.
 
-#![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "tests")]
+#![expect(clippy::unwrap_used, reason = "tests")]
 
 mod acts_and_facts;
 mod autoscale;
