@@ -44,8 +44,9 @@ async fn runs(machines: &Machines, task: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_replicas_go_on() {
-    // The addresses are fixed, so tests of other checkouts have to wait.
-    let lock = File::create(std::env::temp_dir().join("cell-manager-released")).unwrap();
+    // The addresses are fixed, so tests of other checkouts have to wait. The file may be another user's.
+    let path = std::env::temp_dir().join("cell-manager-released");
+    let lock = File::open(&path).or_else(|_| File::create(&path)).unwrap();
     lock.lock().unwrap();
     let folder = unpacked();
     let config = folder.path().join("cell.toml");
