@@ -39,6 +39,7 @@ demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a r
 comparison: setup ## the same on the whole cell, as in the README: out/comparison/index.html
 	$(BUILD)
 	$(EXPERIMENTS) compare --trace $(TRACE) $(COMPARISON) --out out/comparison
+	$(EXPERIMENTS) gap --trace $(TRACE) --figure out/comparison/reclamation.svg
 
 .PHONY: report
 report: setup ## the same with every policy, a sweep, 11 trials, and the GPU experiment: out/report/index.html
@@ -54,10 +55,11 @@ endif
 	  --sweep --trials 11 --seed 1 $(KUBE) $(if $(HAS_OPENB),--gpu-report out/gpu) --out out/report
 
 .PHONY: replay
-replay: setup ## replay four hours of a real cell under Borg's and Kubernetes' rules: out/replay/index.html
+replay: setup ## compare Borg's and Kubernetes' placement over four hours, at three loads: out/replay/index.html
 	$(BUILD)
-	$(EXPERIMENTS) replay --policies borg-hybrid,kube-default,best-fit --seeds 5 \
-	  --usage-ratio cpu=0.92,ram=0.92 --out out/replay
+	$(EXPERIMENTS) replay --trace part:2000:google-2011-4h --start empty --offered-load 0.9,0.95,0.98 \
+	  --policies borg-hybrid,kube-default,kube-most-allocated,random-fit \
+	  --accounting limits --queue fifo --seeds 10 --out out/replay
 
 .PHONY: optimize
 optimize: ## prove how few machines the bundled cell's workload needs, and come close to it

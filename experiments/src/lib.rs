@@ -22,6 +22,7 @@
 //! - [`verify`]: compares a report with a new run of its flags.
 //!
 //! Other experiments:
+//! - `gap`: what the difference between Borg's rules and Kubernetes' consists of.
 //! - [`mod@replay`]: the same hours of a cell under several policies.
 //! - [`gpu`]: tasks arrive until a cell's GPUs are used up.
 //! - [`ablation`]: packing without each of the scheduler's speed-ups.
@@ -38,6 +39,7 @@ pub mod compare;
 pub mod fidelity;
 pub mod fill;
 pub mod folder;
+mod gap;
 pub mod gpu;
 pub mod host;
 mod interrupt;

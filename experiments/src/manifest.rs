@@ -59,6 +59,9 @@ pub struct Manifest<F = CompareFlags> {
     /// Policies that are not part of this program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_policies: Option<OwnPolicies>,
+    /// Whether figures colour policies by their names, and not in the order of the flags.
+    #[serde(default)]
+    pub colours_by_name: bool,
     /// Host that the experiment ran on.
     pub host: Host,
     /// Start of the run, in UTC.
@@ -208,6 +211,7 @@ impl<F: Clone + Serialize + DeserializeOwned> Manifest<F> {
     ) -> Self {
         Self {
             schema_version: MANIFEST_VERSION,
+            colours_by_name: true,
             experiment,
             trace,
             commit: COMMIT.to_owned(),

@@ -53,7 +53,9 @@ pub fn names() -> Vec<String> {
     let fixed = [MANIFEST, PAGE, RESULTS_JSON, RESULTS_CSV, UTILISATION_CSV, FREE_CSV, TIMINGS_CSV];
     let figures = FigureKind::ALL.iter().map(|kind| kind.file_name());
     let of_gpu = crate::plot::arrivals::Measure::ALL.iter().map(|measure| measure.file_name());
-    fixed.into_iter().map(str::to_owned).chain(figures).chain(of_gpu).collect()
+    let of_replay =
+        crate::plot::over_time::captions().into_keys().chain([crate::replay::output::METRICS_CSV]);
+    fixed.into_iter().chain(of_replay).map(str::to_owned).chain(figures).chain(of_gpu).collect()
 }
 
 /// Makes the files that are the same, byte for byte, on every run with the same flags.

@@ -10,13 +10,14 @@ pub mod over_time;
 mod axis;
 mod bars;
 mod cdf;
+pub(crate) mod lines;
 mod scatter;
 mod sweep;
 
 use crate::answer::detail;
 use crate::plan::TableKind;
 use crate::results::{Results, RowResult, Table};
-use crate::svg::{Colour, Dash};
+use crate::svg::{Colour, Dash, POLICY_COLOUR_COUNT};
 
 /// Width of all figures, in pixels.
 const WIDTH: f64 = 960.0;
@@ -70,19 +71,20 @@ impl FigureKind {
 /// Draws all figures of the results.
 #[must_use]
 pub fn figures(results: &Results) -> Vec<Figure> {
-    let palette = Palette::of(results);
+    figures_in(results, &Palette::of(results))
+}
+
+pub(crate) fn figures_in(results: &Results, palette: &Palette) -> Vec<Figure> {
     let mut figures = Vec::new();
     for kind in FigureKind::ALL {
         let table = |wanted| results.tables.iter().find(|table| table.kind == wanted);
         let svg = match kind {
             FigureKind::Machines(wanted) => {
-                table(wanted).map(|table| bars::draw(table, results.trace.machine_count, &palette))
+                table(wanted).map(|table| bars::draw(table, results.trace.machine_count, palette))
             }
-            FigureKind::Utilisation(wanted) => {
-                table(wanted).map(|table| cdf::draw(table, &palette))
-            }
-            FigureKind::Free(wanted) => table(wanted).map(|table| scatter::draw(table, &palette)),
-            FigureKind::Sweep => sweep::draw(results, &palette),
+            FigureKind::Utilisation(wanted) => table(wanted).map(|table| cdf::draw(table, palette)),
+            FigureKind::Free(wanted) => table(wanted).map(|table| scatter::draw(table, palette)),
+            FigureKind::Sweep => sweep::draw(results, palette),
         };
         figures.extend(svg.map(|svg| Figure { name: kind.file_name(), svg }));
     }
@@ -92,20 +94,56 @@ pub fn figures(results: &Results) -> Vec<Figure> {
 /// Colours of policies.
 #[derive(Clone, Debug)]
 pub struct Palette {
+    /// By the index of their colour; empty for a colour that nobody has.
     policies: Vec<String>,
 }
+
+/// The policies that have a colour of their own on all pages, by its index. The control is grey.
+const OWNERS: [&str; POLICY_COLOUR_COUNT] = [
+    "borg-hybrid",
+    "best-fit",
+    "kube-default",
+    "e-pvm",
+    "kube-most-allocated",
+    "borg-hybrid+optimizer",
+    "fgd",
+    "random-fit",
+];
 
 impl Palette {
     /// Gives a colour to every policy in the results.
     #[must_use]
     pub fn of(results: &Results) -> Self {
-        Self { policies: results.policies().into_iter().map(str::to_owned).collect() }
+        Self::by_name(results.policies())
+    }
+
+    /// Gives the usual policies their own colours, and others those that are left over.
+    pub(crate) fn by_name<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
+        let names: Vec<&str> =
+            names.into_iter().filter(|&name| name != replay::Scenario::RECORDED).collect();
+        let mut others = names.iter().copied().filter(|name| !OWNERS.contains(name));
+        let mut policies = OWNERS.map(|name| if names.contains(&name) { name } else { "" });
+        // Those of the best known policies are taken last.
+        for index in [6, 3, 4, 5, 7, 1, 2, 0] {
+            if policies[index].is_empty() {
+                policies[index] = others.next().unwrap_or_default();
+            }
+        }
+        Self::in_order(policies.into_iter().chain(others))
+    }
+
+    /// Gives colours in turn, as the reports of released versions have them.
+    pub(crate) fn in_order<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
+        Self { policies: names.into_iter().map(str::to_owned).collect() }
     }
 
     /// Returns the colour of a policy, or that of the first policy if the name is not in the
     /// results.
     #[must_use]
     pub fn colour(&self, policy: &str) -> Colour {
+        if policy == replay::Scenario::RECORDED {
+            return Colour::Ink;
+        }
         Colour::Policy(self.policies.iter().position(|name| name == policy).unwrap_or(0))
     }
 
@@ -161,6 +199,11 @@ mod tests {
         let results = Results::of(&example::run());
         let palette = Palette::of(&results);
         assert_eq!(palette.colour("kube-default"), Colour::Policy(2));
+        let others = Palette::by_name(["kube-default", "mine", "borg-hybrid"]);
+        assert_eq!(
+            ["kube-default", "mine", "borg-hybrid"].map(|it| others.colour(it)),
+            [2, 6, 0].map(Colour::Policy)
+        );
         let systems = &results.tables[1];
         let dashes: Vec<Dash> =
             systems.rows.iter().map(|row| Palette::dash(systems, row)).collect();

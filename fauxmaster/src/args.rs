@@ -138,7 +138,8 @@ pub struct PolicyArgs {
 }
 
 /// Order of the queue within a priority.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum QueueName {
     /// The policy's own order.
     Policy,
@@ -146,6 +147,16 @@ pub enum QueueName {
     RoundRobin,
     /// Order of submission.
     Fifo,
+}
+
+impl From<QueueName> for QueueChoice {
+    fn from(name: QueueName) -> Self {
+        match name {
+            QueueName::Policy => QueueChoice::Policy,
+            QueueName::RoundRobin => QueueChoice::Order(QueueOrder::RoundRobin),
+            QueueName::Fifo => QueueChoice::Order(QueueOrder::Fifo),
+        }
+    }
 }
 
 impl PolicyArgs {
@@ -170,11 +181,7 @@ impl PolicyArgs {
     /// Returns the order of the queue.
     #[must_use]
     pub fn queue(&self) -> QueueChoice {
-        match self.queue {
-            QueueName::Policy => QueueChoice::Policy,
-            QueueName::RoundRobin => QueueChoice::Order(QueueOrder::RoundRobin),
-            QueueName::Fifo => QueueChoice::Order(QueueOrder::Fifo),
-        }
+        self.queue.into()
     }
 
     /// Returns which of the scheduler's speed-ups are on.

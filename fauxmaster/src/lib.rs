@@ -19,6 +19,8 @@
 //! - [`live`]: answers questions about a live cell from its cell file; [`live::virtual_cell`] runs
 //!   a whole cell under a virtual clock.
 //! - [`replay`]: options and tables of replays, which the crate `replay` runs.
+//! - [`scenario`]: how a replay begins and ends, and which options go together.
+//! - [`metrics`] and [`records`]: its metrics as tables, and its CSV files.
 //! - [`autoscaling`]: options and tables of replays under the autoscaler.
 //! - [`work`]: what is replayed: a recorded history, or a synthetic one.
 //! - [`checkpoint`]: the state of a long replay in a file.
@@ -36,10 +38,13 @@ pub mod checkpoint;
 pub mod cli;
 pub mod kube;
 pub mod live;
+pub mod metrics;
 pub mod notes;
 pub mod program;
+pub mod records;
 pub mod replay;
 pub mod report;
+pub mod scenario;
 pub mod stats;
 pub mod table;
 pub mod work;

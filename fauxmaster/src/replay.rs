@@ -81,7 +81,8 @@ impl ReclaimName {
 /// The options of a replay, apart from the trace and the policy.
 #[derive(Args, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayArgs {
-    /// End the replay after this time on the trace's clock, such as 6h. Later events are not read.
+    /// End the replay at this time on the trace's clock, such as 6h, even after the last row. Later events are
+    /// not read.
     #[arg(long, value_name = "TIME")]
     pub until: Option<TimeArg>,
     /// Effect of an eviction on the work of a task.
@@ -242,12 +243,27 @@ impl ReplayArgs {
     /// # Errors
     /// If the trace cannot be read or has no events.
     pub fn read(&self, trace: &str, options: ReadOptions) -> anyhow::Result<Work> {
+        let work = self.read_unchecked(trace, options)?;
+        self.check_window(&work)?;
+        Ok(work)
+    }
+
+    /// Reads a trace whose window a [scenario](crate::scenario) may still change.
+    ///
+    /// # Errors
+    /// If the trace cannot be read.
+    pub fn read_unchecked(&self, trace: &str, options: ReadOptions) -> anyhow::Result<Work> {
         let of = HistoryOptions {
             until_us: self.until_us(),
             follows_parents: self.children == ChildrenName::Follow,
             reads_usage: self.reclaim.is_some() || self.autoscaling().is_some(),
         };
-        let work = Work::read(trace, options, of)?;
+        Work::read(trace, options, of)
+    }
+
+    /// Checks that something is left to measure.
+    pub(crate) fn check_window(&self, work: &Work) -> anyhow::Result<()> {
+        let trace = &work.recording.source;
         let (begin_us, end_us) = work.window_us();
         if begin_us >= end_us {
             let begin = TimeArg(Duration::from_micros(begin_us));
@@ -260,11 +276,14 @@ impl ReplayArgs {
                 TimeArg(Duration::from_secs((end_us - begin_us) / 1_000_000))
             );
         }
+        if (end_us - begin_us) / self.sample_every.micros().max(1) > 10_000_000 {
+            bail!("--until and --sample-every ask for more than ten million samples");
+        }
         let last_window_us = end_us - end_us % Autoscaling::EVERY_US;
         if self.autoscaling().is_some() && last_window_us <= begin_us + self.warm_up.micros() {
             bail!("--scale and --auto-limits need five minutes after --warm-up {}", self.warm_up);
         }
-        Ok(work)
+        Ok(())
     }
 
     /// Changes the work as asked: its load, its failures and its number of cells.
@@ -405,6 +424,8 @@ macro_rules! written_as_text {
     )*};
 }
 
+pub(crate) use written_as_text;
+
 written_as_text!(TimeArg, AwayArg, FactorArg);
 
 /// Formats a moment of a replay as a line.
@@ -471,7 +492,7 @@ pub fn of_replay(report: &Report) -> String {
     format!(
         "{policy}, by {accounting}, seed {seed}: {begin:.2} h to {end:.2} h of {trace}, \
          the first {warm:.2} h left out of the metrics\n\
-         {waits}\n{ends}\n\
+         {setting}\n{waits}\n{ends}\n{metrics}\n\
          allocation (limits of running tasks over capacity): CPU {cpu}, memory {memory}; the policy placed {placed} of \
          the running CPU\n{shortages}\
          {begun} submissions: {ended} ended, {running} run, {waiting} wait, {held} are held back or wait \
@@ -479,6 +500,8 @@ pub fn of_replay(report: &Report) -> String {
         autoscaled = report
             .autoscaling
             .map_or(String::new(), |both| format!("\n{}", of_autoscaled("metric", &both))),
+        setting = crate::metrics::setting(report),
+        metrics = crate::metrics::tables(report),
         policy = report.policy,
         accounting = match report.accounting {
             "usage" => "reservations that follow usage",

@@ -27,6 +27,16 @@ pub struct Interval {
 }
 
 impl Interval {
+    /// Returns the bootstrap confidence interval around an estimate: Student's quantile times the
+    /// standard deviation of the resamples' estimates. That deviation is the standard error itself, so
+    /// more resamples pin the width down but do not shrink it. `None` below two resamples.
+    #[must_use]
+    pub fn of_bootstrap(estimate: f64, resampled: &[f64]) -> Option<Self> {
+        let of_mean = (resampled.len() >= 2).then(|| difference_of(resampled))?.interval?;
+        let half_width = (of_mean.high - of_mean.low) / 2.0 * (resampled.len() as f64).sqrt();
+        Some(Self { low: estimate - half_width, high: estimate + half_width })
+    }
+
     /// Returns whether the interval contains zero, ends included.
     #[must_use]
     pub fn spans_zero(self) -> bool {

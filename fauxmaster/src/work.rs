@@ -1,14 +1,18 @@
 //! The work of a replay: a recorded history, or a synthetic one that is drawn from a recording.
 
+mod load;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use replay::offered_load::OfferedLoad;
 use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
 use replay::{
-    Options, Paused, Report, Stretches, Unbalanced, Watch, Whole, replay_autoscaled,
-    replay_in_stretches,
+    Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole,
+    replay_autoscaled_scenario, replay_scenario,
 };
 use traces::ReadOptions;
 use traces::history::{History, HistoryOptions};
@@ -25,13 +29,34 @@ pub struct Work {
     /// The steady cell that `recording` is, with the recording that it was drawn from.
     steady: Option<(Steady, Arc<History>)>,
     until_us: u64,
+    /// How replays of it begin and end, and who decides in them.
+    pub scenario: Scenario,
+    /// The offered load, by whether reservations follow usage.
+    loads: BTreeMap<bool, OfferedLoad>,
+    wanted_load: Option<f64>,
+    /// The end of the trace itself, if replays have another.
+    own_end_us: Option<u64>,
+    /// What every report has to say about the workload.
+    pub(crate) warnings: Vec<String>,
+    pub(crate) has_band_ratios: bool,
 }
 
 impl Work {
     /// Takes a recording as it is, or as what a synthetic trace is drawn from.
     #[must_use]
     pub fn new(recording: History, synthetic: Option<Spec>) -> Self {
-        Self { recording, synthetic, steady: None, until_us: u64::MAX }
+        Self {
+            recording,
+            synthetic,
+            steady: None,
+            until_us: u64::MAX,
+            scenario: Scenario::default(),
+            loads: BTreeMap::new(),
+            wanted_load: None,
+            own_end_us: None,
+            warnings: Vec::new(),
+            has_band_ratios: false,
+        }
     }
 
     /// Reads the work that a trace's name stands for.
@@ -79,6 +104,24 @@ impl Work {
         (begin_us, end_us.min(self.until_us))
     }
 
+    /// Lets replays end at a time, which may be after the last row.
+    pub(crate) fn run_until(&mut self, until_us: u64) {
+        if self.synthetic.is_none() && !self.scenario.is_recorded {
+            self.own_end_us = Some(std::mem::replace(&mut self.recording.end_us, until_us));
+        } else if self.window_us().1 < until_us {
+            self.warnings.push(
+                "a synthetic trace or a recorded schedule cannot run on to --until".to_owned(),
+            );
+        }
+    }
+
+    /// Whether [`Work::draw_jobs`] gives independent replications of a model, and not bootstrap
+    /// resamples of one trace.
+    #[must_use]
+    pub fn is_generated(&self) -> bool {
+        self.steady.is_some() || self.synthetic.is_some()
+    }
+
     /// Draws other jobs of the same kind, as many as arrived.
     pub fn draw_jobs(&mut self, seed: u64) {
         if let Some((steady, from)) = &mut self.steady {
@@ -112,13 +155,39 @@ impl Work {
         pauses: bool,
         paused: Option<Paused>,
     ) -> Result<Report, Unbalanced> {
-        if options.autoscaling.is_some() {
+        let mut report = if options.autoscaling.is_some() {
             let (mut first, mut second) =
                 (self.stretches(false, None), self.stretches(false, None));
-            return replay_autoscaled([first.as_mut(), second.as_mut()], options, watch);
+            replay_autoscaled_scenario(
+                [first.as_mut(), second.as_mut()],
+                options,
+                self.scenario,
+                watch,
+            )?
+        } else {
+            let mut stretches = self.stretches(pauses, paused.as_ref());
+            replay_scenario(stretches.as_mut(), options, self.scenario, watch, paused)?
+        };
+        report.offered_load = match self.loads.get(&load::follows_usage(options)) {
+            None if !watch.is_over() => Some(self.offered_load(options)?),
+            known => known.copied(),
+        };
+        if let Some((load, wanted)) = report.offered_load.zip(self.wanted_load)
+            && (load.value / wanted - 1.0).abs() > 0.01
+        {
+            report
+                .warnings
+                .push(format!("the offered load is {:.3} instead of {wanted}", load.value));
         }
-        let mut stretches = self.stretches(pauses, paused.as_ref());
-        replay_in_stretches(stretches.as_mut(), options, watch, paused)
+        let tail_s = report.end_s - self.own_end_us.unwrap_or(self.window_us().1) as f64 / 1e6;
+        if tail_s > (report.end_s - report.begin_s) / 4.0 {
+            report.warnings.push(format!("averages over time include {:.2} h after the end of the trace, in which nothing arrives", tail_s / 3600.0));
+        }
+        report.warnings.extend(self.warnings.iter().cloned());
+        if self.has_band_ratios {
+            report.accounting = "reclaimed-by-band";
+        }
+        Ok(report)
     }
 
     /// Returns the work in stretches, from the beginning or from a pause.

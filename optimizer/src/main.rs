@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use experiments::program::ReportArgs;
-use experiments::replay::ReplayFlags;
+use experiments::replay::ReplaySettings;
 use fauxmaster::args::{CompactShape, PackShape, PolicyArgs, TraceArgs, up_to};
 use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::{CompactOptions, PackOptions, QueueChoice, arrivals};
@@ -98,7 +98,7 @@ struct ReplayArgs {
     #[arg(long, value_name = "NAME", conflicts_with = "policies")]
     policy: Option<String>,
     #[command(flatten)]
-    flags: ReplayFlags,
+    flags: ReplaySettings,
     #[command(flatten)]
     report: ReportArgs,
 }
@@ -363,9 +363,11 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Serve(args) => serve(&args).map(|()| ExitCode::SUCCESS),
         Command::Replay(ReplayArgs { policy, mut flags, report }) => {
             if let Some(name) = policy {
-                flags.policies = vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];
+                flags.flags.policies =
+                    vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];
             }
-            experiments::program::replay(flags, &report).map(|()| ExitCode::SUCCESS)
+            experiments::program::replay_with(flags.resolved()?, &report)
+                .map(|()| ExitCode::SUCCESS)
         }
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! - `cell`: a cell that was read.
 //! - `pack`, `compact`, `replay` and `compare`: what the functions of the package do.
+//! - `records`: the jobs, tasks and events of a replay.
 //! - `policy`: policies as Python names them.
 //! - `judge` and `memo`: calls a function, checks its answers and remembers them.
 //! - `machines`, `task` and `now`: what a function sees.
@@ -24,6 +25,7 @@ mod now;
 mod options;
 mod pack;
 mod policy;
+mod records;
 mod replay;
 mod task;
 

@@ -67,11 +67,11 @@ impl Clock {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "exact below 2^53 microseconds")]
-fn seconds(time_us: u64) -> f64 {
+pub(crate) fn seconds(time_us: u64) -> f64 {
     time_us as f64 / 1e6
 }
 
-fn name(kind: TaskEventKind) -> &'static str {
+pub(crate) fn name(kind: TaskEventKind) -> &'static str {
     match kind {
         TaskEventKind::Submit => "submit",
         TaskEventKind::Schedule => "schedule",

@@ -1,13 +1,16 @@
 //! `fauxmaster.replay`: replays the work of a trace.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::Args;
-use fauxmaster::QueueChoice;
 use fauxmaster::args::PolicyArgs;
+use fauxmaster::metrics::CsvRow;
 use fauxmaster::replay::{ReplayArgs, of_replay};
+use fauxmaster::scenario::ScenarioArgs;
 use fauxmaster::work::Work;
 use pyo3::prelude::*;
+use replay::records::{JobRecord, TaskRecord};
 use replay::{Options, Report, Watch};
 use traces::ReadOptions;
 use traces::events::Happened;
@@ -16,9 +19,10 @@ use traces::history::History;
 use crate::apart::apart;
 use crate::judge::{Function, Refused};
 use crate::meter::Meter;
-use crate::now::Clock;
+use crate::now::{self, Clock};
 use crate::options::{read, wrong};
 use crate::policy::Wish;
+use crate::records::{EventRow, Records, Rows};
 
 /// A finished replay, as a dictionary.
 #[derive(IntoPyObject)]
@@ -27,6 +31,8 @@ pub(crate) struct Replayed {
     summary: String,
     refused_count: usize,
     refused: Vec<String>,
+    /// Compressed CSV by the name of the table.
+    tables: BTreeMap<&'static str, Vec<u8>>,
 }
 
 /// The work of a trace, read once for many replays.
@@ -48,13 +54,15 @@ pub(crate) fn record(
     given: &[String],
     show: Option<Py<PyAny>>,
 ) -> PyResult<Recording> {
-    let shape = read::<ReplayShape>(given)?;
+    let shape = ReplayShape::of(given)?;
     let meter = Arc::new(Meter::new(show));
     Ok(Recording(Arc::new(apart(py, &meter, move || shape.work())??)))
 }
 
 #[derive(Args, Clone)]
 struct ReplayShape {
+    #[command(flatten)]
+    scenario: ScenarioArgs,
     #[command(flatten)]
     policy: PolicyArgs,
     #[command(flatten)]
@@ -63,11 +71,25 @@ struct ReplayShape {
     trace: String,
     #[arg(long)]
     lenient: bool,
+    #[arg(long)]
+    records: bool,
 }
 
 impl ReplayShape {
+    fn of(given: &[String]) -> PyResult<Self> {
+        let mut shape: Self = read(given)?;
+        let Self { scenario, trace, policy, replay, .. } = &mut shape;
+        let names = std::slice::from_ref(&policy.policy);
+        scenario
+            .resolve(trace, names, replay, (&mut policy.accounting, policy.usage_ratio.0))
+            .map_err(wrong)?;
+        Ok(shape)
+    }
+
     fn work(&self) -> PyResult<Work> {
-        self.replay.read(&self.trace, ReadOptions { lenient: self.lenient }).map_err(wrong)
+        self.replay
+            .read_unchecked(&self.trace, ReadOptions { lenient: self.lenient })
+            .map_err(wrong)
     }
 }
 
@@ -78,12 +100,38 @@ struct Onlooker<'a> {
     judge: Option<&'a Function>,
     clock: Option<&'a Clock>,
     began_us: u64,
+    records: Option<Records>,
 }
 
 impl Watch for Onlooker<'_> {
     fn happened(&mut self, event: Happened, history: &History) {
         if let Some(clock) = self.clock {
             clock.note(event, history);
+        }
+        if let Some(records) = &mut self.records {
+            records.events.add(EventRow {
+                time: now::seconds(event.time_us.max(self.began_us)),
+                kind: now::name(event.kind),
+                job_id: replay::what_if::job_id(history, event.task),
+                task_index: history.lives[event.task as usize].key.index,
+                machine: event.machine.map(|id| history.cell.machine(id).name.as_str()),
+            });
+        }
+    }
+
+    fn wants_records(&self) -> bool {
+        self.records.is_some()
+    }
+
+    fn task_ended(&mut self, record: TaskRecord) {
+        if let Some(records) = &mut self.records {
+            records.tasks.add(record);
+        }
+    }
+
+    fn job_ended(&mut self, record: JobRecord) {
+        if let Some(records) = &mut self.records {
+            records.jobs.add(record);
         }
     }
 
@@ -109,21 +157,22 @@ fn minutes(us: u64) -> u64 {
 pub(crate) fn replay(
     py: Python<'_>,
     wish: &Wish,
-    mut given: Vec<String>,
+    given: Vec<String>,
     show: Option<Py<PyAny>>,
     recording: Option<&Recording>,
 ) -> PyResult<Replayed> {
     let recorded = recording.map(|Recording(work)| Arc::clone(work));
-    given.extend(wish.option()?);
-    let shape = read::<ReplayShape>(&given)?;
+    // A built-in policy is among the options: replays know more names than packings do.
+
+    let shape = ReplayShape::of(&given)?;
     let meter = Arc::new(Meter::new(show));
     let clock = Arc::new(Clock::default());
     let Some(judge) = wish.judge(py, Some(&clock), &meter)? else {
-        let policy = shape.policy.policy().map_err(wrong)?;
-        let options = shape.replay.options(policy, shape.policy.accounting()).map_err(wrong)?;
+        let options =
+            shape.scenario.options_of(&shape.trace, &shape.replay, &shape.policy).map_err(wrong)?;
         let of_worker = Arc::clone(&meter);
         return apart(py, &meter, move || {
-            let work = load(&shape, recorded)?;
+            let (work, options) = load(&shape, recorded, options)?;
             replayed(&shape, &work, options, &of_worker, None)
         })?;
     };
@@ -134,7 +183,7 @@ pub(crate) fn replay(
     let policy = wish.policy(&judge);
     let options = shape.replay.options(policy, shape.policy.accounting()).map_err(wrong)?;
     let of_worker = shape.clone();
-    let work = apart(py, &meter, move || load(&of_worker, recorded))??;
+    let (work, options) = apart(py, &meter, move || load(&of_worker, recorded, options))??;
     let asked = Some((&*judge, wish.takes_now().then_some(&*clock)));
     let replay = py.detach(|| judge.run(|| replayed(&shape, &work, options, &meter, asked)))??;
     let Refused { count, names } = judge.refused();
@@ -142,7 +191,11 @@ pub(crate) fn replay(
 }
 
 /// Reads the work, or draws other jobs of the same kind from what was read before.
-fn load(shape: &ReplayShape, recorded: Option<Arc<Work>>) -> PyResult<Work> {
+fn load(
+    shape: &ReplayShape,
+    recorded: Option<Arc<Work>>,
+    options: Options,
+) -> PyResult<(Work, Options)> {
     let seed = shape.policy.seed;
     let mut work = match recorded {
         None => shape.work()?,
@@ -152,8 +205,8 @@ fn load(shape: &ReplayShape, recorded: Option<Arc<Work>>) -> PyResult<Work> {
             work
         }
     };
-    shape.replay.change(&mut work, seed);
-    Ok(work)
+    let options = shape.scenario.prepare_one(&mut work, &shape.replay, &shape.policy, options);
+    Ok((work, options.map_err(wrong)?))
 }
 
 /// Replays the work. `asked` is the function that places tasks, if one does, with the clock that it reads.
@@ -164,20 +217,27 @@ fn replayed(
     meter: &Meter,
     asked: Option<(&Function, Option<&Clock>)>,
 ) -> PyResult<Replayed> {
-    let PolicyArgs { seed, .. } = shape.policy;
-    let queue = match shape.policy.queue() {
-        QueueChoice::Policy => options.queue,
-        QueueChoice::Order(order) => order,
-    };
-    let options = Options { queue, seed, speed: shape.policy.speed(), ..options };
     let (began_us, end_us) = work.window_us();
     meter.expect(minutes(end_us - began_us));
     let (judge, clock) = asked.unzip();
-    let mut onlooker = Onlooker { meter, judge, clock: clock.flatten(), began_us };
+    let mut onlooker = Onlooker {
+        meter,
+        judge,
+        clock: clock.flatten(),
+        began_us,
+        records: shape.records.then(Records::default),
+    };
     let report: Report = work.replay(&options, &mut onlooker, false, None).map_err(wrong)?;
+    let mut metrics = Rows::default();
+    report.metrics.rows().into_iter().for_each(|row| metrics.add(CsvRow::from(row)));
+    let records =
+        onlooker.records.map(|it| [("jobs", it.jobs), ("tasks", it.tasks), ("events", it.events)]);
+    let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
+    let warnings: String = report.warnings.iter().map(|it| format!("\nwarning: {it}")).collect();
     Ok(Replayed {
+        tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
         report: serde_json::to_string(&report).map_err(wrong)?,
-        summary: of_replay(&report),
+        summary: of_replay(&report) + &warnings,
         refused_count: 0,
         refused: Vec::new(),
     })

@@ -56,3 +56,24 @@ def test_wrong_options_are_named() -> None:
         fm.replay(after_eviction="forget")
     with pytest.raises(ValueError, match="warm_up 1h leaves out"):
         fm.replay(until="30m")
+
+
+def test_tables_have_the_same_schemas_whether_or_not_anything_ended(tmp_path):
+    log = tmp_path / "log.swf"
+    jobs = [f"{number} {number} -1 100 1 -1 -1 1 -1 -1 1 7 -1 -1 -1 -1 -1 -1\n" for number in (1, 2, 3)]
+    log.write_text("; MaxProcs: 1\n" + "".join(jobs))
+    cut = fm.replay(f"swf:{log}", warm_up="0s", until="50s")
+    whole = fm.replay(f"swf:{log}", lambda task, machines: machines.free_cpu, warm_up="0s", drain=True)
+    for name in ["bands", "samples", "metrics", "jobs", "tasks", "events"]:
+        assert getattr(cut, name).schema == getattr(whole, name).schema, name
+    assert (cut.jobs.schema, cut.tasks.schema) == (fm._tables.JOBS, fm._tables.TASKS)
+    assert whole.jobs["finish_time"].to_pylist() == [101, 201, 301]
+    assert cut.tasks["finish_time"].to_pylist() == [None] * 3
+    assert whole.events["kind"].to_pylist().count("finish") == 3
+    assert whole.report["accounting"] == "limits"
+
+
+def test_the_recorded_schedule_is_a_policy_with_records():
+    recorded = fm.replay("part:50:google-2011-4h", "recorded", until="30m")
+    assert recorded.report["policy"] == "recorded"
+    assert max(filter(None, recorded.jobs["waiting_time"].to_pylist())) > 1

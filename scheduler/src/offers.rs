@@ -44,13 +44,21 @@ pub(crate) struct Offers {
     /// that there is none.
     table: ScoreTable,
     is_exact: Vec<bool>,
+    /// Number of bounds that may still be made exact, if they were set without a look at the machines.
+    pub tries_left: Option<usize>,
 }
 
 impl Offers {
     pub(crate) fn none(machine_count: usize) -> Self {
         let mut table = ScoreTable::default();
         table.fill(std::iter::repeat_n(!NO_OFFER, machine_count));
-        Self { seen: None, table, is_exact: vec![true; machine_count] }
+        Self { seen: None, table, is_exact: vec![true; machine_count], tries_left: None }
+    }
+
+    /// Sets lower bounds for the ranks of all machines.
+    pub(crate) fn bound_all(&mut self, ranks: impl ExactSizeIterator<Item = Rank>) {
+        self.table.fill(ranks.map(|rank| !rank));
+        self.is_exact.fill(false);
     }
 
     /// Sets a lower bound for the rank of a machine.
@@ -60,12 +68,15 @@ impl Offers {
     }
 
     /// Returns the row with the best rank, and of equally good ones the lowest. `rank` computes the
-    /// exact rank of a row.
+    /// exact rank of a row. Also `None` if no tries are left.
     pub(crate) fn best(&mut self, mut rank: impl FnMut(usize) -> Rank) -> Option<usize> {
         loop {
             let row = self.table.best()?.row;
             if self.is_exact[row] {
                 return Some(row);
+            }
+            if let Some(left) = &mut self.tries_left {
+                *left = left.checked_sub(1)?;
             }
             self.is_exact[row] = true;
             self.table.set(row, !rank(row));

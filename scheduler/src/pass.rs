@@ -21,6 +21,7 @@
 //! Source: Borg (EuroSys '15) §3.2 (queue, feasibility, scoring, preemption) and §3.4 (score
 //! caching, equivalence classes, relaxed randomization).
 
+mod backlog;
 mod gangs;
 mod judged;
 mod options;
@@ -32,6 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{JobId, Priority, TaskId};
 
+use self::backlog::{Backlog, Freed};
 use self::gangs::Gangs;
 pub(crate) use self::rows::{ClassNeeds, Row};
 use self::score_blocks::Blocks;
@@ -154,10 +156,16 @@ pub(crate) struct Pass<'a, 'c, S: RowScore> {
     pub(crate) desk: Desk,
     /// Whether such a judge ended the pass.
     pub(crate) is_stopped: bool,
+    backlog: Backlog,
+    pub(crate) freed: Freed,
+    /// Whether a class that fits nowhere can come to fit only on the rows of `freed`.
+    pub(crate) has_local_rules: bool,
+    /// The only rows on which the present task may find a place, if the backlog knows them.
+    pub(crate) candidates: Option<Vec<usize>>,
 }
 
 /// The decisions for a queue of tasks, as in [`Plan`].
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Decisions {
     pub assignments: Vec<Assignment>,
     /// Tasks that lost their places, each with the index of the assignment that it made room for:
@@ -195,6 +203,10 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             has_gangs: false,
             desk: Desk::default(),
             is_stopped: false,
+            backlog: Backlog::default(),
+            freed: Freed::default(),
+            has_local_rules: false,
+            candidates: None,
             inverse_weights: 1.0 / weights.sum(),
             score,
             snapshot,
@@ -226,8 +238,8 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             let class = self.class_of(task);
             self.waiting[class] += 1;
         }
-        let mut assignments = Vec::with_capacity(tasks.len());
-        let mut evictions = Vec::new();
+        let mut decisions =
+            Decisions { assignments: Vec::with_capacity(tasks.len()), ..Decisions::default() };
         let mut pending = Vec::new();
         let mut is_complete = true;
         let mut gangs = self.has_gangs.then(|| Gangs::new(tasks));
@@ -248,7 +260,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             let Some((row, victims)) = self.find_place(class, task) else {
                 pending.push(task);
                 if let Some(gangs) = &mut gangs {
-                    let placed = self.take_back(task.job, &mut assignments);
+                    let placed = self.take_back(task.job, &mut decisions.assignments);
                     let is_alike = placed.iter().all(|&task| self.class_of(task) == class);
                     gangs.fails(task.job, class, is_alike.then_some(placed.len()));
                     pending.extend(placed);
@@ -259,21 +271,28 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
                 }
                 continue;
             };
-            for &victim in &victims {
-                for evicted in self.remove(victim) {
-                    self.ledger_mut().evicted(evicted);
-                    let class = self.class_of(evicted);
-                    self.waiting[class] += 1;
-                    queue.push(cell, evicted);
-                    evictions.push((assignments.len(), evicted));
-                }
+            let known = decisions.evicted.len();
+            self.assign(task, row, victims, &mut decisions);
+            for &(_, evicted) in &decisions.evicted[known..] {
+                let class = self.class_of(evicted);
+                self.waiting[class] += 1;
+                queue.push(cell, evicted);
             }
-            self.place(task, row);
-            let placement = self.snapshot.placement(task);
-            let gpu_devices = placement.map_or(0, |placement| placement.gpu_devices);
-            assignments.push(Assignment { task, row, gpu_devices, victims });
         }
-        Decisions { assignments, evicted: evictions, pending, is_complete }
+        Decisions { pending, is_complete, ..decisions }
+    }
+
+    /// Evicts the victims and places the task.
+    fn assign(&mut self, task: TaskId, row: usize, victims: Vec<TaskId>, to: &mut Decisions) {
+        for &victim in &victims {
+            for evicted in self.remove(victim) {
+                self.ledger_mut().evicted(evicted);
+                to.evicted.push((to.assignments.len(), evicted));
+            }
+        }
+        self.place(task, row);
+        let gpu_devices = self.snapshot.placement(task).map_or(0, |at| at.gpu_devices);
+        to.assignments.push(Assignment { task, row, gpu_devices, victims });
     }
 
     /// Takes the tasks of a gang off their hosts again, because one of them found none, and returns
@@ -357,6 +376,13 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         self.follow_job(class, task);
         if let Some(rows) = self.few_rows(class, task) {
             return self.best_of_few(class, &rows);
+        }
+        if let Some(rows) = &self.candidates {
+            let best = self.best_of_few(class, rows);
+            // A policy that samples need not take the best.
+            if best.is_none() || self.options.policy.examine == Examine::All {
+                return best;
+            }
         }
         if S::IS_JUDGED
             && let Some(judge) = self.score.judge()
@@ -630,7 +656,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         let machine_row = self.snapshot.hosts[row].machine_row;
         let removed = self.snapshot.remove(task);
         self.news_count += 1;
-        self.shuffle.something_left();
+        self.freed.push(machine_row);
         let cell = self.snapshot.cell;
         for &gone in &removed {
             if let Some(ledger) = &mut self.evictions {

@@ -87,7 +87,11 @@ pub(crate) fn builtin() -> Vec<Policy> {
     let kube = |name, about, profile| Policy { about, ..Policy::kubernetes(name, profile) };
     let default = Profile::v1_36;
     let mut all = vec![
-        borg("borg-hybrid", "Borg's hybrid, which reduces stranded resources", Base::Hybrid),
+        borg(
+            "borg-hybrid",
+            "our reconstruction of Borg's hybrid score, which reduces stranded resources",
+            Base::Hybrid,
+        ),
         borg("best-fit", "best fit: fill machines up", Base::BestFit),
         borg("e-pvm", "E-PVM: spread the load (worst fit)", Base::EPvm),
         kube("kube-default", "kube-scheduler v1.36, its default profile, sampled nodes", default()),

@@ -45,6 +45,10 @@ pub(crate) struct Ledger {
 /// one without victims.
 const TRIES_MAX: u32 = 1 << 10;
 
+/// Share of the machines that are tried by their tie-breaks alone, before each gets a bound of its own.
+/// Our choice.
+const TRIES_ONE_IN: usize = 16;
+
 impl Ledger {
     pub(crate) fn of(snapshot: &Snapshot<'_>) -> Self {
         let mut ledger = Self::default();
@@ -132,7 +136,7 @@ pub(crate) fn choose<S: RowScore>(
     // Taken out of the ledger so that they can change while the pass is borrowed.
     let mut evictables = std::mem::take(&mut pass.ledger_mut().evictables);
     let mut victims = Vec::new();
-    let row = match pass.few_rows(class, task) {
+    let row = match pass.few_rows(class, task).or_else(|| pass.candidates.take()) {
         Some(rows) => {
             let ranked = rows
                 .iter()
@@ -141,8 +145,19 @@ pub(crate) fn choose<S: RowScore>(
         }
         None => {
             let mut offers = renewed_offers(pass, &mut evictables, class, priority);
-            let rank = |row| rank(pass, &mut evictables, class, priority, row, &mut victims);
-            let best = offers.best(rank);
+            let best = loop {
+                let best =
+                    offers.best(|row| match bound(pass, &mut evictables, class, priority, row) {
+                        NO_OFFER => NO_OFFER,
+                        _ => rank(pass, &mut evictables, class, priority, row, &mut victims),
+                    });
+                if best.is_some() || offers.tries_left.take().is_none() {
+                    break best;
+                }
+                let rows = 0..pass.snapshot.machine_count();
+                offers
+                    .bound_all(rows.map(|row| bound(pass, &mut evictables, class, priority, row)));
+            };
             pass.ledger_mut().offers.put_back(class, priority, offers);
             best
         }
@@ -170,13 +185,21 @@ fn renewed_offers<S: RowScore>(
     let kept = pass.ledger_mut().offers.take(class, priority);
     let mut offers = kept.unwrap_or_else(|| Offers::none(machine_count));
     let disruptions = &pass.ledger().disruptions;
-    let changed = match offers.seen {
+    let is_recent = |seen: &Seen| pass.now(class).all - seen.changes.all < machine_count / 4;
+    let changed = match offers.seen.filter(is_recent) {
         Some(seen) => {
             let mut changed = pass.changed_since(class, seen.changes);
             changed.extend(disruptions.since(seen.disruptions));
             changed
         }
-        None => (0..machine_count).collect(),
+        None => {
+            // Mostly some machine with a good tie-break needs only one victim of the lowest priority.
+            let lowest = pass.ledger().victims.keys().next().copied().unwrap_or(priority);
+            offers
+                .bound_all((0..machine_count).map(|row| rank_of(lowest, 1, pass.tie(class, row))));
+            offers.tries_left = Some(machine_count / TRIES_ONE_IN);
+            Vec::new()
+        }
     };
     for row in changed.into_iter().filter(|&row| row < machine_count) {
         offers.bound(row, bound(pass, evictables, class, priority, row));

@@ -67,6 +67,8 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
                     waiting: BTreeMap::new(),
                     turn_of: BTreeMap::new(),
                     turn_count: 0,
+                    restores_shuffle: false,
+                    has_backlog: None,
                 }))
             }
         })
@@ -83,9 +85,21 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// parallel processes need that. Such jobs evict nobody.
     pub fn place_gangs(&mut self) {
         match &mut self.0 {
-            Kind::Borg(standing) => standing.pass.place_gangs(),
+            Kind::Borg(standing) => {
+                standing.pass.place_gangs();
+                standing.has_backlog = standing.has_backlog.map(|_| false);
+            }
             Kind::Kube(standing) => standing.place_gangs(),
             Kind::Unlimited(_) => {}
+        }
+    }
+
+    /// Makes the random order in which a policy visits machines independent of earlier attempts, so
+    /// that hopeless ones can be skipped. With a long queue that is many times as fast, but the same
+    /// seed gives other, equally random choices. Has to be called before the first pass.
+    pub fn shuffle_independently(&mut self) {
+        if let Kind::Borg(standing) = &mut self.0 {
+            standing.restores_shuffle = true;
         }
     }
 
@@ -215,6 +229,9 @@ struct Standing<'a, 'c> {
     /// Keys of `waiting`.
     turn_of: BTreeMap<TaskId, u64>,
     turn_count: u64,
+    restores_shuffle: bool,
+    /// Whether the pass keeps the queue too; `None` before the first pass.
+    has_backlog: Option<bool>,
 }
 
 impl Standing<'_, '_> {
@@ -222,19 +239,33 @@ impl Standing<'_, '_> {
         self.turn_count += 1;
         self.waiting.insert(self.turn_count, task);
         self.turn_of.insert(task, self.turn_count);
+        if self.has_backlog == Some(true) {
+            self.pass.set_waiting(self.turn_count, task, true);
+        }
     }
 
     fn withdraw(&mut self, task: TaskId) {
         let turn = self.turn_of.remove(&task).expect("the task is in the queue");
         self.waiting.remove(&turn);
+        if self.has_backlog == Some(true) {
+            self.pass.set_waiting(turn, task, false);
+        }
     }
 
     fn pass(&mut self) -> Vec<Step> {
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        let queue: Vec<TaskId> = self.waiting.values().copied().collect();
-        let Decisions { assignments, evicted, .. } = self.pass.decide_again(&queue);
+        let has_backlog = *self.has_backlog.get_or_insert_with(|| {
+            let has_backlog = self.pass.stand(self.restores_shuffle);
+            for (&turn, &task) in self.waiting.iter().filter(|_| has_backlog) {
+                self.pass.set_waiting(turn, task, true);
+            }
+            has_backlog
+        });
+        let queue: Option<Vec<TaskId>> =
+            (!has_backlog).then(|| self.waiting.values().copied().collect());
+        let Decisions { assignments, evicted, .. } = self.pass.decide_again(queue.as_deref());
         let mut steps = Vec::with_capacity(assignments.len() + evicted.len());
         let mut evicted = evicted.into_iter().peekable();
         for (index, assignment) in assignments.into_iter().enumerate() {

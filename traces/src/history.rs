@@ -68,6 +68,11 @@ pub struct History {
     pub usage: Option<Arc<Usage>>,
     /// Whether all tasks of a job get places at once or not at all.
     pub gangs: bool,
+    /// Placements and evictions by the recorded scheduler, by time, if the trace has them. No policy
+    /// sees them.
+    pub decisions: Arc<[Decision]>,
+    /// Run times that users asked for, by the trace's job ids.
+    pub requested_us: Arc<BTreeMap<u64, u64>>,
     /// Report on what is odd about the trace.
     pub doctor: Doctor,
     /// SHA-256 in hexadecimal over the names and bytes of the input files.
@@ -97,6 +102,22 @@ pub struct Life {
 }
 
 impl Life {
+    /// Returns the time from arrival to end if the task never waits; `None` if it is endless, and
+    /// so runs until something else ends it.
+    #[must_use]
+    pub fn duration_us(&self, acts: &[Act]) -> Option<u64> {
+        let own = &acts[self.acts.start as usize..self.acts.end as usize];
+        let durations = own.iter().map(|act| act.work_us + act.back_after_us.unwrap_or(0));
+        own.last()?.back_after_us.is_none().then(|| durations.sum())
+    }
+
+    /// Whether the task ends by finishing, unless something else ends it before.
+    #[must_use]
+    pub fn finishes(&self, acts: &[Act]) -> bool {
+        let last = self.acts.clone().next_back().map(|act| acts[act as usize]);
+        last.is_some_and(|act| act.end == ActEnd::Finish && act.back_after_us.is_none())
+    }
+
     /// Returns an act by its position in the life, as an index of [`History::acts`]; `None` if the
     /// task has no more.
     #[must_use]
@@ -108,6 +129,28 @@ impl Life {
             Some(after) => Some(end - self.repeated_count + after % self.repeated_count),
         }
     }
+}
+
+/// A decision of the recorded scheduler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Decision {
+    /// The time.
+    pub time_us: u64,
+    /// The task.
+    pub task: TaskNumber,
+    /// What was decided.
+    pub kind: DecisionKind,
+}
+
+/// A kind of recorded decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DecisionKind {
+    /// The task starts on this machine; `None` if that is not in the cell.
+    Place(Option<MachineId>),
+    /// The task is evicted from a machine that stays. The trace does not say why.
+    Preempt,
+    /// The task is evicted after its machine has left the cell.
+    MachineLeft,
 }
 
 /// The arrival of a task.

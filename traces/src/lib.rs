@@ -310,6 +310,15 @@ pub fn has_rows(source: &str) -> bool {
     matches!(Source::new(source).format, "google-2011" | "google-2011-4h")
 }
 
+/// Returns whether a source is made of Google's tables of 2011, or of a part of them.
+#[must_use]
+pub fn is_google_2011(source: &str) -> bool {
+    match part::Wish::read(source) {
+        Some(part) => part.is_ok_and(|part| is_google_2011(part.of)),
+        None => has_rows(source),
+    }
+}
+
 /// Returns the tables of a trace that says where its tasks ran.
 fn events_of(source: &str, examiner: &mut Examiner) -> Result<Tables, TraceError> {
     let named = Source::new(source);

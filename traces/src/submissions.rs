@@ -225,6 +225,8 @@ impl Submissions {
             families: Vec::new(),
             absent: self.absent,
             gangs: false,
+            decisions: Default::default(),
+            requested_us: Default::default(),
             kinship: Kinship::default(),
             usage: None,
             doctor: crate::Doctor::default(),

@@ -42,6 +42,13 @@ pub fn is_due(estimate: u64, reservation: u64, limit: u64) -> bool {
         || distance > 0 && distance >= u128::from(limit) * u128::from(STEP_PERMILLE)
 }
 
+/// Chooses the task to evict from a host whose reservations no longer fit: the least important one
+/// below production, and of these the youngest. `tasks` are in the order of their placement.
+pub fn victim<T>(tasks: impl DoubleEndedIterator<Item = (T, crate::Priority)>) -> Option<T> {
+    let evictable = tasks.rev().filter(|(_, priority)| !priority.band().is_prod());
+    evictable.min_by_key(|&(_, priority)| priority).map(|(task, _)| task)
+}
+
 /// Moves an estimate: up to `wanted` at once, or down by the share `elapsed_ms / DECAY_MS` of the
 /// distance.
 fn towards(current: u64, wanted: u64, elapsed_ms: u64) -> u64 {

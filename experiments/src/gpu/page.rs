@@ -10,8 +10,8 @@ use super::{GpuFlags, SEEDS_OF_THE_PAPER};
 use crate::manifest::Manifest;
 use crate::page::{STYLE, class, colour_variables, quoted, render};
 use crate::plot::Figure;
+use crate::plot::Palette;
 use crate::plot::arrivals::Measure;
-use crate::svg::Colour;
 use crate::trace_facts::short_source;
 
 const TEMPLATE: &str = include_str!("../../templates/gpu.html");
@@ -56,10 +56,11 @@ pub fn page(
     let known = policies();
     let until = results.method.until_percent as usize;
     let most = results.rows.iter().map(|row| row.at(100).allocated.mean).fold(0.0, f64::max);
-    let rows = results.rows.iter().enumerate().map(|(index, row)| RowView {
+    let palette = Palette::by_name(results.rows.iter().map(|row| row.policy.as_str()));
+    let rows = results.rows.iter().map(|row| RowView {
         policy: &row.policy,
         about: known.iter().find(|p| p.name() == row.policy).map_or("", |p| p.about()),
-        colour: class(Colour::Policy(index)),
+        colour: class(palette.colour(&row.policy)),
         is_best: row.at(100).allocated.mean >= most,
         full: row.at(100),
         end: row.at(until),

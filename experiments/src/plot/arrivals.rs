@@ -3,7 +3,7 @@
 
 use super::axis::Axis;
 use super::sweep::{HEIGHT, TOP, spread};
-use super::{Figure, WIDTH};
+use super::{Figure, Palette, WIDTH};
 use crate::gpu::results::{GpuResults, Over, Point, Row};
 use crate::number;
 use crate::svg::{Anchor, Colour, Dash, Svg, TextStyle, text_width};
@@ -94,12 +94,18 @@ impl Measure {
 /// Draws all figures of the results. Policies have colours in the order of the rows.
 #[must_use]
 pub fn figures(results: &GpuResults) -> Vec<Figure> {
-    let figure =
-        |measure: Measure| Figure { name: measure.file_name(), svg: draw(results, measure) };
+    figures_in(results, &Palette::by_name(results.rows.iter().map(|row| row.policy.as_str())))
+}
+
+pub(crate) fn figures_in(results: &GpuResults, palette: &Palette) -> Vec<Figure> {
+    let figure = |measure: Measure| Figure {
+        name: measure.file_name(),
+        svg: draw(results, measure, palette),
+    };
     Measure::ALL.into_iter().map(figure).collect()
 }
 
-fn draw(results: &GpuResults, measure: Measure) -> String {
+fn draw(results: &GpuResults, measure: Measure, palette: &Palette) -> String {
     let until = results.method.until_percent as usize;
     let from = measure.first_percent(until);
     let names = results.rows.iter().map(|row| text_width(&row.policy, 13.0)).fold(0.0, f64::max);
@@ -137,8 +143,8 @@ fn draw(results: &GpuResults, measure: Measure) -> String {
         let note = "dotted: ideal";
         svg.text((x.px(from as f64) + 8.0, bottom - 10.0), note, TextStyle::NOTE);
     }
-    for (index, row) in results.rows.iter().enumerate() {
-        draw_row(&mut svg, row, measure, from, (&x, &y), Colour::Policy(index));
+    for row in &results.rows {
+        draw_row(&mut svg, row, measure, from, (&x, &y), palette.colour(&row.policy));
     }
     let mut ends: Vec<(f64, usize)> = results
         .rows
@@ -150,7 +156,7 @@ fn draw(results: &GpuResults, measure: Measure) -> String {
     let places = spread(&ends.iter().map(|&(y, _)| y).collect::<Vec<_>>());
     let end_x = x.px(until as f64);
     for ((end_y, index), place) in ends.into_iter().zip(places) {
-        let colour = Colour::Policy(index);
+        let colour = palette.colour(&results.rows[index].policy);
         svg.line((end_x, end_y), (end_x + 12.0, place), colour, 1.0, Dash::Solid);
         let style = TextStyle { colour, ..TextStyle::PLAIN };
         svg.text((end_x + 16.0, place + 4.5), &results.rows[index].policy, style);

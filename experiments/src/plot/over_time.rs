@@ -1,15 +1,16 @@
 //! Figures of the replay experiment: waiting tasks and allocation over time, and how long tasks
 //! wait. Each policy has a line, with the recorded arrivals.
 
-use cell::Band;
-use replay::{Point as Moment, Report};
+use std::collections::BTreeMap;
 
-use super::axis::Axis;
-use super::sweep::{HEIGHT, TOP, spread};
-use super::{Figure, WIDTH};
-use crate::number;
+use cell::Band;
+use replay::{Point as Moment, Report, Scenario};
+
+use super::lines::{Lines, Series};
+use super::{Figure, Palette, WIDTH};
+use crate::replay::effects::PRIMARY;
 use crate::replay::results::ReplayResults;
-use crate::svg::{Anchor, Colour, Dash, Point, Svg, TextStyle, text_width};
+use crate::svg::{Anchor, Colour, Dash, Svg, TextStyle, text_width};
 
 const LEFT: f64 = 72.0;
 const FOOT: f64 = 64.0;
@@ -55,93 +56,118 @@ impl ReplayFigure {
                  recording are not offered to the policies and not counted."
             }
             Self::Allocated => {
-                "CPU requests of the running tasks as a share of the capacity of the machines in the \
-                 cell. Borg promises more than it has, because tasks use less than they request."
+                "CPU limits of the running tasks as a share of the capacity of the machines in the \
+                 cell. It exceeds 100 % where reservations are below limits."
             }
             Self::Waits => {
                 "Share of submissions that get a place within a time. Tasks that still wait at the end, \
                  or are killed while they wait, are not left out (Kaplan–Meier): so a line may end below \
-                 100 %."
+                 100 %. The first waits of an empty start are not included."
             }
         }
     }
 }
 
-/// Draws all figures of the results. Policies have colours in the order of the rows.
+const BY_LOAD: &str = "replay-load.svg";
+const STRANDED: &str = "replay-stranded.svg";
+const FRAGMENTATION: &str = "replay-fragmentation.svg";
+
+/// Returns the caption of each figure by the name of its file.
+pub(crate) fn captions() -> BTreeMap<&'static str, &'static str> {
+    let more = [
+        (
+            BY_LOAD,
+            "Share of the CPU demand that waits, with the recorded arrivals. A dashed line is the real scheduler at the trace’s own load.",
+        ),
+        (STRANDED, "CPU that is free on machines where another resource is scarcer."),
+        (
+            FRAGMENTATION,
+            "Share of the room for large tasks that is lost because it is split among machines.",
+        ),
+    ];
+    ReplayFigure::ALL.map(|it| (it.file_name(), it.caption())).into_iter().chain(more).collect()
+}
+
+/// Draws all figures of the results; those over time at the highest offered load.
 #[must_use]
 pub fn figures(results: &ReplayResults) -> Vec<Figure> {
-    let draw = |figure: ReplayFigure| match figure {
-        ReplayFigure::Waiting => {
-            over_time(results, "waiting tasks", &|moment| moment.sample.pending.all() as f64)
+    let rows = results.shown(results.highest());
+    let palette = Palette::by_name(rows.iter().map(|row| row.policy.as_str()));
+    let over_time = |y_label, of: fn(&Moment) -> Option<f64>| {
+        let point = |moment: &Moment| Some((moment.sample.time_s / 3600.0, of(moment)?));
+        let series = rows
+            .iter()
+            .map(|row| line(row, &palette, row.samples.iter().filter_map(point).collect()));
+        let Report { begin_s, warm_up_s, .. } = *rows[0];
+        let rule =
+            (warm_up_s > 0.0).then_some(((begin_s + warm_up_s) / 3600.0, "end of the warm-up"));
+        Lines {
+            x_label: "hours on the trace’s clock",
+            y_label,
+            series: series.collect(),
+            rule,
+            ..Lines::default()
         }
-        ReplayFigure::Allocated => over_time(results, "CPU requested, % of capacity", &|moment| {
-            moment.sample.requested_over_capacity.cpu * 100.0
-        }),
-        ReplayFigure::Waits => waits(results),
+        .draw()
     };
-    let figure =
-        |figure: ReplayFigure| Figure { name: figure.file_name().to_owned(), svg: draw(figure) };
-    ReplayFigure::ALL.into_iter().map(figure).collect()
+    let all = [
+        (
+            ReplayFigure::Waiting.file_name(),
+            over_time("waiting tasks", |it| Some(it.sample.pending.all() as f64)),
+        ),
+        (
+            ReplayFigure::Allocated.file_name(),
+            over_time("CPU allocated, % of capacity", |it| {
+                Some(it.sample.requested_over_capacity.cpu * 100.0)
+            }),
+        ),
+        (ReplayFigure::Waits.file_name(), waits(&rows, &palette)),
+        (
+            STRANDED,
+            over_time("stranded CPU, % of capacity", |it| Some(it.packing?.stranded_cpu * 100.0)),
+        ),
+        (
+            FRAGMENTATION,
+            over_time("fragmentation, %", |it| Some(it.packing?.fragmentation * 100.0)),
+        ),
+    ];
+    let by_load = (results.loads.len() > 1).then(|| (BY_LOAD, by_load(results, &palette)));
+    all.into_iter()
+        .chain(by_load)
+        .map(|(name, svg)| Figure { name: name.to_owned(), svg })
+        .collect()
 }
 
-fn over_time(results: &ReplayResults, name: &str, of: &dyn Fn(&Moment) -> f64) -> String {
-    let rows = &results.rows;
-    let names = rows.iter().map(|row| text_width(&row.policy, 13.0)).fold(0.0, f64::max);
-    let (right, bottom) = (WIDTH - names - 30.0, TOP + HEIGHT);
-    let moments = || rows.iter().flat_map(|row| &row.samples);
-    let least = moments().map(of).fold(f64::INFINITY, f64::min);
-    let most = moments().map(of).fold(0.0, f64::max);
-    // Values that differ little would be one line on a scale from zero.
-    let low = if least.is_finite() && least > most / 2.0 { least } else { 0.0 };
-    let y = Axis::rounded(low, most.max(low + 1.0), 6, (bottom, TOP));
-    let hours = moments().map(|moment| moment.sample.time_s / 3600.0);
-    let (begin, end) = hours.fold((f64::INFINITY, 0.0_f64), |(a, b), at| (a.min(at), b.max(at)));
-    let begin = if begin.is_finite() { begin } else { 0.0 };
-    let x = Axis::rounded(begin, end, 8, (LEFT, right));
-    let mut svg = Svg::new(
-        WIDTH,
-        bottom + FOOT,
-        &format!("{name} over time"),
-        "One line for each policy, with the recorded arrivals",
-    );
-    for tick in y.ticks() {
-        svg.line((LEFT, y.px(tick)), (right, y.px(tick)), Colour::Grid, 1.0, Dash::Solid);
-        let style = TextStyle::NOTE.anchored(Anchor::End);
-        svg.text((LEFT - 8.0, y.px(tick) + 4.0), &number::decimal(tick, 0), style);
-    }
-    for tick in x.ticks() {
-        let style = TextStyle::NOTE.anchored(Anchor::Middle);
-        svg.text((x.px(tick), bottom + 18.0), &number::decimal(tick, 0), style);
-    }
-    if let Some(row) = rows.first().filter(|row| row.warm_up_s > 0.0) {
-        let at = x.px((row.begin_s + row.warm_up_s) / 3600.0);
-        svg.line((at, TOP), (at, bottom), Colour::Muted, 1.0, Dash::Dotted);
-        svg.text((at + 6.0, TOP + 12.0), "figures count from here", TextStyle::NOTE);
-    }
-    for (index, row) in rows.iter().enumerate() {
-        let at = |moment: &Moment| (x.px(moment.sample.time_s / 3600.0), y.px(of(moment)));
-        let points: Vec<Point> = row.samples.iter().map(at).collect();
-        svg.polyline(&points, Colour::Policy(index), 2.0, Dash::Solid);
-    }
-    name_ends(&mut svg, rows, &|row| Some((x.px(end), y.px(of(row.samples.last()?)))));
-    let style = TextStyle::PLAIN.anchored(Anchor::Middle);
-    svg.text((f64::midpoint(LEFT, right), bottom + 46.0), "hours on the trace’s clock", style);
-    svg.text_turned((12.0, TOP + HEIGHT / 2.0), name, style, -90.0);
-    svg.finish()
+fn dash(row: &Report) -> Dash {
+    if row.policy == Scenario::RECORDED { Dash::Dashed } else { Dash::Solid }
 }
 
-/// Writes the name of each policy beside the end of its line.
-fn name_ends(svg: &mut Svg, rows: &[Report], end_of: &dyn Fn(&Report) -> Option<Point>) {
-    let ends = rows.iter().enumerate().filter_map(|(index, row)| Some((end_of(row)?, index)));
-    let mut ends: Vec<(Point, usize)> = ends.collect();
-    ends.sort_by(|a, b| a.0.1.total_cmp(&b.0.1));
-    let places = spread(&ends.iter().map(|&((_, y), _)| y).collect::<Vec<_>>());
-    for (((x, y), index), place) in ends.into_iter().zip(places) {
-        let colour = Colour::Policy(index);
-        svg.line((x, y), (x + 12.0, place), colour, 1.0, Dash::Solid);
-        let style = TextStyle { colour, ..TextStyle::PLAIN };
-        svg.text((x + 16.0, place + 4.5), &rows[index].policy, style);
+fn line(row: &Report, palette: &Palette, points: Vec<(f64, f64)>) -> Series {
+    Series {
+        name: row.policy.clone(),
+        colour: palette.colour(&row.policy),
+        dash: dash(row),
+        points,
     }
+}
+
+fn by_load(results: &ReplayResults, palette: &Palette) -> String {
+    let series = results.shown(results.highest()).into_iter().enumerate().map(|(index, row)| {
+        let points = results.loads.iter().filter_map(|load| {
+            Some((
+                load.offered_load * 100.0,
+                results.shown(load)[index].metrics.value(PRIMARY)? * 100.0,
+            ))
+        });
+        line(row, palette, points.collect())
+    });
+    Lines {
+        x_label: "offered load, %",
+        y_label: "CPU demand waiting, %",
+        series: series.collect(),
+        ..Lines::default()
+    }
+    .draw()
 }
 
 /// Times on the scale of waits, in seconds.
@@ -155,8 +181,7 @@ const TICKS: [(f64, &str); 7] = [
     (36_000.0, "10 h"),
 ];
 
-fn waits(results: &ReplayResults) -> String {
-    let rows = &results.rows;
+fn waits(rows: &[&Report], palette: &Palette) -> String {
     let bottom = LEGEND_HEIGHT + 48.0 + PANEL_HEIGHT;
     let top = bottom - PANEL_HEIGHT;
     let mut svg = Svg::new(
@@ -166,8 +191,14 @@ fn waits(results: &ReplayResults) -> String {
         "For each band and policy, the share of submissions that get a place within a time",
     );
     let mut legend = LEFT;
-    for (index, row) in rows.iter().enumerate() {
-        svg.line((legend, 14.0), (legend + 28.0, 14.0), Colour::Policy(index), 2.5, Dash::Solid);
+    for row in rows {
+        svg.line(
+            (legend, 14.0),
+            (legend + 28.0, 14.0),
+            palette.colour(&row.policy),
+            2.5,
+            dash(row),
+        );
         svg.text((legend + 36.0, 18.5), &row.policy, TextStyle::PLAIN);
         legend += 36.0 + text_width(&row.policy, 13.0) + 24.0;
     }
@@ -191,7 +222,7 @@ fn waits(results: &ReplayResults) -> String {
             svg.text((x, bottom + 18.0), label, TextStyle::NOTE.anchored(Anchor::Middle));
         }
         svg.text((left, top - 12.0), band.name(), TextStyle::PLAIN.bold());
-        for (index, row) in rows.iter().enumerate() {
+        for row in rows {
             let Some(found) = row.bands.iter().find(|found| found.band == band) else { continue };
             let mut points = vec![(left, bottom)];
             for &(seconds, share) in &found.wait_curve {
@@ -202,7 +233,7 @@ fn waits(results: &ReplayResults) -> String {
             if found.wait_s.count > 0 {
                 let last = points.last().map_or(bottom, |&(_, y)| y);
                 points.push((right, last));
-                svg.polyline(&points, Colour::Policy(index), 2.0, Dash::Solid);
+                svg.polyline(&points, palette.colour(&row.policy), 2.0, dash(row));
             }
         }
     }

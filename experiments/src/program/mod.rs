@@ -1,10 +1,11 @@
 //! The `experiments` program. `compare`, `gpu` and `replay` write reports, `verify` checks that a report can
-//! be reproduced, `ablation` and `fidelity` print a table.
+//! be reproduced, `gap`, `ablation` and `fidelity` print a table.
 //!
 //! Exit codes: 0 done; 1 the report cannot be reproduced; 2 bad input, which is explained in one
 //! line on standard error before anything is written; 130 after ctrl-c.
 #![expect(clippy::print_stderr, reason = "a program's output is its job")]
 
+mod gap;
 mod report;
 mod terminal;
 mod verify;
@@ -20,7 +21,7 @@ use fauxmaster::Start;
 use fauxmaster::args::TraceArgs;
 use scheduler::Policy;
 
-pub use self::report::{Compared, Comparison, ReportArgs, compare, replay};
+pub use self::report::{Compared, Comparison, ReportArgs, compare, replay, replay_with};
 use self::report::{answer, compare_beside, gpu};
 use self::terminal::with_progress;
 pub use self::verify::{compare_again, verify};
@@ -30,7 +31,7 @@ use crate::fidelity::{self, Model, Workload};
 use crate::gpu::GpuFlags;
 use crate::interrupt;
 use crate::plan::CompareFlags;
-use crate::replay::ReplayFlags;
+use crate::replay::ReplaySettings;
 
 /// Experiments in the style of the Borg paper: how many machines does a workload need under each
 /// policy?
@@ -59,10 +60,17 @@ enum Command {
     /// Replays the events of a trace under each policy and writes a report: who waits, who is
     /// evicted, and how full the cell is
     #[command(
+        mut_arg("accounting", |arg| arg.help(fauxmaster::scenario::ACCOUNTING_HELP)),
         mut_arg("sample_every", |arg| arg.default_value("5m")),
         after_help = "Example:\n  experiments replay --policies borg-hybrid,kube-default --out out/replay"
     )]
     Replay(ReplayCommand),
+    /// Splits the gap in machines between Borg's rules and Kubernetes' into score, queue order and
+    /// reclamation
+    #[command(
+        after_help = "Example:\n  experiments gap --trace part:1000:google-2011-t0 --figure reclamation.svg"
+    )]
+    Gap(gap::Arguments),
     /// Measures what each of the scheduler's speed-ups is worth, by packing a cell without it (Borg
     /// §3.4)
     #[command(after_help = "Example:\n  experiments ablation --trace google-2011-t0 --runs 5")]
@@ -108,7 +116,7 @@ struct GpuCommand {
 #[derive(Debug, clap::Args)]
 struct ReplayCommand {
     #[command(flatten)]
-    flags: ReplayFlags,
+    flags: ReplaySettings,
     #[command(flatten)]
     report: ReportArgs,
 }
@@ -189,7 +197,10 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Gpu(GpuCommand { flags, report, related }) => {
             gpu(flags, &report, related.as_deref())?;
         }
-        Command::Replay(ReplayCommand { flags, report }) => replay(flags, &report)?,
+        Command::Replay(ReplayCommand { flags, report }) => {
+            replay_with(flags.resolved()?, &report)?
+        }
+        Command::Gap(command) => gap::run(&command)?,
         Command::Ablation(command) => run_ablation(&command)?,
         Command::Fidelity(command) => run_fidelity(&command)?,
         Command::Verify(VerifyCommand { folder, threads }) => return verify(&folder, threads),

@@ -24,7 +24,7 @@ use crate::page::page;
 use crate::plan::{CompareFlags, Plan};
 use crate::plot::{arrivals, figures, over_time};
 use crate::replay::results::{ReplayResults, ReplayTrace};
-use crate::replay::{ReplayFlags, ReplayPlan};
+use crate::replay::{ReplayFlags, ReplayPlan, ReplaySettings};
 use crate::results::Results;
 use crate::run::Watch;
 use crate::{compare, folder, gpu, number, output, replay};
@@ -185,11 +185,19 @@ pub(super) fn gpu(
 /// # Errors
 /// If a flag is wrong, the trace cannot be read, or the report cannot be written.
 pub fn replay(flags: ReplayFlags, report: &ReportArgs) -> anyhow::Result<()> {
+    replay_with(flags.into(), report)
+}
+
+/// Does the same as [`replay()`] with all settings.
+///
+/// # Errors
+/// As [`replay()`].
+pub fn replay_with(settings: ReplaySettings, report: &ReportArgs) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
     let (began, started) = (Instant::now(), utc_now());
-    let plan = ReplayPlan::new(flags)?;
+    let plan = ReplayPlan::of(settings)?;
     folder::check(out)?;
-    let work = replay::load(&plan.flags)?;
+    let work = plan.read()?;
     if !*quiet && !traces::is_bundled(&work.recording.source) {
         let lines = work.recording.doctor.lines(|_| true);
         lines.iter().for_each(|line| eprintln!("experiments: {line}"));
@@ -201,10 +209,12 @@ pub fn replay(flags: ReplayFlags, report: &ReportArgs) -> anyhow::Result<()> {
     let (seeds, threads) = (plan.seeds(), thread_count(*threads));
     let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
     let trace = TraceEntry::new(source, sha256, doctor);
-    let manifest = Manifest::new(Experiment::Replay, trace, &run.flags, seeds, threads, started);
+    let manifest =
+        Manifest::new(Experiment::Replay, trace, &plan.settings(), seeds, threads, started);
     let seconds = write(out, outputs, manifest, began, |manifest, folder| {
-        replay::page::page(&results, &figures, manifest, folder)
+        replay::page::page_of(&results, &figures, &run.flags, manifest, folder)
     })?;
+    results.warnings().iter().for_each(|line| eprintln!("experiments: warning: {line}"));
     answer(*json, &results, || replay_summary(&results, &run.flags.replay, out, seconds))
 }
 

@@ -21,8 +21,8 @@ use crate::number;
 use crate::output::PAGE;
 use crate::plan::TableKind;
 use crate::plot::row_name;
-use crate::replay::page::time;
 use crate::replay::results::ReplayResults;
+use crate::replay::table::{MAIN, tables};
 use crate::results::{self, Results};
 use crate::run::{Progress, RowDone, Run, TableRun};
 
@@ -176,34 +176,24 @@ pub(crate) fn replay_summary(
     out: &Path,
     seconds: f64,
 ) -> String {
-    let mut shown = ::terminal::table([
-        "band",
-        "policy",
-        "wait p50",
-        "p90",
-        "task-hours waited",
-        "weighted waiting time",
-        "evictions per task-week",
-    ]);
-    let bands = cell::Band::ALL.into_iter().rev();
-    for band in bands.filter(|&band| band != cell::Band::Monitoring) {
-        for report in &results.rows {
-            let Some(found) = report.bands.iter().find(|found| found.band == band) else {
-                continue;
-            };
-            let wait = |at| time(found.wait_s.count, at);
-            shown.add_row([
-                band.name().to_owned(),
-                report.policy.clone(),
-                wait(found.wait_s.p50),
-                wait(found.wait_s.p90),
-                number::decimal(found.task_hours_pending, 1),
-                number::decimal(found.worth_hours_pending, 1),
-                number::decimal(found.evictions_per_task_week, 2),
-            ]);
+    let mut parts = Vec::new();
+    for load in &results.loads {
+        parts.push(load.setting());
+        let is_main =
+            |row: &replay::metrics::Row<'_>| row.by == "all" && MAIN.contains(&row.metric.key);
+        for table in tables(&results.shown(load), &load.effects, is_main) {
+            let mut shown =
+                ::terminal::table(["policy".to_owned()].into_iter().chain(table.columns));
+            for (policy, entries) in table.rows {
+                shown.add_row([policy].into_iter().chain(entries.into_iter().map(|it| it.value)));
+            }
+            parts.push(shown.to_string());
         }
     }
-    let mut parts = vec![shown.to_string()];
+    for conclusion in &results.conclusions {
+        parts.push(conclusion.verdict.clone());
+        parts.extend(conclusion.evidence.iter().map(|line| format!("  {line}")));
+    }
     for report in &results.rows {
         parts.extend(report.autoscaling.map(|both| of_autoscaled(&report.policy, &both)));
     }
@@ -211,7 +201,7 @@ pub(crate) fn replay_summary(
     parts.extend(caveats(args, accounting).into_iter().map(str::to_owned));
     let shown = parts.join("\n");
     format!(
-        "{shown}\n\nWith the recorded arrivals; {} for the confidence intervals, {} s; the page: {}\n",
+        "{shown}\n\nWith the recorded arrivals; {} for the 95 % confidence intervals in brackets, {} s; the page: {}\n",
         number::counted(results.draw_count, "resample"),
         number::decimal(seconds, 1),
         out.join(PAGE).display()

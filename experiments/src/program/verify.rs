@@ -12,9 +12,9 @@ use crate::gpu::{GpuFlags, GpuPlan};
 use crate::manifest::{COMMIT, Experiment, Manifest, experiment};
 use crate::output::Output;
 use crate::plan::Plan;
-use crate::plot::{arrivals, figures, over_time};
+use crate::plot::{Palette, arrivals, figures_in, over_time};
 use crate::replay::results::ReplayResults;
-use crate::replay::{ReplayFlags, ReplayPlan};
+use crate::replay::{ReplayPlan, ReplaySettings};
 use crate::results::Results;
 use crate::run::Watch;
 use crate::verify::{Finding, check_trace};
@@ -38,7 +38,7 @@ fn verify_compare(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Resul
     let (plan, trace) = plan_again(&manifest)?;
     note_commit(&manifest);
     let outputs = with_progress("trials and packings", |progress| {
-        run_again(plan, &trace, threads, Watch::progress(progress))
+        run_again(&manifest, plan, &trace, threads, Watch::progress(progress))
     })?;
     judge(folder, &manifest, &outputs)
 }
@@ -53,7 +53,7 @@ pub fn compare_again(
     watch: Watch<'_>,
 ) -> anyhow::Result<Vec<Output>> {
     let (plan, trace) = plan_again(manifest)?;
-    run_again(plan, &trace, threads, watch)
+    run_again(manifest, plan, &trace, threads, watch)
 }
 
 fn plan_again(manifest: &Manifest) -> anyhow::Result<(Plan, Trace)> {
@@ -63,14 +63,22 @@ fn plan_again(manifest: &Manifest) -> anyhow::Result<(Plan, Trace)> {
     Ok((plan, trace))
 }
 
+fn palette<F>(manifest: &Manifest<F>, names: Vec<&str>) -> Palette {
+    if manifest.colours_by_name { Palette::by_name(names) } else { Palette::in_order(names) }
+}
+
 fn run_again(
+    manifest: &Manifest,
     plan: Plan,
     trace: &Trace,
     threads: Option<NonZeroUsize>,
     watch: Watch<'_>,
 ) -> anyhow::Result<Vec<Output>> {
     let results = Results::of(&compare::compare(plan, trace, threads, watch)?);
-    Ok(output::deterministic(&results, &figures(&results)))
+    Ok(output::deterministic(
+        &results,
+        &figures_in(&results, &palette(manifest, results.policies())),
+    ))
 }
 
 fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
@@ -81,16 +89,23 @@ fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bo
     note_commit(&manifest);
     let run = with_progress("inflations", |progress| gpu::run(&plan, &trace, threads, progress))?;
     let results = GpuResults::of(&run);
-    let outputs = gpu::output::deterministic(&run, &results, &arrivals::figures(&results));
+    let palette = palette(&manifest, results.rows.iter().map(|row| row.policy.as_str()).collect());
+    let outputs =
+        gpu::output::deterministic(&run, &results, &arrivals::figures_in(&results, &palette));
     judge(folder, &manifest, &outputs)
 }
 
 fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
-    let manifest: Manifest<ReplayFlags> = Manifest::read(folder)?;
-    let plan = ReplayPlan::new(manifest.flags.clone()).context("flags of the manifest")?;
-    let work = replay::load(&plan.flags)?;
+    let manifest: Manifest<ReplaySettings> = Manifest::read(folder)?;
+    let plan = ReplayPlan::of(manifest.flags.clone()).context("flags of the manifest")?;
+    let work = plan.read()?;
     check_trace(&manifest, &work.recording.sha256)?;
     note_commit(&manifest);
+    if !manifest.colours_by_name {
+        eprintln!(
+            "note: the report predates the corrected resampling and metrics, so its files will differ"
+        );
+    }
     let run = with_progress("replays", |progress| replay::run(&plan, &work, threads, progress))?;
     let results = ReplayResults::of(&run, &work.recording);
     let outputs = replay::output::deterministic(&run, &results, &over_time::figures(&results));

@@ -4,25 +4,28 @@
 //! [`results`], figures ([`crate::plot::over_time`]) and [`page`] are made. The result is the same
 //! on any number of threads.
 //!
-//! Every policy gets the recorded arrivals once. For the intervals it also gets several draws of as
-//! many jobs, with replacement: one trace is one sample, however many tasks it has. All policies get
-//! the same draws.
+//! Every policy gets the recorded arrivals once. For the confidence intervals it also gets bootstrap
+//! resamples of the jobs, because one trace is one sample, however many tasks it has. All policies get
+//! the same resamples and the same machines, at each offered load.
 
 mod autoscaling;
+pub mod effects;
 pub mod output;
 pub mod page;
 pub mod results;
+pub(crate) mod table;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use fauxmaster::args::AccountingName;
-use fauxmaster::replay::ReplayArgs;
+use fauxmaster::args::{AccountingName, QueueName};
+use fauxmaster::replay::{FactorArg, ReplayArgs};
+use fauxmaster::scenario::{ScenarioArgs, check_recorded};
 use fauxmaster::work::Work;
 use rayon::prelude::*;
-use replay::{Options, Report, Unbalanced};
-use scheduler::{Policy, UnknownPolicy, UsageRatio};
+use replay::{Options, Report, Scenario, Unbalanced};
+use scheduler::{Accounting, Policy, UnknownPolicy, UsageRatio};
 use serde::{Deserialize, Serialize};
 use traces::ReadOptions;
 
@@ -39,7 +42,8 @@ pub struct ReplayFlags {
     /// Trace to replay: google-2011-4h, which is bundled, google-2011:DIR, or another of `fauxmaster replay --help`
     #[arg(long, value_name = "TRACE", default_value = "google-2011-4h")]
     pub trace: String,
-    /// Policies to compare; differences are to the first. The optimizer improves NAME+optimizer
+    /// Policies to compare; differences are to the first. The optimizer improves NAME+optimizer. For Google's
+    /// trace, its own scheduler is always shown as `recorded`
     #[arg(
         long,
         value_name = "NAMES",
@@ -66,6 +70,42 @@ pub struct ReplayFlags {
     #[command(flatten)]
     #[serde(flatten)]
     pub replay: ReplayArgs,
+}
+
+/// All that decides the results. A manifest that lacks a setting means its default.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
+#[non_exhaustive]
+pub struct ReplaySettings {
+    /// How the replays begin and end.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub scenario: ScenarioArgs,
+    /// Trace, policies and seeds.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub flags: ReplayFlags,
+    /// Order of the queue within a priority, for all policies [default: policy]
+    #[arg(long, value_enum)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<QueueName>,
+}
+
+impl From<ReplayFlags> for ReplaySettings {
+    fn from(flags: ReplayFlags) -> Self {
+        Self { scenario: ScenarioArgs::default(), flags, queue: None }
+    }
+}
+
+impl ReplaySettings {
+    /// Fills in the defaults of a command line that depend on the trace.
+    ///
+    /// # Errors
+    /// As [`ScenarioArgs::resolve`].
+    pub fn resolved(mut self) -> anyhow::Result<Self> {
+        let ReplayFlags { trace, policies, replay, accounting, usage_ratio, .. } = &mut self.flags;
+        self.scenario.resolve(trace, policies, replay, (accounting, usage_ratio.get()))?;
+        Ok(self)
+    }
 }
 
 /// Reason why there are no results.
@@ -98,6 +138,8 @@ pub struct ReplayPlan {
     pub flags: ReplayFlags,
     /// The options of each policy.
     options: Vec<Options>,
+    scenario: ScenarioArgs,
+    queue: Option<QueueName>,
 }
 
 impl ReplayPlan {
@@ -107,12 +149,27 @@ impl ReplayPlan {
     /// If there are too many draws, a policy is unknown or named twice, or an option of the replay
     /// is out of range.
     pub fn new(flags: ReplayFlags) -> Result<Self, ReplayError> {
+        Self::of(flags.into())
+    }
+
+    /// Checks all settings.
+    ///
+    /// # Errors
+    /// As [`ReplayPlan::new`].
+    pub fn of(settings: ReplaySettings) -> Result<Self, ReplayError> {
+        let ReplaySettings { mut scenario, flags, queue } = settings;
+        scenario.offered_load.sort_by_key(|load| load.0.0);
+        scenario.offered_load.dedup();
         if flags.seeds > SEEDS_MAX {
             return Err(ReplayError::Seeds(flags.seeds));
         }
         let mut seen = BTreeSet::new();
         let mut options = Vec::new();
         for name in &flags.policies {
+            if name == Scenario::RECORDED {
+                check_recorded(&flags.trace)?;
+                continue;
+            }
             let accounting = flags.accounting.at(flags.usage_ratio.get());
             let policy = Policy::by_name(name.strip_suffix(Options::OPTIMISED).unwrap_or(name))?;
             options.push(flags.replay.options_of(name, |_| Ok(policy), accounting)?);
@@ -120,7 +177,66 @@ impl ReplayPlan {
                 return Err(ReplayError::Twice(name.clone()));
             }
         }
-        Ok(Self { flags, options })
+        if options.is_empty() {
+            return Err(anyhow::anyhow!(
+                "--policies names no policy to compare with the recorded schedule"
+            )
+            .into());
+        }
+        Ok(Self { flags, options, scenario, queue })
+    }
+
+    pub(crate) fn settings(&self) -> ReplaySettings {
+        ReplaySettings {
+            scenario: self.scenario.clone(),
+            flags: self.flags.clone(),
+            queue: self.queue,
+        }
+    }
+
+    pub(crate) fn read(&self) -> anyhow::Result<Work> {
+        self.flags
+            .replay
+            .read_unchecked(&self.flags.trace, ReadOptions { lenient: self.flags.lenient })
+    }
+
+    /// Replays the trace's own schedule, if it has one, with the trace unchanged.
+    fn recorded(&self, work: &Work) -> Result<Option<Report>, Unbalanced> {
+        let Options { policy, accounting, never_ran, warm_up_us, sample_every_us, .. } =
+            self.options[0].clone();
+        // Stranded resources and the offered load need an accounting, which the trace lacks.
+        let is_known = accounting != Accounting::Recorded && self.scenario.band_ratio.is_empty();
+        let accounting = if is_known { accounting } else { Accounting::Limits };
+        let options =
+            Options { never_ran, warm_up_us, sample_every_us, ..Options::new(policy, accounting) };
+        let replay = || {
+            let mut work = work.clone();
+            work.scenario.is_recorded = true;
+            work.replay(&options, &mut (), false, None)
+        };
+        traces::is_google_2011(&self.flags.trace).then(replay).transpose()
+    }
+
+    /// Returns the workload of a resample at an offered load, and the options of each policy for it.
+    fn prepare(
+        &self,
+        work: &Work,
+        load: Option<FactorArg>,
+        draw: u64,
+    ) -> anyhow::Result<(Work, Vec<Options>)> {
+        let (seed, queue) =
+            (self.flags.seed.wrapping_add(draw), self.queue.unwrap_or(QueueName::Policy));
+        let (mut work, mut scenario) = (work.clone(), self.scenario.clone());
+        scenario.offered_load = load.into_iter().collect();
+        let adapt = |options: &Options| {
+            scenario.adapt(Options { seed, ..options.clone() }, queue.into(), &work)
+        };
+        let options = self.options.iter().map(adapt).collect::<anyhow::Result<Vec<_>>>()?;
+        if draw > 0 {
+            work.draw_jobs(seed);
+        }
+        scenario.prepare(&mut work, &self.flags.replay, self.flags.usage_ratio.get(), &options)?;
+        Ok((work, options))
     }
 
     /// Returns the seeds as a manifest lists them. Number 0 is the recorded arrivals.
@@ -135,8 +251,14 @@ impl ReplayPlan {
 pub struct ReplayRun {
     /// Flags that the run follows from.
     pub flags: ReplayFlags,
-    /// Outcome of each policy, in the order of the flags.
+    /// Outcome of each policy, in the order of the flags, at the highest offered load.
     pub rows: Vec<ReplayRow>,
+    /// The same for each offered load that was asked for, ascending, or for the trace's own.
+    pub loads: Vec<(Option<f64>, Vec<ReplayRow>)>,
+    /// The trace's own schedule, if it has one.
+    pub recorded: Option<Report>,
+    /// Whether further runs are independent replications of a model, and not bootstrap resamples.
+    pub is_generated: bool,
 }
 
 /// Outcome of a policy.
@@ -169,35 +291,36 @@ pub fn run(
     let pool = rayon::ThreadPoolBuilder::new()
         .num_threads(threads.map_or(0, NonZeroUsize::get)) // 0: one a core
         .build()?;
-    let flags = &plan.flags;
-    let draws: Vec<u64> = (0..=flags.seeds as u64).collect();
-    let (done, total) = (AtomicUsize::new(0), plan.options.len() * draws.len());
-    let one = |options: &Options, work: &Work, seed: u64| {
-        let options_of_draw = Options { seed, ..options.clone() };
-        let report = work.replay(&options_of_draw, &mut (), false, None)?;
-        let done = done.fetch_add(1, Ordering::Relaxed) + 1;
-        progress(Progress { done, total, row: &options.name() });
-        Ok(report)
-    };
-    let by_draw: Result<Vec<Vec<Report>>, Unbalanced> = pool.install(|| {
-        let of_draw = |&draw: &u64| {
-            let seed = flags.seed.wrapping_add(draw);
-            let mut work = work.clone();
-            if draw > 0 {
-                work.draw_jobs(seed);
-            }
-            flags.replay.change(&mut work, seed);
-            plan.options.par_iter().map(|options| one(options, &work, seed)).collect()
+    let mut loads: Vec<_> = plan.scenario.offered_load.iter().copied().map(Some).collect();
+    loads.resize(loads.len().max(1), None);
+    let run_count = plan.flags.seeds + 1;
+    let (done, total) = (AtomicUsize::new(0), plan.options.len() * run_count * loads.len());
+    let of_draw = |load, draw: usize| -> Result<Vec<Report>, ReplayError> {
+        let (work, options) = plan.prepare(work, load, draw as u64)?;
+        let one = |options: &Options| {
+            let report = work.replay(options, &mut (), false, None)?;
+            let done = done.fetch_add(1, Ordering::Relaxed) + 1;
+            progress(Progress { done, total, row: &options.name() });
+            Ok(report)
         };
-        draws.par_iter().map(of_draw).collect()
-    });
-    let mut rows: Vec<ReplayRow> = flags
-        .policies
-        .iter()
-        .map(|policy| ReplayRow { policy: policy.clone(), reports: Vec::new() })
-        .collect();
-    for reports in by_draw? {
-        rows.iter_mut().zip(reports).for_each(|(row, report)| row.reports.push(report));
-    }
-    Ok(ReplayRun { flags: flags.clone(), rows })
+        options.par_iter().map(one).collect()
+    };
+    let of_load = |load: Option<FactorArg>| -> Result<_, ReplayError> {
+        let by_draw = (0..run_count).into_par_iter().map(|draw| of_draw(load, draw));
+        let new = |options: &Options| ReplayRow { policy: options.name(), reports: Vec::new() };
+        let mut rows: Vec<ReplayRow> = plan.options.iter().map(new).collect();
+        for reports in by_draw.collect::<Result<Vec<_>, _>>()? {
+            rows.iter_mut().zip(reports).for_each(|(row, report)| row.reports.push(report));
+        }
+        Ok((load.map(|load| load.0.value()), rows))
+    };
+    let loads: Vec<_> =
+        pool.install(|| loads.into_par_iter().map(of_load).collect::<Result<_, _>>())?;
+    Ok(ReplayRun {
+        flags: plan.flags.clone(),
+        rows: loads[loads.len() - 1].1.clone(),
+        loads,
+        recorded: plan.recorded(work)?,
+        is_generated: work.is_generated(),
+    })
 }

@@ -1,6 +1,8 @@
 //! Files of the replay experiment that are the same, byte for byte, on every run with the same
 //! flags.
 
+use fauxmaster::metrics;
+use replay::Report;
 use serde::Serialize;
 
 use super::ReplayRun;
@@ -36,14 +38,54 @@ struct CsvRow<'a> {
     placed_by_policy: f64,
     worth_hours_waited: f64,
     moved: u64,
+    offered_load: Option<f64>,
+}
+
+/// Name of the long table of all metrics.
+pub(crate) const METRICS_CSV: &str = "metrics.csv";
+
+/// The columns of `metrics.csv` that say which run a row is of.
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Run<'a> {
+    policy: &'a str,
+    offered_load: Option<f64>,
+    draw: usize,
+}
+
+/// Lists the runs of all policies.
+fn runs(run: &ReplayRun) -> impl Iterator<Item = (Run<'_>, &Report)> {
+    let rows = run.loads.iter().flat_map(|(load, rows)| rows.iter().map(|row| (*load, row)));
+    rows.flat_map(|(offered_load, row)| {
+        row.reports
+            .iter()
+            .enumerate()
+            .map(move |(draw, report)| (Run { policy: &row.policy, offered_load, draw }, report))
+    })
+}
+
+fn recorded(run: &ReplayRun) -> Option<(Run<'_>, &Report)> {
+    run.recorded.as_ref().map(|it| (Run { policy: &it.policy, offered_load: None, draw: 0 }, it))
+}
+
+/// Lists all metrics; those by user only with the recorded arrivals.
+fn metric_rows(run: &ReplayRun) -> Vec<(Run<'_>, metrics::CsvRow)> {
+    let rows = runs(run).chain(recorded(run)).flat_map(|(run, report)| {
+        let rows =
+            report.metrics.rows().into_iter().filter(move |row| run.draw == 0 || row.by != "user");
+        rows.map(move |row| (run, row.into()))
+    });
+    rows.collect()
 }
 
 /// Makes the results as JSON and CSV, and the figures.
 #[must_use]
 pub fn deterministic(run: &ReplayRun, results: &ReplayResults, figures: &[Figure]) -> Vec<Output> {
     let output = |name: &str, bytes| Output { name: name.to_owned(), bytes, deterministic: true };
-    let mut outputs =
-        vec![output(RESULTS_JSON, json(results)), output(RESULTS_CSV, csv(&csv_rows(run)))];
+    let mut outputs = vec![
+        output(RESULTS_JSON, json(results)),
+        output(RESULTS_CSV, csv(&csv_rows(run))),
+        output(METRICS_CSV, csv(&metric_rows(run))),
+    ];
     outputs
         .extend(figures.iter().map(|figure| output(&figure.name, figure.svg.clone().into_bytes())));
     outputs
@@ -51,34 +93,34 @@ pub fn deterministic(run: &ReplayRun, results: &ReplayResults, figures: &[Figure
 
 fn csv_rows(run: &ReplayRun) -> Vec<CsvRow<'_>> {
     let mut rows = Vec::new();
-    for row in &run.rows {
-        for (draw, report) in row.reports.iter().enumerate() {
-            rows.extend(report.bands.iter().map(|band| CsvRow {
-                policy: &row.policy,
-                draw,
-                band: band.band.name(),
-                submitted: band.submitted,
-                placed: band.placed,
-                wait_p50_s: band.wait_s.p50,
-                wait_p90_s: band.wait_s.p90,
-                wait_p99_s: band.wait_s.p99,
-                task_hours_waited: rounded(band.task_hours_pending, 6),
-                task_weeks: rounded(band.task_weeks, 6),
-                preempted: band.preempted,
-                machine_removed: band.machine_removed,
-                out_of_room: band.out_of_room,
-                finished: band.finished,
-                failed: band.failed,
-                restarted: band.restarted,
-                lost: band.lost,
-                killed_running: band.killed_running,
-                killed_waiting: band.killed_waiting,
-                work_lost_cpu_hours: rounded(band.work_lost_cpu_hours, 6),
-                placed_by_policy: rounded(band.placed_by_policy, 6),
-                worth_hours_waited: rounded(band.worth_hours_pending, 6),
-                moved: band.moved,
-            }));
-        }
+    let named = recorded(run).filter(|it| run.flags.policies.contains(&it.1.policy));
+    for (Run { policy, offered_load, draw }, report) in runs(run).chain(named) {
+        rows.extend(report.bands.iter().map(|band| CsvRow {
+            policy,
+            draw,
+            band: band.band.name(),
+            submitted: band.submitted,
+            placed: band.placed,
+            wait_p50_s: band.wait_s.p50,
+            wait_p90_s: band.wait_s.p90,
+            wait_p99_s: band.wait_s.p99,
+            task_hours_waited: rounded(band.task_hours_pending, 6),
+            task_weeks: rounded(band.task_weeks, 6),
+            preempted: band.preempted,
+            machine_removed: band.machine_removed,
+            out_of_room: band.out_of_room,
+            finished: band.finished,
+            failed: band.failed,
+            restarted: band.restarted,
+            lost: band.lost,
+            killed_running: band.killed_running,
+            killed_waiting: band.killed_waiting,
+            work_lost_cpu_hours: rounded(band.work_lost_cpu_hours, 6),
+            placed_by_policy: rounded(band.placed_by_policy, 6),
+            worth_hours_waited: rounded(band.worth_hours_pending, 6),
+            moved: band.moved,
+            offered_load,
+        }));
     }
     rows
 }

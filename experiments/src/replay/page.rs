@@ -3,89 +3,24 @@
 
 use std::collections::BTreeMap;
 
+use fauxmaster::metrics::{amount, distinct};
+use replay::metrics::METRICS;
 use scheduler::policies;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::ReplayFlags;
 use super::autoscaling::AutoscalingView;
-use super::results::{Measure, ReplayResults};
+use super::results::{LoadResults, ReplayResults};
+use super::table::{MAIN, tables};
 use crate::manifest::Manifest;
 use crate::number;
 use crate::page::{STYLE, class, colour_variables, quoted, render};
-use crate::plot::Figure;
-use crate::plot::over_time::ReplayFigure;
-use crate::svg::Colour;
+use crate::plot::over_time::captions;
+use crate::plot::{Figure, Palette};
 use crate::trace_facts::short_source;
 
 const TEMPLATE: &str = include_str!("../../templates/replay.html");
-
-#[derive(Debug, Serialize)]
-struct Context<'a> {
-    style: String,
-    results: &'a ReplayResults,
-    policies: Vec<PolicyView<'a>>,
-    autoscaling: Option<AutoscalingView>,
-    bands: Vec<BandView<'a>>,
-    differences: Vec<DifferenceView<'a>>,
-    figures: BTreeMap<&'a str, &'a str>,
-    captions: BTreeMap<&'static str, &'static str>,
-    manifest: &'a Manifest<ReplayFlags>,
-    trace_name: String,
-    hours: String,
-    is_steady: bool,
-    warm_up: String,
-    command: String,
-    folder: String,
-}
-
-/// Policy as the page shows it.
-#[derive(Debug, Serialize)]
-struct PolicyView<'a> {
-    name: &'a str,
-    about: &'static str,
-    colour: String,
-    allocated_cpu: f64,
-    allocated_memory: f64,
-    placed: f64,
-}
-
-/// Band with a row for each policy.
-#[derive(Debug, Serialize)]
-struct BandView<'a> {
-    name: &'static str,
-    rows: Vec<BandRow<'a>>,
-}
-
-#[derive(Debug, Serialize)]
-struct BandRow<'a> {
-    policy: &'a str,
-    colour: String,
-    submitted: u64,
-    p50: String,
-    p90: String,
-    p99: String,
-    task_hours: f64,
-    worth_hours: f64,
-    moved: u64,
-    preempted: u64,
-    machine_removed: u64,
-    per_task_week: f64,
-    lost: f64,
-    placed: f64,
-}
-
-#[derive(Debug, Serialize)]
-struct DifferenceView<'a> {
-    what: String,
-    first: &'a str,
-    second: &'a str,
-    first_value: String,
-    second_value: String,
-    mean: String,
-    interval: String,
-    is_clear: bool,
-}
 
 /// Writes the page. `folder` is the report's folder as the user named it.
 #[must_use]
@@ -95,104 +30,71 @@ pub fn page(
     manifest: &Manifest<ReplayFlags>,
     folder: &str,
 ) -> String {
-    let known = policies();
-    let colour = |index| class(Colour::Policy(index));
-    let names = &manifest.flags.policies;
-    let rows = || names.iter().zip(&results.rows).enumerate();
-    let policies = rows().map(|(index, (name, report))| PolicyView {
-        name,
-        about: known.iter().find(|policy| policy.name() == name).map_or(
+    page_of(results, figures, &manifest.flags, manifest, folder)
+}
+
+/// Writes the page for a manifest that has `flags`, and perhaps more settings.
+pub(crate) fn page_of(
+    results: &ReplayResults,
+    figures: &[Figure],
+    flags: &ReplayFlags,
+    manifest: &Manifest<impl Serialize>,
+    folder: &str,
+) -> String {
+    let (known, rows) = (policies(), &results.highest().rows);
+    let palette = Palette::by_name(rows.iter().map(|row| row.policy.as_str()));
+    let colours: BTreeMap<_, _> =
+        rows.iter().map(|it| (&it.policy, class(palette.colour(&it.policy)))).collect();
+    let policies = rows.iter().map(|row| {
+        let about = known.iter().find(|policy| policy.name() == row.policy).map_or(
             "the policy of that name, with each pass improved by the optimizer’s search",
             |policy| policy.about(),
-        ),
-        colour: colour(index),
-        allocated_cpu: report.allocation.cpu,
-        allocated_memory: report.allocation.memory,
-        placed: report.placed_by_policy,
+        );
+        json!({ "name": row.policy, "about": about, "colour": colours[&row.policy] })
     });
-    // Monitoring's tasks are tied to their machines, whatever the policy.
-    let bands = cell::Band::ALL.into_iter().rev().filter(|&band| band != cell::Band::Monitoring);
-    let bands = bands.map(|band| {
-        let of_policy = |(index, (name, report)): (usize, (&'_ String, &'_ replay::Report))| {
-            let found = report.bands.iter().find(|found| found.band == band)?;
-            Some((index, name.clone(), found.clone()))
-        };
-        (band.name(), rows().filter_map(of_policy).collect::<Vec<_>>())
+    let definitions =
+        METRICS.iter().map(|it| (it.label, it.definition, amount(it.negligible, it.unit)));
+    let recorded = results
+        .recorded
+        .as_ref()
+        .map(|it| json!({ "knows_machines": it.samples[0].packing.is_some() }));
+    let context = json!({
+        "style": format!("{}\n{STYLE}", colour_variables()),
+        "policies": policies.collect::<Vec<_>>(),
+        "colours": colours,
+        "conclusions": results.conclusions,
+        "warnings": results.warnings(),
+        "placed_little": rows.iter().any(|row| row.placed_by_policy < 0.5),
+        "loads": results.loads.iter().map(|load| load_view(results, load)).collect::<Vec<_>>(),
+        "recorded": recorded,
+        "definitions": definitions.collect::<Vec<_>>(),
+        "autoscaling": AutoscalingView::of(&flags.replay, rows),
+        "figures": figures.iter().map(|it| (&it.name, &it.svg)).collect::<BTreeMap<_, _>>(),
+        "captions": captions(),
+        "trace": results.trace,
+        "is_generated": results.is_generated,
+        "manifest": manifest,
+        "trace_name": short_source(&results.trace.source),
+        "hours": number::decimal((rows[0].end_s - rows[0].begin_s) / 3600.0, 1),
+        "command": command(&manifest.flags, folder),
+        "folder": quoted(folder),
     });
-    let bands: Vec<_> = bands.filter(|(_, rows)| !rows.is_empty()).collect();
-    let bands = bands.iter().map(|(name, rows)| BandView {
-        name,
-        rows: rows
-            .iter()
-            .map(|(index, policy, band)| BandRow {
-                policy,
-                colour: colour(*index),
-                submitted: band.submitted,
-                p50: time(band.wait_s.count, band.wait_s.p50),
-                p90: time(band.wait_s.count, band.wait_s.p90),
-                p99: time(band.wait_s.count, band.wait_s.p99),
-                task_hours: band.task_hours_pending,
-                worth_hours: band.worth_hours_pending,
-                moved: band.moved,
-                preempted: band.preempted,
-                machine_removed: band.machine_removed,
-                per_task_week: band.evictions_per_task_week,
-                lost: band.work_lost_cpu_hours,
-                placed: band.placed_by_policy,
-            })
-            .collect(),
-    });
-    let differences = results.differences.iter().map(|difference| {
-        let decimals = match difference.measure {
-            Measure::WorthHoursWaited | Measure::TaskHoursWaited => 1,
-            Measure::EvictionsPerTaskWeek | Measure::CpuAllocated => 2,
-        };
-        let what = match difference.measure {
-            Measure::TaskHoursWaited => "task-hours waited",
-            Measure::WorthHoursWaited => "weighted waiting time",
-            Measure::EvictionsPerTaskWeek => "evictions per task-week",
-            Measure::CpuAllocated => "CPU allocated, % of capacity",
-        };
-        let interval = difference.interval;
-        DifferenceView {
-            what: match difference.band {
-                Some(band) => format!("{}: {what}", band.name()),
-                None => what.to_owned(),
-            },
-            first: &difference.first,
-            second: &difference.second,
-            first_value: number::decimal(difference.first_value, decimals),
-            second_value: number::decimal(difference.second_value, decimals),
-            mean: difference.mean.map_or("–".to_owned(), |mean| number::signed(mean, decimals)),
-            interval: interval.map_or("–".to_owned(), |interval| {
-                let [low, high] =
-                    [interval.low, interval.high].map(|end| number::signed(end, decimals));
-                format!("{low} to {high}")
-            }),
-            is_clear: interval.is_some_and(|interval| !interval.spans_zero()),
-        }
-    });
-    let window =
-        results.rows.first().map_or((0.0, 0.0), |row| (row.end_s - row.begin_s, row.warm_up_s));
-    let context = Context {
-        style: format!("{}\n{STYLE}", colour_variables()),
-        policies: policies.collect(),
-        autoscaling: AutoscalingView::of(&manifest.flags.replay, &results.rows),
-        bands: bands.collect(),
-        differences: differences.collect(),
-        figures: figures.iter().map(|figure| (figure.name.as_str(), figure.svg.as_str())).collect(),
-        captions: ReplayFigure::ALL.map(|figure| (figure.file_name(), figure.caption())).into(),
-        results,
-        manifest,
-        is_steady: manifest.flags.trace.starts_with(replay::steady::Steady::PREFIX),
-        trace_name: short_source(&results.trace.source),
-        hours: number::decimal(window.0 / 3600.0, 1),
-        warm_up: number::decimal(window.1 / 3600.0, 1),
-        command: command(&manifest.flags, folder),
-        folder: quoted(folder),
-    };
     render("replay.html", TEMPLATE, &context)
         .expect("the template fits its context, as every test of this page shows")
+}
+
+/// Returns the tables of an offered load: the main metrics, and all of them by band and job size.
+fn load_view(results: &ReplayResults, load: &LoadResults) -> Value {
+    let (reports, rows) = (results.shown(load), load.rows[0].metrics.rows());
+    let mut groups =
+        distinct(rows.iter().filter(|row| row.by != "user").map(|row| (row.by, row.group)));
+    groups.sort_by_key(|&(by, _)| by);
+    let groups = groups.into_iter().map(|(by, group)| {
+        (by, group, tables(&reports, &load.effects, |row| (row.by, row.group) == (by, group)))
+    });
+    let main =
+        tables(&reports, &load.effects, |row| row.by == "all" && MAIN.contains(&row.metric.key));
+    json!({ "name": load.name(), "setting": load.setting(), "main": main, "groups": groups.collect::<Vec<_>>() })
 }
 
 /// Formats a quantile of waiting times in seconds.
@@ -210,10 +112,10 @@ pub fn time(count: u64, seconds: Option<f64>) -> String {
 }
 
 /// Returns the command that reproduces the report, with every flag that decides its results.
-fn command(flags: &ReplayFlags, folder: &str) -> String {
+fn command(flags: &impl Serialize, folder: &str) -> String {
     let mut command = "experiments replay".to_owned();
-    let follows_use = flags.replay.reclaim.is_some();
     let Ok(Value::Object(mut flags)) = serde_json::to_value(flags) else { return command };
+    let follows_use = flags.contains_key("reclaim");
     // The command line refuses --accounting beside --reclaim.
     flags.retain(|name, _| !(follows_use && name == "accounting"));
     for (name, value) in flags {
@@ -222,7 +124,9 @@ fn command(flags: &ReplayFlags, folder: &str) -> String {
             Value::Bool(true) => String::new(),
             Value::Array(items) => {
                 let items: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
-                format!(" {}", quoted(&items.join(",")))
+                // These values have commas of their own.
+                let between = if name == "band_ratio" { " --band-ratio " } else { "," };
+                format!(" {}", items.into_iter().map(quoted).collect::<Vec<_>>().join(between))
             }
             Value::String(text) => format!(" {}", quoted(&text)),
             Value::Number(_) | Value::Object(_) => format!(" {value}"),

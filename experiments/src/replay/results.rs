@@ -1,12 +1,14 @@
 //! Results of the replay experiment, as `results.json` has them.
 
 use cell::Band;
+use fauxmaster::metrics::{accounting, distinct};
 use fauxmaster::stats::{Interval, difference_of};
-use replay::{BandReport, Report};
+use replay::{BandReport, Report, Scenario};
 use serde::Serialize;
 use traces::history::History;
 
-use super::ReplayRun;
+use super::effects::{self, Conclusion, Effect};
+use super::{ReplayRow, ReplayRun};
 use crate::number::rounded;
 use crate::trace_facts::Finding;
 
@@ -24,10 +26,75 @@ pub struct ReplayResults {
     pub trace: ReplayTrace,
     /// Number of draws behind the intervals.
     pub draw_count: usize,
-    /// Results of each policy with the recorded arrivals.
+    /// Results of each policy with the recorded arrivals, at the highest offered load; last those of
+    /// `recorded`, if the flags name it.
     pub rows: Vec<Report>,
     /// Differences between the first policy and each other one.
     pub differences: Vec<Difference>,
+    /// How each policy differs from the first, in words.
+    pub conclusions: Vec<Conclusion>,
+    /// Whether intervals come from independent replications of a model, and not from bootstrap resamples.
+    pub is_generated: bool,
+    /// The trace's own schedule, if it has one.
+    pub recorded: Option<Report>,
+    /// Results at each offered load, ascending.
+    pub loads: Vec<LoadResults>,
+}
+
+/// Results at one offered load.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct LoadResults {
+    /// The load that was asked for, or else the measured one.
+    pub offered_load: f64,
+    /// Results of each policy with the recorded arrivals. `metrics.csv` has their metrics.
+    #[serde(skip)]
+    pub rows: Vec<Report>,
+    /// Each other policy against the first, in every metric.
+    pub effects: Vec<Effect>,
+}
+
+impl LoadResults {
+    fn of(wanted: Option<f64>, rows: &[ReplayRow], is_generated: bool) -> Self {
+        let measured = rows[0].reports[0].offered_load.map(|load| rounded(load.value, 3));
+        Self {
+            offered_load: wanted.or(measured).unwrap_or_default(),
+            rows: rows.iter().map(|row| row.reports[0].clone()).collect(),
+            effects: rows[1..]
+                .iter()
+                .flat_map(|row| effects::effects(&rows[0], row, is_generated))
+                .collect(),
+        }
+    }
+
+    pub(crate) fn name(&self) -> String {
+        self.offered_load.to_string()
+    }
+
+    /// States the setting, by policy where they differ.
+    pub(crate) fn setting(&self) -> String {
+        let of = |what: &dyn Fn(&Report) -> String| match distinct(self.rows.iter().map(what))
+            .as_slice()
+        {
+            [all] => all.clone(),
+            _ => self
+                .rows
+                .iter()
+                .map(|it| format!("{} for {}", what(it), it.policy))
+                .collect::<Vec<_>>()
+                .join(", "),
+        };
+        let load =
+            |it: &Report| it.offered_load.map(|it| format!("{:.3} ({})", it.value, it.resource));
+        format!(
+            "Offered load {} on {}; start: {}; queue: {}; accounting: {}.",
+            of(&|it| load(it).unwrap_or_default()),
+            crate::number::counted(self.rows[0].samples[0].sample.machines_up.count, "machine"),
+            self.rows[0].start,
+            of(&|it| it.queue.to_owned()),
+            of(&accounting)
+        )
+    }
 }
 
 /// Facts about the events that were replayed.
@@ -93,7 +160,7 @@ pub struct Difference {
     pub second_value: f64,
     /// Mean difference over the draws; `None` without draws.
     pub mean: Option<f64>,
-    /// Confidence interval of the mean; `None` below two draws.
+    /// 95 % confidence interval of the difference; `None` with too few draws.
     pub interval: Option<Interval>,
 }
 
@@ -109,9 +176,8 @@ impl ReplayResults {
                         reports.iter().map(|report| value(report, measure, band)).collect()
                     };
                     let (ours, theirs) = (values(&first.reports), values(&other.reports));
-                    let drawn: Vec<f64> =
-                        ours.iter().zip(&theirs).skip(1).map(|(a, b)| a - b).collect();
-                    let difference = (!drawn.is_empty()).then(|| difference_of(&drawn));
+                    let drawn: Vec<f64> = ours.iter().zip(&theirs).map(|(a, b)| a - b).collect();
+                    let difference = (drawn.len() > 1).then(|| difference_of(&drawn[1..]));
                     let round = |value| rounded(value, DECIMALS);
                     differences.push(Difference {
                         first: first.policy.clone(),
@@ -121,7 +187,7 @@ impl ReplayResults {
                         first_value: round(ours[0]),
                         second_value: round(theirs[0]),
                         mean: difference.map(|difference| round(difference.mean)),
-                        interval: difference.and_then(|difference| difference.interval).map(
+                        interval: effects::interval(&drawn, run.is_generated).map(
                             |Interval { low, high }| Interval {
                                 low: round(low),
                                 high: round(high),
@@ -131,13 +197,45 @@ impl ReplayResults {
                 }
             }
         }
+        let loads: Vec<_> = run
+            .loads
+            .iter()
+            .map(|(load, rows)| LoadResults::of(*load, rows, run.is_generated))
+            .collect();
+        let named = run
+            .recorded
+            .clone()
+            .filter(|_| run.flags.policies.iter().any(|it| it == Scenario::RECORDED));
         Self {
             schema_version: REPLAY_RESULTS_VERSION,
             trace: ReplayTrace { source: run.flags.trace.clone(), ..ReplayTrace::of(history) },
             draw_count: run.flags.seeds,
-            rows: run.rows.iter().map(|row| row.reports[0].clone()).collect(),
+            rows: run.rows.iter().map(|row| row.reports[0].clone()).chain(named).collect(),
             differences,
+            conclusions: effects::conclude(&run.rows[0].policy, &loads),
+            is_generated: run.is_generated,
+            recorded: run.recorded.clone(),
+            loads,
         }
+    }
+
+    pub(crate) fn highest(&self) -> &LoadResults {
+        self.loads.last().expect("there is at least the trace's own load")
+    }
+
+    /// Returns the rows of tables and the lines of figures: the policies, and the trace's own scheduler.
+    pub(crate) fn shown<'a>(&'a self, load: &'a LoadResults) -> Vec<&'a Report> {
+        load.rows.iter().chain(&self.recorded).collect()
+    }
+
+    /// Returns the warnings of all policies, with the recorded arrivals.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let rows =
+            self.loads.iter().flat_map(|load| load.rows.iter().map(move |row| (load.name(), row)));
+        rows.flat_map(|(load, row)| {
+            row.warnings.iter().map(move |it| format!("{} at {load}: {it}", row.policy))
+        })
+        .collect()
     }
 }
 

@@ -620,3 +620,47 @@ fn an_autoscaled_replay_has_its_table_and_is_the_same_on_any_number_of_threads()
     assert!(!page.contains("--accounting"));
     assert!(succeeds(&experiments(folder, &["verify", "1"])).contains("all the same"));
 }
+
+#[test]
+fn a_sweep_of_loads_concludes_that_the_control_loses_and_shows_the_recorded_schedule() {
+    let workplace = tempfile::tempdir().unwrap();
+    let run =
+        |line: &str| succeeds(&experiments(workplace.path(), &line.split(' ').collect::<Vec<_>>()));
+    run(
+        "replay --trace part:200:google-2011-4h --until 40m --warm-up 5m --accounting limits --start empty \
+         --offered-load 0.97,0.3 --queue fifo --policies recorded,borg-hybrid,random-fit --out out",
+    );
+    let read = |name| fs::read_to_string(workplace.path().join("out").join(name)).unwrap();
+    let page = read("index.html");
+    let verdict = "random-fit, the control, shows no clear difference in waiting CPU demand at offered load 0.3, and \
+        leaves more CPU demand waiting at offered load 0.97.";
+    for part in
+        [verdict, "start: empty; queue: fifo; accounting: limits", "--offered-load 0.3,0.97"]
+    {
+        assert!(page.contains(part), "{part} is not on the page");
+    }
+    assert_eq!(
+        page.matches("class=\"metrics\"").count(),
+        page.matches("</i>recorded</th>").count()
+    );
+    for name in ["replay-load.svg", "replay-waiting.svg", "replay-waits.svg", "metrics.csv"] {
+        assert!(read(name).contains("recorded"), "{name}");
+    }
+    assert!(run("verify out").contains("all the same"));
+}
+
+#[test]
+fn score_queue_order_and_reclamation_add_up_to_the_gap() {
+    let workplace = tempfile::tempdir().unwrap();
+    let arguments =
+        ["gap", "--trace", "part:100:google-2011-t0", "--json", "--figure", "new/curve.svg"];
+    let gap: serde_json::Value =
+        serde_json::from_str(&succeeds(&experiments(workplace.path(), &arguments))).unwrap();
+    let [score, queue, reclamation, whole, guaranteed, right_sized] =
+        [0, 1, 2, 3, 4, 5].map(|at| gap["differences"][at]["machines"].as_f64().unwrap());
+    assert!((score + queue + reclamation - whole).abs() < 1e-9);
+    assert!(reclamation > 0.0 && right_sized < guaranteed && guaranteed <= whole, "{gap}");
+    assert!(
+        fs::read_to_string(workplace.path().join("new/curve.svg")).unwrap().contains("Borg paper")
+    );
+}

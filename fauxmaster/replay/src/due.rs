@@ -67,6 +67,11 @@ impl Queue {
         self.0.into_iter().map(|Reverse(due)| due)
     }
 
+    /// Returns all events, in any order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Due> {
+        self.0.iter().map(|Reverse(due)| due)
+    }
+
     pub(crate) fn peek(&self) -> Option<&Due> {
         self.0.peek().map(|Reverse(due)| due)
     }

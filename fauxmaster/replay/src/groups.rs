@@ -27,6 +27,16 @@ pub(crate) fn groups(history: &History) -> Vec<TaskNumber> {
     (0..small(history.lives.len())).map(|task| groups.of(task)).collect()
 }
 
+/// Returns for each task whether its group is submitted: a lower load or a resample leaves some out.
+pub(crate) fn arriving(history: &History) -> Vec<bool> {
+    let group_of = groups(history);
+    let mut arrives = vec![false; group_of.len()];
+    for task in history.outside.iter().filter_map(|outside| task_of(outside.what)) {
+        arrives[group_of[task as usize] as usize] = true;
+    }
+    group_of.iter().map(|&group| arrives[group as usize]).collect()
+}
+
 /// Sets that are joined: each task points to another one of its set, and the first to itself.
 struct Groups(Vec<TaskNumber>);
 

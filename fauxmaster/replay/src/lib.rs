@@ -12,7 +12,9 @@
 //! - `tally`: counts and integrals by band.
 //! - `usage`: what tasks use of their limits.
 //! - `waits`: quantiles of waiting times, of which some are not over.
-//! - `options` and `report`: what goes in, and what comes out.
+//! - `options`, `scenario` and `report`: what goes in, and what comes out.
+//! - [`metrics`] and [`records`]: the list of metrics, and a row for each job and task.
+//! - [`offered_load`]: how tight a cell is.
 //! - [`synthetic`]: a month of work like that of a recording of some hours.
 //! - [`steady`]: a cell that stays as full as asked, with tasks like those of a recording.
 //! - `draw` and `groups`: random numbers, and jobs that belong together, for the last two.
@@ -27,9 +29,13 @@ mod draw;
 mod due;
 mod engine;
 mod groups;
+pub mod metrics;
+pub mod offered_load;
 mod options;
 mod progress;
+pub mod records;
 mod report;
+mod scenario;
 pub mod steady;
 pub mod synthetic;
 mod tally;
@@ -39,9 +45,13 @@ pub mod what_if;
 
 pub use engine::autoscale::{
     Autoscaled, Autoscaling, Efficiency, LimitsRule, ScaleRule, replay_autoscaled,
+    replay_autoscaled_scenario,
 };
-pub use engine::{Paused, Stretch, Stretches, Watch, Whole, replay, replay_in_stretches};
+pub use engine::{
+    Paused, Stretch, Stretches, Watch, Whole, replay, replay_in_stretches, replay_scenario,
+};
 pub use options::{AfterEviction, Away, BackOff, NeverRan, Options};
 pub use progress::Progress;
-pub use report::{BandReport, Point, Quantiles, Report, TaskCounts, Unbalanced};
+pub use report::{Allocation, BandReport, Point, Quantiles, Report, TaskCounts, Unbalanced};
+pub use scenario::{DecisionTime, Scenario, Start};
 pub use waits::Waits;

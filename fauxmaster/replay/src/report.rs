@@ -4,7 +4,7 @@ use std::fmt;
 
 use cell::{Band, Cell};
 use optimizer_search::objective::WORTH_OF_A_MACHINE;
-use scheduler::Snapshot;
+use scheduler::{Accounting, Snapshot};
 use serde::{Deserialize, Serialize};
 use traces::history::History;
 use traces::sample::{
@@ -12,7 +12,10 @@ use traces::sample::{
 };
 
 use crate::Autoscaled;
+use crate::metrics::{Metrics, Packing};
+use crate::offered_load::OfferedLoad;
 use crate::options::{AfterEviction, Options};
+use crate::scenario::Scenario;
 use crate::tally::{Counts, Integral, Load, Tally};
 use crate::waits::Waits;
 
@@ -33,6 +36,8 @@ pub struct Point {
     pub placed_by_policy: f64,
     /// Number of machines that hold more than the accounting allows, and so take nothing new.
     pub machines_too_full: u64,
+    /// How well the cell is packed, if the machines of tasks are known.
+    pub packing: Option<Packing>,
     /// Time in microseconds on the trace's clock.
     #[serde(skip)]
     pub time_us: u64,
@@ -46,6 +51,8 @@ struct StoredPoint {
     held: ByBand<u64>,
     placed_by_policy: f64,
     machines_too_full: u64,
+    #[serde(default)]
+    packing: Option<Packing>,
 }
 
 impl From<StoredPoint> for Point {
@@ -55,9 +62,9 @@ impl From<StoredPoint> for Point {
         reason = "a time on the trace's clock, which is exact below 2^53 microseconds"
     )]
     fn from(stored: StoredPoint) -> Self {
-        let StoredPoint { sample, held, placed_by_policy, machines_too_full } = stored;
+        let StoredPoint { sample, held, placed_by_policy, machines_too_full, packing } = stored;
         let time_us = (sample.time_s * 1e6).round() as u64;
-        Self { sample, held, placed_by_policy, machines_too_full, time_us }
+        Self { sample, held, placed_by_policy, machines_too_full, packing, time_us }
     }
 }
 
@@ -72,6 +79,20 @@ pub struct Report {
     pub policy: String,
     /// The accounting's name, or `usage` if reservations follow usage.
     pub accounting: &'static str,
+    /// Reservation over limit, if it is the same for all tasks.
+    pub usage_ratio: Option<Pair>,
+    /// The initial state: `recorded` or `empty`.
+    pub start: &'static str,
+    /// The queue order within a priority: `round-robin` or `fifo`.
+    pub queue: &'static str,
+    /// Whether the replay went on until its finite tasks had ended.
+    pub drain: bool,
+    /// How tight the cell is. That takes [a run of its own](crate::offered_load::measure), so the
+    /// caller fills it in.
+    #[serde(flatten)]
+    pub offered_load: Option<OfferedLoad>,
+    /// Reasons to read the metrics with care.
+    pub warnings: Vec<String>,
     /// The seed.
     pub seed: u64,
     /// Beginning on the trace's clock in seconds.
@@ -85,7 +106,17 @@ pub struct Report {
     /// Effect of evictions on work: `continue` or `restart`.
     pub after_eviction: &'static str,
     /// Mean of the running tasks' requests over the capacity of the machines in the cell.
+    #[serde(skip)]
     pub allocation: Pair,
+    /// The same with GPUs.
+    #[serde(rename = "allocation")]
+    pub allocation_by_resource: Allocation,
+    /// If there is always room: mean charges over capacity for CPU, memory, GPUs, and production's
+    /// limits of CPU and memory.
+    #[serde(skip)]
+    pub charged: [f64; 5],
+    /// The [list of metrics](crate::metrics::METRICS).
+    pub metrics: Metrics,
     /// Share of the running tasks' CPU requests, over time, that the policy itself placed.
     pub placed_by_policy: f64,
     /// The figures of each band that has tasks.
@@ -101,6 +132,17 @@ pub struct Report {
     pub tasks: TaskCounts,
     /// The state at regular times.
     pub samples: Vec<Point>,
+}
+
+/// Mean limits of running tasks over capacity.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Allocation {
+    /// CPU and memory.
+    #[serde(flatten)]
+    pub pair: Pair,
+    /// GPUs, if the cell has any.
+    pub gpu: Option<f64>,
 }
 
 /// The figures of one band.
@@ -144,9 +186,9 @@ pub struct BandReport {
     pub killed_waiting: u64,
     /// CPU time that evictions made worthless, in hours of the largest machine.
     pub work_lost_cpu_hours: f64,
-    /// CPU time of finished acts over that of all acts that ended; `None` if none did.
+    /// CPU time of finished acts over that of all acts that ended and of lost work; `None` without either.
     pub goodput: Option<f64>,
-    /// Time from submission to end over running time, of tasks that arrived and finished.
+    /// Bounded slowdown of the tasks that arrived and that finish in the trace; censored if they have not ended.
     pub slowdown: Quantiles,
     /// Share of the running CPU requests, over time, that the policy itself placed.
     pub placed_by_policy: f64,
@@ -228,7 +270,7 @@ pub(crate) fn point(
     let mut too_full = 0;
     for (row, machine) in cell.machines.iter().enumerate().filter(|(row, _)| is_up[*row]) {
         let has = (machine.capacity.cpu.0, machine.capacity.ram.0);
-        capacity += Load { count: 1, milli_cpu: has.0, bytes: has.1, worth: 0 };
+        capacity += Load { count: 1, milli_cpu: has.0, bytes: has.1, ..Load::default() };
         let (mut all, mut production) = ((0, 0), (0, 0));
         for &id in snapshot.tasks_on(row) {
             let limit = &cell.task(id).limit;
@@ -291,6 +333,7 @@ pub(crate) fn point(
             (ratio(placed.into(), milli_cpu.all().into()) * 1e6).round() / 1e6
         },
         machines_too_full: too_full,
+        packing: None,
         time_us,
     }
 }
@@ -302,7 +345,11 @@ pub(crate) struct End {
     pub begin_us: u64,
     pub time_us: u64,
     /// The capacity over time, after the warm-up.
-    pub capacity_us: [u128; 2],
+    pub capacity_us: [u128; 3],
+    pub queue: &'static str,
+    pub scenario: Scenario,
+    pub charged: [f64; 5],
+    pub metrics: Metrics,
     pub tasks: TaskCounts,
     pub memory_shortages: Option<u64>,
     pub samples: Vec<Point>,
@@ -323,18 +370,36 @@ pub(crate) fn report(
         tasks,
         memory_shortages,
         samples,
+        queue,
+        scenario,
+        charged,
+        metrics,
     } = end;
     let sum = |of: fn(&Tally) -> u128| tallies.0.iter().map(of).sum::<u128>();
     let largest = history.cell.machines.iter().map(|machine| machine.capacity.cpu.0).max();
-    let bands = Band::ALL.into_iter().filter(|&band| {
-        let tally = &tallies[band];
-        tally.ran.count_us + tally.waited.count_us > 0 || tally.counts.submitted > 0
-    });
+    let bands = Band::ALL.into_iter().filter(|&band| tallies[band].has_tasks());
+    let allocation = Pair {
+        cpu: ratio(sum(|tally| tally.ran.milli_cpu_us), capacity_us[0]),
+        memory: ratio(sum(|tally| tally.ran.byte_us), capacity_us[1]),
+    };
+    let or_recorded = |name| if scenario.is_recorded { Scenario::RECORDED } else { name };
     Report {
         trace: history.source.clone(),
         trace_sha256: history.sha256.clone(),
-        policy: options.name(),
+        policy: if scenario.is_recorded { Scenario::RECORDED.to_owned() } else { options.name() },
         accounting,
+        usage_ratio: match options.accounting {
+            Accounting::Reclaimed(it) | Accounting::RightSized(it) => Some(Pair {
+                cpu: f64::from(it.cpu_permille) / 1e3,
+                memory: f64::from(it.ram_permille) / 1e3,
+            }),
+            Accounting::Limits | Accounting::Recorded => None,
+        },
+        start: scenario.start.name(),
+        queue: or_recorded(queue),
+        drain: scenario.drains,
+        offered_load: None,
+        warnings: Vec::new(),
         seed: options.seed,
         begin_s: float(begin_us) / 1e6,
         end_s: float(end_us) / 1e6,
@@ -344,10 +409,13 @@ pub(crate) fn report(
             AfterEviction::Continue => "continue",
             AfterEviction::Restart => "restart",
         },
-        allocation: Pair {
-            cpu: ratio(sum(|tally| tally.ran.milli_cpu_us), capacity_us[0]),
-            memory: ratio(sum(|tally| tally.ran.byte_us), capacity_us[1]),
+        allocation,
+        allocation_by_resource: Allocation {
+            pair: allocation,
+            gpu: metrics.value("gpu_allocation"),
         },
+        charged,
+        metrics,
         placed_by_policy: ratio(
             sum(|tally| tally.ran_placed.milli_cpu_us),
             sum(|tally| tally.ran.milli_cpu_us),
@@ -388,8 +456,8 @@ fn of_band(band: Band, tally: &Tally, largest_milli_cpu: u64) -> BandReport {
         killed_running: counts.killed_running,
         killed_waiting: counts.killed_waiting,
         work_lost_cpu_hours: wide(counts.wasted_milli_cpu_us) / float(largest_milli_cpu) / HOUR_US,
-        goodput: (counts.ended_milli_cpu_us > 0)
-            .then(|| ratio(counts.finished_milli_cpu_us, counts.ended_milli_cpu_us)),
+        goodput: (counts.spent_milli_cpu_us() > 0)
+            .then(|| ratio(counts.finished_milli_cpu_us, counts.spent_milli_cpu_us())),
         slowdown: Quantiles::of(slowdowns, 1e3),
         placed_by_policy: ratio(ran_placed.milli_cpu_us, milli_cpu_us),
         wait_curve: waits.curve().into_iter().map(|(us, share)| (float(us) / 1e6, share)).collect(),

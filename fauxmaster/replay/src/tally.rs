@@ -17,6 +17,8 @@ pub(crate) struct Load {
     /// Worth by the optimiser's objective, with the limits as submitted.
     #[serde(default)]
     pub worth: u64,
+    #[serde(default)]
+    pub milli_gpu: u64,
 }
 
 impl Add for Load {
@@ -28,6 +30,7 @@ impl Add for Load {
             milli_cpu: self.milli_cpu + other.milli_cpu,
             bytes: self.bytes + other.bytes,
             worth: self.worth + other.worth,
+            milli_gpu: self.milli_gpu + other.milli_gpu,
         }
     }
 }
@@ -41,6 +44,7 @@ impl Sub for Load {
             milli_cpu: self.milli_cpu - other.milli_cpu,
             bytes: self.bytes - other.bytes,
             worth: self.worth - other.worth,
+            milli_gpu: self.milli_gpu - other.milli_gpu,
         }
     }
 }
@@ -66,6 +70,8 @@ pub(crate) struct Integral {
     pub byte_us: u128,
     #[serde(default)]
     pub worth_us: u128,
+    #[serde(default)]
+    pub milli_gpu_us: u128,
 }
 
 impl Integral {
@@ -73,6 +79,7 @@ impl Integral {
         self.count_us += u128::from(load.count) * u128::from(us);
         self.milli_cpu_us += u128::from(load.milli_cpu) * u128::from(us);
         self.worth_us += u128::from(load.worth) * u128::from(us);
+        self.milli_gpu_us += u128::from(load.milli_gpu) * u128::from(us);
         self.byte_us += u128::from(load.bytes) * u128::from(us);
     }
 }
@@ -84,6 +91,9 @@ pub(crate) struct Tally {
     /// The running tasks that the policy placed, and not the recorded scheduler.
     pub placed: Load,
     pub waiting: Load,
+    /// Number of waiting initial tasks that an empty start has not placed yet.
+    #[serde(default)]
+    pub initial_waiting: u64,
     pub held: Load,
     pub ran: Integral,
     pub ran_placed: Integral,
@@ -92,7 +102,7 @@ pub(crate) struct Tally {
     pub counts: Counts,
     /// Waits for a place that began after the warm-up.
     pub waits: Waits,
-    /// Time from submission to end over running time, in thousandths, of tasks that finished.
+    /// Bounded slowdowns of tasks, in thousandths.
     pub slowdowns: Waits,
 }
 
@@ -117,14 +127,35 @@ pub(crate) struct Counts {
     pub ended_milli_cpu_us: u128,
     /// CPU time that evictions made worthless.
     pub wasted_milli_cpu_us: u128,
+    /// Initial tasks that the first pass of an empty start left waiting, and how long they waited.
+    #[serde(default)]
+    pub initial_left: u64,
+    #[serde(default)]
+    pub initial_waited_us: u128,
+}
+
+impl Counts {
+    pub(crate) const fn evicted(&self) -> u64 {
+        self.preempted + self.machine_left + self.out_of_room
+    }
+
+    /// Returns the CPU time whose outcome is known: the denominator of goodput.
+    pub(crate) const fn spent_milli_cpu_us(&self) -> u128 {
+        self.ended_milli_cpu_us + self.wasted_milli_cpu_us
+    }
 }
 
 impl Tally {
+    pub(crate) const fn has_tasks(&self) -> bool {
+        self.ran.count_us + self.waited.count_us > 0 || self.counts.submitted > 0
+    }
+
     /// Lets time pass.
     pub(crate) fn advance(&mut self, us: u64) {
         self.ran.add(self.running, us);
         self.ran_placed.add(self.placed, us);
         self.waited.add(self.waiting, us);
+        self.counts.initial_waited_us += u128::from(self.initial_waiting) * u128::from(us);
     }
 }
 

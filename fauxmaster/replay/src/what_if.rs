@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use cell::{Constraint, MachineId, Predicate, Strength};
-use scheduler::mix;
+use cell::{Band, Cell, Constraint, DomainKind, MachineId, Predicate, Spread, Strength};
+use scheduler::{UsageRatio, mix};
 use traces::events::TaskKey;
 use traces::history::{Arrival, History, Outside, TaskNumber, What};
 
@@ -21,7 +21,25 @@ const JOB_IDS: u64 = 1 << 48;
 
 /// Returns the task of which a task is a copy, or itself.
 pub(crate) fn original(task: TaskKey) -> TaskKey {
-    TaskKey { job: task.job % JOB_IDS, ..task }
+    TaskKey { job: original_job(task.job), ..task }
+}
+
+pub(crate) const fn original_job(job: u64) -> u64 {
+    job % JOB_IDS
+}
+
+/// Returns the trace's own id of a task's job, with `+N` for a copy. The cell may have that job in
+/// several parts, named `ID.PART`.
+#[must_use]
+pub fn job_id(history: &History, task: TaskNumber) -> String {
+    let key = history.lives[task as usize].key.job;
+    let name = &history.cell.job(history.job_of(task)).name;
+    let number = original_job(key).to_string();
+    match (name.split(['.', '+']).next() == Some(&number), key / JOB_IDS) {
+        (false, _) => name.clone(),
+        (true, 0) => number,
+        (true, copy) => format!("{number}+{copy}"),
+    }
 }
 
 /// A factor in thousandths.
@@ -41,18 +59,33 @@ impl Factor {
 /// other times than their originals.
 pub fn change_load(history: &mut History, factor: Factor, seed: u64) {
     let draw = Draw::new(seed, 1);
-    arrive(history, draw, &|group| draw.times(u64::from(group), factor));
+    let (begin_us, window_us) = (history.begin_us, history.end_us - history.begin_us + 1);
+    let anywhen = |salt, _| begin_us + draw.below(salt, window_us);
+    arrive(history, &anywhen, &|group| draw.times(u64::from(group), factor));
 }
 
-/// Draws as much arriving work as there was, by whole jobs and with replacement. The results of many
-/// draws show how much depends on which jobs happened to arrive.
+/// Number of time blocks in a bootstrap resample. Our choice: short enough to keep the profile of the
+/// load, and long enough that a job and its copy seldom meet in a queue.
+const BLOCK_COUNT: u64 = 16;
+
+/// Makes a Poisson bootstrap resample of the arriving jobs: each arrives once on average.
+///
+/// A copy arrives within the time block of its original. At any other time it would bias the load: a
+/// job that the end of the trace cut off is endless, and an earlier copy would run for much longer.
 pub fn draw_jobs(history: &mut History, seed: u64) {
     let draw = Draw::new(seed, 4);
-    arrive(history, draw, &|group| draw.poisson(u64::from(group)));
+    let begin_us = history.begin_us;
+    let last = history.outside.iter().rfind(|it| matches!(it.what, What::Submit(_)));
+    let block_us = (last.map_or(0, |it| it.time_us - begin_us) + 1).div_ceil(BLOCK_COUNT);
+    let nearby = |salt, us: u64| us - (us - begin_us) % block_us + draw.below(salt, block_us);
+    arrive(history, &nearby, &|group| draw.poisson(u64::from(group)));
 }
 
+/// Draws the arrival of a copy, from a salt and the arrival of its original.
+type When<'a> = &'a dyn Fn(u64, u64) -> u64;
+
 /// Lets each group of jobs arrive as often as `times` says.
-fn arrive(history: &mut History, draw: Draw, wanted: &dyn Fn(TaskNumber) -> u64) {
+fn arrive(history: &mut History, when: When<'_>, wanted: &dyn Fn(TaskNumber) -> u64) {
     let group_of = groups(history);
     // Tasks that are there at the beginning stay as they are.
     let mut is_fixed = vec![false; history.lives.len()];
@@ -65,8 +98,12 @@ fn arrive(history: &mut History, draw: Draw, wanted: &dyn Fn(TaskNumber) -> u64)
     };
     let copies = group_of.iter().map(|&group| times(group)).max().unwrap_or(0);
     let original_count = history.outside.len();
+    // Copies of copies need ids of their own.
+    let stride = history.lives.iter().map(|life| life.key.job / JOB_IDS + 1).max().unwrap_or(1);
     for copy in 1..copies {
-        add_copy(history, &group_of, original_count, copy, draw, &|group| times(group) > copy);
+        add_copy(history, &group_of, original_count, copy * stride, when, &|group| {
+            times(group) > copy
+        });
     }
     let mut index = 0;
     history.outside.retain(|outside| {
@@ -84,7 +121,7 @@ fn add_copy(
     group_of: &[TaskNumber],
     original_count: usize,
     copy: u64,
-    draw: Draw,
+    when: When<'_>,
     is_wanted: &dyn Fn(TaskNumber) -> bool,
 ) {
     let mut number_of: BTreeMap<TaskNumber, TaskNumber> = BTreeMap::new();
@@ -130,8 +167,7 @@ fn add_copy(
             });
         }
     }
-    let (begin_us, end_us) = (history.begin_us, history.end_us);
-    let window_us = end_us - begin_us + 1;
+    let end_us = history.end_us;
     // Events of a group keep their distances; its first event comes at another time.
     let mut moved: BTreeMap<TaskNumber, (u64, u64)> = BTreeMap::new();
     for index in 0..original_count {
@@ -147,11 +183,32 @@ fn add_copy(
         let Some(what) = what else { continue };
         let (from_us, to_us) = *moved.entry(group).or_insert_with(|| {
             let salt = u64::from(group) | copy << 32;
-            (time_us, begin_us + draw.below(salt, window_us))
+            (time_us, when(salt, time_us))
         });
         let time_us = to_us + (time_us - from_us);
         if time_us <= end_us {
             history.outside.push(Outside { time_us, what });
+        }
+    }
+}
+
+/// Lets every job of several tasks prefer the machines that have the fewest of them.
+pub fn spread_jobs(cell: &mut Cell) {
+    for job in 0..cell.jobs.len() {
+        let job = &mut cell.jobs[job];
+        if job.tasks.len() > 1 && !job.different_machines && job.spread.is_empty() {
+            job.spread.push(Spread { domain: DomainKind::Machine, max_per_domain: None });
+        }
+    }
+}
+
+/// Gives each task the reservation of its band, for [`scheduler::Accounting::Recorded`].
+pub fn reserve_by_band(cell: &mut Cell, ratio_of: &dyn Fn(Band) -> UsageRatio) {
+    for job in 0..cell.jobs.len() {
+        let job = &mut cell.jobs[job];
+        let ratio = ratio_of(job.priority.band());
+        for task in job.tasks.iter_mut() {
+            task.reservation = Some(ratio.reservation(task.limit));
         }
     }
 }

@@ -11,7 +11,7 @@ use borglet_agent::fake::{Behaviour, FakeBorglet};
 use borglet_agent::{Action, Input as AgentInput};
 use borgmaster_core::{Config, Input, Machines, ShardInput, ShardOutput, SingleReplica};
 use cell::MachineId;
-use cell::borglet::{MachineCapacity, ReportedState, TaskReport, WantedTask};
+use cell::borglet::{MachineCapacity, ReportedState, TaskReport, Usage, WantedTask};
 use cell::live::{Event, Op, Outcome, Settings, State, Timestamp};
 use cell::spec::MachineSpec;
 
@@ -40,6 +40,8 @@ pub struct VirtualCell {
 struct Fleet {
     machines: Vec<Machine>,
     does: Does,
+    /// What all tasks are reported to use, instead of what their behaviour says.
+    usage: Option<Usage>,
 }
 
 struct Machine {
@@ -47,6 +49,7 @@ struct Machine {
     /// The tasks in the machine's last report.
     told: Vec<TaskReport>,
     told_at_ms: u64,
+    is_connected: bool,
 }
 
 impl std::fmt::Debug for VirtualCell {
@@ -77,12 +80,12 @@ impl VirtualCell {
             };
             let config = borglet_agent::Config { machine: spec.name.clone(), capacity };
             let borglet = FakeBorglet::new(config, BEGIN_MS);
-            Machine { borglet, told: Vec::new(), told_at_ms: 0 }
+            Machine { borglet, told: Vec::new(), told_at_ms: 0, is_connected: true }
         };
         let config = Config { seed, ..Config::default() };
         let mut own = Self {
             master: SingleReplica::new(settings, config, user, Timestamp(BEGIN_MS)),
-            machines: Fleet { machines: machines.iter().map(borglet).collect(), does },
+            machines: Fleet { machines: machines.iter().map(borglet).collect(), does, usage: None },
             now_ms: BEGIN_MS,
         };
         let machines = machines.iter().map(|it| (it.clone(), format!("{}:1", it.name))).collect();
@@ -123,6 +126,19 @@ impl VirtualCell {
         self.master.ask(Timestamp(self.now_ms), op, &mut self.machines)
     }
 
+    /// Partitions a machine from the master for good.
+    ///
+    /// # Panics
+    /// If there is no such machine.
+    pub fn disconnect(&mut self, machine: MachineId) {
+        self.machines.machines[machine.index()].is_connected = false;
+    }
+
+    /// Lets machines report this usage for every task from now on.
+    pub fn report_usage(&mut self, usage: Usage) {
+        self.machines.usage = Some(usage);
+    }
+
     /// Advances the clock. Each event happens at its own time, to the millisecond.
     pub fn advance(&mut self, until_ms: u64) {
         while self.now_ms < until_ms {
@@ -157,8 +173,8 @@ impl VirtualCell {
             if !machine.is_news() || machine.tells_at_ms() > self.now_ms {
                 continue;
             }
-            let report = machine.borglet.agent().report();
-            machine.tell(&report.tasks, self.now_ms);
+            let mut report = machine.borglet.agent().report();
+            machine.tell(&mut report.tasks, self.machines.usage, self.now_ms);
             let input = ShardInput::Report(MachineId::from_index(i), report);
             self.master.take_shard(Timestamp(self.now_ms), input, &mut self.machines);
         }
@@ -174,11 +190,14 @@ impl Machines for Fleet {
         };
         let machine = &mut self.machines[id.index()];
         let mut said = Vec::new();
+        if !machine.is_connected {
+            return said;
+        }
         let actions = machine.borglet.input(now.0, input, &self.does);
         for answer in actions.into_iter().filter_map(Action::answer) {
             said.push(match answer {
-                Ok(report) => {
-                    machine.tell(&report.tasks, now.0);
+                Ok(mut report) => {
+                    machine.tell(&mut report.tasks, self.usage, now.0);
                     ShardInput::Report(id, report)
                 }
                 Err(refusal) => ShardInput::Refused(id, refusal),
@@ -196,14 +215,16 @@ impl Machine {
             (told.incarnation, &told.state, told.healthy)
                 == (now.incarnation, &now.state, now.healthy)
         };
-        self.told.len() != tasks.len() || !self.told.iter().zip(&tasks).all(same)
+        self.is_connected
+            && (self.told.len() != tasks.len() || !self.told.iter().zip(&tasks).all(same))
     }
 
     const fn tells_at_ms(&self) -> u64 {
         self.told_at_ms + REPORT_PAUSE_MS
     }
 
-    fn tell(&mut self, tasks: &[TaskReport], now_ms: u64) {
+    fn tell(&mut self, tasks: &mut [TaskReport], usage: Option<Usage>, now_ms: u64) {
+        tasks.iter_mut().for_each(|task| task.usage = usage.unwrap_or(task.usage));
         self.told = tasks.to_vec();
         self.told_at_ms = now_ms;
     }

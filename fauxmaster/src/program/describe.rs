@@ -47,12 +47,40 @@ struct DescribeJson<'a> {
     trace: &'a str,
     #[serde(flatten)]
     description: &'a Description,
+    /// What a limit of 1 stands for, if the trace has real units.
+    limit_unit: Option<LimitUnit>,
+    /// Number of tasks by the GPUs that each asks for, if any asks for some.
+    tasks_by_gpus: &'a [GpuCount],
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+struct LimitUnit {
+    cores: f64,
+    gib: f64,
+}
+
+/// Descriptions count in the largest machine of Google's cell, as `traces` sizes it.
+const LIMIT_UNIT: LimitUnit = LimitUnit { cores: 32.0, gib: 128.0 };
+
+#[derive(Debug, Serialize)]
+struct GpuCount {
+    gpus: f64,
+    tasks: u64,
+}
+
+fn count_gpus(cell: &cell::Cell) -> Vec<GpuCount> {
+    let mut counts = std::collections::BTreeMap::new();
+    cell.tasks().for_each(|(.., task)| *counts.entry(task.limit.gpu.total().0).or_default() += 1);
+    let has_any = counts.keys().any(|&milli| milli > 0);
+    let counts = counts.into_iter().filter(|_| has_any);
+    counts.map(|(milli, tasks)| GpuCount { gpus: milli as f64 / 1e3, tasks }).collect()
 }
 
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let options = ReadOptions { lenient: args.lenient };
     let until_us = args.until.map_or(u64::MAX, TimeArg::micros);
     let mut recording = args.trace.clone();
+    let mut gpus = Vec::new();
     let (description, doctor) = match traces::has_rows(&args.trace) {
         true => {
             let mut observed = Observed::default();
@@ -67,6 +95,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             let work = Work::read(&args.trace, options, of)?;
             let any = Policy::by_name("best-fit")?;
             let description = describe(work.stretches(false, None).as_mut(), any)?;
+            gpus = count_gpus(&work.recording.cell);
             recording = work.recording.source;
             (description, work.recording.doctor)
         }
@@ -79,15 +108,21 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let description = description
         .with_context(|| format!("{}: nothing happens after the trace's beginning", args.trace))?;
     let trace = args.trace.as_str();
+    let limit_unit = (!crate::scenario::is_of_google(trace)).then_some(LIMIT_UNIT);
     let text = match args.json {
-        true => json(&DescribeJson { trace, description: &description })?,
-        false => in_tables(trace, &description),
+        true => json(&DescribeJson {
+            trace,
+            description: &description,
+            limit_unit,
+            tasks_by_gpus: &gpus,
+        })?,
+        false => in_tables(trace, &description, &limits(&description, limit_unit, &gpus)),
     };
     say(NAME, &text);
     Ok(ExitCode::SUCCESS)
 }
 
-fn in_tables(trace: &str, of: &Description) -> String {
+fn in_tables(trace: &str, of: &Description, limits: &str) -> String {
     format!(
         "{trace}, {begin:.2} h to {end:.2} h: {jobs} jobs and {tasks} tasks arrive\n\
          {arrivals}\n{limits}\n{runs}\n{others}",
@@ -96,7 +131,6 @@ fn in_tables(trace: &str, of: &Description) -> String {
         jobs = grouped(of.jobs),
         tasks = grouped(of.new_tasks),
         arrivals = arrivals(of),
-        limits = limits(of),
         runs = runs(of),
         others = others(of),
     )
@@ -139,17 +173,26 @@ fn arrivals(of: &Description) -> terminal::Table {
     rows
 }
 
-fn limits(of: &Description) -> terminal::Table {
-    let mut rows = table(["band", "CPU limit: 25/50/75/99 %", "memory limit: 25/50/75/99 %"]);
+fn limits(of: &Description, unit: Option<LimitUnit>, gpus: &[GpuCount]) -> String {
+    let names = if unit.is_some() { ["cores", "GiB"] } else { ["largest machines"; 2] };
+    let title = |resource, unit| format!("{resource} limit in {unit}: 25/50/75/99 %");
+    let mut rows = table(["band".to_owned(), title("CPU", names[0]), title("memory", names[1])]);
     for (name, band) in bands(of) {
-        let quantiles = |limits: Option<Limits>| {
+        let quantiles = |limits: Option<Limits>, unit: Option<f64>| {
+            let shown = |limit| number(Some(limit * unit.unwrap_or(1.0)), unit.map_or(4, |_| 2));
             limits.map_or_else(none, |Limits { p25, p50, p75, p99 }| {
-                series([p25, p50, p75, p99].map(|limit| number(Some(limit), 4)))
+                series([p25, p50, p75, p99].map(shown))
             })
         };
-        rows.add_row([name, quantiles(band.cpu_limit), quantiles(band.memory_limit)]);
+        rows.add_row([
+            name,
+            quantiles(band.cpu_limit, unit.map(|it| it.cores)),
+            quantiles(band.memory_limit, unit.map(|it| it.gib)),
+        ]);
     }
-    rows
+    let mut asked = table(["GPUs of a task", "tasks"]);
+    asked.add_rows(gpus.iter().map(|it| [it.gpus.to_string(), grouped(it.tasks)]));
+    if gpus.is_empty() { rows.to_string() } else { format!("{rows}\n{asked}") }
 }
 
 fn runs(of: &Description) -> terminal::Table {

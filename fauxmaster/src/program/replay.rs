@@ -11,7 +11,8 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use replay::{Options, Paused, Point, Watch};
+use replay::records::{JobRecord, TaskRecord};
+use replay::{Options, Paused, Point, Report, Scenario, Watch};
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
@@ -22,17 +23,21 @@ use traces::sample::Sample;
 use traces::{Doctor, ReadOptions};
 
 use super::NAME;
-use crate::QueueChoice;
 use crate::args::PolicyArgs;
 use crate::autoscaling::caveats;
 use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
 use crate::kube;
+use crate::metrics::CsvRow;
+use crate::records::{CsvFile, defuse};
 use crate::replay::{ReplayArgs, of_point, of_replay};
+use crate::scenario::ScenarioArgs;
 use crate::work::Work;
 
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
+    #[command(flatten)]
+    scenario: ScenarioArgs,
     /// The bundled trace google-2011-4h; google-2011:DIR, a folder with the tables of
     /// clusterdata-2011-2, from the first part on; openb:NODES,PODS, lists of nodes and pods;
     /// swf:FILE, an HPC job log; alibaba-2017:DIR, a folder with Alibaba's tables;
@@ -51,11 +56,8 @@ pub(crate) struct Arguments {
     policy: PolicyArgs,
     #[command(flatten)]
     replay: ReplayArgs,
-    /// Apply every row as it was recorded, without a scheduler, and describe the cell at each hour.
-    #[arg(long, conflicts_with_all = [
-        "policy", "accounting", "usage_ratio", "load", "cells", "machines_fail", "master_away", "reclaim", "back_off",
-        "scale", "auto_limits",
-    ])]
+    /// Take the placements and evictions of the trace's own scheduler instead of a policy's.
+    #[arg(long, conflicts_with_all = ["policy", "preset"])]
     recorded: bool,
     /// Write what happens to this folder, as tables that `--trace google-2011:DIR` reads.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["recorded", "scale", "auto_limits"])]
@@ -64,28 +66,41 @@ pub(crate) struct Arguments {
     /// removed at the end.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["recorded", "events", "scale", "auto_limits"])]
     checkpoint: Option<PathBuf>,
+    /// Write a row for each job to this CSV file, with Batsim's column names.
+    #[arg(long, value_name = "FILE", conflicts_with = "checkpoint")]
+    jobs: Option<PathBuf>,
+    /// Write a row for each task to this CSV file.
+    #[arg(long, value_name = "FILE", conflicts_with = "checkpoint")]
+    tasks: Option<PathBuf>,
+    /// Write all metrics to this CSV file, a row for each number.
+    #[arg(long, value_name = "FILE")]
+    metrics: Option<PathBuf>,
     /// Print JSON instead of tables.
     #[arg(long)]
     json: bool,
 }
 
-pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
-    let options = ReadOptions { lenient: args.lenient };
-    if args.recorded {
-        return run_recorded(args, options);
+/// Fills in the defaults that depend on the trace, and reads it.
+fn prepare(args: &mut Arguments) -> anyhow::Result<(Work, Options)> {
+    let Arguments { scenario, trace, policy, replay, recorded, .. } = args;
+    let accounting = (&mut policy.accounting, policy.usage_ratio.0);
+    scenario.resolve(trace, std::slice::from_ref(&policy.policy), replay, accounting)?;
+    if *recorded {
+        Scenario::RECORDED.clone_into(&mut policy.policy);
     }
-    let policy =
-        |name: &str| PolicyArgs { policy: name.to_owned(), ..args.policy.clone() }.policy();
-    let of_policy =
-        args.replay.options_of(&args.policy.policy, policy, args.policy.accounting())?;
-    let queue = match args.policy.queue() {
-        QueueChoice::Policy => of_policy.queue,
-        QueueChoice::Order(order) => order,
-    };
-    let replay_options =
-        Options { queue, seed: args.policy.seed, speed: args.policy.speed(), ..of_policy };
-    let mut work = args.replay.read(&args.trace, options)?;
-    args.replay.change(&mut work, args.policy.seed);
+    let options = scenario.options_of(trace, replay, policy)?;
+    let mut work = replay.read_unchecked(trace, ReadOptions { lenient: args.lenient })?;
+    let options = scenario.prepare_one(&mut work, replay, policy, options)?;
+    Ok((work, options))
+}
+
+pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
+    let mut args = args.clone();
+    let create = |path: &Option<PathBuf>| path.as_deref().map(CsvFile::create).transpose();
+    let (jobs, tasks, mut metrics) =
+        (create(&args.jobs)?, create(&args.tasks)?, create(&args.metrics)?);
+    let (work, replay_options) = prepare(&mut args)?;
+    let args = &args;
     tell(args, &work.recording.source, &work.recording.doctor);
     if let Some(usage) = &work.recording.usage {
         let count = grouped(usage.task_count() as u64);
@@ -93,7 +108,9 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     }
     let (begin_us, end_us) = work.window_us();
     let mut onlooker = Onlooker {
-        is_silent: args.json,
+        jobs,
+        tasks,
+        is_silent: args.json || args.recorded,
         samples_a_line: {
             let sample_count = (end_us - begin_us) / replay_options.sample_every_us;
             sample_count / LINES_MAX + 1
@@ -123,15 +140,20 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let report = work.replay(&replay_options, &mut onlooker, args.checkpoint.is_some(), paused)?;
     onlooker.bar.finish_and_clear();
     let is_interrupted = onlooker.is_interrupted.load(Ordering::Relaxed);
-    let Onlooker { tables, failure, checkpoint, .. } = onlooker;
+    let Onlooker { tables, failure, checkpoint, jobs, tasks, .. } = onlooker;
     if let Some(failure) = failure {
         return Err(failure);
     }
     if let Some((tables, folder)) = tables.zip(args.events.as_deref()) {
         tables.finish().with_context(|| in_folder(folder))?;
     }
-    let changes = args.replay.changes();
+    if let Some(file) = &mut metrics {
+        report.metrics.rows().into_iter().try_for_each(|row| file.write(CsvRow::from(row)))?;
+    }
+    [jobs, tasks, metrics].into_iter().flatten().try_for_each(CsvFile::finish)?;
+    let changes = args.replay.changes() + &args.scenario.changes();
     let text = match args.json {
+        _ if args.recorded => of_recorded(args, &report)?,
         true => json(&report)?,
         false if changes.is_empty() => of_replay(&report),
         false => format!("changed by{changes}\n{}", of_replay(&report)),
@@ -139,6 +161,9 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     say(NAME, &text);
     if !args.json {
         caveats(&args.replay, report.accounting).into_iter().for_each(|line| say(NAME, line));
+    }
+    for warning in &report.warnings {
+        complain(NAME, &anyhow!("warning: {warning}"));
     }
     match checkpoint {
         Some(checkpoint) if !is_interrupted => checkpoint.remove()?,
@@ -158,7 +183,7 @@ fn checkpoint(
     options: &Options,
 ) -> anyhow::Result<Option<Checkpoint>> {
     let Some(path) = args.checkpoint.clone() else { return Ok(None) };
-    let options = serde_json::json!({
+    let mut options = serde_json::json!({
         "trace": args.trace,
         "trace_sha256": work.recording.sha256,
         "policy": args.policy.policy,
@@ -169,6 +194,12 @@ fn checkpoint(
         "sample": args.policy.sample,
         "options": args.replay,
     });
+    for (name, value) in serde_json::to_value(&args.scenario)?.as_object().into_iter().flatten() {
+        options[name] = value.clone();
+    }
+    if !args.scenario.band_ratio.is_empty() {
+        options["accounting"] = format!("{:?}", args.policy.accounting()).into();
+    }
     Ok(Some(Checkpoint::new(path, options)))
 }
 
@@ -211,6 +242,8 @@ struct Onlooker<'a> {
     /// Beginning and end of the replay on the trace's clock.
     window_us: (u64, u64),
     tables: Option<TableWriter>,
+    jobs: Option<CsvFile>,
+    tasks: Option<CsvFile>,
     /// The first error of a file, which ends the replay.
     failure: Option<anyhow::Error>,
     is_interrupted: Arc<AtomicBool>,
@@ -255,6 +288,27 @@ impl Watch for Onlooker<'_> {
         }
     }
 
+    fn wants_records(&self) -> bool {
+        self.jobs.is_some() || self.tasks.is_some()
+    }
+
+    fn task_ended(&mut self, mut record: TaskRecord) {
+        if let (Some(file), None) = (&mut self.tasks, &self.failure) {
+            [&mut record.job_id, &mut record.user]
+                .into_iter()
+                .chain(&mut record.machine)
+                .for_each(defuse);
+            self.failure = file.write(record).err();
+        }
+    }
+
+    fn job_ended(&mut self, mut record: JobRecord) {
+        if let (Some(file), None) = (&mut self.jobs, &self.failure) {
+            [&mut record.job_id, &mut record.user].into_iter().for_each(defuse);
+            self.failure = file.write(record).err();
+        }
+    }
+
     fn is_over(&mut self) -> bool {
         self.failure.is_some() || self.is_interrupted.load(Ordering::Relaxed)
     }
@@ -271,17 +325,29 @@ impl Watch for Onlooker<'_> {
     }
 }
 
-/// The JSON output of `replay --recorded`.
-#[derive(Debug, serde::Serialize)]
-struct RecordedJson {
-    samples: Vec<Sample>,
+/// Formats the recorded cell. Its hourly samples count every row of the tables, also those of tasks that
+/// a replay holds back.
+fn of_recorded(args: &Arguments, report: &Report) -> anyhow::Result<String> {
+    let mut all = serde_json::to_value(report)?;
+    let mut samples = report.samples.iter().map(|point| point.sample.clone()).collect();
+    if traces::has_rows(&args.trace)
+        && args.replay.sample_every.micros() == Options::SAMPLE_EVERY_US
+    {
+        samples = hourly_samples(args)?;
+        all["samples"] = serde_json::to_value(&samples)?;
+    }
+    if args.json {
+        return json(&all);
+    }
+    Ok(format!("{}\n{}", crate::replay::of_recorded(&samples), of_replay(report)))
 }
 
-fn run_recorded(args: &Arguments, options: ReadOptions) -> anyhow::Result<ExitCode> {
+fn hourly_samples(args: &Arguments) -> anyhow::Result<Vec<Sample>> {
+    let options = ReadOptions { lenient: args.lenient };
     let until_us = args.replay.until_us();
     let mut is_cut = false;
     let mut recorded = Recorded::default();
-    let doctor = traces::follow(&args.trace, options, &mut |event| {
+    traces::follow(&args.trace, options, &mut |event| {
         if event.time() > until_us {
             is_cut = true;
             return ControlFlow::Break(());
@@ -292,13 +358,5 @@ fn run_recorded(args: &Arguments, options: ReadOptions) -> anyhow::Result<ExitCo
     if is_cut {
         recorded.wait_until(until_us);
     }
-    tell(args, &args.trace, &doctor);
-    let samples = recorded.finish();
-    let text = if args.json {
-        json(&RecordedJson { samples })?
-    } else {
-        crate::replay::of_recorded(&samples)
-    };
-    say(NAME, &text);
-    Ok(ExitCode::SUCCESS)
+    Ok(recorded.finish())
 }

@@ -4,12 +4,17 @@
 #![expect(clippy::unwrap_used, reason = "tests, but for their helpers, may anyway")]
 
 mod compaction;
+mod differential;
 mod examples;
 mod google;
 mod kube;
 mod openb;
+mod options;
 mod program;
+mod queueing;
 mod regressions;
 mod released;
 mod replay;
+mod scenarios;
 mod small;
+mod tables;

@@ -496,8 +496,9 @@ fn an_autoscaled_replay_is_neither_saved_nor_written_down() {
 #[test]
 fn the_standard_names_of_options_mean_the_same() {
     let replay = |options: &str| {
-        let line =
-            format!("replay --trace steady:20,rate=1 --warm-up 0s --until 10m --json {options}");
+        let line = format!(
+            "replay --trace part:200:google-2011-4h --warm-up 0s --until 25m --json {options}"
+        );
         json(&line.split_whitespace().collect::<Vec<_>>())["bands"].clone()
     };
     let released = replay("--pass-every 7s --master-away 1m/3m --children open");

@@ -191,3 +191,25 @@ fn a_replay_goes_on_from_its_file() {
     of("best-fit").remove().unwrap();
     assert!(!path.exists());
 }
+
+#[test]
+fn a_long_queue_is_decided_alike_with_and_without_the_backlog() {
+    let of = HistoryOptions { until_us: 3_600_000_000, ..HistoryOptions::default() };
+    let mut work = Work::read("part:100:google-2011-4h", ReadOptions::default(), of).unwrap();
+    let named = |name| Policy::by_name(name).unwrap();
+    let mut sampling = named("best-fit");
+    sampling.examine = scheduler::Examine::Relaxed { enough: 2 };
+    for policy in [named("borg-hybrid"), sampling, named("random-fit"), named("nomad-binpack")] {
+        for start in [replay::Start::Recorded, replay::Start::Empty] {
+            work.scenario.start = start;
+            let [with, without] = [true, false].map(|cache| {
+                let mut options = Options::new(policy.clone(), Accounting::Limits);
+                options.speed.cache = cache;
+                let mut seen = Placements::default();
+                assert!(work.replay(&options, &mut seen, false, None).unwrap().tasks.waiting > 10);
+                seen.placed
+            });
+            assert!(with == without, "{} from {start:?}", policy.name());
+        }
+    }
+}

@@ -14,11 +14,13 @@ def written(**options: object) -> list[str]:
     arguments = []
     for name, value in options.items():
         flag = "--" + name.replace("_", "-")
-        if name == "usage_ratio" and not isinstance(value, str):
+        if name == "usage_ratio" and not isinstance(value, str | None):
             cpu, ram = value if isinstance(value, Iterable) else (value, value)
             value = f"cpu={cpu},ram={ram}"
         if value is True:
             arguments.append(flag)
+        elif name == "band_ratio" and isinstance(value, list):
+            arguments += [f"{flag}={item}" for item in value]
         elif value is not None and value is not False:
             arguments.append(f"{flag}={value}")
     return arguments

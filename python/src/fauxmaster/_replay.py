@@ -9,7 +9,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from . import _native
+from . import _native, _tables
 from ._options import named_in_python, written
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
@@ -25,6 +25,7 @@ class Replay:
     refused: Refused
     """What a plan put where it did not fit."""
     _text: str = field(compare=False)
+    _rows: dict[str, bytes] = field(compare=False, default_factory=dict)
 
     def summary(self) -> str:
         """Return the metrics as tables to print."""
@@ -33,25 +34,43 @@ class Replay:
     @cached_property
     def bands(self) -> pa.Table:
         """A row for each priority band, with columns such as `placed` and `wait_s.p50`."""
-        return _flat(self.report["bands"])
+        return _tables.flat(self.report["bands"])
 
     @cached_property
     def samples(self) -> pa.Table:
         """A row for each sample of the cell, with columns such as `time_s` and `running.production`."""
-        return _flat(self.report["samples"])
+        unknown = dict.fromkeys(_tables.PACKING)
+        return _tables.flat([it | {"packing": it["packing"] or unknown} for it in self.report["samples"]])
+
+    @cached_property
+    def metrics(self) -> pa.Table:
+        """A row for each number of `report["metrics"]`, as `fauxmaster replay --metrics` writes them."""
+        return self._table("metrics", _tables.METRICS)
+
+    @cached_property
+    def jobs(self) -> pa.Table:
+        """A row for each job, with Batsim's column names. What has not happened by the end is null."""
+        return self._table("jobs", _tables.JOBS)
+
+    @cached_property
+    def tasks(self) -> pa.Table:
+        """A row for each task."""
+        return self._table("tasks", _tables.TASKS)
+
+    @cached_property
+    def events(self) -> pa.Table:
+        """A row for each event of a task that is offered to the policy, in seconds on the trace's clock."""
+        return self._table("events", _tables.EVENTS)
+
+    def _table(self, name: str, schema: pa.Schema) -> pa.Table:
+        if name not in self._rows:
+            raise ValueError(f"the replay kept no {name}: it was run with records=False")
+        return _tables.read(self._rows[name], schema)
 
     def __repr__(self) -> str:
         report = self.report
         hours = (report["end_s"] - report["begin_s"]) / 3600
         return f"<fauxmaster.Replay by {report['policy']}: {hours:.2f} h of {report['trace']}>"
-
-
-def _flat(rows: list[dict[str, Any]]) -> pa.Table:
-    """Make a table in which the parts of a value are columns of their own."""
-    table = pa.Table.from_pylist(rows)
-    while any(pa.types.is_struct(column.type) for column in table.schema):
-        table = table.flatten()
-    return table
 
 
 def replay(
@@ -60,32 +79,37 @@ def replay(
     *,
     until: str | None = None,
     accounting: str | None = None,
-    usage_ratio: float | tuple[float, float] = (0.27, 0.79),
+    usage_ratio: float | tuple[float, float] | None = None,
     seed: int = 1,
     lenient: bool = False,
-    **options: str | float | bool,
+    records: bool = True,
+    **options: str | float | bool | list[str],
 ) -> Replay:
     """Replay a trace in a discrete-event simulation: tasks arrive, run, end, are evicted and come back.
 
     `trace` is one that says when its tasks came, such as `google-2011-4h` or `synthetic:7`. Times are written
     as `"90m"` or `"2h"`; `until` is on the trace's clock. `accounting` and `usage_ratio` are as in `pack`,
-    and `accounting` is `reclaimed` unless told otherwise.
+    but `accounting` is `reclaimed` for Google's traces and wherever a ratio is given.
+    `policy` may also be `NAME+optimizer`, or `recorded` for the trace's own scheduler.
+    `records=False` saves the memory of `jobs`, `tasks` and `events`.
 
-    `options` are those of `fauxmaster replay --help`, with `_` for `-`: `after_eviction`, `never_ran`,
-    `children`, `back_off`, `reclaim`, `load`, `cells`, `machines_fail`, `pass_every`, `master_away`,
-    `warm_up` and `sample_every`; with a built-in policy also `scale` and `auto_limits`.
+    `options` are those of `fauxmaster replay --help`, with `_` for `-`: `start`, `drain`,
+    `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
+    `never_ran`, `children`, `back_off`, `reclaim`, `load`, `cells`, `machines_fail`, `pass_every`,
+    `master_away`, `warm_up` and `sample_every`; with a built-in policy also `scale` and `auto_limits`.
 
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """
     if not isinstance(trace, str):
         raise TypeError(f"a replay needs the name of a trace, such as 'google-2011-4h', not {trace!r}")
-    arguments = _arguments(
-        trace,
+    arguments = written(
+        trace=trace,
         until=until,
         accounting=accounting,
         usage_ratio=usage_ratio,
         seed=seed,
         lenient=lenient,
+        records=records,
         **options,
     )
     return _replayed(policy, arguments)
@@ -97,27 +121,24 @@ class Recording:
     def __init__(self, trace: str, **options: Any) -> None:
         self._trace, self._options = trace, options
         with named_in_python(), Bar("minutes") as bar:
-            self._native = _native.record(_arguments(trace, **options), bar.show)
+            self._native = _native.record(written(trace=trace, **options), bar.show)
         self.machine_count = self._native.machine_count
 
     def replay(self, policy: PolicyLike, seed: int) -> Replay:
         """Replay jobs that the seed decides."""
-        arguments = _arguments(self._trace, seed=seed, **self._options)
+        arguments = written(trace=self._trace, seed=seed, **self._options)
         return _replayed(policy, arguments, self._native)
-
-
-def _arguments(trace: str, *, accounting: str | None = None, **options: Any) -> list[str]:
-    if accounting is None and "reclaim" not in options:
-        accounting = "reclaimed"
-    return written(trace=trace, accounting=accounting, **options)
 
 
 def _replayed(policy: PolicyLike, arguments: list[str], recording: _native.Recording | None = None) -> Replay:
     wanted = resolve(policy)
+    if isinstance(policy, str):
+        arguments = [*arguments, *written(policy=policy)]
     with named_in_python(), Bar("minutes") as bar:
         replayed = _native.replay(wanted, arguments, bar.show, recording)
     return Replay(
         report=json.loads(replayed["report"]),
         refused=Refused(replayed["refused_count"], replayed["refused"]),
         _text=replayed["summary"],
+        _rows=replayed["tables"],
     )

@@ -169,8 +169,8 @@ pub fn candidates<C: Borrow<Candidate>>(
 ) -> Vec<C> {
     let wanted = wanted(args, potential.len());
     let (mut peaceful, mut violating) = (Vec::new(), Vec::new());
-    for turn in 0..potential.len() {
-        let node = potential[(offset + turn) % potential.len()];
+    let (before, from) = potential.split_at(offset.checked_rem(potential.len()).unwrap_or(0));
+    for &node in from.iter().chain(before) {
         if let Some(candidate) = dry_run(node) {
             let list = if candidate.borrow().violation_count == 0 {
                 &mut peaceful

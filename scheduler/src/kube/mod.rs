@@ -52,6 +52,7 @@ pub mod node_ports;
 pub mod node_unschedulable;
 pub mod normalize;
 pub(crate) mod pass;
+mod potential;
 pub mod profile;
 pub mod queue;
 pub mod requests;

@@ -4,11 +4,12 @@
 //! waiting pods in vain after each departure. Both ask here first, which costs two comparisons a
 //! node.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::cluster::{Cluster, NodeIndex, ScalarIndex, Template};
-use super::default_preemption::Candidate;
+use super::default_preemption::{Candidate, Rank, rank};
 
 /// CPU and memory of each node beside the pods that a priority cannot preempt.
 #[derive(Clone, Debug, Default)]
@@ -74,7 +75,28 @@ pub(crate) struct VictimTables {
 }
 
 /// For each node the time on [`Cluster::clock`] at which its victims were computed, and these.
-pub(crate) type VictimTable = Vec<(u32, Option<Rc<Candidate>>)>;
+pub(crate) type VictimTable = Vec<(u32, Option<Ranked>)>;
+
+/// A candidate with its rank, which holds for as long as its victims do.
+#[derive(Clone, Debug)]
+pub(crate) struct Ranked(Rc<(Rank, Candidate)>);
+
+impl Ranked {
+    pub(crate) fn of(cluster: &Cluster, candidate: Candidate) -> Self {
+        Self(Rc::new((rank(cluster, &candidate), candidate)))
+    }
+
+    /// Returns the first of the best candidates.
+    pub(crate) fn best(all: &[Self]) -> Option<Candidate> {
+        all.iter().map(|Self(it)| &**it).min_by_key(|(rank, _)| rank).map(|(_, best)| best.clone())
+    }
+}
+
+impl Borrow<Candidate> for Ranked {
+    fn borrow(&self) -> &Candidate {
+        &self.0.1
+    }
+}
 
 impl VictimTables {
     /// Returns the table for a template.

@@ -8,9 +8,10 @@ use super::cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex};
 use super::default_preemption::{self, Candidate};
 use super::framework;
 use super::inter_pod_affinity;
+use super::potential::{Potentials, potential};
 use super::profile::{Plugin, Profile, Version};
 use super::queue::{Event, Queue};
-use super::room::{Rooms, VictimTables, may_hold};
+use super::room::{Ranked, Rooms, VictimTables, may_hold};
 use super::sampling::feasible_limit;
 use super::status::{Rejection, Verdict};
 use super::template_cache::{
@@ -68,6 +69,7 @@ pub struct Scheduler {
     /// Whether the scheduler stays while time passes.
     stays: bool,
     rooms: Rooms,
+    potentials: Potentials,
     victims: VictimTables,
 }
 
@@ -94,6 +96,7 @@ impl Scheduler {
             rejected_by: BTreeSet::new(),
             stays: false,
             rooms: Rooms::default(),
+            potentials: Potentials::default(),
             victims: VictimTables::default(),
         }
     }
@@ -189,6 +192,7 @@ impl Scheduler {
         self.cluster.set_unschedulable(node, !is_open);
         // The tables of all templates contain this node as it was.
         self.statics.clear();
+        self.potentials.forget();
         self.caches.clear();
         self.caches_by_use.clear();
         self.cache_bytes = 0;
@@ -322,21 +326,23 @@ impl Scheduler {
         if !(0..rooms.len()).any(may_fit) {
             return None;
         }
-        let potential = potential(&self.profile, &self.cluster, cache, pod);
+        let potential = self.potentials.of(&self.profile, &self.cluster, cache, pod);
         if potential.is_empty() {
             return None;
         }
         let draw = mix(mix(self.seed) ^ self.attempt_count) % potential.len() as u64;
         let offset = usize::try_from(draw).expect("a position");
         let table = self.victims.of(&self.cluster, template);
+        let needs_only_room = cache.needs_only_room(&self.cluster);
         let candidates = default_preemption::candidates(args, &potential, offset, |node| {
+            let table = needs_only_room.then_some(&mut *table);
             if may_fit(node) {
                 cache.cached_dry_run(&self.profile, &self.cluster, pod, node, table)
             } else {
                 None
             }
         });
-        default_preemption::best(&self.cluster, &candidates).first().map(|&best| best.clone())
+        Ranked::best(&candidates)
     }
 
     /// Lets a pod wait for a node. Pods of lower priority stop waiting for it.
@@ -473,17 +479,4 @@ impl Scheduler {
             self.spare = Some(cache);
         }
     }
-}
-
-/// Returns the nodes where preemption might help a pod that fits nowhere, in the cluster's order.
-fn potential(
-    profile: &Profile,
-    cluster: &Cluster,
-    cache: &TemplateCache,
-    pod: PodIndex,
-) -> Vec<NodeIndex> {
-    let fits_when_empty = cluster.smallest_node_holds(cluster.template_of(pod));
-    (0..cluster.node_count())
-        .filter(|&node| cache.may_be_resolved(profile, cluster, node, Some(pod), fits_when_empty))
-        .collect()
 }

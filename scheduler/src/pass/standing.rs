@@ -3,8 +3,10 @@
 
 use cell::{Bytes, MilliCpu, TaskId};
 
-use super::{Decisions, Pass, Plan};
+use super::backlog::has_local_rules;
+use super::{Decisions, Pass, Plan, Speed};
 use crate::own::Desk;
+use crate::policy::Examine;
 use crate::score::RowScore;
 use crate::snapshot::Snapshot;
 
@@ -16,8 +18,13 @@ const JOURNAL_PER_MACHINE_MAX: usize = 16;
 pub(crate) trait AnyPass<'c> {
     /// Decides about a queue of tasks, and ends the pass.
     fn run(self: Box<Self>, tasks: &[TaskId]) -> Plan<'c>;
-    /// Decides about a queue of tasks as a new pass would.
-    fn decide_again(&mut self, tasks: &[TaskId]) -> Decisions;
+    /// Makes the pass a standing one. Returns whether it can keep a backlog: that skips hopeless
+    /// attempts, which a judge would see, and which reorder a [`Shuffle`](crate::peers::shuffle::Shuffle).
+    fn stand(&mut self, restores_shuffle: bool) -> bool;
+    /// Adds a task to the backlog, or takes it out.
+    fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool);
+    /// Decides about a queue of tasks, or else the backlog, as a new pass would.
+    fn decide_again(&mut self, tasks: Option<&[TaskId]>) -> Decisions;
     fn snapshot(&self) -> &Snapshot<'c>;
     /// Places a task as [`crate::Occupancy::place_recorded`] does.
     fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>);
@@ -37,14 +44,29 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
         Plan { assignments, pending, is_complete, end: self.snapshot }
     }
 
-    fn decide_again(&mut self, tasks: &[TaskId]) -> Decisions {
+    fn stand(&mut self, restores_shuffle: bool) -> bool {
         self.is_standing = true;
+        self.shuffle.is_restored = restores_shuffle;
+        let Speed { cache, equivalence, .. } = self.options.speed;
+        self.has_local_rules = cache && equivalence && has_local_rules(self.snapshot.cell);
+        let draws = matches!(self.options.policy.examine, Examine::Shuffled(_));
+        self.has_local_rules && !self.has_gangs && !S::IS_JUDGED && (restores_shuffle || !draws)
+    }
+
+    fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool) {
+        Pass::set_waiting(self, turn, task, waits);
+    }
+
+    fn decide_again(&mut self, tasks: Option<&[TaskId]>) -> Decisions {
         let has_new_limits = self.evictions.as_mut().is_some_and(|ledger| ledger.renew_limits());
         self.news_count += u64::from(has_new_limits);
         if self.journal.len() > self.snapshot.machine_count() * JOURNAL_PER_MACHINE_MAX {
             self.forget_journals();
         }
-        self.decide(tasks)
+        match tasks {
+            Some(tasks) => self.decide(tasks),
+            None => self.decide_backlog(),
+        }
     }
 
     fn snapshot(&self) -> &Snapshot<'c> {
@@ -64,7 +86,7 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
         let row = self.snapshot.placement(task).expect("the task has a place").row;
         self.snapshot.reserve(task, cpu, ram);
         self.news_count += 1;
-        self.shuffle.something_left();
+        self.freed.push(row);
         self.changed(row);
     }
 
@@ -72,7 +94,7 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
         if is_open {
             self.snapshot.open(row);
             self.news_count += 1;
-            self.shuffle.something_left();
+            self.freed.push(row);
         } else {
             self.snapshot.close(row);
         }

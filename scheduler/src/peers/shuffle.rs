@@ -3,7 +3,7 @@
 //!
 //! No table of scores is kept: scoring the few visited machines is cheaper.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use cell::{JobId, TaskId};
 
@@ -34,8 +34,11 @@ pub(crate) struct Shuffle {
     rows: Vec<usize>,
     drawn_count: usize,
     state: u64,
-    /// Classes that found no feasible machine. They will find none until a task leaves its machine.
-    barren: BTreeSet<ClassIndex>,
+    /// Classes that found no feasible machine. Each has the position in the pass's journal of freed
+    /// rows at that time.
+    barren: BTreeMap<ClassIndex, usize>,
+    /// Whether each draw begins from the original order after all.
+    pub(crate) is_restored: bool,
 }
 
 impl Shuffle {
@@ -44,17 +47,20 @@ impl Shuffle {
             rows: (0..machine_count).collect(),
             drawn_count: 0,
             state: 0,
-            barren: BTreeSet::new(),
+            barren: BTreeMap::new(),
+            is_restored: false,
         }
-    }
-
-    /// Has to be called when a task leaves a machine.
-    pub(crate) fn something_left(&mut self) {
-        self.barren.clear();
     }
 
     /// Puts all machines back and sets the seed of the next draws.
     fn begin(&mut self, seed: u64) {
+        // Only the drawn positions, and the original ones of the drawn rows, have changed.
+        for at in (0..self.drawn_count).take_while(|_| self.is_restored) {
+            let row = std::mem::replace(&mut self.rows[at], at);
+            if row >= self.drawn_count {
+                self.rows[row] = row;
+            }
+        }
         (self.drawn_count, self.state) = (0, seed);
     }
 
@@ -81,13 +87,18 @@ pub(crate) fn choose<S: RowScore>(
     task: TaskId,
     limit: Limit,
 ) -> Option<Best> {
-    if pass.shuffle.barren.contains(&class) {
+    let freed = pass.shuffle.barren.get(&class).and_then(|&seen| pass.freed.since(seen));
+    if freed.is_some_and(<[usize]>::is_empty) {
         return None;
     }
+    let is_barren = pass.has_local_rules
+        && freed.is_some_and(|rows| rows.iter().all(|&row| pass.key(class, row) == 0));
     let seed = pass.draw();
     let mut shuffle = std::mem::replace(&mut pass.shuffle, Shuffle::of(0));
     shuffle.begin(seed);
-    let mut feasible = std::iter::from_fn(|| shuffle.next())
+    // A failed search leaves the machines in another order, on which later choices depend.
+    while is_barren && !shuffle.is_restored && shuffle.next().is_some() {}
+    let mut feasible = std::iter::from_fn(|| shuffle.next().filter(|_| !is_barren))
         .map(|row| Best { row, key: pass.key(class, row) })
         .filter(|best| best.key != 0);
     let best = match limit {
@@ -95,7 +106,7 @@ pub(crate) fn choose<S: RowScore>(
         Limit::Nomad => by_nomad(pass, class, task.job, feasible),
     };
     if best.is_none() {
-        shuffle.barren.insert(class);
+        shuffle.barren.insert(class, pass.freed.now());
     }
     pass.shuffle = shuffle;
     best

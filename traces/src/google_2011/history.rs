@@ -2,7 +2,7 @@
 //!
 //! The meaning of a row depends on the rows of the same task around it:
 //!
-//! - EVICT is a decision of the recorded scheduler and leaves no trace. The running time before and
+//! - EVICT is a decision of the recorded scheduler and ends no act. The running time before and
 //!   after it adds up: evicted tasks that finish have run, in all runs together, as long as their
 //!   siblings in one.
 //! - FINISH and FAIL end an act. So does KILL if the task is submitted again within a millisecond:
@@ -19,7 +19,9 @@ use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, Tas
 use super::kinship::Kinship;
 use super::scale::{self, Amounts};
 use super::snapshot;
-use crate::history::{Act, ActEnd, Arrival, Family, History, Life, Outside, TaskNumber, What};
+use crate::history::{
+    Act, ActEnd, Arrival, Decision, DecisionKind, Family, History, Life, Outside, TaskNumber, What,
+};
 
 /// Time at which the trace begins; time 0 stands for "before".
 pub const BEGIN_US: TimeUs = 600_000_000;
@@ -48,6 +50,7 @@ pub(super) struct Builder {
     acts: Vec<(u32, Act)>,
     /// Events from outside. Tasks are named by their versions.
     outside: Vec<Outside>,
+    decisions: Vec<Decision>,
     /// Lives of the tasks of each parent.
     of_parent: BTreeMap<u64, Vec<usize>>,
 }
@@ -102,6 +105,7 @@ impl Builder {
             newest: HashMap::new(),
             acts: Vec::new(),
             outside: Vec::new(),
+            decisions: Vec::new(),
             of_parent: BTreeMap::new(),
         }
     }
@@ -179,10 +183,10 @@ impl Builder {
             TaskEventKind::Schedule if is_over => {
                 self.submit(event, newest);
                 let life = self.versions[self.newest[&event.task]].life;
-                self.lives[life].start(event.time.max(BEGIN_US));
+                self.start(life, event);
             }
             TaskEventKind::Schedule => {
-                self.lives[life].start(event.time.max(BEGIN_US));
+                self.start(life, event);
                 if event.time == 0 {
                     self.runs_at_beginning(event, newest);
                 }
@@ -195,7 +199,12 @@ impl Builder {
             | TaskEventKind::Kill
                 if is_over => {}
             TaskEventKind::Evict => {
-                self.lives[life].stop(event.time);
+                if let Some(since) = self.lives[life].stop(event.time) {
+                    let has_left = self.has_left(event.machine, since, event.time);
+                    let kind =
+                        if has_left { DecisionKind::MachineLeft } else { DecisionKind::Preempt };
+                    self.decided(event.time, life, kind);
+                }
                 self.lives[life].phase = Phase::Evicted;
             }
             TaskEventKind::Finish => self.end(life, event, ActEnd::Finish),
@@ -210,6 +219,25 @@ impl Builder {
                 self.update(event, newest);
             }
         }
+    }
+
+    fn start(&mut self, life: usize, event: &TaskEvent) {
+        self.lives[life].start(event.time.max(BEGIN_US));
+        let machine = event.machine.and_then(|machine| Some(self.machines.get(&machine)?.0));
+        self.decided(event.time, life, DecisionKind::Place(machine));
+    }
+
+    fn decided(&mut self, time_us: TimeUs, life: usize, kind: DecisionKind) {
+        if time_us > 0 {
+            let task = number(self.lives[life].first);
+            self.decisions.push(Decision { time_us: time_us.max(BEGIN_US), task, kind });
+        }
+    }
+
+    /// Whether a machine left the cell during a run, shortly before its end.
+    fn has_left(&self, machine: Option<u64>, since: TimeUs, end: TimeUs) -> bool {
+        let removed_at = machine.and_then(|machine| self.removed_at.get(&machine));
+        removed_at.is_some_and(|&at| at >= since && end.saturating_sub(at) <= REMOVED_BEFORE_US_MAX)
     }
 
     /// Notes where a task runs at time 0. The SCHEDULE row of such a task has the request in force,
@@ -259,11 +287,9 @@ impl Builder {
                     self.begin_life(event, Some(newest));
                     return;
                 };
-                let removed_at = machine.and_then(|machine| self.removed_at.get(&machine));
-                let is_evicted = removed_at.is_some_and(|&removed| {
-                    removed >= ran_since && at.saturating_sub(removed) <= REMOVED_BEFORE_US_MAX
-                });
-                if !is_evicted {
+                if self.has_left(machine, ran_since, at) {
+                    self.decided(at, life, DecisionKind::MachineLeft);
+                } else {
                     self.close_act(life, ActEnd::Restart, Some(gap));
                 }
             }
@@ -403,7 +429,11 @@ impl Builder {
             family.kills.sort_unstable();
         }
         self.absent.sort_unstable();
+        self.decisions.iter_mut().for_each(|it| it.task = renumbered(it.task));
+        self.decisions.sort_by_key(|it| it.time_us);
         History {
+            decisions: self.decisions.into(),
+            requested_us: Default::default(),
             source: source.to_owned(),
             first_numbers: History::count(&cell),
             cell,

@@ -3,7 +3,7 @@
 use cell::{Cell, Job};
 
 use super::Part;
-use crate::history::{History, Life, Outside, TaskNumber, What};
+use crate::history::{Decision, DecisionKind, History, Life, Outside, TaskNumber, What};
 
 /// Draws the part with these machines. All versions of a task stay together.
 ///
@@ -56,7 +56,15 @@ pub(crate) fn draw(history: History, machine_count: usize, seed: u64) -> History
     };
     let mut outside: Vec<Outside> = history.outside.iter().filter_map(kept).collect();
     outside.sort_unstable();
+    let decided = |decision: &Decision| {
+        let kind = match decision.kind {
+            DecisionKind::Place(on) => DecisionKind::Place(on.and_then(machine)),
+            kind @ (DecisionKind::Preempt | DecisionKind::MachineLeft) => kind,
+        };
+        Some(Decision { task: task(decision.task)?, kind, ..*decision })
+    };
     History {
+        decisions: history.decisions.iter().filter_map(decided).collect(),
         first_numbers: History::count(&cell),
         cell,
         lives,

@@ -25,7 +25,7 @@ mod header;
 mod tests;
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
 use cell::{Capacity, Machine, MilliCpu, Priority, Resources, Unstated, UserId};
@@ -65,6 +65,7 @@ const RAN: usize = 3;
 const ALLOCATED: usize = 4;
 const CPU_TIME: usize = 5;
 const REQUESTED: usize = 7;
+const REQUESTED_TIME: usize = 8;
 const STATUS: usize = 10;
 const USER: usize = 11;
 const PRECEDING: usize = 16;
@@ -84,6 +85,7 @@ struct Line {
     waited_us: Option<u64>,
     ran_us: Option<u64>,
     cpu_us: Option<u64>,
+    requested_us: Option<u64>,
     processor_count: Option<u32>,
     status: Status,
     user: String,
@@ -128,13 +130,14 @@ pub(crate) fn history(
         processor_count,
         users: HashMap::new(),
         jobs: HashMap::new(),
+        requested_us: BTreeMap::new(),
     };
     for (node, processors) in (0..).zip(size.nodes()) {
         log.submissions.add_machine(machine(node, processors), 0);
     }
     log.read(&file, text, examiner)?;
     let history = log.submissions.finish(source)?;
-    Ok(History { gangs: true, ..history })
+    Ok(History { gangs: true, requested_us: log.requested_us.into(), ..history })
 }
 
 fn machine(node: u64, processor_count: u64) -> Machine {
@@ -146,6 +149,7 @@ fn machine(node: u64, processor_count: u64) -> Machine {
 struct Log {
     submissions: Submissions,
     follows_parents: bool,
+    requested_us: BTreeMap<u64, u64>,
     processor_count: u64,
     users: HashMap<String, UserId>,
     /// The first task of each job, and how long it runs, if that is known.
@@ -222,6 +226,8 @@ impl Log {
             waited_us: known_time(row, WAITED)?,
             ran_us: known_time(row, RAN)?,
             cpu_us: known_time(row, CPU_TIME)?.filter(|&us| us > 0),
+            // No decision depends on it, so a log with a wrong one is still read.
+            requested_us: known_time(row, REQUESTED_TIME).ok().flatten(),
             processor_count,
             status,
             user: known::<u32>(row, USER)?.map_or("unknown".to_owned(), |user| user.to_string()),
@@ -257,6 +263,7 @@ impl Log {
         room.map_err(|problem| line.place.field(COLUMNS[ALLOCATED], problem))?;
         let waited_us = line.waited_us.unwrap_or_default();
         let ran_us = line.ran_us.unwrap_or_default();
+        self.requested_us.extend(line.requested_us.map(|us| (number.into(), us)));
         let user = self.user(line.user);
         let unstated = Unstated { cpu: false, ram: true };
         let limit = Resources { cpu: MilliCpu(1000), unstated, ..Resources::default() };

@@ -378,15 +378,14 @@ impl State {
                 .accounts(host)
                 .is_some_and(|(_, future)| future.over(&self.size(host)).is_some())
             {
-                let tasks = self.machines[machine.index()].tasks.iter().rev();
+                let tasks = self.machines[machine.index()].tasks.iter();
                 let candidates = tasks.filter(|&&(_, id)| {
                     let record = self.record(id);
-                    let is_there = matches!(record.phase,
-                        Phase::Running { place, .. } | Phase::Assigned(place) if place.on == host);
-                    is_there && !self.cell.job(id.job).priority.band().is_prod()
+                    matches!(record.phase,
+                        Phase::Running { place, .. } | Phase::Assigned(place) if place.on == host)
                 });
-                let victim = candidates.min_by_key(|&&(_, id)| self.cell.job(id.job).priority);
-                let Some(&(_, victim)) = victim else { break };
+                let candidates = candidates.map(|&(_, id)| (id, self.cell.job(id.job).priority));
+                let Some(victim) = crate::live::estimate::victim(candidates) else { break };
                 let then = AfterStop::Requeue(EvictCause::OutOfResources);
                 self.stop(context, victim, then);
             }

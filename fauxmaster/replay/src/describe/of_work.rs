@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use scheduler::{Accounting, Policy};
 use traces::events::{BEGIN_US, Event, Happened, Kinship, MachineEvent, TimeUs, machine_events};
-use traces::history::History;
+use traces::history::{Arrival, History};
 
 use super::{Description, Observed};
 use crate::engine::{Stretches, Watch, replay_in_stretches};
@@ -67,8 +67,10 @@ impl Watch for Describer {
             machine.time = moved(machine.time);
             self.observed.apply(&Event::Machine(machine));
         }
+        // In a job log, time 0 is that of the first arrival.
+        let has_arrived = history.lives[event.task as usize].arrival != Arrival::AtBeginning;
         let mut event = event.event(history);
-        event.time = moved(event.time);
+        event.time = moved(event.time).max(if has_arrived { BEGIN_US } else { 0 });
         self.observed.apply(&Event::Task(event));
     }
 }

@@ -1,7 +1,7 @@
 //! The state from which a stretch of a history begins: that of the trace, or that at the end of the
 //! stretch before.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Host, MachineId, TaskState};
 use optimizer_search::budget::Budget;
@@ -15,15 +15,18 @@ use super::stretches::{Paused, Stretch};
 use super::tasks::{Children, Phase, Task};
 use super::{Engine, Record, Watch};
 use crate::due::Queue;
+use crate::metrics::jobs::Jobs;
+use crate::metrics::packing::{Gauge, large_task};
 use crate::options::Options;
 use crate::progress::Progress;
+use crate::scenario::{Scenario, Start};
 use crate::tally::{Load, Tally};
 
 impl<'a, 'w> Engine<'a, 'w> {
-    /// Begins with the recorded state.
+    /// Begins with the initial tasks.
     pub(super) fn new(
         stretch: Stretch<'a>,
-        options: &'a Options,
+        (options, scenario): (&'a Options, Scenario),
         pass_options: &'a PassOptions<'a>,
         watch: &'w mut dyn Watch,
     ) -> Self {
@@ -31,7 +34,10 @@ impl<'a, 'w> Engine<'a, 'w> {
         let mut is_up = vec![true; history.cell.machines.len()];
         history.absent.iter().for_each(|machine| is_up[machine.index()] = false);
         let cell = &history.cell;
-        let snapshot = Snapshot::recorded(cell, &Slot::all(cell), options.accounting);
+        let snapshot = match scenario.start {
+            Start::Recorded => Snapshot::recorded(cell, &Slot::all(cell), options.accounting),
+            Start::Empty => Snapshot::empty(cell, &Slot::all(cell), options.accounting),
+        };
         let record = Record {
             began_us: history.begin_us,
             tallies: ByBand(std::array::from_fn(|_| Tally::default())),
@@ -41,11 +47,27 @@ impl<'a, 'w> Engine<'a, 'w> {
             capacity_us: [0; 2],
             points: Vec::new(),
             memory_shortages: 0,
+            gpu_capacity_us: 0,
+            charged_us: [0; 6],
+            packing_us: [0; 5],
+            large_task: (!options.is_unlimited).then(|| large_task(&snapshot)),
+            jobs: Jobs::default(),
+            start_count: 0,
         };
-        let mut engine =
-            Self::assemble(stretch, options, (snapshot, pass_options), watch, is_up, record);
+        let mut engine = Self::assemble(
+            stretch,
+            (options, scenario),
+            (snapshot, pass_options),
+            watch,
+            is_up,
+            record,
+        );
         engine.count_parents();
+        engine.index_jobs();
         engine.place_recorded();
+        if scenario.is_recorded {
+            engine.pass_at = history.decisions.first().map(|first| first.time_us);
+        }
         engine
     }
 
@@ -53,21 +75,30 @@ impl<'a, 'w> Engine<'a, 'w> {
     /// over: the queue keeps its order, but pauses of Kubernetes' policies are forgotten.
     pub(super) fn resume(
         stretch: Stretch<'a>,
-        options: &'a Options,
+        (options, scenario): (&'a Options, Scenario),
         pass_options: &'a PassOptions<'a>,
         watch: &'w mut dyn Watch,
         paused: Paused,
     ) -> Self {
-        let Paused { now_us, tasks, devices, due, pass_at, is_up, record, groups: _ } = paused;
+        let Paused { now_us, tasks, devices, due, pass_at, is_up, record, deciding, groups: _ } =
+            paused;
         let cell = &stretch.history.cell;
         let snapshot = Snapshot::empty(cell, &Slot::all(cell), options.accounting);
-        let mut engine =
-            Self::assemble(stretch, options, (snapshot, pass_options), watch, is_up, record);
+        let mut engine = Self::assemble(
+            stretch,
+            (options, scenario),
+            (snapshot, pass_options),
+            watch,
+            is_up,
+            record,
+        );
         engine.has_begun = true;
         engine.now_us = now_us;
         engine.pass_at = pass_at;
         engine.outside_count =
             stretch.history.outside.partition_point(|outside| outside.time_us <= now_us);
+        engine.decision_count =
+            stretch.history.decisions.partition_point(|it| it.time_us <= now_us);
         due.into_iter().for_each(|due| engine.due.push(due));
         let (mut running, mut waiting) = (Vec::new(), Vec::new());
         for (number, task) in tasks {
@@ -85,13 +116,20 @@ impl<'a, 'w> Engine<'a, 'w> {
         for (since, number, on) in running {
             let id = engine.id(number);
             engine.session.put(id, on.index(), devices.get(&number).copied(), since / 1000);
+            engine.charge(number, 1);
             if options.reclaim.is_some() && engine.session.reclaims() {
                 engine.reserve(number, engine.tasks[number as usize].reserved);
             }
         }
+        (engine.decider.next_at, engine.decider.current) = deciding;
+        let current: BTreeSet<&TaskNumber> = engine.decider.current.iter().collect();
+        waiting.retain(|(_, number)| !current.contains(number));
         waiting.sort_unstable();
         for (since, number) in waiting {
-            engine.session.submit(engine.id(number), since / 1000);
+            match engine.tasks[number as usize].is_undecided {
+                true => engine.offer(number),
+                false => engine.session.submit(engine.id(number), since / 1000),
+            }
         }
         for (&parent, children) in &mut engine.children {
             let ran_us = engine.tasks[parent as usize].ran_in_all_us(now_us);
@@ -100,13 +138,14 @@ impl<'a, 'w> Engine<'a, 'w> {
                 children.sorted.partition_point(|&(after_us, _)| after_us < ran_us);
         }
         engine.count_parents();
+        engine.index_jobs();
         engine
     }
 
     /// Makes an engine in which no task has arrived.
     fn assemble(
         Stretch { history, until_us }: Stretch<'a>,
-        options: &'a Options,
+        (options, scenario): (&'a Options, Scenario),
         (mut snapshot, pass_options): (Snapshot<'a>, &'a PassOptions<'a>),
         watch: &'w mut dyn Watch,
         is_up: Vec<bool>,
@@ -140,19 +179,27 @@ impl<'a, 'w> Engine<'a, 'w> {
                     milli_cpu: task.limit.cpu.0,
                     bytes: task.limit.ram.0,
                     worth: objective.worth(id),
+                    milli_gpu: task.limit.gpu.total().0,
                 },
                 arrived_us: record.began_us,
                 is_changed: false,
                 is_spare: false,
                 failure_count: 0,
                 reserved: [0; 2],
+                start_index: 0,
+                is_undecided: false,
+                log: Default::default(),
             });
         }
         children.values_mut().for_each(|children| children.sorted.sort_unstable());
-        let mut session = match options.is_unlimited {
+        let mut session = match options.is_unlimited || scenario.is_recorded {
             true => Session::unlimited(snapshot),
             false => Session::new(snapshot, pass_options),
         };
+        // Replays from the recorded start keep the random choices that they were released with.
+        if scenario.start == Start::Empty {
+            session.shuffle_independently();
+        }
         if history.gangs {
             session.place_gangs();
         }
@@ -161,6 +208,15 @@ impl<'a, 'w> Engine<'a, 'w> {
         let session =
             optimizer_search::session::Session::new(session, Budget::Steps(steps.unwrap_or(0)));
         let mut engine = Self {
+            scenario,
+            decider: Default::default(),
+            decision_count: 0,
+            knows_machines: !scenario.is_recorded || super::recorded::knows_machines(history),
+            keeps_ledger: record.large_task.is_some(),
+            index: Default::default(),
+            gauge: Gauge::new(is_up.len(), record.large_task.unwrap_or_default()),
+            charged: [0; 6],
+            drain: Default::default(),
             history,
             end_us: until_us,
             options,
@@ -208,17 +264,26 @@ impl<'a, 'w> Engine<'a, 'w> {
             if lives[number as usize].arrival != Arrival::AtBeginning {
                 continue;
             }
-            match task.state {
+            let on = match task.state {
                 TaskState::Running { on: Some(Host::Machine(on)) } => {
-                    self.record.begun_count += 1;
-                    self.count(number, TaskEventKind::Submit, None);
-                    self.count(number, TaskEventKind::Schedule, Some(on));
-                    self.runs(number, on);
+                    (self.scenario.start == Start::Recorded).then_some(on)
                 }
                 // Its machine is not in the cell, and it has no other.
-                TaskState::Running { on: _ } if job.tied_to_machines => {}
-                TaskState::Running { on: _ } | TaskState::Pending => self.submit(number),
-            }
+                TaskState::Running { on: _ } if job.tied_to_machines => continue,
+                TaskState::Running { on: _ } if self.scenario.is_recorded => {
+                    Some(self.put_as_recorded(number, None))
+                }
+                TaskState::Running { on: _ } | TaskState::Pending => None,
+            };
+            let Some(on) = on else {
+                self.submit(number);
+                continue;
+            };
+            self.record.begun_count += 1;
+            self.log_arrival(number);
+            self.count(number, TaskEventKind::Submit, None);
+            self.count(number, TaskEventKind::Schedule, Some(on));
+            self.runs(number, on);
         }
         self.reserve_at_beginning();
         self.record.events = EventCounts::default();

@@ -1,7 +1,6 @@
 //! The life of a machine: leaving, joining, getting another capacity.
 
 use cell::MachineId;
-use traces::events::TaskEventKind;
 
 use super::Engine;
 use super::tasks::{Phase, Stop};
@@ -14,12 +13,13 @@ impl Engine<'_, '_> {
         }
         self.capacity -= self.capacity_of(machine);
         self.session.set_open(machine.index(), false, self.now_ms());
+        self.gauge.changed(machine.index());
+        // The trace has evictions of its own, which come a little later.
+        if self.scenario.is_recorded {
+            return;
+        }
         for id in self.session.snapshot().tasks_on(machine.index()).to_vec() {
-            let number = self.number(id);
-            self.stop(number, Stop::MachineLeft);
-            self.session.remove(id);
-            self.count(number, TaskEventKind::Evict, Some(machine));
-            self.submit(number);
+            self.evict(self.number(id), Stop::MachineLeft);
         }
     }
 
@@ -29,6 +29,7 @@ impl Engine<'_, '_> {
         }
         self.capacity += self.capacity_of(machine);
         self.session.set_open(machine.index(), true, self.now_ms());
+        self.gauge.changed(machine.index());
         for number in self.stranded.remove(&machine).unwrap_or_default() {
             self.bring_home(number, machine);
         }
@@ -37,16 +38,23 @@ impl Engine<'_, '_> {
 
     /// Puts a machine of another capacity in the place of a machine. Its tasks stay.
     pub(super) fn resize(&mut self, from: MachineId, to: MachineId) {
+        let jobs = std::mem::take(&mut self.index.on_machine[from.index()]);
+        for (job, count) in jobs {
+            (0..count).for_each(|_| _ = self.index.add(job, to));
+        }
+        [from, to].into_iter().for_each(|machine| self.gauge.changed(machine.index()));
         for id in self.session.snapshot().tasks_on(from.index()).to_vec() {
             let devices = self.devices_of(id);
             self.session.remove(id);
             self.session.put(id, to.index(), devices, self.now_ms());
             let number = self.number(id);
+            self.charge(number, -1);
             let task = &mut self.tasks[number as usize];
             task.reserved = [task.load.milli_cpu, task.load.bytes];
             if let Phase::Running { on, .. } = &mut task.phase {
                 *on = to;
             }
+            self.charge(number, 1);
         }
         for task in self.tasks.iter_mut().filter(|task| task.home == Some(from)) {
             task.home = Some(to);
@@ -63,6 +71,12 @@ impl Engine<'_, '_> {
 
     pub(super) fn capacity_of(&self, machine: MachineId) -> Load {
         let capacity = &self.history.cell.machine(machine).capacity;
-        Load { count: 1, milli_cpu: capacity.cpu.0, bytes: capacity.ram.0, worth: 0 }
+        Load {
+            count: 1,
+            milli_cpu: capacity.cpu.0,
+            bytes: capacity.ram.0,
+            milli_gpu: u64::from(capacity.gpu_count) * 1000,
+            worth: 0,
+        }
     }
 }

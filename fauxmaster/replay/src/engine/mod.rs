@@ -1,14 +1,18 @@
 //! The events of a replay, in their order, and what follows from each.
 //!
 //! Events of one time happen in this order: ends of acts, kills, machines that leave, machines that
-//! join or change, updates of tasks, submissions, a scheduling pass. So an end and a start in one
+//! join or change, updates of tasks, submissions, decisions, a scheduling pass. So an end and a start in one
 //! instant never overlap.
 
 pub(crate) mod autoscale;
 mod begin;
+mod deciding;
+mod finish;
+mod ledger;
 mod machines;
 mod passes;
 mod reclaim;
+mod recorded;
 mod stretches;
 mod tasks;
 
@@ -17,17 +21,22 @@ use std::ops::ControlFlow;
 
 use cell::{MachineId, TaskId};
 use optimizer_search::session::Session;
-use scheduler::Accounting;
 use serde::{Deserialize, Serialize};
 use traces::events::{Happened, TaskEventKind};
 use traces::history::{History, Outside, TaskNumber, What};
 use traces::sample::{ByBand, EventCounts};
 
-pub use self::stretches::{Paused, Stretch, Stretches, Whole, replay, replay_in_stretches};
+pub use self::stretches::{
+    Paused, Stretch, Stretches, Whole, replay, replay_in_stretches, replay_scenario,
+};
 use self::tasks::{Children, Phase, Task};
 use crate::due::{self, Due, DueKind, Queue, Rank};
+use crate::metrics::jobs::Jobs;
+use crate::metrics::packing::{Gauge, Packing};
 use crate::options::Options;
-use crate::report::{self, End, Point, Report, TaskCounts, Unbalanced};
+use crate::records::{JobRecord, TaskRecord};
+use crate::report::{self, Point};
+use crate::scenario::Scenario;
 use crate::tally::{self, Load, Tally};
 
 /// An observer of a replay.
@@ -41,6 +50,17 @@ pub trait Watch {
     /// Is called for everything that happens to a task that is offered to the policy. The time is 0
     /// for the state at the beginning.
     fn happened(&mut self, _event: Happened, _history: &History) {}
+
+    /// Says whether [`Watch::task_ended`] and [`Watch::job_ended`] are to be called.
+    fn wants_records(&self) -> bool {
+        false
+    }
+
+    /// Is called once for each task that arrived: when it ends for good, or with the replay.
+    fn task_ended(&mut self, _record: TaskRecord) {}
+
+    /// Is called once for each job that arrived, after its last task.
+    fn job_ended(&mut self, _record: JobRecord) {}
 
     /// Is called before each scheduling pass, with its time.
     fn passes(&mut self, _time_us: u64) {}
@@ -85,6 +105,20 @@ struct Engine<'a, 'w> {
     has_begun: bool,
     capacity: Load,
     record: Record,
+    scenario: Scenario,
+    decider: deciding::Decider,
+    /// Number of the trace's own decisions that were carried out.
+    decision_count: usize,
+    /// Whether tasks are on the machines that were chosen for them.
+    knows_machines: bool,
+    /// Whether jobs and machines are followed for the metrics: not if there is always room, and not
+    /// after a checkpoint that has no such past.
+    keeps_ledger: bool,
+    index: ledger::Index,
+    gauge: Gauge,
+    /// What the running tasks are charged, as in [`scheduler::Snapshot::charged`].
+    charged: [i64; 6],
+    drain: finish::Drain,
 }
 
 /// The figures of a replay so far.
@@ -103,6 +137,21 @@ struct Record {
     points: Vec<Point>,
     /// Number of times that the tasks on a machine used more memory than it has.
     memory_shortages: u64,
+    #[serde(default)]
+    gpu_capacity_us: u128,
+    #[serde(default)]
+    charged_us: [u128; 6],
+    /// The fields of [`Packing`] in millionths, over time.
+    #[serde(default)]
+    packing_us: [u128; 5],
+    /// The reference task of fragmentation; `None` if no ledger is kept.
+    #[serde(default)]
+    large_task: Option<[i64; 3]>,
+    #[serde(default)]
+    jobs: Jobs,
+    /// Number of starts so far.
+    #[serde(default)]
+    start_count: u64,
 }
 
 impl<'a> Engine<'a, '_> {
@@ -114,14 +163,26 @@ impl<'a> Engine<'a, '_> {
         let is_first = self.now_us == self.record.began_us;
         let mut sample_at = if is_first { self.now_us } else { next_sample(self.now_us) };
         let mut review_at = self.next_review();
+        let drains = self.scenario.drains && self.end_us >= self.history.end_us;
         loop {
             let next = self.next_event();
             let event_at = next.map_or(u64::MAX, |(at, _)| at);
             let pass_at = self.pass_at.unwrap_or(u64::MAX);
-            if pass_at.min(event_at).min(sample_at).min(review_at) > self.end_us {
+            let decide_at = self.decider.next_at.unwrap_or(u64::MAX);
+            let timer_at = pass_at.min(sample_at).min(review_at);
+            let goes_on = drains && !self.is_drained(pass_at.min(decide_at));
+            // Endless tasks run at least to the end of the history.
+            let is_idle = self.record.tallies.0.iter().all(|tally| tally.running.count == 0);
+            if drains && !goes_on && (is_idle || self.now_us > self.end_us) {
+                return false;
+            }
+            if !goes_on && timer_at.min(event_at).min(decide_at) > self.end_us {
                 break;
             }
-            if review_at < event_at && review_at <= pass_at.min(sample_at) {
+            if decide_at < event_at && decide_at <= timer_at {
+                self.advance(decide_at);
+                self.decide();
+            } else if review_at < event_at && review_at <= pass_at.min(sample_at) {
                 self.advance(review_at);
                 self.review();
                 review_at = self.next_review();
@@ -180,6 +241,17 @@ impl<'a> Engine<'a, '_> {
             self.record.tallies.0.iter_mut().for_each(|tally| tally.advance(us));
             self.record.capacity_us[0] += u128::from(self.capacity.milli_cpu) * u128::from(us);
             self.record.capacity_us[1] += u128::from(self.capacity.bytes) * u128::from(us);
+            self.record.gpu_capacity_us += u128::from(self.capacity.milli_gpu) * u128::from(us);
+            let add = |(sum, amount): (&mut u128, u64)| *sum += u128::from(amount) * u128::from(us);
+            self.record
+                .charged_us
+                .iter_mut()
+                .zip(self.charged.map(i64::unsigned_abs))
+                .for_each(add);
+            if self.keeps_ledger {
+                let packing = self.gauge.read(self.session.snapshot());
+                self.record.packing_us.iter_mut().zip(packing).for_each(add);
+            }
         }
         self.now_us = to_us;
     }
@@ -254,7 +326,7 @@ impl<'a> Engine<'a, '_> {
     }
 
     fn sample(&mut self) -> ControlFlow<()> {
-        let point = report::point(
+        let mut point = report::point(
             self.now_us,
             &self.history.cell,
             self.session.snapshot(),
@@ -262,51 +334,10 @@ impl<'a> Engine<'a, '_> {
             &self.record.tallies,
             self.record.events,
         );
+        let packing = self.gauge.read(self.session.snapshot()).map(|share| share as f64);
+        point.packing = (self.keeps_ledger && self.knows_machines).then(|| Packing::of(packing));
         let flow = self.watch.sampled(&point);
         self.record.points.push(point);
         flow
-    }
-
-    /// Checks that no task was lost, and makes the report.
-    fn finish(mut self) -> Result<Report, Unbalanced> {
-        if self.record.points.last().is_none_or(|point| point.time_us < self.now_us) {
-            let _ = self.sample();
-        }
-        let warm_us = self.warm_us();
-        let mut found = TaskCounts {
-            begun: self.record.begun_count,
-            ended: self.record.ended_count,
-            ..TaskCounts::default()
-        };
-        for task in &self.tasks {
-            match task.phase {
-                Phase::Absent | Phase::Between | Phase::Gone => {}
-                Phase::Held | Phase::Stranded { .. } => found.held += 1,
-                Phase::Waiting { since } => {
-                    found.waiting += 1;
-                    if since >= warm_us {
-                        self.record.tallies[task.band].waits.add_cut_off(self.now_us - since);
-                    }
-                }
-                Phase::Running { .. } => found.running += 1,
-            }
-        }
-        if found.begun != found.ended + found.running + found.waiting + found.held {
-            return Err(Unbalanced(found));
-        }
-        let end = End {
-            begin_us: self.record.began_us,
-            time_us: self.now_us,
-            capacity_us: self.record.capacity_us,
-            tasks: found,
-            memory_shortages: self.options.reclaim.map(|_| self.record.memory_shortages),
-            accounting: match self.options.reclaim {
-                Some(_) if self.session.reclaims() => "usage",
-                Some(_) => Accounting::Limits.name(),
-                None => self.options.accounting.name(),
-            },
-            samples: self.record.points,
-        };
-        Ok(report::report(self.history, self.options, &self.record.tallies, end))
     }
 }

@@ -19,11 +19,17 @@ impl Engine<'_, '_> {
     }
 
     pub(super) fn want_pass(&mut self) {
+        if self.scenario.is_recorded {
+            return;
+        }
         let at = self.options.pass_at(self.record.began_us, self.now_us);
         self.pass_at = Some(self.pass_at.map_or(at, |pass_at| pass_at.min(at)));
     }
 
     pub(super) fn pass(&mut self) {
+        if self.scenario.is_recorded {
+            return self.decide_as_recorded();
+        }
         self.pass_at = None;
         self.watch.passes(self.now_us);
         let mut victims = BTreeSet::new();
@@ -66,7 +72,6 @@ impl Engine<'_, '_> {
 
     pub(super) fn placed(&mut self, number: TaskNumber, row: usize) {
         let is_warm = self.is_warm();
-        let warm_us = self.warm_us();
         let task = &mut self.tasks[number as usize];
         let Phase::Waiting { since } = task.phase else {
             unreachable!("the scheduler places what waits");
@@ -75,9 +80,7 @@ impl Engine<'_, '_> {
         let tally = &mut self.record.tallies[task.band];
         tally.waiting -= task.load;
         tally.counts.placed += u64::from(is_warm);
-        if since >= warm_us {
-            tally.waits.add(self.now_us - since);
-        }
+        self.log_wait(number, since, true);
         let on = MachineId::from_index(row);
         self.count(number, TaskEventKind::Schedule, Some(on));
         self.runs(number, on);

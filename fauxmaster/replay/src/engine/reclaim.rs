@@ -2,11 +2,10 @@
 //!
 //! Every five minutes each running task's usage is compared with its reservation. The rule is the
 //! master's own ([`cell::live::estimate`]). If reservations that rise no longer fit on a machine,
-//! tasks below production lose their places there, the least important first.
+//! tasks below production lose their places there, by the master's rule too.
 
-use cell::live::estimate::is_due;
+use cell::live::estimate::{is_due, victim};
 use cell::{Bytes, MachineId, MilliCpu};
-use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
 use super::Engine;
@@ -28,7 +27,7 @@ impl Engine<'_, '_> {
 
     /// Gives the tasks that run at the beginning the reservations of tasks that have run for long.
     pub(super) fn reserve_at_beginning(&mut self) {
-        if let Some(estimator) = self.options.reclaim.filter(|_| self.session.reclaims()) {
+        if let Some(estimator) = self.options.reclaim.filter(|_| self.reclaims()) {
             for number in self.running() {
                 let used = self.usage_of(number, self.now_us);
                 let limit = self.limit_of(number);
@@ -58,7 +57,7 @@ impl Engine<'_, '_> {
             let limit = self.limit_of(number);
             let machine = &mut used_on[on.index()];
             *machine = [machine[0] + used[0], machine[1] + used[1]];
-            if !self.session.reclaims() {
+            if !self.reclaims() {
                 continue;
             }
             let age_ms = match since <= self.record.began_us {
@@ -100,27 +99,43 @@ impl Engine<'_, '_> {
             let free = engine.session.snapshot().free(machine.index());
             free[0] < 0 || free[1] < 0
         };
-        if !is_too_full(self) {
-            return;
-        }
-        let cell = &self.history.cell;
-        let mut tasks = self.session.snapshot().tasks_on(machine.index()).to_vec();
-        tasks.retain(|task| !cell.job(task.job).priority.band().is_prod());
-        tasks.sort_by_key(|task| (cell.job(task.job).priority, *task));
-        for id in tasks {
-            if !is_too_full(self) {
-                break;
-            }
-            let number = self.number(id);
-            self.stop(number, Stop::OutOfRoom);
-            self.session.remove(id);
-            self.count(number, TaskEventKind::Evict, Some(machine));
-            self.submit(number);
+        while !self.options.is_unlimited && is_too_full(self) {
+            let mut tasks = self.session.snapshot().tasks_on(machine.index()).to_vec();
+            tasks.sort_by_key(|&id| self.tasks[self.number(id) as usize].start_index);
+            let tasks = tasks.into_iter().map(|id| (id, self.history.cell.job(id.job).priority));
+            let Some(id) = victim(tasks) else { break };
+            self.evict(self.number(id), Stop::OutOfRoom);
         }
     }
 
+    /// Whether reservations can follow usage. Where there is always room they do, for the offered load.
+    pub(super) fn reclaims(&self) -> bool {
+        self.session.reclaims() || self.options.is_unlimited
+    }
+
+    /// Adds what a task is charged to the demand, or subtracts it, if the task runs and there is
+    /// always room.
+    pub(super) fn charge(&mut self, number: TaskNumber, sign: i64) {
+        let task = &self.tasks[number as usize];
+        if !self.options.is_unlimited || !matches!(task.phase, Phase::Running { .. }) {
+            return;
+        }
+        let mut charged = self.session.snapshot().charged(self.id(number));
+        if self.options.reclaim.is_some() {
+            [charged[0], charged[1]] = task.reserved.map(u64::cast_signed);
+        }
+        self.charged.iter_mut().zip(charged).for_each(|(sum, amount)| *sum += sign * amount);
+    }
+
     pub(super) fn reserve(&mut self, number: TaskNumber, amounts: [u64; 2]) {
+        self.charge(number, -1);
         self.tasks[number as usize].reserved = amounts;
+        self.charge(number, 1);
+        if let Phase::Running { on, .. } = self.tasks[number as usize].phase
+            && self.keeps_ledger
+        {
+            self.gauge.changed(on.index());
+        }
         self.session.reserve(self.id(number), MilliCpu(amounts[0]), Bytes(amounts[1]));
     }
 

@@ -11,6 +11,7 @@ use super::{Engine, Record, Watch};
 use crate::due::{Due, DueKind};
 use crate::options::Options;
 use crate::report::{Report, Unbalanced};
+use crate::scenario::Scenario;
 
 /// A part of a history.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +69,9 @@ pub struct Paused {
     pub(super) devices: BTreeMap<TaskNumber, u16>,
     pub(super) due: Vec<Due>,
     pub(super) pass_at: Option<u64>,
+    /// The end of the decision in progress, and its tasks.
+    #[serde(default)]
+    pub(super) deciding: (Option<u64>, Vec<TaskNumber>),
     pub(super) is_up: Vec<bool>,
     pub(super) record: Record,
     /// [`Stretches::groups`] at the end of the stretch.
@@ -98,6 +102,7 @@ impl Paused {
         });
         let devices = std::mem::take(&mut self.devices).into_iter();
         self.devices = devices.filter_map(|(task, devices)| Some((new(task)?, devices))).collect();
+        self.deciding.1 = self.deciding.1.iter().filter_map(|&task| new(task)).collect();
         self.due.retain_mut(|due| {
             let number = new(due.task);
             due.task = number.unwrap_or(due.task);
@@ -129,6 +134,23 @@ pub fn replay_in_stretches(
     stretches: &mut dyn Stretches,
     options: &Options,
     watch: &mut dyn Watch,
+    paused: Option<Paused>,
+) -> Result<Report, Unbalanced> {
+    replay_scenario(stretches, options, Scenario::default(), watch, paused)
+}
+
+/// Does the same as [`replay_in_stretches`] in any scenario.
+///
+/// # Errors
+/// As [`replay`].
+///
+/// # Panics
+/// As [`replay_in_stretches`].
+pub fn replay_scenario(
+    stretches: &mut dyn Stretches,
+    options: &Options,
+    scenario: Scenario,
+    watch: &mut dyn Watch,
     mut paused: Option<Paused>,
 ) -> Result<Report, Unbalanced> {
     assert!(options.autoscaling.is_none(), "autoscaling needs `replay_autoscaled`");
@@ -138,8 +160,10 @@ pub fn replay_in_stretches(
         let is_last = stretch.until_us >= stretch.history.end_us;
         watch.begins(stretch.history);
         let mut engine = match paused.take() {
-            None => Engine::new(stretch, options, &pass_options, watch),
-            Some(paused) => Engine::resume(stretch, options, &pass_options, watch, paused),
+            None => Engine::new(stretch, (options, scenario), &pass_options, watch),
+            Some(paused) => {
+                Engine::resume(stretch, (options, scenario), &pass_options, watch, paused)
+            }
         };
         let is_over = engine.run();
         if is_over || is_last {
@@ -170,6 +194,7 @@ impl Engine<'_, '_> {
             |number: TaskNumber, task: &Task| task.phase == Phase::Absent && task.version == number;
         let tasks = (0..).zip(tasks).filter(|(number, task)| !is_new(*number, task)).collect();
         let Self { now_us, pass_at, is_up, record, .. } = self;
-        Paused { now_us, tasks, devices, due, pass_at, is_up, record, groups: Vec::new() }
+        let deciding = (self.decider.next_at, self.decider.current);
+        Paused { deciding, now_us, tasks, devices, due, pass_at, is_up, record, groups: Vec::new() }
     }
 }

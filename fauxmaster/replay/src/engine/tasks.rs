@@ -6,9 +6,12 @@ use traces::events::TaskEventKind;
 use traces::history::{Act, ActEnd, TaskNumber};
 
 use super::Engine;
+use super::ledger::TaskLog;
 use crate::due::{Due, DueKind};
 use crate::options::{AfterEviction, NeverRan};
 use crate::progress::Progress;
+use crate::records::FinalState;
+use crate::scenario::Start;
 use crate::tally::Load;
 
 /// A task's situation.
@@ -59,6 +62,14 @@ pub(super) struct Task {
     pub(super) failure_count: u32,
     /// CPU and memory that are reserved for the running task, if reservations follow usage.
     pub(super) reserved: [u64; 2],
+    /// Position of its last start among all starts.
+    #[serde(default)]
+    pub(super) start_index: u64,
+    /// Whether it waits for its decision time, and so is not yet in the policy's queue.
+    #[serde(default)]
+    pub(super) is_undecided: bool,
+    #[serde(default)]
+    pub(super) log: TaskLog,
 }
 
 impl Task {
@@ -100,11 +111,11 @@ impl Engine<'_, '_> {
         }
         let is_warm = self.is_warm();
         let is_held = self.is_held(number);
-        let task = &mut self.tasks[number as usize];
-        if task.phase == Phase::Absent {
-            task.arrived_us = self.now_us;
+        let is_initial = !self.has_begun && self.scenario.start == Start::Empty;
+        if self.tasks[number as usize].phase == Phase::Absent {
+            self.log_arrival(number);
         }
-        let id = self.ids[task.version as usize];
+        let task = &mut self.tasks[number as usize];
         let tally = &mut self.record.tallies[task.band];
         if let Some(on) = task.home {
             task.phase = Phase::Stranded { on };
@@ -123,9 +134,17 @@ impl Engine<'_, '_> {
         }
         task.phase = Phase::Waiting { since: self.now_us };
         tally.waiting += task.load;
+        tally.initial_waiting += u64::from(is_initial);
         tally.counts.submitted += u64::from(is_warm);
-        self.session.submit(id, self.now_ms());
-        self.want_pass();
+        self.offer(number);
+    }
+
+    /// Evicts a task outside of a pass, and lets it wait again.
+    pub(super) fn evict(&mut self, number: TaskNumber, why: Stop) {
+        let on = self.stop(number, why);
+        self.session.remove(self.id(number));
+        self.count(number, TaskEventKind::Evict, Some(on));
+        self.submit(number);
     }
 
     /// Lets a task run on the machine to which it is tied.
@@ -162,8 +181,11 @@ impl Engine<'_, '_> {
 
     /// Lets a task run that has a place.
     pub(super) fn runs(&mut self, number: TaskNumber, on: MachineId) {
+        self.log_start(number, on);
+        self.record.start_count += 1;
         let life = &self.history.lives[number as usize];
         let task = &mut self.tasks[number as usize];
+        task.start_index = self.record.start_count;
         task.phase = Phase::Running { since: self.now_us, on };
         task.reserved = [task.load.milli_cpu, task.load.bytes];
         let tally = &mut self.record.tallies[task.band];
@@ -175,6 +197,7 @@ impl Engine<'_, '_> {
             let time_us = self.now_us + left_us;
             self.due.push(Due { time_us, what: DueKind::End, task: number, stamp: task.stamp });
         }
+        self.charge(number, 1);
         self.foresee_submissions(number);
     }
 
@@ -205,6 +228,7 @@ impl Engine<'_, '_> {
 
     /// Takes a running task off its machine, except in the scheduler's view.
     pub(super) fn stop(&mut self, number: TaskNumber, why: Stop) -> MachineId {
+        self.charge(number, -1);
         let is_warm = self.is_warm();
         let task = &mut self.tasks[number as usize];
         let Phase::Running { since, on } = task.phase else {
@@ -222,8 +246,11 @@ impl Engine<'_, '_> {
             why,
             Stop::Preempted | Stop::MachineLeft | Stop::OutOfRoom | Stop::OutOfMemory
         );
+        task.log.evictions += u32::from(is_evicted);
+        task.log.preemptions += u32::from(why == Stop::Preempted);
         if is_evicted && self.options.after_eviction == AfterEviction::Restart {
             let lost_us = task.progress.lose();
+            task.log.lost_us += lost_us;
             if is_warm {
                 tally.counts.wasted_milli_cpu_us +=
                     u128::from(lost_us) * u128::from(task.load.milli_cpu);
@@ -240,6 +267,7 @@ impl Engine<'_, '_> {
             }
         }
         let ran_us = task.progress.ran_in_all_us;
+        self.log_stop(number, on);
         self.submit_children(number, ran_us);
         on
     }
@@ -281,10 +309,8 @@ impl Engine<'_, '_> {
                 let stamp = task.stamp;
                 self.due.push(Due { time_us, what: DueKind::Return, task: number, stamp });
             }
-            None => {
-                self.note_slowdown(number, act.end);
-                self.is_gone(number);
-            }
+            None if act.end == ActEnd::Finish => self.is_gone(number, FinalState::Finished),
+            None => self.is_gone(number, FinalState::Failed),
         }
     }
 
@@ -301,21 +327,9 @@ impl Engine<'_, '_> {
         back_off.after(task.failure_count)
     }
 
-    pub(super) fn note_slowdown(&mut self, number: TaskNumber, end: ActEnd) {
-        /// Runs shorter than this count as this long, or they would decide every mean.
-        const SHORTEST_US: u64 = 10_000_000;
-        let warm_us = self.warm_us();
-        let task = &self.tasks[number as usize];
-        if end == ActEnd::Finish && task.arrived_us >= warm_us.max(self.record.began_us + 1) {
-            let took_us = self.now_us - task.arrived_us;
-            let ran_us = task.progress.ran_in_all_us.max(SHORTEST_US);
-            let slowdown = (took_us * 1000 / ran_us).max(1000);
-            self.record.tallies[task.band].slowdowns.add(slowdown);
-        }
-    }
-
     /// Follows up the end of a task that does not come back.
-    pub(super) fn is_gone(&mut self, number: TaskNumber) {
+    pub(super) fn is_gone(&mut self, number: TaskNumber, state: FinalState) {
+        self.close_task(number, state);
         let task = &mut self.tasks[number as usize];
         task.phase = Phase::Gone;
         task.stamp += 1;
@@ -333,7 +347,7 @@ impl Engine<'_, '_> {
     pub(super) fn kill(&mut self, number: TaskNumber) {
         if self.tasks[number as usize].phase != Phase::Gone {
             self.take_away(number);
-            self.is_gone(number);
+            self.is_gone(number, FinalState::Killed);
         }
     }
 
@@ -341,7 +355,6 @@ impl Engine<'_, '_> {
     pub(super) fn take_away(&mut self, number: TaskNumber) {
         let id = self.id(number);
         let is_warm = self.is_warm();
-        let warm_us = self.warm_us();
         let task = self.tasks[number as usize];
         let tally = &mut self.record.tallies[task.band];
         let mut machine = None;
@@ -357,10 +370,10 @@ impl Engine<'_, '_> {
             Phase::Waiting { since } => {
                 tally.waiting -= task.load;
                 tally.counts.killed_waiting += u64::from(is_warm);
-                if since >= warm_us {
-                    tally.waits.add_cut_off(self.now_us - since);
+                self.log_wait(number, since, false);
+                if !std::mem::take(&mut self.tasks[number as usize].is_undecided) {
+                    self.session.withdraw(id);
                 }
-                self.session.withdraw(id);
             }
             Phase::Running { .. } => {
                 machine = Some(self.stop(number, Stop::Killed));
@@ -376,6 +389,7 @@ impl Engine<'_, '_> {
     /// Gives a task other limits or another priority: those of its version `to`.
     pub(super) fn update(&mut self, number: TaskNumber, to: TaskNumber) {
         let old = self.id(number);
+        self.charge(number, -1);
         let Task { band, load, .. } = self.tasks[to as usize];
         let task = &mut self.tasks[number as usize];
         let was = *task;
@@ -393,11 +407,17 @@ impl Engine<'_, '_> {
                 TaskEventKind::UpdatePending
             }
             Phase::Waiting { .. } => {
+                if self.waits_initially(number) {
+                    self.record.tallies[was.band].initial_waiting -= 1;
+                    self.record.tallies[band].initial_waiting += 1;
+                }
                 self.record.tallies[was.band].waiting -= was.load;
                 self.record.tallies[band].waiting += load;
-                self.session.withdraw(old);
-                self.session.submit(new, self.now_ms());
-                self.want_pass();
+                if !was.is_undecided {
+                    self.session.withdraw(old);
+                    self.session.submit(new, self.now_ms());
+                    self.want_pass();
+                }
                 TaskEventKind::UpdatePending
             }
             Phase::Running { on, .. } => {
@@ -411,6 +431,8 @@ impl Engine<'_, '_> {
                 self.session.remove(old);
                 self.session.put(new, on.index(), devices, self.now_ms());
                 self.tasks[number as usize].reserved = [load.milli_cpu, load.bytes];
+                self.charge(number, 1);
+                self.gauge.changed(on.index());
                 self.frees_room();
                 TaskEventKind::UpdateRunning
             }

@@ -5,7 +5,7 @@ use cell::kube::Pod;
 use super::{NodeIndex, RuleIndex, ScalarIndex};
 
 /// Amounts of all resources.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Vector {
     pub pods: i64,
     pub cpu: i64,

@@ -1,12 +1,10 @@
 //! The verdict of all filters on one node, as it is or as it would be without some pods.
 //! Preemption needs this.
 
-use std::rc::Rc;
-
 use super::super::cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex, Vector};
 use super::super::default_preemption::{self, Candidate};
 use super::super::profile::Profile;
-use super::super::room::VictimTable;
+use super::super::room::{Ranked, VictimTable};
 use super::super::status::{Rejection, Verdict, worst};
 use super::super::{fit, node_ports};
 use super::TemplateCache;
@@ -15,24 +13,24 @@ use super::groups::Signature;
 
 impl TemplateCache {
     /// Returns the result of [`dry_run`](Self::dry_run), from the table if it depends on that node
-    /// alone and the node did not change.
+    /// alone and the node did not change. Only a pod that needs nothing but room has a table.
     pub(crate) fn cached_dry_run(
         &self,
         profile: &Profile,
         cluster: &Cluster,
         pod: PodIndex,
         node: NodeIndex,
-        table: &mut VictimTable,
-    ) -> Option<Rc<Candidate>> {
-        if !self.needs_only_room(cluster, pod, node) {
-            return self.dry_run(profile, cluster, pod, node).map(Rc::new);
-        }
+        table: Option<&mut VictimTable>,
+    ) -> Option<Ranked> {
+        let Some(table) = table.filter(|_| self.is_first_on(cluster, pod, node)) else {
+            return self.dry_run(profile, cluster, pod, node).map(|it| Ranked::of(cluster, it));
+        };
         if self.is_refused_anyway(cluster, node) {
             return None;
         }
         let (computed_at, candidate) = &mut table[node];
         if *computed_at <= cluster.changed_at(node) {
-            *candidate = self.make_room(profile, cluster, node).map(Rc::new);
+            *candidate = self.make_room(profile, cluster, node).map(|it| Ranked::of(cluster, it));
             *computed_at = cluster.clock();
         }
         candidate.clone()
@@ -40,14 +38,43 @@ impl TemplateCache {
 
     /// Returns whether the pod can be placed on a node once lower pods leave enough room there, if no
     /// filter refuses the node for another reason.
-    fn needs_only_room(&self, cluster: &Cluster, pod: PodIndex, node: NodeIndex) -> bool {
+    pub(crate) fn needs_only_room(&self, cluster: &Cluster) -> bool {
         let is_lower =
             |template: TemplateIndex| cluster.templates[template].pod.priority < self.priority;
         self.local.has_fit_filter
             && !self.local.wants_ports
             && cluster.budgets.is_empty()
-            && cluster.nominated_before(node, self.priority, Some(pod)).next().is_none()
             && !(self.has_cross_node_filters() && self.followed.keys().copied().any(is_lower))
+    }
+
+    /// Whether no other pod that is at least as important is nominated for a node.
+    fn is_first_on(&self, cluster: &Cluster, pod: PodIndex, node: NodeIndex) -> bool {
+        cluster.nominated_before(node, self.priority, Some(pod)).next().is_none()
+    }
+
+    /// Whether preemption may resolve every rejection but those by static rules and a node's size.
+    pub(crate) fn is_always_resolvable(&self) -> bool {
+        !self.local.wants_ports
+            && self.counts.iter().all(|counts| !matches!(counts.role, Role::Hard(_) | Role::Near))
+    }
+
+    /// Whether a node could not hold the pod even if it were empty.
+    pub(crate) fn is_too_small(
+        &self,
+        profile: &Profile,
+        cluster: &Cluster,
+        node: NodeIndex,
+    ) -> bool {
+        let rejections = || {
+            fit::filter(
+                profile,
+                cluster,
+                &cluster.templates[self.template],
+                node,
+                &Vector::default(),
+            )
+        };
+        self.local.has_fit_filter && worst(&rejections()) == Verdict::UnschedulableAndUnresolvable
     }
 
     /// Returns whether a filter refuses a node whoever leaves it, given that the pod
@@ -66,7 +93,7 @@ impl TemplateCache {
         pod: PodIndex,
         node: NodeIndex,
     ) -> Option<Candidate> {
-        if self.needs_only_room(cluster, pod, node) {
+        if self.needs_only_room(cluster) && self.is_first_on(cluster, pod, node) {
             let is_refused = self.is_refused_anyway(cluster, node);
             return if is_refused { None } else { self.make_room(profile, cluster, node) };
         }
@@ -181,6 +208,16 @@ impl TemplateCache {
         removed: &[PodIndex],
         added: &[PodIndex],
     ) -> Verdict {
+        if removed.is_empty() && added.is_empty() {
+            let rejection = self.counts.iter().find_map(|counts| {
+                self.role_rejection(
+                    counts,
+                    counts.domain(node).map(|domain| counts.sums[domain]),
+                    Some((node, 0, 0)),
+                )
+            });
+            return rejection.map_or(Verdict::Success, |rejection| rejection.verdict());
+        }
         let mut changes = vec![0; self.counts.len()];
         for (pods, sign) in [(removed, -1), (added, 1)] {
             for &pod in pods {
@@ -219,12 +256,7 @@ impl TemplateCache {
     ) -> bool {
         // The pod fits once the node is empty, unless the node itself is too small.
         let template = &cluster.templates[self.template];
-        let is_too_small = || {
-            let rejections = fit::filter(profile, cluster, template, node, &Vector::default());
-            worst(&rejections) == Verdict::UnschedulableAndUnresolvable
-        };
-        let can_be_large_enough =
-            || fits_when_empty || !(self.local.has_fit_filter && is_too_small());
+        let can_be_large_enough = || fits_when_empty || !self.is_too_small(profile, cluster, node);
         if self.has_cross_node_filters() || self.local.wants_ports {
             let lacks_only_room = self.local.has_fit_filter
                 && !self.local.wants_ports

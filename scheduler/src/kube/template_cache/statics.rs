@@ -62,7 +62,7 @@ impl Statics {
 
     /// Whether a node can never take the pod.
     #[inline(always)]
-    pub(super) fn is_out(&self, node: NodeIndex) -> bool {
+    pub(crate) fn is_out(&self, node: NodeIndex) -> bool {
         self.is_out[node]
     }
 

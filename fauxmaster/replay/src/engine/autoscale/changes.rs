@@ -7,6 +7,7 @@ use traces::history::TaskNumber;
 use super::window::Job;
 use crate::engine::Engine;
 use crate::engine::tasks::{Phase, Stop};
+use crate::records::FinalState;
 use crate::tally::Load;
 use crate::usage::WINDOW_US;
 
@@ -52,7 +53,7 @@ impl Engine<'_, '_> {
                 if left_us <= rest_us
                     && task.progress.end_act(life, &history.acts).back_after_us.is_none()
                 {
-                    self.is_gone(number);
+                    self.is_gone(number, FinalState::Finished);
                 }
                 rest_us = rest_us.saturating_sub(left_us.max(ACT_US_MIN));
             }

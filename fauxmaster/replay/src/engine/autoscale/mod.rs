@@ -28,6 +28,7 @@ use self::window::Pilot;
 use super::{Engine, Paused, Stretch, Stretches, Watch};
 use crate::options::Options;
 use crate::report::{Report, Unbalanced};
+use crate::scenario::Scenario;
 use crate::usage::WINDOW_US;
 
 /// The rules by which jobs are autoscaled. The default leaves them as submitted.
@@ -53,11 +54,28 @@ impl Autoscaling {
 /// # Panics
 /// If the work has no stretch, or the copies differ.
 pub fn replay_autoscaled(
-    [first, second]: [&mut dyn Stretches; 2],
+    copies: [&mut dyn Stretches; 2],
     options: &Options,
     watch: &mut dyn Watch,
 ) -> Result<Report, Unbalanced> {
-    let with = |rules| Options { autoscaling: Some(rules), ..options.clone() };
+    replay_autoscaled_scenario(copies, options, Scenario::default(), watch)
+}
+
+/// Does the same as [`replay_autoscaled`] in any scenario without a drain.
+///
+/// # Errors
+/// As [`crate::replay`].
+///
+/// # Panics
+/// As [`replay_autoscaled`], and if the scenario drains.
+pub fn replay_autoscaled_scenario(
+    [first, second]: [&mut dyn Stretches; 2],
+    options: &Options,
+    scenario: Scenario,
+    watch: &mut dyn Watch,
+) -> Result<Report, Unbalanced> {
+    assert!(!scenario.drains, "both replays have to cover the same time");
+    let with = |rules| (Options { autoscaling: Some(rules), ..options.clone() }, scenario);
     let mut scaled = Side::new(first, with(options.autoscaling.unwrap_or_default()), watch);
     let mut plain = Side::new(second, with(Autoscaling::default()), &mut ());
     loop {
@@ -78,6 +96,7 @@ pub fn replay_autoscaled(
 struct Side<'s> {
     stretches: &'s mut dyn Stretches,
     options: Options,
+    scenario: Scenario,
     /// The present stretch, with the limits in force.
     history: History,
     /// Limits in the trace, by the numbers of the tasks' versions.
@@ -90,7 +109,11 @@ struct Side<'s> {
 }
 
 impl<'s> Side<'s> {
-    fn new(stretches: &'s mut dyn Stretches, options: Options, watch: &mut dyn Watch) -> Self {
+    fn new(
+        stretches: &'s mut dyn Stretches,
+        (options, scenario): (Options, Scenario),
+        watch: &mut dyn Watch,
+    ) -> Self {
         let Stretch { history, until_us } = stretches.next(None).expect("there is a first stretch");
         watch.begins(history);
         Self {
@@ -99,6 +122,7 @@ impl<'s> Side<'s> {
             history: history.clone(),
             stretches,
             options,
+            scenario,
             until_us,
             paused: None,
             pilot: Pilot::default(),
@@ -116,8 +140,14 @@ impl<'s> Side<'s> {
         let stretch = Stretch { history: &self.history, until_us };
         let pass_options = self.options.of_passes();
         let mut engine = match self.paused.take() {
-            None => Engine::new(stretch, &self.options, &pass_options, watch),
-            Some(paused) => Engine::resume(stretch, &self.options, &pass_options, watch, paused),
+            None => Engine::new(stretch, (&self.options, self.scenario), &pass_options, watch),
+            Some(paused) => Engine::resume(
+                stretch,
+                (&self.options, self.scenario),
+                &pass_options,
+                watch,
+                paused,
+            ),
         };
         let is_over = engine.run();
         self.now_us = engine.now_us;

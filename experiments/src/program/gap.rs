@@ -1,0 +1,52 @@
+//! `experiments gap`.
+
+use std::fs;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use fauxmaster::args::TraceArgs;
+use scheduler::UsageRatio;
+
+use super::report::answer;
+use crate::plan::Ratio;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Arguments {
+    #[command(flatten)]
+    trace: TraceArgs,
+    /// Reservation as a share of the limit [default: cpu=0.27,ram=0.79 for the bundled cell; other traces are
+    /// compared by limits alone]
+    #[arg(long, value_name = "cpu=R,ram=R")]
+    usage_ratio: Option<Ratio>,
+    /// Number of random orders of the machines
+    #[arg(long, value_name = "N", default_value = "3")]
+    trials: NonZeroUsize,
+    /// Seed of all random numbers
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Draw the machines over the reservation ratio into this SVG file
+    #[arg(long, value_name = "FILE")]
+    figure: Option<PathBuf>,
+    /// Print JSON instead of tables
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
+    let trace = args.trace.load_aloud("experiments")?;
+    let default = traces::is_bundled(&trace.source).then_some(UsageRatio::GOOGLE_2011_SAMPLE);
+    let usage = args.usage_ratio.map(Ratio::get).or(default);
+    ensure!(
+        usage.is_some() || args.figure.is_none(),
+        "--figure needs --usage-ratio for this trace"
+    );
+    let gap = crate::gap::gap(&trace, usage, args.trials.get(), args.seed)?;
+    answer(args.json, &gap, || gap.tables())?;
+    let Some((path, svg)) = args.figure.as_deref().zip(gap.figure()) else { return Ok(()) };
+    let draft = path.with_added_extension("draft");
+    fs::create_dir_all(path.parent().unwrap_or(Path::new("")))
+        .and_then(|()| fs::write(&draft, svg))
+        .and_then(|()| fs::rename(&draft, path))
+        .with_context(|| format!("cannot write `{}`", path.display()))
+}

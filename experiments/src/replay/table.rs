@@ -1,0 +1,58 @@
+//! The tables of metrics on the page and in the terminal: a row for each policy.
+
+use fauxmaster::metrics::{distinct, shown};
+use replay::Report;
+use replay::metrics::Row;
+use serde::Serialize;
+
+use super::effects::Effect;
+
+/// Some metrics of all policies at one offered load.
+#[derive(Debug, Serialize)]
+pub(crate) struct MetricTable {
+    pub columns: Vec<String>,
+    pub rows: Vec<(String, Vec<Entry>)>,
+}
+
+/// A value, and its difference to the first policy's.
+#[derive(Debug, Serialize)]
+pub(crate) struct Entry {
+    pub value: String,
+    difference: Option<String>,
+    matters: bool,
+}
+
+/// Number of metrics that fit beside each other.
+const COLUMN_COUNT: usize = 4;
+
+/// The metrics that are shown first.
+pub(crate) const MAIN: [&str; 4] = ["cpu_waiting", "stranded_cpu", "preemptions", "spread"];
+
+/// Makes tables of the wanted numbers.
+pub(crate) fn tables(
+    reports: &[&Report],
+    effects: &[Effect],
+    is_wanted: impl Fn(&Row<'_>) -> bool,
+) -> Vec<MetricTable> {
+    let wanted =
+        reports.iter().map(|it| it.metrics.rows().into_iter().filter(&is_wanted).collect());
+    let wanted: Vec<Vec<Row<'_>>> = wanted.collect();
+    let labels = distinct(wanted.iter().flatten().map(Row::label));
+    let table = |columns: &[String]| {
+        let rows = reports.iter().zip(&wanted).map(|(report, rows)| {
+            let entry = |label: &String| {
+                let row = rows.iter().find(|row| row.label() == *label);
+                let id = row.map(|row| [row.metric.key, row.statistic, row.group]);
+                let effect = id.and_then(|id| effects.iter().find(|it| it.is(&report.policy, id)));
+                Entry {
+                    value: row.map_or("–".to_owned(), shown),
+                    difference: effect.map(Effect::shown),
+                    matters: effect.is_some_and(|effect| effect.matters),
+                }
+            };
+            (report.policy.clone(), columns.iter().map(entry).collect())
+        });
+        MetricTable { columns: columns.to_vec(), rows: rows.collect() }
+    };
+    labels.chunks(COLUMN_COUNT).map(table).collect()
+}

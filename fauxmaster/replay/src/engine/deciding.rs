@@ -1,0 +1,67 @@
+//! Decision time: the scheduler as a single server in front of the policy's queue.
+//!
+//! It takes the new tasks of one job at a time, by priority and then in the order of arrival, and
+//! hands them to the policy when their decision time is over. Further attempts at a task that found
+//! no room or was preempted take no time.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use cell::{JobId, Priority};
+use traces::history::TaskNumber;
+
+use super::Engine;
+use crate::scenario::DecisionTime;
+
+/// The jobs that wait for a decision.
+#[derive(Debug, Default)]
+pub(super) struct Decider {
+    order: BTreeMap<(Reverse<Priority>, u64), JobId>,
+    turn_count: u64,
+    tasks: BTreeMap<JobId, Vec<TaskNumber>>,
+    pub(super) current: Vec<TaskNumber>,
+    /// When the current decision ends and the next begins; `None` while idle.
+    pub(super) next_at: Option<u64>,
+}
+
+impl Engine<'_, '_> {
+    /// Offers a waiting task to the policy, at once or after its decision time.
+    pub(super) fn offer(&mut self, number: TaskNumber) {
+        let id = self.id(number);
+        if self.scenario.decision_time == DecisionTime::default() || !self.has_begun {
+            self.session.submit(id, self.now_ms());
+            return self.want_pass();
+        }
+        self.tasks[number as usize].is_undecided = true;
+        let decider = &mut self.decider;
+        let tasks = decider.tasks.entry(id.job).or_default();
+        if tasks.is_empty() {
+            decider.turn_count += 1;
+            let priority = self.history.cell.job(id.job).priority;
+            decider.order.insert((Reverse(priority), decider.turn_count), id.job);
+        }
+        tasks.push(number);
+        decider.next_at.get_or_insert(self.now_us);
+    }
+
+    /// Ends the current decision, and begins the next.
+    pub(super) fn decide(&mut self) {
+        for number in std::mem::take(&mut self.decider.current) {
+            // A task may have been killed meanwhile.
+            if std::mem::take(&mut self.tasks[number as usize].is_undecided) {
+                self.session.submit(self.id(number), self.now_ms());
+                self.want_pass();
+            }
+        }
+        let decider = &mut self.decider;
+        while decider.current.is_empty()
+            && let Some((_, job)) = decider.order.pop_first()
+        {
+            decider.current = decider.tasks.remove(&job).unwrap_or_default();
+            decider.current.retain(|&number| self.tasks[number as usize].is_undecided);
+        }
+        let DecisionTime { job_us, task_us } = self.scenario.decision_time;
+        let count = decider.current.len() as u64;
+        decider.next_at = (count > 0).then(|| self.now_us + job_us + task_us * count);
+    }
+}

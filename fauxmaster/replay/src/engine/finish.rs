@@ -1,0 +1,175 @@
+//! The end of a replay: when a drain is over, and the report.
+
+use scheduler::{Accounting, Base, QueueOrder};
+use traces::history::{TaskNumber, What};
+
+use super::Engine;
+use super::tasks::Phase;
+use crate::due::{Due, DueKind};
+use crate::metrics::{Metrics, Packing, Source};
+use crate::report::{self, End, Report, TaskCounts, Unbalanced, ratio};
+use crate::scenario::Start;
+
+/// What a draining replay waits for.
+#[derive(Debug, Default)]
+pub(super) struct Drain {
+    /// Number of external events up to the last submission or kill, once it is known.
+    outside_count: Option<usize>,
+    /// The latest scheduled event of a finite task when they were last searched.
+    awaited: Option<Due>,
+    /// Since when no finite task has run.
+    idle_since_us: Option<u64>,
+}
+
+/// Longest time that a drain waits for the scheduler while no finite task runs. Endless tasks that
+/// fail again and again could keep it busy for ever.
+const IDLE_US_MAX: u64 = 86_400_000_000;
+
+impl Engine<'_, '_> {
+    /// Whether nothing arrives any more and no finite task runs or can start. `scheduler_at` is the
+    /// time of the next pass or decision.
+    pub(super) fn is_drained(&mut self, scheduler_at: u64) -> bool {
+        let outside = &self.history.outside;
+        let last =
+            || outside.iter().rposition(|it| matches!(it.what, What::Submit(_) | What::Kill(_)));
+        let count = *self.drain.outside_count.get_or_insert_with(|| last().map_or(0, |at| at + 1));
+        let is_ahead = |due: Due| due.time_us > self.now_us && self.is_awaited(&due);
+        if self.outside_count < count || self.drain.awaited.is_some_and(is_ahead) {
+            return false;
+        }
+        let soon = self.due.peek().filter(|due| due.time_us == self.now_us && self.is_awaited(due));
+        let latest = || self.due.iter().filter(|due| self.is_awaited(due)).max();
+        self.drain.awaited = soon.or_else(latest).copied();
+        if self.drain.awaited.is_some() {
+            self.drain.idle_since_us = None;
+            return false;
+        }
+        let idle_us = self.now_us - *self.drain.idle_since_us.get_or_insert(self.now_us);
+        let has_queue = self.record.tallies.0.iter().any(|tally| tally.waiting.count > 0);
+        // A machine may still join.
+        let may_start =
+            self.next_outside().is_some() || scheduler_at < u64::MAX && idle_us < IDLE_US_MAX;
+        !(has_queue && may_start)
+    }
+
+    fn is_awaited(&self, due: &Due) -> bool {
+        let task = &self.tasks[self.first_of[due.task as usize] as usize];
+        match due.what {
+            DueKind::Kill => task.phase != Phase::Gone,
+            DueKind::Submits => task.stamp == due.stamp,
+            DueKind::End | DueKind::Return => task.stamp == due.stamp && self.is_finite(due.task),
+        }
+    }
+
+    fn is_finite(&self, number: TaskNumber) -> bool {
+        self.history.lives[number as usize].duration_us(&self.history.acts).is_some()
+    }
+
+    /// Checks that no task was lost, and makes the report.
+    pub(super) fn finish(mut self) -> Result<Report, Unbalanced> {
+        if self.record.points.last().is_none_or(|point| point.time_us < self.now_us) {
+            let _ = self.sample();
+        }
+        let tasks = self.count_tasks()?;
+        self.close_all();
+        let [cpu, memory] = self.record.capacity_us;
+        let capacity_us = [cpu, memory, self.record.gpu_capacity_us];
+        let is_fifo = self.history.gangs
+            || self.options.queue == QueueOrder::Fifo
+            || matches!(self.options.policy.base, Base::Kube(_));
+        let end = End {
+            begin_us: self.record.began_us,
+            time_us: self.now_us,
+            capacity_us,
+            tasks,
+            memory_shortages: self.options.reclaim.map(|_| self.record.memory_shortages),
+            accounting: match self.options.reclaim {
+                Some(_) if self.session.reclaims() => "usage",
+                Some(_) => Accounting::Limits.name(),
+                None => self.options.accounting.name(),
+            },
+            queue: if is_fifo { "fifo" } else { "round-robin" },
+            scenario: self.scenario,
+            charged: [(0, 0), (1, 1), (3, 2), (4, 0), (5, 1)].map(|(account, resource)| {
+                ratio(self.record.charged_us[account], capacity_us[resource])
+            }),
+            metrics: self.metrics(capacity_us),
+            samples: std::mem::take(&mut self.record.points),
+        };
+        let report = report::report(self.history, self.options, &self.record.tallies, end);
+        Ok(Report { warnings: self.warnings(&report), ..report })
+    }
+
+    fn count_tasks(&self) -> Result<TaskCounts, Unbalanced> {
+        let (begun, ended) = (self.record.begun_count, self.record.ended_count);
+        let mut found = TaskCounts { begun, ended, ..TaskCounts::default() };
+        for task in &self.tasks {
+            match task.phase {
+                Phase::Absent | Phase::Between | Phase::Gone => {}
+                Phase::Held | Phase::Stranded { .. } => found.held += 1,
+                Phase::Waiting { .. } => found.waiting += 1,
+                Phase::Running { .. } => found.running += 1,
+            }
+        }
+        let is_balanced = begun == ended + found.running + found.waiting + found.held;
+        if is_balanced { Ok(found) } else { Err(Unbalanced(found)) }
+    }
+
+    fn metrics(&self, capacity_us: [u128; 3]) -> Metrics {
+        let us = u128::from(self.now_us.saturating_sub(self.warm_us()));
+        let packing = Packing::of(self.record.packing_us.map(|sum| ratio(sum, us)));
+        Metrics::of(&Source {
+            cell: &self.history.cell,
+            tallies: &self.record.tallies,
+            jobs: &self.record.jobs,
+            capacity_us,
+            packing: (self.keeps_ledger && self.knows_machines && us > 0).then_some(packing),
+            starts_empty: self.scenario.start == Start::Empty,
+        })
+    }
+
+    fn warnings(&self, report: &Report) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.now_us <= self.warm_us() {
+            warnings.push(
+                "the replay ended within the warm-up, so nothing counts: shorten --warm-up"
+                    .to_owned(),
+            );
+        }
+        if report.placed_by_policy < 0.5
+            && report.allocation.cpu > 0.0
+            && !self.scenario.is_recorded
+        {
+            warnings.push(format!(
+                "the policy placed only {:.1} % of the running CPU, so the metrics say little about it; \
+                 with --start empty it places all but pinned tasks",
+                report.placed_by_policy * 100.0
+            ));
+        }
+        let tasks = |count| format!("{count} task{}", if count == 1 { "" } else { "s" });
+        if report.tasks.waiting > 0 {
+            let can_drain = !self.scenario.drains && !self.scenario.is_recorded;
+            let hint = if can_drain { "; --drain runs on" } else { "" };
+            let waiting = tasks(report.tasks.waiting);
+            warnings.push(format!(
+                "a queue of {waiting} was left at the end, with censored waits{hint}"
+            ));
+        }
+        if let (count @ 1.., names) = &self.record.jobs.unplaceable {
+            let what = if self.history.gangs {
+                "the cell is too small for the gangs of"
+            } else {
+                "no machine fits"
+            };
+            let more = if *count > names.len() as u64 { " and others" } else { "" };
+            warnings.push(format!("{what} {}: {}{more}", tasks(*count), names.join(", ")));
+        }
+        if !self.keeps_ledger && !self.options.is_unlimited {
+            warnings.push(
+                "the checkpoint has no past of jobs and machines, so their metrics are missing"
+                    .to_owned(),
+            );
+        }
+        warnings
+    }
+}

@@ -1,0 +1,334 @@
+//! Bookkeeping for each task and job: their waits and runs, and their records when they end.
+
+use std::collections::BTreeMap;
+
+use cell::{JobId, MachineId};
+use serde::{Deserialize, Serialize};
+use traces::history::{Arrival, TaskNumber};
+
+use super::Engine;
+use super::tasks::Phase;
+use crate::metrics::jobs::{JobLog, SLOWDOWN_BOUND_US};
+use crate::records::{FinalState, TaskRecord, seconds};
+use crate::scenario::Start;
+use crate::what_if::job_id;
+
+/// Number of unplaceable jobs that a report names.
+const NAMED_MAX: usize = 10;
+
+/// The past of a task.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct TaskLog {
+    pub(super) is_initial: bool,
+    started_us: Option<u64>,
+    machine: Option<MachineId>,
+    waited_us: u64,
+    pub(super) lost_us: u64,
+    pub(super) preemptions: u32,
+    pub(super) evictions: u32,
+}
+
+/// Lookups that follow from the tasks, and are made anew for each stretch.
+#[derive(Debug, Default)]
+pub(super) struct Index {
+    /// Number of each job's tasks that have not ended, with those still to come.
+    left: BTreeMap<u64, u32>,
+    /// The jobs on each machine, with their numbers of tasks there.
+    pub(super) on_machine: Vec<Vec<(u64, u32)>>,
+    /// Whether the empty cell holds the tasks of a job that are charged so much.
+    is_placeable: BTreeMap<(JobId, [i64; 6]), bool>,
+}
+
+impl Index {
+    /// Counts a task on a machine, and returns how many its job has there.
+    pub(super) fn add(&mut self, job: u64, on: MachineId) -> u32 {
+        let jobs = &mut self.on_machine[on.index()];
+        let at = jobs.iter().position(|it| it.0 == job).unwrap_or_else(|| {
+            jobs.push((job, 0));
+            jobs.len() - 1
+        });
+        jobs[at].1 += 1;
+        jobs[at].1
+    }
+}
+
+impl Engine<'_, '_> {
+    /// Makes the index, and closes the jobs that this stretch no longer has.
+    pub(super) fn index_jobs(&mut self) {
+        self.index.on_machine = vec![Vec::new(); self.is_up.len()];
+        if !self.keeps_ledger {
+            return;
+        }
+        for (life, task) in self.history.lives.iter().zip(&self.tasks) {
+            if life.arrival != Arrival::ByUpdate && task.phase != Phase::Gone {
+                *self.index.left.entry(life.key.job).or_default() += 1;
+            }
+            if let Phase::Running { on, .. } = task.phase {
+                self.index.add(life.key.job, on);
+            }
+        }
+        let open = self.record.jobs.open.keys().copied();
+        let gone: Vec<u64> = open.filter(|job| !self.index.left.contains_key(job)).collect();
+        gone.into_iter().for_each(|job| self.close_job(job));
+    }
+
+    /// Returns the log of a task's job, which the first task to arrive opens.
+    fn job_log(&mut self, number: TaskNumber) -> &mut JobLog {
+        let (history, task) = (self.history, &self.tasks[number as usize]);
+        let open = || JobLog {
+            id: job_id(history, number),
+            user: history.cell.job(self.ids[number as usize].job).user.0,
+            band: task.band as usize,
+            is_initial: task.log.is_initial,
+            submitted_us: task.arrived_us,
+            ..JobLog::default()
+        };
+        self.record.jobs.open.entry(history.lives[number as usize].key.job).or_insert_with(open)
+    }
+
+    pub(super) fn log_arrival(&mut self, number: TaskNumber) {
+        let task = &mut self.tasks[number as usize];
+        (task.arrived_us, task.log.is_initial) = (self.now_us, !self.has_begun);
+        if self.keeps_ledger {
+            self.job_log(number);
+        }
+    }
+
+    /// Whether a task is still in the wait with which an empty start began.
+    pub(super) fn waits_initially(&self, number: TaskNumber) -> bool {
+        let task = &self.tasks[number as usize];
+        self.scenario.start == Start::Empty
+            && task.phase == Phase::Waiting { since: self.record.began_us }
+            && task.log.is_initial
+            && task.log.started_us.is_none()
+    }
+
+    /// Counts a wait that ends now: by a placement, or censored.
+    pub(super) fn log_wait(&mut self, number: TaskNumber, since: u64, is_over: bool) {
+        let (now_us, warm_us) = (self.now_us, self.warm_us());
+        let is_initial = self.waits_initially(number);
+        let task = &mut self.tasks[number as usize];
+        task.log.waited_us += now_us - since;
+        let tally = &mut self.record.tallies[task.band];
+        if is_initial {
+            tally.counts.initial_left += u64::from(now_us > since || !is_over);
+            tally.initial_waiting -= 1;
+        } else if since >= warm_us && is_over {
+            tally.waits.add(now_us - since);
+        } else if since >= warm_us {
+            tally.waits.add_cut_off(now_us - since);
+        }
+    }
+
+    pub(super) fn log_start(&mut self, number: TaskNumber, on: MachineId) {
+        let now_us = self.now_us;
+        let known = self.knows_machines.then_some(on);
+        let log = &mut self.tasks[number as usize].log;
+        log.started_us.get_or_insert(now_us);
+        log.machine = known;
+        if !self.keeps_ledger {
+            return;
+        }
+        self.gauge.changed(on.index());
+        let there = self.index.add(self.history.lives[number as usize].key.job, on);
+        let wants_records = self.watch.wants_records();
+        let job = self.job_log(number);
+        job.started_us.get_or_insert(now_us);
+        job.running_count += 1;
+        job.running_max = job.running_max.max(job.running_count);
+        let Some(MachineId(machine)) = known else { return };
+        job.on_one_machine_max = job.on_one_machine_max.max(there);
+        if wants_records && let Err(at) = job.machines.binary_search(&machine) {
+            job.machines.insert(at, machine);
+        }
+    }
+
+    pub(super) fn log_stop(&mut self, number: TaskNumber, on: MachineId) {
+        if !self.keeps_ledger {
+            return;
+        }
+        self.gauge.changed(on.index());
+        let key = self.history.lives[number as usize].key.job;
+        self.index.on_machine[on.index()].retain_mut(|(job, count)| {
+            *count -= u32::from(*job == key);
+            *count > 0
+        });
+        self.job_log(number).running_count -= 1;
+    }
+
+    /// Closes a task that ends for good, or is censored by the end of the replay.
+    pub(super) fn close_task(&mut self, number: TaskNumber, state: FinalState) {
+        let has_arrived = self.tasks[number as usize].phase != Phase::Absent;
+        let state = if self.is_held(number) { FinalState::Held } else { state };
+        if has_arrived {
+            self.log_slowdown(number, state);
+        }
+        if !self.keeps_ledger {
+            return;
+        }
+        if has_arrived {
+            self.add_to_job(number, state);
+            self.check_placeable(number, state);
+            if self.watch.wants_records() {
+                let record = self.task_record(number, state);
+                self.watch.task_ended(record);
+            }
+        }
+        let job = self.history.lives[number as usize].key.job;
+        let left = self.index.left.get_mut(&job).expect("every task that has not ended is counted");
+        *left -= 1;
+        if *left == 0 {
+            self.close_job(job);
+        }
+    }
+
+    /// Counts the slowdown of a task that the trace has finishing.
+    fn log_slowdown(&mut self, number: TaskNumber, state: FinalState) {
+        let task = &self.tasks[number as usize];
+        let life = &self.history.lives[number as usize];
+        let acts = &self.history.acts;
+        let counts = !task.log.is_initial && task.arrived_us >= self.warm_us();
+        if !counts || state == FinalState::Held || !life.finishes(acts) {
+            return;
+        }
+        let needed_us = life.duration_us(acts).unwrap_or(0).max(SLOWDOWN_BOUND_US);
+        let slowdown = ((self.now_us - task.arrived_us).saturating_mul(1000) / needed_us).max(1000);
+        let slowdowns = &mut self.record.tallies[task.band].slowdowns;
+        if state.is_complete() { slowdowns.add(slowdown) } else { slowdowns.add_cut_off(slowdown) }
+    }
+
+    fn add_to_job(&mut self, number: TaskNumber, state: FinalState) {
+        let (now_us, task) = (self.now_us, self.tasks[number as usize]);
+        let needed_us = self.history.lives[number as usize].duration_us(&self.history.acts);
+        let job = self.job_log(number);
+        job.requested += task.load;
+        if state == FinalState::Held {
+            return;
+        }
+        job.preemptions += task.log.preemptions;
+        job.evictions += task.log.evictions;
+        job.lost_us += task.log.lost_us;
+        job.last_us = now_us;
+        // Nobody knows what an endless task needs, so that is taken to be the work that it got done.
+        let undelayed_us = now_us - task.log.waited_us - task.log.lost_us;
+        job.ideal_end_us =
+            job.ideal_end_us.max(needed_us.map_or(undelayed_us, |us| task.arrived_us + us));
+        job.has_failed |= state == FinalState::Failed;
+        if job.state != Some(FinalState::Running) {
+            job.state = Some(state);
+        }
+        let jobs = &mut self.record.jobs;
+        let is_unfinished = !state.has_ended() && needed_us.is_some();
+        jobs.unfinished_count += u64::from(is_unfinished);
+        let (first_us, last_us) = jobs.span_us.get_or_insert((task.arrived_us, task.arrived_us));
+        *first_us = task.arrived_us.min(*first_us);
+        if state.has_ended() || is_unfinished {
+            *last_us = now_us;
+        }
+    }
+
+    fn close_job(&mut self, key: u64) {
+        let warm_us = self.warm_us();
+        let jobs = &mut self.record.jobs;
+        let Some(job) = jobs.open.remove(&key) else { return };
+        let counts = !job.is_initial && job.submitted_us >= warm_us;
+        if counts && job.state.is_some() {
+            jobs.outcomes.push(job.outcome());
+        }
+        let is_placed = self.scenario.start == Start::Empty && job.last_us >= warm_us;
+        if let Some(spread) = job.spread().filter(|_| counts || is_placed) {
+            let (sum, count) = &mut jobs.spreads[job.band];
+            (*sum, *count) = (*sum + spread, *count + 1);
+        }
+        if self.watch.wants_records() {
+            self.watch.job_ended(job.record(key, self.history));
+        }
+    }
+
+    /// Censors all tasks and jobs that have not ended.
+    pub(super) fn close_all(&mut self) {
+        for number in (0..).take(self.tasks.len()) {
+            let state = match self.tasks[number as usize].phase {
+                Phase::Absent | Phase::Gone => continue,
+                Phase::Running { .. } => FinalState::Running,
+                Phase::Waiting { since } => {
+                    self.log_wait(number, since, false);
+                    FinalState::Waiting
+                }
+                Phase::Held | Phase::Stranded { .. } | Phase::Between => FinalState::Waiting,
+            };
+            self.close_task(number, state);
+        }
+        // Tasks of these jobs have yet to arrive.
+        while let Some(mut open) = self.record.jobs.open.first_entry() {
+            let (key, job) = (*open.key(), open.get_mut());
+            if job.state.is_some_and(FinalState::has_ended) {
+                (job.state, job.last_us) = (Some(FinalState::Waiting), self.now_us);
+            }
+            self.close_job(key);
+        }
+    }
+
+    /// Names a task that was left waiting because not even the empty cell holds it, or its gang.
+    fn check_placeable(&mut self, number: TaskNumber, state: FinalState) {
+        let is_waiting = matches!(self.tasks[number as usize].phase, Phase::Waiting { .. });
+        if !is_waiting || state == FinalState::Held || self.scenario.is_recorded {
+            return;
+        }
+        let (id, snapshot) = (self.id(number), self.session.snapshot());
+        let (cell, charged) = (&self.history.cell, snapshot.charged(id));
+        let job = cell.job(id.job);
+        let (count, names) = &mut self.record.jobs.unplaceable;
+        let check = || {
+            let needs =
+                [charged[0].max(charged[4]), charged[1].max(charged[5]), charged[2], charged[3]];
+            let mut missing = if self.history.gangs { job.tasks.len() as f64 } else { 1.0 };
+            let is_placeable = cell.machines.iter().enumerate().any(|(row, machine)| {
+                if job.constraints.iter().all(|it| it.allows(&machine.attributes)) {
+                    let has = snapshot.capacities(row);
+                    let is_limited = |at: &usize| {
+                        needs[*at] > 0 && (*at != 2 || machine.capacity.disk.is_some())
+                    };
+                    let fitting = (0..4).filter(is_limited).map(|at| has[at] / needs[at] as f64);
+                    missing -= fitting.fold(missing, f64::min).floor();
+                }
+                missing <= 0.0
+            });
+            if !is_placeable && names.len() < NAMED_MAX {
+                names.push(format!("{}/{}", job.name, cell.task(id).index));
+            }
+            is_placeable
+        };
+        *count +=
+            u64::from(!*self.index.is_placeable.entry((id.job, charged)).or_insert_with(check));
+    }
+
+    fn task_record(&mut self, number: TaskNumber, final_state: FinalState) -> TaskRecord {
+        let (cell, task) = (&self.history.cell, self.tasks[number as usize]);
+        let ran_us = match final_state.has_ended() {
+            true => task.progress.ran_in_all_us,
+            false => task.ran_in_all_us(self.now_us),
+        };
+        TaskRecord {
+            job_id: self.job_log(number).id.clone(),
+            task_index: self.history.lives[number as usize].key.index,
+            submission_time: seconds(task.arrived_us),
+            starting_time: task.log.started_us.map(seconds),
+            finish_time: final_state.has_ended().then(|| seconds(self.now_us)),
+            waiting_time: task.log.started_us.map(|us| seconds(us - task.arrived_us)),
+            queued_time: seconds(task.log.waited_us),
+            execution_time: seconds(ran_us),
+            final_state,
+            machine: task.log.machine.map(|id| cell.machine(id).name.clone()),
+            user: cell.users[cell.job(self.id(number).job).user.index()].clone(),
+            band: task.band,
+            initial: task.log.is_initial,
+            requested_cpu: task.load.milli_cpu as f64 / 1e3,
+            requested_memory: task.load.bytes,
+            requested_gpus: task.load.milli_gpu as f64 / 1e3,
+            preemptions: task.log.preemptions,
+            evictions: task.log.evictions,
+            lost_work: seconds(task.log.lost_us),
+        }
+    }
+}

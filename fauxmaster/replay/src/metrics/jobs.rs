@@ -1,0 +1,140 @@
+//! What is kept about jobs: a log for each open one, and a few numbers for each closed one.
+
+use std::collections::BTreeMap;
+
+use cell::{Band, UserId};
+use serde::{Deserialize, Serialize};
+use traces::history::History;
+
+use crate::records::{FinalState, JobRecord, interval_set, seconds};
+use crate::tally::Load;
+use crate::what_if::original_job;
+
+/// Runs shorter than this count as this long in a slowdown, or they would decide every mean.
+pub(crate) const SLOWDOWN_BOUND_US: u64 = 10_000_000;
+
+/// The jobs of a replay so far.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Jobs {
+    /// By the trace's ids.
+    pub open: BTreeMap<u64, JobLog>,
+    /// Closed jobs that arrived after the warm-up and were offered to the policy.
+    pub outcomes: Vec<Outcome>,
+    /// By band: the sum of spreads in millionths, and the number of jobs that have one.
+    pub spreads: [(u64, u64); Band::ALL.len()],
+    /// First submission and last end of any offered job.
+    pub span_us: Option<(u64, u64)>,
+    /// Number of finite tasks that had not ended with the replay.
+    pub unfinished_count: u64,
+    /// Number of tasks that no machine could hold, and the first few by name.
+    pub unplaceable: (u64, Vec<String>),
+}
+
+/// A job of which some tasks have arrived.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct JobLog {
+    pub id: String,
+    pub user: u32,
+    /// Position in [`Band::ALL`].
+    pub band: usize,
+    pub is_initial: bool,
+    pub submitted_us: u64,
+    pub started_us: Option<u64>,
+    /// When the last closed task ended or was censored, and when it would have without waits.
+    pub last_us: u64,
+    pub ideal_end_us: u64,
+    /// The state of the last closed task that was offered to the policy.
+    pub state: Option<FinalState>,
+    pub has_failed: bool,
+    /// Sums over the closed tasks.
+    pub requested: Load,
+    pub preemptions: u32,
+    pub evictions: u32,
+    pub lost_us: u64,
+    pub running_count: u32,
+    pub running_max: u32,
+    pub on_one_machine_max: u32,
+    /// Ascending, and kept only for an observer who wants records.
+    pub machines: Vec<u32>,
+}
+
+/// What the metrics need of a closed job.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Outcome {
+    pub user: u32,
+    pub band: Band,
+    pub task_count: u32,
+    pub has_started: bool,
+    pub is_complete: bool,
+    /// Both up to the time of censoring, if they are not over.
+    pub wait_us: u64,
+    pub completion_us: u64,
+    /// The completion time if no task had waited or lost work.
+    pub ideal_us: u64,
+}
+
+impl Outcome {
+    pub(crate) fn slowdown(&self) -> f64 {
+        (self.completion_us as f64 / self.ideal_us.max(SLOWDOWN_BOUND_US) as f64).max(1.0)
+    }
+}
+
+impl JobLog {
+    pub(crate) fn outcome(&self) -> Outcome {
+        let since = |time_us: u64| time_us.saturating_sub(self.submitted_us);
+        Outcome {
+            user: self.user,
+            band: Band::ALL[self.band],
+            task_count: u32::try_from(self.requested.count).unwrap_or(u32::MAX),
+            has_started: self.started_us.is_some(),
+            is_complete: self.state.is_some_and(FinalState::is_complete),
+            wait_us: since(self.started_us.unwrap_or(self.last_us)),
+            completion_us: since(self.last_us),
+            ideal_us: since(self.ideal_end_us),
+        }
+    }
+
+    /// Returns the spread in millionths.
+    pub(crate) fn spread(&self) -> Option<u64> {
+        (self.running_max >= 2 && self.on_one_machine_max > 0)
+            .then(|| u64::from(self.on_one_machine_max) * 1_000_000 / u64::from(self.running_max))
+    }
+
+    pub(crate) fn record(self, key: u64, history: &History) -> JobRecord {
+        let outcome = self.outcome();
+        let final_state = match self.state {
+            Some(FinalState::Finished) if self.has_failed => FinalState::Failed,
+            state => state.unwrap_or(FinalState::Held),
+        };
+        let end_us = final_state.has_ended().then_some(self.last_us);
+        let execution_time = end_us.zip(self.started_us).map(|(end, start)| seconds(end - start));
+        let turnaround = seconds(outcome.completion_us);
+        JobRecord {
+            workload_name: history.source.clone(),
+            submission_time: seconds(self.submitted_us),
+            requested_number_of_resources: outcome.task_count,
+            requested_time: history.requested_us.get(&original_job(key)).copied().map(seconds),
+            success: u8::from(final_state == FinalState::Finished),
+            starting_time: self.started_us.map(seconds),
+            execution_time,
+            finish_time: end_us.map(seconds),
+            waiting_time: outcome.has_started.then(|| seconds(outcome.wait_us)),
+            turnaround_time: end_us.map(|_| turnaround),
+            stretch: execution_time.filter(|&time| time > 0.0).map(|time| turnaround / time),
+            allocated_resources: interval_set(&self.machines),
+            final_state,
+            user: history.cell.users[UserId(self.user).index()].clone(),
+            band: outcome.band,
+            initial: self.is_initial,
+            requested_cpu: self.requested.milli_cpu as f64 / 1e3,
+            requested_memory: self.requested.bytes,
+            requested_gpus: self.requested.milli_gpu as f64 / 1e3,
+            preemptions: self.preemptions,
+            evictions: self.evictions,
+            lost_work: seconds(self.lost_us),
+            bounded_slowdown: outcome.is_complete.then(|| outcome.slowdown()),
+            spread: self.spread().map(|millionths| millionths as f64 / 1e6),
+            job_id: self.id,
+        }
+    }
+}

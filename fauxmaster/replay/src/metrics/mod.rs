@@ -1,0 +1,187 @@
+//! The metrics of a replay: one list, from which JSON, CSV, tables, pages and the manual are made.
+//!
+//! In: what the engine has counted. Out: [`Metrics`]. A new metric is an entry of [`METRICS`].
+//!
+//! - `list`: the metrics, with their formulas.
+//! - `jobs` and `packing`: what is kept for them about jobs and machines.
+//! - `summary`: statistics of censored values.
+
+pub(crate) mod jobs;
+mod list;
+pub(crate) mod packing;
+mod summary;
+
+use std::collections::BTreeMap;
+
+use cell::Band;
+use serde::{Serialize, Serializer};
+
+pub use self::list::METRICS;
+pub(crate) use self::list::Source;
+pub use self::packing::Packing;
+pub use self::summary::Summary;
+
+/// The definition of a metric.
+#[derive(Debug)]
+pub struct Metric {
+    /// Its name in JSON and CSV.
+    pub key: &'static str,
+    /// Its name for people.
+    pub label: &'static str,
+    /// Its unit.
+    pub unit: Unit,
+    /// The smallest difference between two policies that matters, in the unit. Our choice.
+    pub negligible: f64,
+    /// Its formula.
+    pub definition: &'static str,
+    compute: fn(&Source<'_>) -> Value,
+}
+
+/// The unit of a metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Unit {
+    /// Seconds.
+    Seconds,
+    /// A share of a whole, shown in percent.
+    Share,
+    /// A count, a ratio, or what the label says.
+    Number,
+}
+
+/// The value of a metric in one replay. `None` stands for "does not apply".
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(untagged)]
+#[non_exhaustive]
+pub enum Value {
+    /// One number for the cell.
+    Cell {
+        /// The number.
+        value: Option<f64>,
+        /// Whether unfinished work leaves it a lower bound.
+        lower_bound: bool,
+    },
+    /// A number for the cell, and one for each band that has tasks.
+    Bands {
+        /// Of all bands together.
+        value: Option<f64>,
+        /// Of each.
+        by_band: BTreeMap<Band, Option<f64>>,
+    },
+    /// A distribution over jobs.
+    Jobs {
+        /// Of all jobs.
+        #[serde(flatten)]
+        all: Summary,
+        /// By priority band.
+        by_band: BTreeMap<Band, Summary>,
+        /// By the number of tasks: `1`, `2-9`, `10-99`, `100-999` and `1000+`.
+        by_size: BTreeMap<&'static str, Summary>,
+        /// By user.
+        by_user: BTreeMap<String, Summary>,
+    },
+}
+
+/// The values of [`METRICS`], in their order.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Metrics(Vec<Value>);
+
+/// One number of [`Metrics`]: a row of a long table.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Row<'a> {
+    /// The metric.
+    pub metric: &'static Metric,
+    /// `mean`, `median`, `p99` or `max` of a distribution; else `value`.
+    pub statistic: &'static str,
+    /// `all`, `band`, `size` or `user`.
+    pub by: &'static str,
+    /// The band, size or user; else `all`.
+    pub group: &'a str,
+    /// The number.
+    pub value: f64,
+    /// Whether censoring leaves it a lower bound.
+    pub is_lower_bound: bool,
+}
+
+impl Row<'_> {
+    /// Returns the label of the metric with the statistic.
+    #[must_use]
+    pub fn label(&self) -> String {
+        match self.statistic {
+            "value" => self.metric.label.to_owned(),
+            statistic => format!("{}, {statistic}", self.metric.label),
+        }
+    }
+
+    /// Returns what identifies the row among those of a replay.
+    #[must_use]
+    pub fn id(&self) -> [&str; 4] {
+        [self.metric.key, self.statistic, self.by, self.group]
+    }
+}
+
+impl Metrics {
+    pub(crate) fn of(source: &Source<'_>) -> Self {
+        Self(METRICS.iter().map(|metric| (metric.compute)(source)).collect())
+    }
+
+    /// Returns the number of the whole cell, or the mean over all jobs.
+    #[must_use]
+    pub fn value(&self, key: &str) -> Option<f64> {
+        match METRICS.iter().zip(&self.0).find(|(metric, _)| metric.key == key)?.1 {
+            Value::Cell { value, .. } | Value::Bands { value, .. } => *value,
+            Value::Jobs { all, .. } => all.mean,
+        }
+    }
+
+    /// Returns all numbers that apply.
+    #[must_use]
+    pub fn rows(&self) -> Vec<Row<'_>> {
+        let mut rows = Vec::new();
+        for (metric, value) in METRICS.iter().zip(&self.0) {
+            let mut add = |statistic, by, group, value: Option<f64>, is_lower_bound| {
+                rows.extend(value.map(|value| Row {
+                    metric,
+                    statistic,
+                    by,
+                    group,
+                    value,
+                    is_lower_bound,
+                }));
+            };
+            match value {
+                Value::Cell { value, lower_bound } => {
+                    add("value", "all", "all", *value, *lower_bound)
+                }
+                Value::Bands { value, by_band } => {
+                    add("value", "all", "all", *value, false);
+                    for (band, value) in by_band.iter().rev() {
+                        add("value", "band", band.name(), *value, false);
+                    }
+                }
+                Value::Jobs { all, by_band, by_size, by_user } => {
+                    let mut by_size: Vec<_> = by_size.iter().collect();
+                    by_size.sort_by_key(|(size, _)| (size.find(['-', '+']), **size));
+                    let groups = [("all", "all", all)]
+                        .into_iter()
+                        .chain(by_band.iter().rev().map(|(band, it)| ("band", band.name(), it)))
+                        .chain(by_size.into_iter().map(|(size, it)| ("size", *size, it)))
+                        .chain(by_user.iter().map(|(user, it)| ("user", user.as_str(), it)));
+                    for (by, group, summary) in groups {
+                        for (name, value) in summary.statistics() {
+                            add(name, by, group, value, summary.lower_bounds.contains(&name));
+                        }
+                    }
+                }
+            }
+        }
+        rows
+    }
+}
+
+impl Serialize for Metrics {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(METRICS.iter().map(|metric| metric.key).zip(&self.0))
+    }
+}

@@ -1,0 +1,132 @@
+//! Stranded resources, fragmentation and empty machines, kept current machine by machine, so that
+//! their means over time are exact and do not depend on the samples.
+
+use scheduler::Snapshot;
+use serde::{Deserialize, Serialize};
+
+/// Columns of CPU, memory and GPU in a snapshot's amounts.
+const RESOURCES: [usize; 3] = [0, 1, 3];
+
+/// How well a cell is packed, as shares from 0 to 1; `docs/metrics.md` has the formulas.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Packing {
+    /// Stranded CPU over capacity.
+    pub stranded_cpu: f64,
+    /// Stranded memory over capacity.
+    pub stranded_memory: f64,
+    /// Stranded GPUs over capacity.
+    pub stranded_gpu: f64,
+    /// Share of the room for large tasks that is lost because it is split among machines.
+    pub fragmentation: f64,
+    /// Machines without a task, pinned ones aside.
+    pub empty_machines: f64,
+}
+
+impl Packing {
+    pub(crate) fn of(millionths: [f64; 5]) -> Self {
+        let [stranded_cpu, stranded_memory, stranded_gpu, fragmentation, empty_machines] =
+            millionths.map(|share| share / 1e6);
+        Self { stranded_cpu, stranded_memory, stranded_gpu, fragmentation, empty_machines }
+    }
+}
+
+/// Returns the reference task of fragmentation: the 90th percentile of what the cell's tasks are
+/// charged, resource by resource.
+pub(crate) fn large_task(snapshot: &Snapshot<'_>) -> [i64; 3] {
+    let cell = snapshot.cell();
+    let mut amounts: [Vec<i64>; 3] = Default::default();
+    for (id, ..) in cell.tasks().filter(|(_, job, _)| !job.tied_to_machines) {
+        let charged = snapshot.charged(id);
+        amounts.iter_mut().zip(RESOURCES).for_each(|(all, column)| all.push(charged[column]));
+    }
+    amounts.map(|mut all| match all.len() {
+        0 => 0,
+        count => *all.select_nth_unstable((count * 9).div_ceil(10) - 1).1,
+    })
+}
+
+/// Amounts of one machine, or their sums.
+#[derive(Clone, Copy, Debug, Default)]
+struct Terms {
+    capacity: [i64; 3],
+    free: [i64; 3],
+    stranded: [i64; 3],
+    /// Machines, empty machines, and large tasks that fit.
+    counts: [i64; 3],
+}
+
+impl Terms {
+    fn add(&mut self, other: &Self, sign: i64) {
+        for at in 0..3 {
+            self.capacity[at] += sign * other.capacity[at];
+            self.free[at] += sign * other.free[at];
+            self.stranded[at] += sign * other.stranded[at];
+            self.counts[at] += sign * other.counts[at];
+        }
+    }
+}
+
+/// The packing of a changing cell.
+#[derive(Debug)]
+pub(crate) struct Gauge {
+    large_task: [i64; 3],
+    of_row: Vec<Terms>,
+    sums: Terms,
+    changed: Vec<usize>,
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "shares of amounts below 2^53")]
+impl Gauge {
+    pub(crate) fn new(machine_count: usize, large_task: [i64; 3]) -> Self {
+        let of_row = vec![Terms::default(); machine_count];
+        Self { large_task, of_row, sums: Terms::default(), changed: (0..machine_count).collect() }
+    }
+
+    /// Has to be called for each machine whose tasks, charges or availability change.
+    pub(crate) fn changed(&mut self, row: usize) {
+        self.changed.push(row);
+    }
+
+    /// Returns the fields of [`Packing`] in millionths.
+    pub(crate) fn read(&mut self, snapshot: &Snapshot<'_>) -> [u64; 5] {
+        while let Some(row) = self.changed.pop() {
+            let terms = self.terms(snapshot, row);
+            self.sums.add(&std::mem::replace(&mut self.of_row[row], terms), -1);
+            self.sums.add(&terms, 1);
+        }
+        let Terms { capacity, free, stranded, counts: [machines, empty, fitting] } = self.sums;
+        let share = |part: i64, whole: i64| {
+            ((part as f64 * 1e6 / whole.max(1) as f64 + 0.5) as i64).unsigned_abs()
+        };
+        let [cpu, memory, gpu] = [0, 1, 2].map(|at| share(stranded[at], capacity[at]));
+        let pooled = self.fitting(free);
+        [cpu, memory, gpu, share(pooled - fitting, pooled), share(empty, machines)]
+    }
+
+    fn terms(&self, snapshot: &Snapshot<'_>, row: usize) -> Terms {
+        if snapshot.is_closed(row) {
+            return Terms::default();
+        }
+        let (capacity, free) = (snapshot.capacities(row), snapshot.free(row));
+        // Nobody misses a resource that the large task does not ask for, such as memory in a job log.
+        let counts =
+            |at: &usize| capacity[RESOURCES[*at]] > 0.0 && (*at == 2 || self.large_task[*at] > 0);
+        let (capacity, free) =
+            (RESOURCES.map(|at| capacity[at]), RESOURCES.map(|at| free[at].max(0)));
+        let least =
+            (0..3).filter(counts).map(|at| free[at] as f64 / capacity[at]).fold(1.0, f64::min);
+        let stranded = |at: usize| (free[at] as f64 - least * capacity[at]) as i64;
+        let is_pinned = |task: &cell::TaskId| snapshot.cell().job(task.job).tied_to_machines;
+        Terms {
+            capacity: capacity.map(|amount| amount as i64),
+            free,
+            stranded: [0, 1, 2].map(|at| if counts(&at) { stranded(at) } else { 0 }),
+            counts: [1, snapshot.tasks_on(row).iter().all(is_pinned).into(), self.fitting(free)],
+        }
+    }
+
+    fn fitting(&self, free: [i64; 3]) -> i64 {
+        (0..3).filter_map(|at| free[at].checked_div(self.large_task[at])).min().unwrap_or(0)
+    }
+}

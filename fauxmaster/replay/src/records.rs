@@ -1,0 +1,151 @@
+//! A row for each job and each task of a replay, handed to the observer as they end.
+//!
+//! Times are seconds on the trace's clock. What has not happened by the end is `None`. The first
+//! columns of a job have the names of Batsim's jobs file.
+
+use cell::Band;
+use serde::{Deserialize, Serialize};
+
+/// What became of a job or a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum FinalState {
+    /// It did its work.
+    Finished,
+    /// It ran to a failure that the trace has.
+    Failed,
+    /// Its user or its controller killed it.
+    Killed,
+    /// It runs at the end of the replay.
+    Running,
+    /// It waits at the end of the replay.
+    Waiting,
+    /// It never ran in the trace, and was not offered to the policy.
+    Held,
+}
+
+impl FinalState {
+    /// Whether the completion time is known. All others are right-censored.
+    pub(crate) const fn is_complete(self) -> bool {
+        matches!(self, Self::Finished | Self::Failed)
+    }
+
+    pub(crate) const fn has_ended(self) -> bool {
+        self.is_complete() || matches!(self, Self::Killed)
+    }
+}
+
+/// The life of a job.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct JobRecord {
+    /// The trace's id; `ID+1` for a copy.
+    pub job_id: String,
+    /// The trace.
+    pub workload_name: String,
+    /// Arrival of the first task.
+    pub submission_time: f64,
+    /// Number of tasks, which in a job log are processors.
+    pub requested_number_of_resources: u32,
+    /// The user's estimate of the run time, if the trace has it.
+    pub requested_time: Option<f64>,
+    /// 1 if the job finished, else 0.
+    pub success: u8,
+    /// First start of any task.
+    pub starting_time: Option<f64>,
+    /// Finish minus start.
+    pub execution_time: Option<f64>,
+    /// End of the last task.
+    pub finish_time: Option<f64>,
+    /// Start minus submission.
+    pub waiting_time: Option<f64>,
+    /// Finish minus submission: the job completion time.
+    pub turnaround_time: Option<f64>,
+    /// Turnaround over execution time.
+    pub stretch: Option<f64>,
+    /// Positions in the cell of the machines that it ran on, as an interval set: `0-3 7`.
+    pub allocated_resources: String,
+    /// What became of it.
+    pub final_state: FinalState,
+    /// Its user.
+    pub user: String,
+    /// The band of its first task.
+    pub band: Band,
+    /// Whether it was there at the beginning, so that its real submission is unknown.
+    pub initial: bool,
+    /// Cores of all tasks.
+    pub requested_cpu: f64,
+    /// Bytes of all tasks.
+    pub requested_memory: u64,
+    /// GPUs of all tasks.
+    pub requested_gpus: f64,
+    /// Preemptions of its tasks.
+    pub preemptions: u32,
+    /// Evictions for any cause, preemptions included.
+    pub evictions: u32,
+    /// Task-seconds of work that evictions threw away.
+    pub lost_work: f64,
+    /// Bounded slowdown, if the job completed.
+    pub bounded_slowdown: Option<f64>,
+    /// Most tasks on one machine over most tasks running at once, if that is at least two.
+    pub spread: Option<f64>,
+}
+
+/// The life of a task.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct TaskRecord {
+    /// As in [`JobRecord`].
+    pub job_id: String,
+    /// Index in the job. A task that is killed and submitted anew has a row for each life.
+    pub task_index: u32,
+    /// First arrival.
+    pub submission_time: f64,
+    /// First start.
+    pub starting_time: Option<f64>,
+    /// Last end.
+    pub finish_time: Option<f64>,
+    /// Start minus submission.
+    pub waiting_time: Option<f64>,
+    /// All time in the queue, after evictions and failures too.
+    pub queued_time: f64,
+    /// All running time, lost work included.
+    pub execution_time: f64,
+    /// What became of it.
+    pub final_state: FinalState,
+    /// The trace's name of its last machine.
+    pub machine: Option<String>,
+    /// Its user.
+    pub user: String,
+    /// Its last band.
+    pub band: Band,
+    /// Whether it was there at the beginning.
+    pub initial: bool,
+    /// Cores.
+    pub requested_cpu: f64,
+    /// Bytes.
+    pub requested_memory: u64,
+    /// GPUs.
+    pub requested_gpus: f64,
+    /// Preemptions.
+    pub preemptions: u32,
+    /// Evictions for any cause, preemptions included.
+    pub evictions: u32,
+    /// Seconds of work that evictions threw away.
+    pub lost_work: f64,
+}
+
+/// Converts microseconds.
+pub(crate) fn seconds(us: u64) -> f64 {
+    us as f64 / 1e6
+}
+
+/// Writes ascending numbers as an interval set.
+pub(crate) fn interval_set(numbers: &[u32]) -> String {
+    let intervals = numbers.chunk_by(|a, b| a + 1 == *b).map(|run| match run {
+        [first, .., last] => format!("{first}-{last}"),
+        _ => run[0].to_string(),
+    });
+    intervals.collect::<Vec<_>>().join(" ")
+}

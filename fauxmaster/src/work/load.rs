@@ -1,0 +1,101 @@
+//! Measures and sets the offered load of a workload.
+
+use anyhow::{Context, ensure};
+use replay::offered_load::{self, OfferedLoad};
+use replay::{Options, Start, Unbalanced};
+use scheduler::Base;
+use traces::history::Arrival;
+
+use super::Work;
+
+/// Most machines that cloning makes. Our limit, so that a slip of the pen does not fill the memory.
+const MACHINES_MAX: f64 = 1e6;
+
+/// Most cell sizes that are tried. Machines differ, so the first guess is a little off.
+const TRIES_MAX: usize = 5;
+
+/// Tells policies apart whose tasks are charged differently under the same options.
+pub(super) fn follows_usage(options: &Options) -> bool {
+    options.reclaim.is_some() && !matches!(options.policy.base, Base::Kube(_))
+}
+
+impl Work {
+    /// Measures the offered load under these options.
+    ///
+    /// # Errors
+    /// As [`Work::replay`].
+    pub fn offered_load(&self, options: &Options) -> Result<OfferedLoad, Unbalanced> {
+        match self.load_of_job_log(options) {
+            Some(load) => Ok(load),
+            None => offered_load::measure(self.stretches(false, None).as_mut(), options),
+        }
+    }
+
+    fn is_job_log(&self) -> bool {
+        self.recording.gangs && self.synthetic.is_none()
+    }
+
+    fn load_of_job_log(&self, options: &Options) -> Option<OfferedLoad> {
+        let log = self.is_job_log().then_some(&self.recording)?;
+        offered_load::of_job_log(log, options.accounting, options.never_ran)
+    }
+
+    /// Measures the offered load for the reports of these policies. That of a synthetic trace is left
+    /// until after the replay, because it takes minutes for a month.
+    pub(crate) fn note_offered_load(&mut self, policies: &[Options]) -> Result<(), Unbalanced> {
+        for options in policies {
+            if self.synthetic.is_none() && !self.loads.contains_key(&follows_usage(options)) {
+                self.loads.insert(follows_usage(options), self.offered_load(options)?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Comes as close to an offered load as whole machines allow.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "1 to a million")]
+    pub(crate) fn set_offered_load(
+        &mut self,
+        wanted: f64,
+        options: &Options,
+    ) -> anyhow::Result<()> {
+        self.wanted_load = Some(wanted);
+        if self.is_job_log() {
+            let load = self.load_of_job_log(options).filter(|load| load.value > 0.0);
+            let load = load.context("the log needs work that arrives at different times")?;
+            offered_load::scale_arrivals(&mut self.recording, load.value / wanted);
+            return Ok(());
+        }
+        ensure!(
+            !self.recording.gangs,
+            "gangs need their machines; `load=` scales a synthetic job log"
+        );
+        let has_initial = self.recording.lives.iter().any(|it| it.arrival == Arrival::AtBeginning);
+        ensure!(
+            self.scenario.start == Start::Empty || !has_initial,
+            "it removes or clones machines, so it needs --start empty"
+        );
+        let whole = self.recording.clone();
+        let mut tried = vec![(offered_load::machine_count(&whole), self.offered_load(options)?)];
+        ensure!(tried[0].1.value > 0.0, "nothing runs in the trace");
+        let resized = |count| {
+            let mut history = whole.clone();
+            offered_load::resize_cell(&mut history, count, options.seed);
+            history
+        };
+        while let Some(&(count, load)) = tried.last().filter(|_| tried.len() <= TRIES_MAX) {
+            let count = (count as f64 * load.value / wanted).round().max(1.0);
+            ensure!(count <= MACHINES_MAX, "that takes {count} machines, more than {MACHINES_MAX}");
+            if tried.iter().any(|it| it.0 == count as usize) {
+                break;
+            }
+            self.recording = resized(count as usize);
+            tried.push((count as usize, self.offered_load(options)?));
+        }
+        let error = |it: &(usize, OfferedLoad)| (it.1.value - wanted).abs();
+        let (count, load) =
+            tried.into_iter().min_by(|a, b| error(a).total_cmp(&error(b))).expect("one was tried");
+        self.recording = resized(count);
+        self.loads.insert(follows_usage(options), load);
+        Ok(())
+    }
+}

@@ -1,0 +1,125 @@
+//! Every option of a replay changes the result or is refused, in every policy family and format.
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::Value;
+
+use crate::tables::{Job, Site};
+
+const POLICIES: [&str; 4] = ["borg-hybrid", "kube-default", "random-fit", "best-fit+optimizer"];
+
+/// Each option with the policies and formats where the right result is the same as without it.
+const OPTIONS: [(&str, &[&str]); 25] = [
+    ("--accounting right-sized", &[]),
+    ("--reclaim medium", &[]),
+    ("--preset google-2011", &[]),
+    ("--decision-time job=3s", &[]),
+    ("--pass-every 7s", &[]),
+    ("--master-away 2m/5m", &[]),
+    ("--offered-load 0.5", &[]),
+    ("--load 1.5", &[]),
+    ("--cells 2", &[]),
+    ("--drain", &[]),
+    ("--until 9h", &[]),
+    ("--sample-every 10m", &[]),
+    ("--seed 2", &[]),
+    ("--sample 1", &[]),
+    ("--budget 0", &[]),
+    ("--scale", &[]),
+    ("--auto-limits", &[]),
+    // All jobs are production, whose limits have to fit anyway.
+    ("--usage-ratio cpu=0.5,ram=0.5", &["swf"]),
+    ("--band-ratio production:cpu=0.5,ram=0.5", &["swf"]),
+    // It is their own order already, or there is one user.
+    ("--queue fifo", &["kube-default", "random-fit", "swf", "openb", "alibaba-2017"]),
+    ("--queue round-robin", &["borg-hybrid", "best-fit+optimizer", "openb", "alibaba-2017"]),
+    // Jobs have one task, or machines one processor.
+    ("--spread", &["openb", "swf"]),
+    // These formats have no initial tasks, no second priority and no machine failures.
+    ("--start empty", &["swf", "openb", "alibaba-2017"]),
+    ("--after-eviction restart", &["swf", "openb", "alibaba-2017"]),
+    ("--machines-fail 3x", &["swf", "openb", "alibaba-2017"]),
+];
+
+/// Options that say what is read or written, that must not change the result, or that the tests of
+/// `replay` try on the traces that they need.
+const ELSEWHERE: &str = "--trace --lenient --quiet --policy --recorded --events --checkpoint --jobs \
+    --tasks --metrics --json --warm-up --no-equivalence --no-cache --no-index --never-ran --children --back-off";
+
+fn sites() -> [Site; 4] {
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    let mut draw =
+        |at: u64| (600 + 20 * at, random.random_range(200..900), random.random_range(1..7));
+    let work: Vec<(u64, u64, u32)> = (0..80).map(&mut draw).collect();
+    let jobs = work.iter().enumerate().map(|(id, &(at_s, runs_s, cores))| Job {
+        user: ["ann", "ben", "cid"][id % 3],
+        priority: [0, 9][id % 2],
+        count: 3,
+        gib: 9.0,
+        ..Job::new(if id < 2 { 0 } else { at_s }, runs_s, cores.into())
+    });
+    let google = Site::google(&[(8.0, 32.0); 16], &jobs.collect::<Vec<_>>());
+    google.write("machine_events/part-1.csv", ["1200000000,3,1,,,"]);
+    let alibaba = Site::new("alibaba-2017:@");
+    alibaba.write("server_event.csv", (1..9).map(|id| format!("0,{id},add,,16,0.5,0.5")));
+    let tasks = work
+        .iter()
+        .map(|(at, runs, cores)| format!("{at},{},{at},1,3,Terminated,{cores}00,0.07", at + runs));
+    alibaba.write("batch_task.csv", tasks);
+    [google, Site::swf(32, work.clone()), Site::openb(8, work), alibaba]
+}
+
+/// Returns what a replay computed, without what merely repeats its options; `None` if it is refused.
+fn outcome(site: &Site, options: &str) -> Option<impl PartialEq + use<>> {
+    let output =
+        site.run(&format!("replay --warm-up 0s --quiet --json --tasks t.csv {options} --trace"));
+    let said = String::from_utf8(output.stderr).unwrap();
+    if !output.status.success() {
+        assert_eq!((output.status.code(), said.lines().count()), (Some(2), 1), "{options}: {said}");
+        return None;
+    }
+    let mut report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    Some((
+        site.rows("t.csv"),
+        ["metrics", "samples", "autoscaling", "memory_shortages"].map(|key| report[key].take()),
+    ))
+}
+
+#[test]
+fn each_option_is_honoured_or_refused() {
+    let (mut ignored, mut honoured) = (Vec::new(), Vec::new());
+    for site in sites() {
+        let format = site.trace.split(':').next().unwrap();
+        for policy in POLICIES {
+            let Some(plain) = outcome(&site, &format!("--policy {policy}")) else {
+                assert_eq!((format, policy), ("swf", "best-fit+optimizer"));
+                continue;
+            };
+            for (option, same_in) in OPTIONS {
+                match outcome(&site, &format!("--policy {policy} {option}")) {
+                    Some(changed) if changed != plain => honoured.push(option),
+                    Some(_) if !same_in.contains(&format) && !same_in.contains(&policy) => {
+                        ignored.push(format!("{format} {policy} {option}"));
+                    }
+                    Some(_) | None => {}
+                }
+            }
+        }
+    }
+    assert!(ignored.is_empty(), "{ignored:#?}");
+    OPTIONS.iter().for_each(|(it, _)| assert!(honoured.contains(it), "{it} never has an effect"));
+    let gangs = Site::swf(2, [(0, 9, 1), (1, 9, 1)]);
+    assert!(outcome(&gangs, "--queue round-robin").is_none());
+}
+
+#[test]
+fn no_option_is_missing_from_the_list() {
+    let help = String::from_utf8(Site::new("--help").run("replay").stdout).unwrap();
+    let listed = OPTIONS.iter().flat_map(|it| it.0.split(' ')).chain(ELSEWHERE.split(' '));
+    let listed: Vec<&str> = listed.collect();
+    let lines: Vec<&str> = help.lines().filter(|line| line.starts_with("      --")).collect();
+    assert!(lines.len() > OPTIONS.len());
+    for line in lines {
+        assert!(listed.contains(&line.split_whitespace().next().unwrap()), "{line}");
+    }
+}

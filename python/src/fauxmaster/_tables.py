@@ -1,0 +1,105 @@
+"""The tables of a replay, with schemas that do not depend on the values."""
+
+from __future__ import annotations
+
+import gzip
+import io
+from typing import Any
+
+import pyarrow as pa
+from pyarrow import csv
+
+JOBS = pa.schema(
+    [
+        ("job_id", pa.string()),
+        ("workload_name", pa.string()),
+        ("submission_time", pa.float64()),
+        ("requested_number_of_resources", pa.int64()),
+        ("requested_time", pa.float64()),
+        ("success", pa.int64()),
+        ("starting_time", pa.float64()),
+        ("execution_time", pa.float64()),
+        ("finish_time", pa.float64()),
+        ("waiting_time", pa.float64()),
+        ("turnaround_time", pa.float64()),
+        ("stretch", pa.float64()),
+        ("allocated_resources", pa.string()),
+        ("final_state", pa.string()),
+        ("user", pa.string()),
+        ("band", pa.string()),
+        ("initial", pa.bool_()),
+        ("requested_cpu", pa.float64()),
+        ("requested_memory", pa.int64()),
+        ("requested_gpus", pa.float64()),
+        ("preemptions", pa.int64()),
+        ("evictions", pa.int64()),
+        ("lost_work", pa.float64()),
+        ("bounded_slowdown", pa.float64()),
+        ("spread", pa.float64()),
+    ]
+)
+TASKS = pa.schema(
+    [
+        ("job_id", pa.string()),
+        ("task_index", pa.int64()),
+        ("submission_time", pa.float64()),
+        ("starting_time", pa.float64()),
+        ("finish_time", pa.float64()),
+        ("waiting_time", pa.float64()),
+        ("queued_time", pa.float64()),
+        ("execution_time", pa.float64()),
+        ("final_state", pa.string()),
+        ("machine", pa.string()),
+        ("user", pa.string()),
+        ("band", pa.string()),
+        ("initial", pa.bool_()),
+        ("requested_cpu", pa.float64()),
+        ("requested_memory", pa.int64()),
+        ("requested_gpus", pa.float64()),
+        ("preemptions", pa.int64()),
+        ("evictions", pa.int64()),
+        ("lost_work", pa.float64()),
+    ]
+)
+EVENTS = pa.schema(
+    [
+        ("time", pa.float64()),
+        ("kind", pa.string()),
+        ("job_id", pa.string()),
+        ("task_index", pa.int64()),
+        ("machine", pa.string()),
+    ]
+)
+METRICS = pa.schema(
+    [
+        ("metric", pa.string()),
+        ("statistic", pa.string()),
+        ("by", pa.string()),
+        ("group", pa.string()),
+        ("value", pa.float64()),
+        ("lower_bound", pa.bool_()),
+    ]
+)
+PACKING = ("stranded_cpu", "stranded_memory", "stranded_gpu", "fragmentation", "empty_machines")
+
+
+def read(rows: bytes, schema: pa.Schema) -> pa.Table:
+    """Read compressed CSV, in which only an empty field is null."""
+    text = gzip.GzipFile(fileobj=io.BytesIO(rows))
+    if not text.peek(1):
+        return schema.empty_table()
+    return csv.read_csv(
+        pa.CompressedInputStream(pa.BufferReader(rows), "gzip"),
+        parse_options=csv.ParseOptions(newlines_in_values=True),
+        convert_options=csv.ConvertOptions(column_types=schema, null_values=[""], strings_can_be_null=True),
+    )
+
+
+def flat(rows: list[dict[str, Any]]) -> pa.Table:
+    """Make a table in which the parts of a value are columns of their own."""
+    table = pa.Table.from_pylist(rows)
+    while any(pa.types.is_struct(column.type) for column in table.schema):
+        table = table.flatten()
+    # Only floats can be missing, and only the curve can be empty: Arrow cannot infer their types.
+    stated = {pa.null(): pa.float64(), pa.list_(pa.null()): pa.list_(pa.list_(pa.float64()))}
+    return table.cast(pa.schema([(it.name, stated.get(it.type, it.type)) for it in table.schema]))

@@ -1,0 +1,245 @@
+//! The queue of a standing pass, kept by priority and equivalence class, so that a pass costs what
+//! has changed and not what waits.
+//!
+//! A class that found neither room nor victims can only succeed on a machine that has gained room
+//! since. So it is tried on these few alone, and mostly not at all. The decisions, and the random
+//! numbers of each, are those of a pass over the whole queue.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+
+use cell::{Cell, JobKind, Priority, TaskId, UserId};
+
+use super::{Decisions, Pass};
+use crate::equivalence::ClassIndex;
+use crate::queue::QueueOrder;
+use crate::score::RowScore;
+
+/// Number of changes beyond which score tables are faster than a look at each machine. Our choice.
+const FREED_MAX: usize = 512;
+
+/// Whether a task that leaves a machine can help others on that machine alone, and only by its room.
+pub(super) fn has_local_rules(cell: &Cell) -> bool {
+    cell.jobs.iter().all(|job| {
+        job.kind == JobKind::Job
+            && job.ports.is_empty()
+            && job.max_disrupted.is_none()
+            && job.spread.iter().all(|spread| spread.max_per_domain.is_none())
+    })
+}
+
+/// The latest rows that may have gained room, oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct Freed {
+    rows: Vec<usize>,
+    dropped_count: usize,
+}
+
+impl Freed {
+    pub(super) fn push(&mut self, row: usize) {
+        if self.rows.len() == 2 * FREED_MAX {
+            self.rows.drain(..FREED_MAX);
+            self.dropped_count += FREED_MAX;
+        }
+        self.rows.push(row);
+    }
+
+    pub(crate) fn now(&self) -> usize {
+        self.dropped_count + self.rows.len()
+    }
+
+    /// Returns the rows since an earlier [`Freed::now`]; `None` if they are too many.
+    pub(crate) fn since(&self, seen: usize) -> Option<&[usize]> {
+        (self.now() - seen <= FREED_MAX).then(|| &self.rows[seen - self.dropped_count..])
+    }
+}
+
+/// The tasks of one user, who take turns with those of others; in FIFO order, all tasks.
+type Lane = Option<UserId>;
+
+/// The waiting tasks by priority.
+#[derive(Debug, Default)]
+pub(super) struct Backlog(BTreeMap<Priority, Level>);
+
+#[derive(Debug, Default)]
+struct Level {
+    /// The turns of each lane's tasks, ascending. No list is empty.
+    lanes: BTreeMap<Lane, VecDeque<u64>>,
+    groups: BTreeMap<ClassIndex, Group>,
+    task_count: u64,
+    /// [`Freed::now`] at the last pass.
+    seen: usize,
+}
+
+/// The tasks of one class and priority.
+#[derive(Debug, Default)]
+struct Group {
+    tasks: BTreeMap<Lane, VecDeque<(u64, TaskId)>>,
+    /// CPU and RAM that each is charged.
+    charge: [i64; 2],
+    /// Whether the last pass found no place for them.
+    has_failed: bool,
+}
+
+/// The place of a task in its level's order: its rank in its lane, and the lane's oldest turn.
+type Place = (usize, u64);
+
+impl Level {
+    fn place_of(&self, lane: Lane, turn: u64) -> Place {
+        let turns = &self.lanes[&lane];
+        (turns.partition_point(|&other| other < turn), turns[0])
+    }
+
+    /// Returns the number of tasks ahead of a place.
+    fn ahead_of(&self, (rank, oldest): Place) -> u64 {
+        let ahead = |turns: &VecDeque<u64>| turns.len().min(rank + usize::from(turns[0] < oldest));
+        self.lanes.values().map(ahead).sum::<usize>() as u64
+    }
+}
+
+fn holds(room: [i64; 2], charge: [i64; 2]) -> bool {
+    room[0] >= charge[0] && room[1] >= charge[1]
+}
+
+/// Removes an item from the sorted list of a lane, and the list if that empties it.
+fn remove<T: Ord>(lanes: &mut BTreeMap<Lane, VecDeque<T>>, lane: Lane, item: &T) {
+    let items = lanes.get_mut(&lane).expect("the task waits");
+    items.remove(items.binary_search(item).expect("the task waits"));
+    if items.is_empty() {
+        lanes.remove(&lane);
+    }
+}
+
+impl<S: RowScore> Pass<'_, '_, S> {
+    /// Adds a task behind all others, or takes it out.
+    pub(super) fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool) {
+        let (class, job) = (self.class_of(task), self.snapshot.cell.job(task.job));
+        let lane = (self.options.queue == QueueOrder::RoundRobin).then_some(job.user);
+        let charge = self.class(class).demand.charge;
+        let level = self.backlog.0.entry(job.priority).or_default();
+        let group = level.groups.entry(class).or_default();
+        if waits {
+            level.task_count += 1;
+            level.lanes.entry(lane).or_default().push_back(turn);
+            group.tasks.entry(lane).or_default().push_back((turn, task));
+            group.charge = [charge.cpu, charge.ram];
+            return;
+        }
+        level.task_count -= 1;
+        remove(&mut level.lanes, lane, &turn);
+        remove(&mut group.tasks, lane, &(turn, task));
+        if group.tasks.is_empty() {
+            level.groups.remove(&class);
+        }
+    }
+
+    /// Decides about the backlog. The owner then takes out what was placed, and adds the victims.
+    pub(super) fn decide_backlog(&mut self) -> Decisions {
+        let Backlog(mut levels) = std::mem::take(&mut self.backlog);
+        let mut decisions = Decisions::default();
+        let mut next = levels.keys().next_back().copied();
+        while let Some(priority) = next {
+            let known = decisions.evicted.len();
+            self.decide_level(priority, levels.entry(priority).or_default(), &mut decisions);
+            for (_, victim) in &decisions.evicted[known..] {
+                levels.entry(self.snapshot.cell.job(victim.job).priority).or_default();
+            }
+            next = levels.range(..priority).next_back().map(|(&lower, _)| lower);
+        }
+        self.backlog = Backlog(levels);
+        decisions
+    }
+
+    fn decide_level(&mut self, priority: Priority, level: &mut Level, decisions: &mut Decisions) {
+        let seen = std::mem::replace(&mut level.seen, self.freed.now());
+        let freed =
+            self.freed.since(seen).filter(|_| level.groups.values().any(|it| it.has_failed));
+        let mut rooms: Option<Rooms> =
+            freed.map(|rows| rows.iter().map(|&row| (row, self.room(row, priority))).collect());
+        let most = rooms.as_ref().map_or([i64::MAX; 2], |rooms| {
+            [0, 1].map(|resource| rooms.iter().map(|it| it.1[resource]).max().unwrap_or(-1))
+        });
+        let mut heads = BinaryHeap::new();
+        let hopeful =
+            level.groups.iter().filter(|(_, it)| !it.has_failed || holds(most, it.charge));
+        for (&class, group) in hopeful {
+            for (&lane, tasks) in &group.tasks {
+                heads.push(Reverse((level.place_of(lane, tasks[0].0), class, lane, 0)));
+            }
+        }
+        let before = self.decision_count;
+        let mut failed = BTreeSet::new();
+        while let Some(Reverse((place, class, lane, index))) = heads.pop() {
+            let group = &level.groups[&class];
+            if failed.contains(&class) || !self.narrow(Some(group), rooms.as_ref()) {
+                continue;
+            }
+            self.decision_count = before + level.ahead_of(place) + 1;
+            let tasks = &group.tasks[&lane];
+            if !self.attempt(tasks[index].1, rooms.as_mut(), decisions) {
+                failed.insert(class);
+            } else if let Some(&(turn, _)) = tasks.get(index + 1) {
+                heads.push(Reverse((level.place_of(lane, turn), class, lane, index + 1)));
+            }
+        }
+        self.decision_count = before + level.task_count;
+        // Victims of this pass come behind all others.
+        for at in 0..decisions.evicted.len() {
+            let victim = decisions.evicted[at].1;
+            if self.snapshot.cell.job(victim.job).priority == priority {
+                self.decision_count += 1;
+                let class = self.class_of(victim);
+                if !failed.contains(&class) && self.narrow(level.groups.get(&class), rooms.as_ref())
+                {
+                    self.attempt(victim, rooms.as_mut(), decisions);
+                }
+            }
+        }
+        for class in failed {
+            level.groups.entry(class).and_modify(|group| group.has_failed = true);
+        }
+    }
+
+    /// Limits the next attempt to the rows on which a group may succeed. Returns false if there are none.
+    fn narrow(&mut self, group: Option<&Group>, rooms: Option<&Rooms>) -> bool {
+        let Some((group, rooms)) = group.filter(|it| it.has_failed).zip(rooms) else { return true };
+        let rows = rooms.iter().filter(|it| holds(it.1, group.charge)).map(|it| it.0);
+        self.candidates = Some(rows.collect()).filter(|rows: &Vec<usize>| !rows.is_empty());
+        self.candidates.is_some()
+    }
+
+    /// Places a task if it can, and keeps `rooms` current.
+    fn attempt(
+        &mut self,
+        task: TaskId,
+        rooms: Option<&mut Rooms>,
+        decisions: &mut Decisions,
+    ) -> bool {
+        let class = self.class_of(task);
+        let found = self.find_place(class, task);
+        self.candidates = None;
+        let Some((row, victims)) = found else { return false };
+        self.assign(task, row, victims, decisions);
+        for (_, room) in rooms.into_iter().flatten().filter(|it| it.0 == row) {
+            *room = self.room(row, self.snapshot.cell.job(task.job).priority);
+        }
+        true
+    }
+
+    /// Returns the CPU and RAM that a row has for a priority, if that preempts all that it may.
+    fn room(&self, row: usize, priority: Priority) -> [i64; 2] {
+        let host = &self.snapshot.hosts[row];
+        let mut room = host.free;
+        for &task in &host.tasks {
+            let theirs = self.snapshot.cell.job(task.job).priority;
+            if theirs < priority && !theirs.band().is_prod() {
+                room.add(self.snapshot.placed(task).expect("it is on the row").demand.charge);
+            }
+        }
+        // A request of zero fits an overcommitted machine.
+        [room.cpu.max(0), room.ram.max(0)]
+    }
+}
+
+/// Rows with their room for one priority.
+type Rooms = Vec<(usize, [i64; 2])>;
