@@ -178,6 +178,11 @@ impl ReplayResults {
                     let (ours, theirs) = (values(&first.reports), values(&other.reports));
                     let drawn: Vec<f64> = ours.iter().zip(&theirs).map(|(a, b)| a - b).collect();
                     let difference = (drawn.len() > 1).then(|| difference_of(&drawn[1..]));
+                    let interval = if run.is_generated {
+                        difference.and_then(|difference| difference.interval)
+                    } else {
+                        effects::interval(&drawn, false)
+                    };
                     let round = |value| rounded(value, DECIMALS);
                     differences.push(Difference {
                         first: first.policy.clone(),
@@ -187,12 +192,10 @@ impl ReplayResults {
                         first_value: round(ours[0]),
                         second_value: round(theirs[0]),
                         mean: difference.map(|difference| round(difference.mean)),
-                        interval: effects::interval(&drawn, run.is_generated).map(
-                            |Interval { low, high }| Interval {
-                                low: round(low),
-                                high: round(high),
-                            },
-                        ),
+                        interval: interval.map(|Interval { low, high }| Interval {
+                            low: round(low),
+                            high: round(high),
+                        }),
                     });
                 }
             }
