@@ -219,3 +219,25 @@ fn the_manual_has_every_metric_with_its_formula() {
         None => assert_eq!(manual, wanted, "UPDATE_DOCS=1 with this test writes the table anew"),
     }
 }
+
+#[test]
+fn records_of_a_long_replay_are_streamed_as_tasks_end() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("tasks.csv");
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_fauxmaster"))
+        .args(["replay", "--trace", "synthetic:1,from=part:100:google-2011-4h", "--tasks"])
+        .arg(&file)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let mut reader = csv::Reader::from_path(file).unwrap();
+    let ends: Vec<f64> = reader
+        .deserialize::<std::collections::BTreeMap<String, String>>()
+        .map(Result::unwrap)
+        .filter(|row| row["final_state"] == "finished")
+        .map(|row| row["finish_time"].parse().unwrap())
+        .collect();
+    // Rows that were kept until the end would come in the order of submission.
+    assert!(ends.is_sorted());
+    assert!(ends[ends.len() - 1] - ends[0] > 12.0 * 3600.0, "the rows span several stretches");
+}
