@@ -17,9 +17,9 @@ HAS_OPENB := $(wildcard $(OPENB)/openb_node_list_all_node.csv.gz)
 KUBE_REFERENCE ?= ../shared/reference
 KUBE := $(addprefix --kube-cases ,cases/kubernetes $(wildcard $(KUBE_REFERENCE)/kube-scheduler-cases)) \
   $(addprefix --kube-decisions ,$(wildcard $(KUBE_REFERENCE)/kube-decisions/small $(KUBE_REFERENCE)/kube-decisions/preempt))
-EXPERIMENTS := cargo run --quiet --release --locked -p experiments --bin experiments --
+EXPERIMENTS = cargo run --quiet --release --locked $(FEATURES) -p experiments --bin experiments --
 # One build for everything that the demo and a first look need.
-BUILD := cargo build --release --locked -p experiments -p fauxmaster
+BUILD = cargo build --release --locked $(FEATURES) -p experiments -p fauxmaster
 
 .PHONY: help
 help: ## list these targets
@@ -30,7 +30,13 @@ setup: ## see to the tools that building needs
 	@scripts/setup.sh
 
 COMPARISON := --policies borg-hybrid,best-fit,kube-default --systems borg-hybrid,kube-default --trials 5 --seed 1 $(KUBE)
+.PHONY: build
+build: setup ## build fauxmaster and experiments, with figures as PDF: target/release
+	$(BUILD)
+
 .PHONY: demo
+# Without PDF and Parquet, whose crates would make the first build longer.
+demo: FEATURES := --no-default-features
 demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
@@ -60,6 +66,11 @@ replay: setup ## compare Borg's and Kubernetes' placement over four hours, at th
 	$(EXPERIMENTS) replay --trace part:2000:google-2011-4h --start empty --offered-load 0.9,0.95,0.98 \
 	  --policies borg-hybrid,kube-default,kube-most-allocated,random-fit \
 	  --accounting limits --queue fifo --seeds 10 --out out/replay
+
+.PHONY: papers
+papers: build ## repeat the Borg and Omega papers in their quick versions: out/borg and out/omega
+	$(EXPERIMENTS) paper borg --quick --out out/borg
+	$(EXPERIMENTS) paper omega --quick --out out/omega
 
 .PHONY: optimize
 optimize: ## prove how few machines the bundled cell's workload needs, and come close to it

@@ -36,6 +36,7 @@ container:
       sha256: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
   kept: { db: 10GiB }
   kept_at: { db: /var/lib/db }
+  files: { /etc/shop.conf: title = Shop }
   secrets: { key: { from: /etc/cell-secrets/ann/key } }
   health:
     start_up: { command: [test, -e, /tmp/ready], every_ms: 100, timeout_ms: 500, failures_max: 300 }
@@ -55,16 +56,28 @@ alloc_set: envelope
 tied_to_machines: false
 tasks: [{ index: 0, machine: m-1, alloc: 0, ran_seconds: 60 }]
 run:
+  time_limit_seconds: 3600
   schedule: { cron: 30 3 * * 1-5, zone: Europe/Berlin }
 container:
   bundle: /srv/report
   ports: { admin: 8080 }
   health: { live: { tcp: admin } }
 ---
+name: train
+priority: 100
+count: 4
+limit: { cpu: 2, ram: 4GiB }
+run:
+  gang: true
+  gang_min: 2
+  gang_rack: preferred
+  wait_for_quota: true
+---
 name: front-blue
 group: shop
 priority: 200
 limit: { cpu: 500m, ram: 256MiB }
+run: { restart: always, max_surge: 1 }
 container:
   image: registry.example/front:7
   arguments: [--verbose]

@@ -10,7 +10,7 @@ use std::process::Command;
 /// of the repository with a manifest. This crate's `figures` are left
 /// out, because they follow from results.
 fn code() -> Vec<String> {
-    let own = ["build.rs", "Cargo.toml", "src", "templates"];
+    let own = ["build.rs", "Cargo.toml", "papers", "src", "templates"];
     let workspace = ["../.cargo", "../Cargo.toml", "../Cargo.lock"];
     let manifests = git(&["ls-files", "--", "../*/Cargo.toml"]).unwrap_or_default();
     let crates = manifests.lines().filter_map(|path| path.strip_suffix("/Cargo.toml"));

@@ -21,7 +21,7 @@ targets=("${@:2}")
 
 # Prints an input of the target `traces`: the format's number $1, and the first lines of each file.
 trace() {
-    printf '%b' "\\0$1"
+    printf '%b' "\\0$(printf %o "$1")"
     for file in "${@:2}"; do
         zcat -f "$file" | sed -n 1,12p
         printf '\0'
@@ -46,6 +46,24 @@ begin() {
         trace 3 <(printf '; MaxNodes: 4\n; MaxProcs: 8\n1 0 5 60 2 -1 -1 2 90 -1 1 1 1 1 1 -1 -1 -1\n') >"$2/swf"
         trace 4 <(echo 0,5,add,,64,0.5,0.5) <(echo 10,70,1,1,2,Terminated,50,0.01) >"$2/alibaba-2017"
         trace 5 $small/running/cell.yaml >"$2/cell"
+        table() { printf '%s\n' "$@"; }
+        local machines=examples/table/machines.csv jobs=examples/table/jobs.csv
+        trace 6 $machines $jobs >"$2/jobs"
+        trace 7 <(table 'NODELIST|PARTITION|CPUS|MEMORY|GRES' 'n|a*|8|900|gpu:2') \
+            <(table 'JobID|Submit|Start|End|NCPUS|ReqMem|AllocTRES' '1|5|6|9|2|1Gc|gres/gpu=1') >"$2/sacct"
+        trace 8 <(table ,num a,2) <(table vc,gpu_num,submit_time,duration a,12,5,60) >"$2/helios"
+        trace 9 <(table 'vc,node num' a,2) <(table timestamp,duration,num_gpus,cluster '2017-10-09 07:01:55,6,1,a') >"$2/philly"
+        trace 10 <(echo '{"nb_res":2,"jobs":[{"id":1,"subtime":0,"res":2,"profile":"p"}],"profiles":{"p":{"delay":5}}}') >"$2/batsim"
+        trace 11 $machines <(echo a,b,c,0,300,9,3,5,Unkown,1,1.75) >"$2/azure-2017"
+        trace 12 $machines <(table vmid,cpu,memory,time,type 1,4,16,0,0 1,4,16,9,1) >"$2/huawei"
+        trace 13 <(echo m_1,0,2,1,96,100,USING) <(table {M1,R2_1},2,j_1,1,Terminated,5,9,50,0.2) >"$2/alibaba-2018"
+        trace 14 $machines <(table instance_sn,app_name,cpu_request,creation_time,scheduled_time,deletion_time i,a,2,,,9) >"$2/dlrm"
+        trace 15 <(table id,submission_time,duration,cpu_count,cpu_capacity 1,0,9000,1,2000) \
+            <(table id,duration,cpu_usage 1,9000,500) >"$2/opendc"
+        trace 16 <(echo '{"machine_id":"1","type":"1","capacity":{"cpus":1,"memory":1}}') \
+            <(table '{"collection_id":"1"}' '{"time":"700000000","type":"3","collection_id":"1"}') >"$2/google-2019"
+        trace 17 $jobs >"$2/window"
+        trace 18 $jobs >"$2/recognised"
         ;;
     esac
 }

@@ -20,6 +20,11 @@ if [ "$1" != run ]; then
     mount -t cgroup2 cgroup2 /new/sys/fs/cgroup
     mount -t devtmpfs devtmpfs /new/dev
     mkdir /new/dev/pts /new/dev/shm
+    # On a real machine, udev makes these links.
+    ln -s /proc/self/fd /new/dev/fd
+    ln -s fd/0 /new/dev/stdin
+    ln -s fd/1 /new/dev/stdout
+    ln -s fd/2 /new/dev/stderr
     mount -t devpts devpts /new/dev/pts
     mount -t tmpfs shm /new/dev/shm
     mount -t tmpfs run /new/run

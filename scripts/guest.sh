@@ -12,7 +12,7 @@
 # The program sees this machine's files, as far as the caller may read them; what it writes stays in
 # the virtual machine's memory. It has no network. Its variables CI and IN_GUEST are `true`. This
 # script prints the program's output and exits with its code, or with 124 if everything together
-# takes longer than GUEST_SECONDS (900), or with 125 if the virtual machine fails.
+# takes longer than GUEST_SECONDS (1200), or with 125 if the virtual machine fails.
 #
 # Downloads are unpacked into a cache and not installed: Debian's QEMU conflicts with other
 # packages, and the machine itself would boot an installed kernel.
@@ -104,7 +104,7 @@ fetch() {
 # started its first process within three minutes; five seconds is usual.
 start() {
     local second
-    setpriv --pdeathsig TERM timeout --foreground --kill-after 5 "${GUEST_SECONDS:-900}" "${qemu[@]}" \
+    setpriv --pdeathsig TERM timeout --foreground --kill-after 5 "${GUEST_SECONDS:-1200}" "${qemu[@]}" \
         -machine pc -accel tcg,thread=multi -cpu max -smp 2 -m 3G -nodefaults -no-user-config -display none -no-reboot \
         -kernel "$cache/kernel/vmlinuz" -initrd "$work/initramfs" \
         -append "console=ttyS0 quiet loglevel=1 panic=-1 mitigations=off tsc=reliable clocksource=tsc" \

@@ -30,6 +30,8 @@ while IFS='|' read -r crate licence; do
     # libmimalloc-sys.
     if ((${#texts[@]} == 0)) && [[ $licence != *Apache-2.0* ]]; then
         mapfile -t texts < <(texts_of "${name%%-*}-${crate##* v}")
+        # Only now, because beside another text `COPYING` is often the GPL of a dual licence.
+        ((${#texts[@]} > 0)) || mapfile -t texts < <(find "$sources"/*/"$folder" -maxdepth 1 -name COPYING)
         ((${#texts[@]} > 0)) || mapfile -t texts < <(texts_of "lib$name-sys-${crate##* v}")
         ((${#texts[@]} > 0)) || {
             echo "licences: $crate ($licence) has no text of its licence in $sources" >&2
@@ -46,6 +48,8 @@ This is cell-manager. Its own code is under the Apache License 2.0.
 The programs fauxmaster, experiments, optimizer and loadgen contain a trace of Google's:
 
 $(sed -n '/^## Attribution/,/^## What is odd/{/^#/d;p}' traces/data/google-2011-t0/README.md)
+
+experiments contains the font DejaVu Sans Condensed, whose licence is among those of the library dejavu.
 
 The programs contain these libraries, and Rust's standard library (rust-library.html.gz):
 

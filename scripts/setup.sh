@@ -6,7 +6,7 @@
 #        scripts/setup.sh master      also for the master's storage (RocksDB), also written in C++
 #        scripts/setup.sh package     for all programs, and for packages of them
 #        scripts/setup.sh lint        like optimizer, with rustfmt and clippy
-#        scripts/setup.sh test        like optimizer, with the programs that the borglet's tests run,
+#        scripts/setup.sh test        like optimizer, with the programs that tests run, such as runc and Slurm,
 #                                     and a virtual machine with cgroup v2, in a
 #                                     cache (scripts/guest.sh)
 #
@@ -100,16 +100,17 @@ fi
 if [[ ${1:-} == test && -e /etc/debian_version ]]; then
     lacks=()
     for need in ip:iproute2 nsenter:util-linux mount:mount ps:procps python3:python3 runc:runc crun:crun \
-        containerd:containerd busybox:busybox-static nft:nftables faketime:faketime curl:curl; do
+        containerd:containerd busybox:busybox-static nft:nftables faketime:faketime curl:curl ssh:openssh-client \
+        slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge pdffonts:poppler-utils; do
         # Search the `PATH` that tasks have.
         PATH=/usr/sbin:/usr/bin:/sbin:/bin command -v "${need%%:*}" >/dev/null || lacks+=("${need##*:}")
     done
     if ((${#lacks[@]} > 0)) && can_install; then
-        echo "set-up: installing ${lacks[*]} for tests of the borglet"
+        echo "set-up: installing ${lacks[*]} for tests"
         install "${lacks[@]}" && lacks=()
     fi
     ((${#lacks[@]} == 0)) ||
-        echo "set-up: skipping the tests of the borglet that need ${lacks[*]}: to run them, \`sudo apt-get install ${lacks[*]}\`" >&2
+        echo "set-up: skipping the tests that need ${lacks[*]}: to run them, \`sudo apt-get install ${lacks[*]}\`" >&2
 fi
 if [[ ${1:-} == test ]]; then
     scripts/guest.sh --fetch </dev/null ||

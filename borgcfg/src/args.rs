@@ -3,9 +3,9 @@
 use clap::{Parser, Subcommand};
 
 use crate::command::{
-    apply, capabilities, change, completions, dev, events, exec, file, fits, history, import, logs,
-    machines, members, quota, render, repack, replicas, restart, scale, schema, security, services,
-    settings, status, top, wait_for, why,
+    apply, capabilities, change, completions, dev, events, exec, export, file, fits, history,
+    import, logs, machines, members, quota, render, repack, replicas, restart, scale, schema,
+    security, services, settings, status, top, wait_for, why,
 };
 use crate::options::Options;
 
@@ -114,6 +114,10 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg why hello/0
     Why(why::WhyArgs),
+    /// List the batch queue: the order, why each job waits, and its expected start
+    ///
+    /// Example: borgcfg queue
+    Queue,
     /// Count how many more tasks of a job would fit into the cell now
     ///
     /// Example: borgcfg fits hello
@@ -180,6 +184,10 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg checkpoint --out today.cell; fauxmaster load today.cell why hello/0
     Checkpoint(file::CheckpointArgs),
+    /// Write the cell's history as a trace, for DuckDB and `fauxmaster replay`
+    ///
+    /// Example: borgcfg export trace --out trace
+    Export(export::ExportArgs),
     /// Replace everything that the cell holds by the state in a file
     ///
     /// Machines stay. A task that still runs where the file has it goes on; the file's other tasks

@@ -70,6 +70,9 @@ pub(crate) async fn render(path: &Path, libraries: &Libraries) -> Result<String,
         None if said.contains("memory allocation") => {
             bad(format!("the program needs more than {} MiB of memory", evaluate::MIB_MAX))
         }
+        None if said.contains("overflowed its stack") => {
+            bad("the program is nested too deeply".to_owned())
+        }
         None => endless(),
     })
 }

@@ -29,7 +29,7 @@ use std::process::ExitCode;
 
 use client::{self, Client, login};
 
-use crate::args::Cli;
+use crate::args::{Cli, Command};
 use crate::failure::Failure;
 
 fn main() -> ExitCode {
@@ -55,6 +55,17 @@ fn main() -> ExitCode {
 
 async fn run(cli: Cli) -> Result<(), Failure> {
     let Cli { options, command } = cli;
+    let is_local = matches!(
+        command,
+        Command::Import(_)
+            | Command::Schema(_)
+            | Command::Render(_)
+            | Command::Completions(_)
+            | Command::Dev(_)
+    );
+    if !is_local {
+        options.check_login()?;
+    }
     let mut client = Client::new(options.config());
     match command::run(command, &options, &mut client).await {
         Err(Failure::Rejected(rejected)) => Err(nearest::hint(rejected, &mut client).await),

@@ -59,13 +59,19 @@ pub(crate) struct Options {
 }
 
 impl Options {
+    /// Checks that the login to the cell, if there is one, can be used.
+    pub(crate) fn check_login(&self) -> Result<(), Failure> {
+        login::choose(self.cell.clone().or_else(dev::masters).as_deref())?;
+        Ok(())
+    }
+
     /// Returns which replicas a client asks, and how.
     pub(crate) fn config(&self) -> Config {
         let consistency = if self.stale { Consistency::Stale } else { Consistency::Linearizable };
         // An address that is given twice is asked only once.
         let mut cell: Vec<String> = Vec::new();
         let said = self.cell.clone().or_else(dev::masters);
-        let joined = login::choose(said.as_deref());
+        let joined = login::choose(said.as_deref()).ok().flatten();
         let said = said.or(joined);
         for address in said.unwrap_or_else(|| vec![USUAL_CELL.to_owned()]) {
             if !cell.contains(&address) {

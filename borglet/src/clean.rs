@@ -16,7 +16,8 @@ pub(crate) async fn run(place: &Place, cri: &Path) -> anyhow::Result<()> {
     let machine = place.machine()?;
     let folder = Folder::open(&place.data, &machine)?;
     names::proxy::end(&place.data).await;
-    let opened = Hierarchy::open(&machine, place.cgroup_parent.as_deref());
+    let may_lack = place.data.join("unenforced").exists();
+    let opened = Hierarchy::open_or_do_without(&machine, place, may_lack).map(|(it, _)| it);
     let hierarchy = match opened {
         // The borglet of this folder never started, because another borglet has its name: the
         // control groups are that one's.
@@ -44,6 +45,8 @@ pub(crate) async fn run(place: &Place, cri: &Path) -> anyhow::Result<()> {
     }
     hierarchy.remove()?;
     for record in folder.records()? {
+        // Without cgroups, only the records tell which tasks there are.
+        hierarchy.group(&record.group).end()?;
         folder.forget(record.task.incarnation)?;
     }
     Secrets::remove_all(&place.data)

@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use callers::Security;
 use cell::borglet::MachineCapacity;
 use cell::{Bytes, MilliCpu};
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 
 /// Runs the tasks that a cell's master assigns to this machine.
 ///
@@ -123,9 +123,9 @@ pub(crate) struct RunArgs {
     /// authenticated
     #[arg(long, conflicts_with = "security")]
     pub insecure: bool,
-    /// Callers that are answered
-    #[arg(long, value_enum, default_value_t = Security::Warn)]
-    pub security: Security,
+    /// Callers that are answered [default: what this folder was last started with, at first warn]
+    #[arg(long, value_enum)]
+    pub security: Option<Security>,
     /// User who registers the machine and needs the permission. Root may use this name to
     /// see and enter all tasks; in a cell that requires no authentication, anybody may
     #[arg(long, value_name = "NAME", default_value = "admin")]
@@ -139,6 +139,12 @@ pub(crate) struct RunArgs {
     /// Disk offered to tasks [default: unknown, which limits no placement]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub disk: Option<Bytes>,
+    /// GPUs offered to tasks: their device files, `none`, or `auto` for /dev/nvidia0 and so on
+    #[arg(long, value_name = "DEVICE,…", value_delimiter = ',', default_value = "auto")]
+    pub gpus: Vec<PathBuf>,
+    /// Whether the borglet needs cgroups
+    #[arg(long, value_enum, default_value_t = Cgroups::Required)]
+    pub cgroups: Cgroups,
     /// Attribute of the machine that job constraints can refer to; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = attribute)]
     pub attribute: Vec<(String, String)>,
@@ -157,10 +163,14 @@ pub(crate) struct RunArgs {
     /// Range of ports for tasks that ask for any free port
     #[arg(long, value_name = "FROM-TO", default_value = "20000-23999", value_parser = range::<u16>)]
     pub ports: RangeInclusive<u16>,
-    /// Range of user ids, one for each task, each with a group of the same number; without root all
+    /// Range of user ids, one for each owner of jobs, each with a group of the same number; without root all
     /// tasks run as the borglet's user
     #[arg(long, value_name = "FROM-TO", default_value = UIDS_DEFAULT, value_parser = range::<u32>)]
     pub uids: RangeInclusive<u32>,
+    /// Run tasks as their owner's account, if the machine has one that is no system account; needs root, and a cell
+    /// that requires authentication
+    #[arg(long, conflicts_with = "insecure")]
+    pub run_as_owner: bool,
     /// Size at which a task's log file is rotated
     #[arg(long, value_name = "BYTES", default_value = "10MiB", value_parser = bytes)]
     pub log_size: Bytes,
@@ -168,8 +178,11 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub log_files: u32,
     /// Seconds for which the logs of ended tasks are kept
-    #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 259_200)]
     pub log_keep_seconds: u64,
+    /// Disk for the logs of all ended tasks; beyond it the oldest logs of the user with the most are deleted
+    #[arg(long, value_name = "BYTES", default_value = "4GiB", value_parser = bytes)]
+    pub log_keep_size: Bytes,
     /// Interval between two samples of each task's usage, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(100..=60_000))]
     pub sample_ms: u64,
@@ -187,6 +200,15 @@ pub(crate) struct RunArgs {
     /// /run/containerd/containerd.sock]
     #[arg(long, value_name = "SOCKET")]
     pub cri: Option<PathBuf>,
+}
+
+/// Whether a borglet needs cgroups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Cgroups {
+    /// Do not start without them
+    Required,
+    /// Without root, run tasks without limits if no cgroup is delegated
+    Optional,
 }
 
 fn cpu(text: &str) -> Result<MilliCpu, String> {
@@ -242,18 +264,24 @@ impl RunArgs {
     /// Refuses to listen on an address that other machines can reach, unless `--insecure` allows
     /// it.
     pub(crate) fn check(&self) -> anyhow::Result<()> {
-        let is_safe = self.security == Security::Required || self.invitation.is_some();
+        let is_safe = self.security == Some(Security::Required) || self.invitation.is_some();
         ensure!(
             self.listen.ip().is_loopback() || is_safe || self.insecure,
             "{} can be reached from other machines, and callers are not authenticated: \
              join the cell with --join-token, use a loopback address, or allow it with --insecure",
             self.listen
         );
+        let is_root = rustix::process::geteuid().is_root();
+        ensure!(is_root || !self.run_as_owner, "--run-as-owner needs root");
+        ensure!(
+            !is_root || self.cgroups == Cgroups::Required,
+            "--cgroups optional is for a borglet without root"
+        );
         Ok(())
     }
 
     /// Returns the resources that the machine offers to tasks.
-    pub(crate) fn capacity(&self) -> anyhow::Result<MachineCapacity> {
+    pub(crate) fn capacity(&self, gpu_count: u16) -> anyhow::Result<MachineCapacity> {
         let cpu = match self.cpu {
             Some(cpu) => cpu.0,
             None => std::thread::available_parallelism().context("CPUs")?.get() as u64 * 1000,
@@ -266,7 +294,7 @@ impl RunArgs {
             cpu_milli: cpu,
             ram_bytes: ram,
             disk_bytes: self.disk.map_or(0, |disk| disk.0),
-            gpu_count: 0,
+            gpu_count,
         })
     }
 

@@ -75,12 +75,15 @@ async fn prepare(
     } else {
         (contained.record.given.ids, contained.env.clone(), PathBuf::from("/tmp"))
     };
+    let account = contained.record.given.account.as_ref();
+    let account = account.filter(|_| !has_own_files(&contained.record.task));
     Ok(Enter {
         pid,
         cgroups: contained.group.folders_of(pid)?,
-        oom_score_adj: oom_score_adj(contained.record.task.priority),
+        oom_score_adj: oom_score_adj(&contained.record.task),
         capabilities: capabilities_of(pid)?,
         ids,
+        groups: account.map(|it| it.groups.clone()).unwrap_or_default(),
         has_own_users: ids.is_some() && has_own_users(pid)?,
         command: words.to_vec(),
         env,

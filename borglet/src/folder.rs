@@ -3,6 +3,8 @@
 //! ```text
 //! DIR/lock                 held while a borglet runs
 //! DIR/borglet.json         the machine that the folder belongs to
+//! DIR/users.json           the user id of each owner of jobs
+//! DIR/unenforced           says which limits do not hold, if the borglet has no cgroups
 //! DIR/journal              the highest fence that was accepted, and the records of tasks
 //! DIR/tasks/INCARNATION/   task.json (the record, used to find logs), run.json and exit.json
 //!                          (written by the first process), end.json (why the task ended), home/,
@@ -14,7 +16,7 @@
 //! DIR/kept/                directories of tasks that stay, whatever happens to the tasks
 //! ```
 //!
-//! Files are written under another name and renamed once they are complete. Only `borglet.json`,
+//! Files are written under another name and renamed once they are complete. Only `borglet.json`, `users.json`,
 //! the journal and packages are synced: other files can be lost only if the machine crashes, and
 //! then no task runs any more.
 
@@ -24,7 +26,6 @@ use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail, ensure};
 use cell::Bytes;
@@ -34,6 +35,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::journal::Journal;
+use crate::users::Account;
 
 /// Version of the folder's format.
 const FORMAT: u32 = 3;
@@ -110,6 +112,9 @@ impl From<Stored> for Record {
 pub(crate) struct Grants {
     /// User and group ids; `None`: the borglet's own.
     pub ids: Option<(u32, u32)>,
+    /// The account of the job's owner, if the task runs as that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account: Option<Account>,
     /// Ports by name.
     pub ports: std::collections::BTreeMap<String, u16>,
     /// Numbers of the task's own CPUs; `None`: the task shares CPUs with others.
@@ -127,10 +132,9 @@ impl Folder {
         for folder in ["", "tasks", "ended", "packages", "kept"] {
             fs::create_dir_all(path.join(folder)).with_context(path_text)?;
         }
-        // Tasks run as users of their own. These may reach their homes and packages and nothing
-        // else.
-        let open = [("", 0o711), ("tasks", 0o711), ("packages", 0o711)];
-        for (folder, mode) in open.into_iter().chain([("ended", 0o700), ("kept", 0o700)]) {
+        // Tasks reach their homes and packages by mounts alone. By a path, one could guess another owner's package.
+        let closed = ["tasks", "packages", "ended", "kept"].map(|folder| (folder, 0o700));
+        for (folder, mode) in closed.into_iter().chain([("", 0o711)]) {
             let permissions = fs::Permissions::from_mode(mode);
             fs::set_permissions(path.join(folder), permissions).with_context(path_text)?;
         }
@@ -192,7 +196,7 @@ impl Folder {
         self.path.join("tasks").join(incarnation.0.to_string())
     }
 
-    fn ended(&self, incarnation: Incarnation) -> PathBuf {
+    pub(crate) fn ended(&self, incarnation: Incarnation) -> PathBuf {
         self.path.join("ended").join(incarnation.0.to_string())
     }
 
@@ -298,33 +302,22 @@ impl Folder {
         &self,
         is_wanted: impl Fn(&Record) -> bool,
     ) -> anyhow::Result<Option<(Record, PathBuf)>> {
-        let mut incarnations = numbers(&self.path.join("tasks"))?;
-        incarnations.extend(numbers(&self.path.join("ended"))?);
-        incarnations.sort_unstable();
-        for incarnation in incarnations.into_iter().rev() {
-            match self.find(incarnation)? {
-                Some(found) if is_wanted(&found.0) => return Ok(Some(found)),
-                Some(_) | None => {}
-            }
-        }
-        Ok(None)
+        self.newest_first()?.find(|it| it.as_ref().map_or(true, |it| is_wanted(&it.0))).transpose()
     }
 
-    /// Deletes logs that are older than `keep`, and the oldest ones beyond `count_max` tasks.
-    pub(crate) fn drop_old_logs(&self, keep: Duration, count_max: usize) -> anyhow::Result<()> {
-        let ended = self.path.join("ended");
-        let mut incarnations = numbers(&ended)?;
+    /// Iterates over the records and folders of all tasks whose logs are here, from the newest incarnation on.
+    pub(crate) fn newest_first(
+        &self,
+    ) -> anyhow::Result<impl Iterator<Item = anyhow::Result<(Record, PathBuf)>>> {
+        let mut incarnations = numbers(&self.path.join("tasks"))?;
+        incarnations.extend(self.ended_tasks()?);
         incarnations.sort_unstable();
-        let excess = incarnations.len().saturating_sub(count_max);
-        for (i, incarnation) in incarnations.into_iter().enumerate() {
-            let folder = self.ended(incarnation);
-            let changed = fs::metadata(&folder).and_then(|it| it.modified());
-            let age = changed.ok().and_then(|at| SystemTime::now().duration_since(at).ok());
-            if i < excess || age.is_some_and(|age| age > keep) {
-                remove(&folder)?;
-            }
-        }
-        Ok(())
+        Ok(incarnations.into_iter().rev().filter_map(|it| self.find(it).transpose()))
+    }
+
+    /// Returns the forgotten tasks whose logs are kept.
+    pub(crate) fn ended_tasks(&self) -> anyhow::Result<Vec<Incarnation>> {
+        numbers(&self.path.join("ended"))
     }
 }
 
@@ -343,7 +336,6 @@ fn numbers(folder: &Path) -> anyhow::Result<Vec<Incarnation>> {
 pub(crate) fn make(folder: &Path) -> anyhow::Result<&Path> {
     let path_text = || format!("{}", folder.display());
     fs::create_dir_all(folder).with_context(path_text)?;
-    // The task's user may reach its home and nothing else.
     fs::set_permissions(folder, fs::Permissions::from_mode(0o711)).with_context(path_text)?;
     Ok(folder)
 }
@@ -357,7 +349,7 @@ pub(crate) fn remove(path: &Path) -> anyhow::Result<()> {
     }
 }
 
-fn read<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
+pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
     let bytes = match fs::read(path) {
         // An empty file: the machine crashed before the content was on disk.
         Ok(bytes) if bytes.is_empty() => return Ok(None),
@@ -370,7 +362,7 @@ fn read<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
     Ok(Some(value))
 }
 
-fn place(path: &Path, value: &impl Serialize, is_synced: bool) -> anyhow::Result<()> {
+pub(crate) fn place(path: &Path, value: &impl Serialize, is_synced: bool) -> anyhow::Result<()> {
     let path_text = || format!("{}", path.display());
     let draft = path.with_extension("draft");
     // Only the borglet may read this: environments of tasks can hold secrets.

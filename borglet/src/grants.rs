@@ -10,13 +10,15 @@ use std::ops::RangeInclusive;
 use cell::borglet::{Incarnation, WantedTask};
 
 use crate::folder::Grants;
+use crate::limits::Paid;
+use crate::users::Users;
 
 /// Everything that can be granted, and the grants of each task.
 #[derive(Debug)]
 pub(crate) struct Granter {
     ports: RangeInclusive<u16>,
-    /// User ids for tasks. `None`: all tasks run as the borglet's user.
-    uids: Option<RangeInclusive<u32>>,
+    /// `None`: all tasks run as the borglet's user.
+    users: Option<Users>,
     cpus: BTreeSet<u32>,
     /// Port at which the next search begins. It moves on, so that a returned port is not reused at
     /// once.
@@ -29,11 +31,11 @@ pub(crate) struct Granter {
 impl Granter {
     pub(crate) fn new(
         ports: RangeInclusive<u16>,
-        uids: Option<RangeInclusive<u32>>,
+        users: Option<Users>,
         cpus: BTreeSet<u32>,
     ) -> Self {
         let next_port = *ports.start();
-        Self { ports, uids, cpus, next_port, given: BTreeMap::new(), was_divided: false }
+        Self { ports, users, cpus, next_port, given: BTreeMap::new(), was_divided: false }
     }
 
     /// Notes what a task was granted before the borglet was restarted.
@@ -42,22 +44,27 @@ impl Granter {
         self.given.insert(incarnation, given);
     }
 
-    /// Grants a task what it asks for. `owner` is the user that owns the task's directories which
-    /// stay, if there are any. `is_free` says whether no other program listens on a port.
+    /// Grants a task what it asks for. `is_free` says whether no other program listens on a port.
     ///
     /// # Errors
     /// What the machine has none left of, in words for users.
     pub(crate) fn give(
         &mut self,
         task: &WantedTask,
-        owner: Option<u32>,
         is_free: impl Fn(u16) -> bool,
     ) -> Result<Grants, String> {
         let container = task.container.as_deref();
-        let keeps = container.is_some_and(|it| !it.kept.is_empty());
-        let mut given = Grants { ids: self.uid(keeps, owner)?, ..Grants::default() };
+        let is_busy = |uid| self.given.values().any(|it| it.ids.is_some_and(|ids| ids.0 == uid));
+        let user = self.users.as_mut().map(|users| users.of(task, is_busy));
+        let mut given = user.transpose()?.unwrap_or_default();
+        let is_paid = Paid::of(task).cpu || Paid::of(task).ram;
         for (name, &port) in container.map(|it| &it.ports).into_iter().flatten() {
             let port = match port {
+                0 if !is_paid && self.is_left_for_paid(given.ports.len()) => {
+                    return Err(format!(
+                        "{name:?}: the ports that are left are for tasks with quota"
+                    ));
+                }
                 0 => self.port(&given, &is_free).ok_or_else(|| {
                     let (from, to) = (self.ports.start(), self.ports.end());
                     format!("there is no free port for {name:?} in {from}-{to}")
@@ -76,7 +83,7 @@ impl Granter {
             };
             given.ports.insert(name.clone(), port);
         }
-        if container.is_some_and(|it| it.own_cpus) {
+        if container.is_some_and(|it| it.own_cpus) && Paid::of(task).cpu {
             given.cpus = Some(self.own_cpus(task)?);
             self.was_divided = true;
         }
@@ -101,20 +108,11 @@ impl Granter {
         self.was_divided.then(|| &self.cpus - &own)
     }
 
-    /// Returns a free user id: `owner` if possible. A task that `keeps` directories gets one of the
-    /// highest and others get one of the lowest. So its id is usually still free when it returns, and
-    /// the owner of all its files need not be changed.
-    fn uid(&self, keeps: bool, owner: Option<u32>) -> Result<Option<(u32, u32)>, String> {
-        let Some(uids) = &self.uids else { return Ok(None) };
-        let used: BTreeSet<u32> =
-            self.given.values().filter_map(|given| given.ids).map(|(uid, _)| uid).collect();
-        let is_free = |uid: &u32| !used.contains(uid);
-        let free = owner.filter(|uid| uids.contains(uid) && is_free(uid)).or_else(|| {
-            let mut uids = uids.clone();
-            if keeps { uids.rfind(is_free) } else { uids.find(is_free) }
-        });
-        free.map(|uid| Some((uid, uid)))
-            .ok_or_else(|| format!("all user ids in {}-{} are in use", uids.start(), uids.end()))
+    /// Returns whether, with so many more in use, at most an eighth of the range of ports is free.
+    fn is_left_for_paid(&self, more: usize) -> bool {
+        let held = self.given.values().flat_map(|it| it.ports.values());
+        let (held, all) = (held.filter(|it| self.ports.contains(it)).count(), self.ports.len());
+        all >= 8 && held + more >= all - all / 8
     }
 
     fn holds_port(&self, port: u16) -> bool {
@@ -181,7 +179,7 @@ mod tests {
             key: TaskKey { job: 1, index: 0 },
             incarnation: Incarnation(incarnation),
             name: "web/0".to_owned(),
-            priority: 0,
+            priority: 100,
             limit: Resources { cpu: MilliCpu(cpu), ..Resources::default() },
             gpu_devices: 0,
             user: "ann".to_owned(),
@@ -195,57 +193,42 @@ mod tests {
     }
 
     fn granter() -> Granter {
-        Granter::new(100..=102, Some(7..=9), (0..4).collect())
+        Granter::new(100..=102, None, (0..4).collect())
     }
 
     #[test]
-    fn ports_and_users_are_given_once() {
+    fn ports_are_given_once() {
         let mut granter = granter();
-        let first =
-            granter.give(&task(1, 1, r#"{"ports": {"a": 0, "b": 0}}"#), None, |_| true).unwrap();
+        let first = granter.give(&task(1, 1, r#"{"ports": {"a": 0, "b": 0}}"#), |_| true).unwrap();
         assert_eq!(first.ports.values().copied().collect::<Vec<_>>(), [100, 101]);
-        assert_eq!(first.ids, Some((7, 7)));
-        let second = granter.give(&task(2, 1, r#"{"ports": {"a": 0}}"#), None, |_| true).unwrap();
-        assert_eq!((second.ports["a"], second.ids), (102, Some((8, 8))));
-        let full =
-            granter.give(&task(3, 1, r#"{"ports": {"web": 0}}"#), None, |_| true).unwrap_err();
+        let second = granter.give(&task(2, 1, r#"{"ports": {"a": 0}}"#), |_| true).unwrap();
+        assert_eq!(second.ports["a"], 102);
+        let full = granter.give(&task(3, 1, r#"{"ports": {"web": 0}}"#), |_| true).unwrap_err();
         assert!(full.contains("\"web\" in 100-102"), "{full}");
         granter.take_back(Incarnation(1));
         let again =
-            granter.give(&task(4, 1, r#"{"ports": {"a": 0}}"#), None, |port| port != 100).unwrap();
-        assert_eq!((again.ports["a"], again.ids), (101, Some((7, 7))));
+            granter.give(&task(4, 1, r#"{"ports": {"a": 0}}"#), |port| port != 100).unwrap();
+        assert_eq!(again.ports["a"], 101);
     }
 
     #[test]
-    fn a_task_with_directories_gets_their_owner_if_it_can() {
-        let mut granter = granter();
-        let mut uid = |incarnation, container: &str, owner| {
-            let given = granter.give(&task(incarnation, 1, container), owner, |_| true).unwrap();
-            given.ids.unwrap().0
+    fn the_last_ports_are_for_tasks_with_quota() {
+        let mut granter = Granter::new(100..=107, None, (0..4).collect());
+        let mut gets = |number, priority| {
+            let task = WantedTask { priority, ..task(number, 1, r#"{"ports": {"a": 0}}"#) };
+            granter.give(&task, |_| true).is_ok()
         };
-        let keeps = r#"{"kept": {"db": 1}}"#;
-        assert_eq!(uid(1, keeps, None), 9);
-        assert_eq!(uid(2, "{}", None), 7);
-        // User 9 is taken.
-        assert_eq!(uid(3, keeps, Some(9)), 8);
-        granter.take_back(Incarnation(1));
-        granter.take_back(Incarnation(2));
-        let given = granter.give(&task(4, 1, keeps), Some(7), |_| true).unwrap();
-        assert_eq!(given.ids, Some((7, 7)));
-        // Root owns the directories of images.
-        let given = granter.give(&task(5, 1, keeps), Some(0), |_| true).unwrap();
-        assert_eq!(given.ids, Some((9, 9)));
+        assert_eq!((0..9).filter(|&number| gets(number, 99)).count(), 7);
+        assert!(gets(9, 100));
     }
 
     #[test]
     fn a_port_that_is_in_use_is_named() {
         let mut granter = granter();
-        let taken =
-            granter.give(&task(1, 1, r#"{"ports": {"web": 80}}"#), None, |_| false).unwrap_err();
+        let taken = granter.give(&task(1, 1, r#"{"ports": {"web": 80}}"#), |_| false).unwrap_err();
         assert!(taken.contains("port 80 (web) is used by another program"), "{taken}");
-        granter.give(&task(2, 1, r#"{"ports": {"web": 80}}"#), None, |_| true).unwrap();
-        let taken =
-            granter.give(&task(3, 1, r#"{"ports": {"web": 80}}"#), None, |_| true).unwrap_err();
+        granter.give(&task(2, 1, r#"{"ports": {"web": 80}}"#), |_| true).unwrap();
+        let taken = granter.give(&task(3, 1, r#"{"ports": {"web": 80}}"#), |_| true).unwrap_err();
         assert!(taken.contains("belongs to another task"), "{taken}");
     }
 
@@ -261,12 +244,14 @@ mod tests {
     #[test]
     fn own_cpus_leave_one_to_the_others() {
         let mut granter = granter();
+        let free = WantedTask { priority: 99, ..task(9, 1500, r#"{"own_cpus": true}"#) };
+        granter.give(&free, |_| true).unwrap();
         assert_eq!(granter.shared_cpus(), None);
-        let own = granter.give(&task(1, 1500, r#"{"own_cpus": true}"#), None, |_| true).unwrap();
+        let own = granter.give(&task(1, 1500, r#"{"own_cpus": true}"#), |_| true).unwrap();
         assert_eq!(own.cpus, Some([2, 3].into()));
         assert_eq!(granter.shared_cpus(), Some([0, 1].into()));
-        assert!(granter.give(&task(2, 1500, r#"{"own_cpus": true}"#), None, |_| true).is_err());
-        granter.give(&task(3, 1000, r#"{"own_cpus": true}"#), None, |_| true).unwrap();
+        assert!(granter.give(&task(2, 1500, r#"{"own_cpus": true}"#), |_| true).is_err());
+        granter.give(&task(3, 1000, r#"{"own_cpus": true}"#), |_| true).unwrap();
         assert_eq!(granter.shared_cpus(), Some([0].into()));
         // The other tasks get the returned CPUs.
         for incarnation in [1, 3] {

@@ -254,7 +254,7 @@ impl Journal {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use cell::Resources;
     use cell::borglet::{TaskKey, WantedTask};
     use proptest::prelude::*;
@@ -269,7 +269,7 @@ mod tests {
         Fence { term, generation }
     }
 
-    fn record(number: u64, argument: &str) -> Arc<Record> {
+    pub(crate) fn record(number: u64, argument: &str) -> Arc<Record> {
         let task = WantedTask {
             key: TaskKey { job: number, index: 0 },
             incarnation: Incarnation(number),

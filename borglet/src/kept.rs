@@ -43,12 +43,6 @@ pub(crate) fn have_same(one: &WantedTask, other: &WantedTask) -> bool {
     keeps(one) && keeps(other) && (&one.user, &one.name) == (&other.user, &other.name)
 }
 
-/// Returns the user that owns a task's directories; `None` if there are none yet.
-pub(crate) fn owner(top: &Path, task: &WantedTask) -> Option<u32> {
-    let mut places = places(top, task).into_iter();
-    places.find_map(|(_, place)| Some(fs::symlink_metadata(place).ok()?.uid()))
-}
-
 /// Makes a task's directories, unless they exist, and gives them to the user that the task runs as
 /// this time. No other task may use them meanwhile.
 ///
@@ -101,7 +95,7 @@ fn make(place: &Path, mode: u32) -> anyhow::Result<()> {
 
 /// Makes a user the owner of a directory and everything in it, unless the directory is the user's
 /// already. It comes last, so that an interrupted change is repeated.
-fn give(place: &Path, (uid, gid): (u32, u32)) -> anyhow::Result<()> {
+pub(crate) fn give(place: &Path, (uid, gid): (u32, u32)) -> anyhow::Result<()> {
     let change = |path: &Path| {
         // Not `chown`, which would follow symbolic links out of the directory.
         lchown(path, Some(uid), Some(gid)).with_context(|| format!("{}", path.display()))

@@ -12,18 +12,19 @@ use std::time::{Duration, Instant};
 use borglet_agent::{Action, Agent, Config, Found, FoundState, Input, TaskEvent};
 use borglet_init::Exit;
 use cell::borglet::{Details, ExitCause, Incarnation, MachineCapacity, Usage, WantedTask};
-use cell::container::{CPU_MILLI_MIN, PROCESSES_DEFAULT, RAM_BYTES_MIN};
 use proto::link::{FromMachine, MasterMessage};
 use proto::node::{MachineUsage, TaskUsage};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, spawn_blocking};
 
-use crate::cgroup::{Appetite, Group, Hierarchy, Limits, Sample};
+use crate::cgroup::{Group, Hierarchy, Limits, Sample};
 use crate::container::{self, Contained, Containers, Spares};
 use crate::folder::{Folder, Grants, Record};
+use crate::gpus::Gpus;
 use crate::grants::{Granter, is_port_free};
 use crate::health;
 use crate::kept;
+use crate::limits;
 use crate::names::Names;
 use crate::oom::{self, Candidate, Expected};
 use crate::packages::Packages;
@@ -82,6 +83,7 @@ pub(crate) struct Host {
     pub cri: Arc<dyn Containers>,
     pub packages: Packages,
     pub secrets: Secrets,
+    pub gpus: Gpus,
     /// Hosts files of tasks; `None`: the borglet follows no services.
     pub names: Option<Arc<Names>>,
     pub name: String,
@@ -376,10 +378,9 @@ impl Machine {
 
     fn start(&mut self, task: &WantedTask) {
         let incarnation = task.incarnation;
-        let owner = kept::owner(&self.host.folder.kept(), task);
-        let given = self.granter.give(task, owner, is_port_free);
+        let given = self.granter.give(task, is_port_free);
         let (given, refusal) = match given {
-            Ok(given) => (given, self.unfit(task).err()),
+            Ok(given) => (given, limits::check(task, &self.host.hierarchy).err()),
             Err(why) => (Grants::default(), Some(why)),
         };
         let spare = if refusal.is_none() && !container::has_own_files(task) {
@@ -414,56 +415,8 @@ impl Machine {
         self.protect_ram();
     }
 
-    /// Checks whether this machine can enforce what the task needs; the error is for users.
-    fn unfit(&self, task: &WantedTask) -> Result<(), String> {
-        let limit = &task.limit;
-        if !limit.unstated.cpu && limit.cpu.0 < CPU_MILLI_MIN {
-            return Err(format!(
-                "limit.cpu of {}m is below the minimum of {CPU_MILLI_MIN}m",
-                limit.cpu.0
-            ));
-        }
-        if !limit.unstated.ram && limit.ram.0 < RAM_BYTES_MIN {
-            return Err(format!(
-                "limit.ram of {} bytes is below the minimum of {RAM_BYTES_MIN}",
-                limit.ram.0
-            ));
-        }
-        let required = task.container.as_ref().map(|it| it.require.clone()).unwrap_or_default();
-        for control in required {
-            if !self.host.hierarchy.has(control) {
-                return Err(format!(
-                    "the job requires `{}`, which cgroup version {} does not offer here",
-                    control.name(),
-                    self.host.hierarchy.version()
-                ));
-            }
-        }
-        Ok(())
-    }
-
     fn limits(&self, record: &Record) -> Limits {
-        let Record { task, given, .. } = record;
-        let container = task.container.as_deref();
-        let appetite = if task.latency_sensitive {
-            Appetite::LatencySensitive
-        } else if task.priority < 100 {
-            Appetite::BestEffort
-        } else {
-            Appetite::Batch
-        };
-        let limit = &task.limit;
-        Limits {
-            cpu_milli: (!limit.unstated.cpu).then_some(limit.cpu.0),
-            ram_bytes: (!limit.unstated.ram).then_some(limit.ram.0),
-            processes_max: container.and_then(|it| it.processes_max).unwrap_or(PROCESSES_DEFAULT),
-            appetite,
-            ram_high: container.and_then(|it| it.ram_high).map(|it| it.0),
-            ram_low: container.and_then(|it| it.ram_low).map(|it| it.0),
-            own_cpus: given.cpus.clone(),
-            shared_cpus: self.granter.shared_cpus(),
-            io: container.and_then(|it| it.io.clone()),
-        }
+        limits::of(record, self.granter.shared_cpus())
     }
 
     /// Updates the CPUs of all tasks after some were given to, or taken back from, a single task.
@@ -481,9 +434,8 @@ impl Machine {
 
     /// Protects as much RAM of all tasks together as their jobs ask for (`ram_low`).
     fn protect_ram(&mut self) {
-        let containers = self.live.values().filter_map(|live| live.record.task.container.as_ref());
-        let bytes = containers.filter_map(|it| it.ram_low);
-        let bytes = bytes.fold(0, |sum: u64, it| sum.saturating_add(it.0));
+        let bytes = self.live.values().filter_map(|live| limits::ram_low(&live.record.task));
+        let bytes = bytes.fold(0, u64::saturating_add);
         if self.ram_low.replace(bytes) == Some(bytes) {
             return;
         }
@@ -654,7 +606,7 @@ impl Machine {
         let candidates: Vec<Candidate> = running
             .map(|(&incarnation, live)| Candidate {
                 incarnation,
-                priority: live.record.task.priority,
+                priority: limits::memory_priority(&live.record.task),
                 // The last sample may be older than the growth that led to this.
                 used: live.group.ram_used().unwrap_or(live.usage.ram_bytes),
                 reserved: live.expected.bytes(),
@@ -761,7 +713,9 @@ impl Machine {
 
     /// Tells the ports of a running task, and how its last health check failed.
     fn checked(&mut self, incarnation: Incarnation, failed_check: Option<String>) {
-        let Some(live) = self.live.get(&incarnation) else { return };
+        // A task that is being killed keeps the reason for that.
+        let live = self.live.get(&incarnation).filter(|live| live.verdict.is_none());
+        let Some(live) = live else { return };
         let details = Details { ports: live.record.given.ports.clone(), failed_check };
         if details != Details::default() || live.record.task.container.is_some() {
             self.step(Input::Task(incarnation, TaskEvent::Details(details)));

@@ -15,7 +15,11 @@
 //! - `journal`: the part of that state that survives a crash of the machine: the highest fence and
 //!   the records of tasks, one synced write for each entry. A task's record is on disk before its
 //!   program starts.
-//! - `grants`: ports, users and CPUs that tasks have to themselves.
+//! - `retention`: deletes the logs of ended tasks.
+//! - `grants`: ports and CPUs that tasks have to themselves. `gpus`: their devices.
+//! - `users`: the Unix user of each owner, and reading files with an owner's permissions.
+//! - `files`: a job's own files, and the name of a task's user.
+//! - `limits`: what a task's cgroup is set to. `disk`: enforces `limit.disk`.
 //! - `kept`: directories that stay when their task ends.
 //! - `cgroup`: control groups, versions 1 and 2 behind one interface. They limit, measure and kill
 //!   tasks.
@@ -40,13 +44,17 @@ mod cgroup;
 mod clean;
 mod config;
 mod container;
+mod disk;
 mod enter;
+mod files;
 mod folder;
+mod gpus;
 mod grants;
 mod health;
 mod hidden;
 mod journal;
 mod kept;
+mod limits;
 mod machine;
 mod members;
 mod names;
@@ -55,9 +63,11 @@ mod packages;
 mod probe;
 mod pty;
 mod register;
+mod retention;
 mod secrets;
 mod service;
 mod task_lifecycle;
+mod users;
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
@@ -82,9 +92,10 @@ use tokio::task::spawn_blocking;
 use tonic::service::interceptor::InterceptedService;
 
 use crate::cgroup::Hierarchy;
-use crate::config::{Cli, Command, Place, RunArgs};
+use crate::config::{Cgroups, Cli, Command, Place, RunArgs};
 use crate::container::{Cri, SOCKET_DEFAULT, Settings, Shim, Spares};
 use crate::folder::Folder;
+use crate::gpus::Gpus;
 use crate::grants::{Granter, usable_cpus};
 use crate::hidden::Hidden;
 use crate::machine::{Host, Machine};
@@ -92,8 +103,10 @@ use crate::members::Members;
 use crate::names::Names;
 use crate::packages::Packages;
 use crate::register::Registration;
+use crate::retention::Retention;
 use crate::secrets::Secrets;
 use crate::service::Service;
+use crate::users::Users;
 
 /// Exit code for bad input, such as a wrong option.
 const BAD_INPUT: u8 = 2;
@@ -101,9 +114,6 @@ const BAD_INPUT: u8 = 2;
 /// Maximum number of containers that are set up at the same time. Setting up is mostly work of the
 /// kernel, and more at once would slow down the tasks that run.
 const SETUP_COUNT_MAX: usize = 4;
-
-/// Maximum number of ended tasks whose logs are kept.
-const ENDED_COUNT_MAX: usize = 1_000;
 
 /// Interval between two searches for expired logs.
 const LOGS_EVERY: Duration = Duration::from_secs(60);
@@ -118,19 +128,26 @@ fn main() -> ExitCode {
     let cli: Cli = terminal::parse();
     let filter = tracing_subscriber::EnvFilter::try_from_default_env()
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal())
-        .init();
+    // The proxy's standard error is a pipe to the borglet that started it, and a log line after that one's end
+    // would panic. Its problems reach the borglet through the control socket.
+    if !matches!(cli.command, Some(Command::Proxy { .. })) {
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_writer(std::io::stderr)
+            .with_ansi(std::io::stderr().is_terminal())
+            .init();
+    }
     let done = match &cli.command {
         Some(Command::Hash { path }) => packages::hash(path).map(|hash| say(&hash)),
         Some(Command::Proxy { folder }) => names::proxy::run(folder),
         Some(Command::Clean { place, cri }) => clean::run(place, cri),
-        None => match cli.run.check().and_then(|()| cli.run.place()) {
-            Ok(place) => run(cli.run, place),
-            Err(error) => return fail(&error, BAD_INPUT),
-        },
+        None => {
+            match cli.run.check().and_then(|()| Ok((cli.run.place()?, Gpus::named(&cli.run.gpus)?)))
+            {
+                Ok((place, gpus)) => run(cli.run, place, gpus),
+                Err(error) => return fail(&error, BAD_INPUT),
+            }
+        }
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -171,26 +188,28 @@ fn in_path(names: &[&str]) -> Option<PathBuf> {
     candidates.into_iter().find(|it| it.is_file())
 }
 
-fn run(args: RunArgs, place: Place) -> anyhow::Result<()> {
+fn run(args: RunArgs, place: Place, gpus: Gpus) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .worker_threads(1)
         .max_blocking_threads(8)
         .build()
         .context("cannot start threads")?;
-    let done = runtime.block_on(serve(args, place));
+    let done = runtime.block_on(serve(args, place, gpus));
     // Work that is cut off here is repeated by the next borglet.
     runtime.shutdown_timeout(Duration::from_secs(1));
     done
 }
 
-async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
+async fn serve(args: RunArgs, place: Place, gpus: Gpus) -> anyhow::Result<()> {
     let ticket = args.invitation.as_deref().map(members::read_ticket).transpose()?;
     let name = members::name(&place, ticket.as_ref())?;
-    let capacity = args.capacity()?;
+    let capacity = args.capacity(gpus.count())?;
     let folder = Folder::open(&place.data, &name)?;
     let members = Members::open(&place.data, &name, args.security, ticket.as_ref()).await?;
-    let hierarchy = Hierarchy::open(&name, place.cgroup_parent.as_deref())?;
+    let may_lack = args.cgroups == Cgroups::Optional;
+    let (hierarchy, unenforced) = Hierarchy::open_or_do_without(&name, &place, may_lack)?;
+    unenforced.iter().for_each(|text| tracing::warn!("{text}"));
     // A borglet that stays away would be worse: each task has its own limits too.
     if let Err(error) = hierarchy.limit(capacity.cpu_milli, capacity.ram_bytes) {
         tracing::warn!(%error, "cannot limit all tasks together; trying again at the next start");
@@ -213,13 +232,19 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
     };
     // The socket need not exist yet: the runtime may start after the borglet.
     let socket = args.cri.clone().unwrap_or_else(|| PathBuf::from(SOCKET_DEFAULT));
-    let packages = Packages::open(folder.packages())?;
+    let records = folder.records()?;
+    let tasks: Vec<_> = records.iter().map(|record| &record.task).collect();
+    let packages = Packages::open(folder.packages(), &tasks)?;
     let package_names = packages.names();
     let secrets = Secrets::new(args.secrets.clone(), &place.data)?;
     let cpus = usable_cpus().context("CPUs")?;
-    let granter = Granter::new(args.ports.clone(), is_root.then(|| args.uids.clone()), cpus);
+    let accounts = args.run_as_owner.then(|| Arc::clone(&members.trust));
+    let users = is_root.then(|| Users::open(&place.data, args.uids.clone(), accounts));
+    let granter = Granter::new(args.ports.clone(), users.transpose()?, cpus);
     let (events, receiver) = mpsc::unbounded_channel();
-    let spares = Spares::new(args.spares.into(), is_root, &hierarchy)?;
+    // Spare containers save the time of joining cgroups.
+    let spare_count = if unenforced.is_some() { 0 } else { args.spares.into() };
+    let spares = Spares::new(spare_count, is_root, &hierarchy)?;
     let masters =
         if args.master.is_empty() { members.masters.clone() } else { args.master.clone() };
     let names = (!masters.is_empty() && !args.no_proxy).then(|| Names::open(&place.data));
@@ -235,6 +260,7 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
         containers: Arc::new(Shim::new(settings)),
         packages,
         secrets,
+        gpus,
         names: names.map(Arc::new),
         name: name.clone(),
         capacity,
@@ -253,16 +279,18 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
         ram_bytes = capacity.ram_bytes,
         "listening"
     );
-    let (watched, reports) = (Arc::clone(&host), events.clone());
-    std::thread::Builder::new()
-        .name("memory".to_owned())
-        .spawn(move || oom::watch(&watched, &reports))
-        .context("cannot start threads")?;
+    if unenforced.is_none() {
+        let (watched, reports) = (Arc::clone(&host), events.clone());
+        std::thread::Builder::new()
+            .name("memory".to_owned())
+            .spawn(move || oom::watch(&watched, &reports))
+            .context("cannot start threads")?;
+    }
     let (trust, audit) = (Arc::clone(&members.trust), members.audit.clone());
     let service = Service::new(events, Arc::clone(&host), args.user.clone(), members.clone());
     tokio::spawn(machine.run(receiver));
     let keep = Duration::from_secs(args.log_keep_seconds);
-    tokio::spawn(drop_old_logs(Arc::clone(&host), keep));
+    tokio::spawn(drop_old_logs(Arc::clone(&host), Retention::new(keep, args.log_keep_size.0)));
     tokio::spawn(keep_spares(Arc::clone(&host)));
     if !masters.is_empty() {
         let task_address = task_address(&args, &address).await;
@@ -272,7 +300,7 @@ async fn serve(args: RunArgs, place: Place) -> anyhow::Result<()> {
             cpu: MilliCpu(capacity.cpu_milli),
             ram: Bytes(capacity.ram_bytes),
             disk: args.disk,
-            gpus: 0,
+            gpus: capacity.gpu_count.into(),
             attributes: args
                 .attribute
                 .iter()
@@ -366,14 +394,18 @@ async fn keep_spares(host: Arc<Host>) {
     }
 }
 
-async fn drop_old_logs(host: Arc<Host>, keep: Duration) {
+async fn drop_old_logs(host: Arc<Host>, mut retention: Retention) {
     let mut ticks = tokio::time::interval(LOGS_EVERY);
     loop {
         ticks.tick().await;
         let host = Arc::clone(&host);
-        let dropped = spawn_blocking(move || host.folder.drop_old_logs(keep, ENDED_COUNT_MAX));
-        if let Ok(Err(error)) = dropped.await {
-            tracing::warn!(%error, "cannot delete old logs");
-        }
+        let swept = spawn_blocking(move || {
+            if let Err(error) = retention.sweep(&host.folder) {
+                tracing::warn!(%error, "cannot delete old logs");
+            }
+            retention
+        });
+        let Ok(swept) = swept.await else { return };
+        retention = swept;
     }
 }

@@ -54,7 +54,7 @@ impl Members {
     pub(crate) async fn open(
         data: &Path,
         name: &str,
-        security: Security,
+        security: Option<Security>,
         ticket: Option<&Ticket>,
     ) -> anyhow::Result<Self> {
         let at = |file: &str| data.join(file);
@@ -72,6 +72,7 @@ impl Members {
             tracing::info!(machine = name, cell = joined.cell, "joined the cell");
             membership = Some(joined);
         }
+        let security = Security::remember(security, data).context(Security::MARKER)?;
         // An invited machine knows who may command it, even if the cell answers everybody.
         let security = if membership.is_some() { Security::Required } else { security };
         let trust = Trust::new(&key, security)?;
@@ -111,9 +112,21 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn authentication_is_required_until_it_is_turned_off_by_name() {
+        let data = tempfile::tempdir().unwrap();
+        let (required, warn) = (Some(Security::Required), Some(Security::Warn));
+        for (chosen, needs_proof) in
+            [(None, false), (required, true), (None, true), (warn, false), (None, false)]
+        {
+            let members = Members::open(data.path(), "m", chosen, None).await.unwrap();
+            assert_eq!(members.trust.needs_proof(), needs_proof);
+        }
+    }
+
+    #[tokio::test]
     async fn a_roster_that_cannot_be_stored_holds_and_is_stored_later() {
         let data = tempfile::tempdir().unwrap();
-        let open = async || Members::open(data.path(), "m", Security::Warn, None).await.unwrap();
+        let open = async || Members::open(data.path(), "m", None, None).await.unwrap();
         let (members, obstacle) = (open().await, data.path().join("roster.new"));
         let closed = || Roster { needs_proof: true, ..Roster::default() };
         std::fs::create_dir(&obstacle).unwrap();

@@ -15,10 +15,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
+use cell::borglet::WantedTask;
 use cell::container::PackageSpec;
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
+
+use crate::users::Reader;
 
 /// The packages of a machine.
 #[derive(Debug)]
@@ -31,8 +34,9 @@ pub(crate) struct Packages {
 }
 
 impl Packages {
-    /// Finds the packages in a folder, and deletes those that were only partly unpacked.
-    pub(crate) fn open(folder: PathBuf) -> anyhow::Result<Self> {
+    /// Finds the packages in a folder, and deletes those that were only partly unpacked. A package of a released
+    /// borglet, which noted no owners, goes to the owners of the machine's tasks that have it.
+    pub(crate) fn open(folder: PathBuf, tasks: &[&WantedTask]) -> anyhow::Result<Self> {
         let mut names = std::collections::BTreeSet::new();
         for entry in fs::read_dir(&folder).with_context(|| format!("{}", folder.display()))? {
             let entry = entry?;
@@ -40,6 +44,13 @@ impl Packages {
             if name.contains('.') {
                 crate::folder::remove(&entry.path())?;
                 continue;
+            }
+            if !entry.path().join(OWNERS).exists() {
+                let has_it = |task: &&&WantedTask| {
+                    let mut packages = task.container.iter().flat_map(|it| it.packages.values());
+                    packages.any(|it| it.sha256.eq_ignore_ascii_case(&name))
+                };
+                adopt(&entry.path(), tasks.iter().filter(has_it).map(|task| &*task.user))?;
             }
             // The name by which placement knows the package lies beside its files.
             if let Ok(known) = fs::read_to_string(entry.path().join(NAME_FILE)) {
@@ -55,21 +66,33 @@ impl Packages {
         self.names.subscribe()
     }
 
-    /// Returns the folder with a package's files, and unpacks the package first if needed.
+    /// Returns the folder with a package's files, and unpacks the package first if needed. Each owner has to be able
+    /// to read its source once: otherwise a job could test a guess of another owner's package.
     ///
     /// # Errors
     /// If the package cannot be read, or does not have the expected hash.
-    pub(crate) async fn fetch(&self, name: &str, package: &PackageSpec) -> anyhow::Result<PathBuf> {
+    pub(crate) async fn fetch(
+        &self,
+        name: &str,
+        package: &PackageSpec,
+        owner: &str,
+        reader: &Reader,
+    ) -> anyhow::Result<PathBuf> {
         let hash = package.sha256.to_ascii_lowercase();
         let own = Arc::clone(self.busy.lock().await.entry(hash.clone()).or_default());
         let _alone = own.lock().await;
         let place = self.folder.join(&hash);
-        if !place.exists() {
+        let mark = place.join(OWNERS).join(mark_of(owner));
+        if !mark.exists() {
             let (from, to, known) =
                 (PathBuf::from(&package.from), place.clone(), package.name_in_cell(name));
             let subject = format!("package {name:?}");
-            let kept = known.clone();
-            spawn_blocking(move || unpack(&from, &to, &hash, &kept)).await?.context(subject)?;
+            let (kept, reader) = (known.clone(), reader.clone());
+            let unpacked = spawn_blocking(move || {
+                unpack(&from, &to, &hash, &kept, &reader)?;
+                anyhow::Ok(fs::write(mark, "")?)
+            });
+            unpacked.await?.context(subject)?;
             self.names.send_if_modified(|names| names.insert(known));
         }
         Ok(place.join(FILES))
@@ -78,22 +101,46 @@ impl Packages {
 
 const FILES: &str = "files";
 const NAME_FILE: &str = "name";
+const OWNERS: &str = "owners";
 
-fn unpack(from: &Path, to: &Path, wanted: &str, known: &str) -> anyhow::Result<()> {
-    // The error leaves the true hash out: with it, a job could fetch any file that root can read.
+/// Returns the name of the file that shows that an owner has read a package.
+fn mark_of(owner: &str) -> String {
+    hex(&Sha256::digest(owner))
+}
+
+fn adopt<'a>(package: &Path, owners: impl Iterator<Item = &'a str>) -> anyhow::Result<()> {
+    let draft = package.join(OWNERS).with_extension("draft");
+    crate::folder::make(&draft)?;
+    for owner in owners {
+        fs::write(draft.join(mark_of(owner)), "")?;
+    }
+    fs::rename(&draft, package.join(OWNERS)).with_context(|| format!("{}", package.display()))
+}
+
+fn unpack(
+    from: &Path,
+    to: &Path,
+    wanted: &str,
+    known: &str,
+    reader: &Reader,
+) -> anyhow::Result<()> {
     ensure!(
-        hash(from)? == wanted,
+        reader.read(|| hash(from))? == wanted,
         "{} does not have the SHA-256 {wanted}: `borglet hash` on the machine prints the one that it has",
         from.display()
     );
+    if to.exists() {
+        return Ok(());
+    }
     let draft = to.with_extension("draft");
     crate::folder::remove(&draft)?;
-    if let Err(error) = fill(&draft, from, wanted) {
+    if let Err(error) = fill(&draft, from, wanted, reader) {
         crate::folder::remove(&draft)?;
         return Err(error);
     }
     let files = draft.join(FILES);
     fs::write(draft.join(NAME_FILE), known)?;
+    fs::create_dir(draft.join(OWNERS))?;
     fs::set_permissions(&draft, fs::Permissions::from_mode(0o755))?;
     open_to_all(&files)?;
     // A package is not checked again once it has its final name, not even after a crash of the
@@ -106,7 +153,7 @@ fn unpack(from: &Path, to: &Path, wanted: &str, known: &str) -> anyhow::Result<(
 
 /// Puts the files of a package into a new folder, closed to others. It checks the hash of the copy, because whoever
 /// owns the source could swap that for a link to other files meanwhile, and back again.
-fn fill(draft: &Path, from: &Path, wanted: &str) -> anyhow::Result<()> {
+fn fill(draft: &Path, from: &Path, wanted: &str, reader: &Reader) -> anyhow::Result<()> {
     let (files, tarball) = (draft.join(FILES), draft.join("tarball"));
     let made = DirBuilder::new().recursive(true).mode(0o700).create(&files);
     made.with_context(|| format!("{}", files.display()))?;
@@ -114,11 +161,11 @@ fn fill(draft: &Path, from: &Path, wanted: &str) -> anyhow::Result<()> {
         ensure!(hash(copy)? == wanted, "{} changed while it was being unpacked", from.display());
         Ok(())
     };
-    if from.is_dir() {
-        copy(from, &files)?;
+    if reader.read(|| fs::metadata(from))?.is_dir() {
+        copy(from, &files, reader)?;
         return check(&files);
     }
-    copy_file(from, &tarball).with_context(|| format!("{}", from.display()))?;
+    copy_file(from, &tarball, reader).with_context(|| format!("{}", from.display()))?;
     check(&tarball)?;
     let mut archive = tar::Archive::new(plain(File::open(&tarball)?)?);
     archive.set_preserve_ownerships(false);
@@ -140,8 +187,8 @@ fn open_file(path: &Path) -> io::Result<File> {
     check(file.metadata()?).map(|()| file)
 }
 
-fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
-    let mut from = open_file(from)?;
+fn copy_file(from: &Path, to: &Path, reader: &Reader) -> io::Result<()> {
+    let mut from = reader.read(|| open_file(from))?;
     let mode = 0o600 | (from.metadata()?.permissions().mode() & 0o100);
     let mut to = File::options().write(true).create_new(true).mode(mode).open(to)?;
     io::copy(&mut from, &mut to).map(drop)
@@ -158,25 +205,26 @@ fn plain(mut file: File) -> anyhow::Result<Box<dyn Read>> {
     })
 }
 
-fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
-    for entry in entries(from)? {
+fn copy(from: &Path, to: &Path, reader: &Reader) -> anyhow::Result<()> {
+    for entry in reader.read(|| entries(from))? {
         let (source, target) = (from.join(&entry), to.join(&entry));
         let path_text = || format!("{}", source.display());
-        let kind = fs::symlink_metadata(&source).with_context(path_text)?;
+        let kind = reader.read(|| fs::symlink_metadata(&source)).with_context(path_text)?;
         if kind.is_dir() {
             fs::create_dir(&target).with_context(path_text)?;
-            copy(&source, &target)?;
+            copy(&source, &target, reader)?;
         } else if kind.is_symlink() {
-            std::os::unix::fs::symlink(fs::read_link(&source)?, &target).with_context(path_text)?;
+            let link = reader.read(|| fs::read_link(&source))?;
+            std::os::unix::fs::symlink(link, &target).with_context(path_text)?;
         } else if kind.is_file() {
-            copy_file(&source, &target).with_context(path_text)?;
+            copy_file(&source, &target, reader).with_context(path_text)?;
         }
     }
     Ok(())
 }
 
-/// Lets all users read the files of a package, and run those that their owner may run: each task
-/// has a user of its own. Other users may not write to them, and no set-user-id bits stay.
+/// Lets all users read the files of a package, and run those that their owner may run: each owner
+/// has another user. Other users may not write to them, and no set-user-id bits stay.
 fn open_to_all(path: &Path) -> anyhow::Result<()> {
     let path_text = || format!("{}", path.display());
     let found = fs::symlink_metadata(path).with_context(path_text)?;
@@ -220,7 +268,11 @@ pub(crate) fn hash(path: &Path) -> anyhow::Result<String> {
         io::copy(&mut open_file(path).with_context(path_text)?, &mut Summed(&mut sum))
             .with_context(path_text)?;
     }
-    Ok(sum.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex(&sum.finalize()))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn hash_folder(top: &Path, inside: &Path, sum: &mut Sha256) -> anyhow::Result<()> {
@@ -286,10 +338,16 @@ mod tests {
         PackageSpec { from: from.to_string_lossy().into_owned(), sha256: sha256.to_owned() }
     }
 
+    impl Packages {
+        async fn get(&self, name: &str, package: &PackageSpec) -> anyhow::Result<PathBuf> {
+            self.fetch(name, package, "ann", &Reader::default()).await
+        }
+    }
+
     fn packages(folder: &Path) -> Packages {
         let place = folder.join("packages");
         fs::create_dir_all(&place).unwrap();
-        Packages::open(place).unwrap()
+        Packages::open(place, &[]).unwrap()
     }
 
     #[tokio::test]
@@ -298,16 +356,33 @@ mod tests {
         let from = tarball(folder.path());
         let packages = packages(folder.path());
         let spec = spec(&from, &hash(&from).unwrap().to_uppercase());
-        let place = packages.fetch("tools", &spec).await.unwrap();
+        let place = packages.get("tools", &spec).await.unwrap();
         assert_eq!(fs::read(place.join("bin/run")).unwrap(), b"hi");
         let mode = fs::metadata(place.join("bin/run")).unwrap().permissions().mode();
         assert_eq!(mode & 0o7777, 0o755, "{mode:o}");
         assert_eq!(packages.names().borrow().len(), 1);
         // The package is unpacked already, so its source is not needed.
         fs::remove_file(&from).unwrap();
-        assert_eq!(packages.fetch("tools", &spec).await.unwrap(), place);
-        let again = Packages::open(folder.path().join("packages")).unwrap();
+        assert_eq!(packages.get("tools", &spec).await.unwrap(), place);
+        packages.fetch("tools", &spec, "bob", &Reader::default()).await.unwrap_err();
+        let again = Packages::open(folder.path().join("packages"), &[]).unwrap();
         assert_eq!(*again.names().borrow(), *packages.names().borrow());
+    }
+
+    #[tokio::test]
+    async fn a_package_of_a_released_borglet_stays_only_with_the_owners_of_its_tasks() {
+        let folder = tempfile::tempdir().unwrap();
+        let from = tarball(folder.path());
+        let spec = spec(&from, &hash(&from).unwrap());
+        let files = packages(folder.path()).get("tools", &spec).await.unwrap();
+        fs::remove_dir_all(files.with_file_name(OWNERS)).unwrap();
+        fs::remove_file(&from).unwrap();
+        let mut task = crate::journal::tests::record(1, "").task.clone();
+        let container = serde_json::json!({ "packages": { "tools": spec } });
+        task.container = Some(serde_json::from_value(container).unwrap());
+        let upgraded = Packages::open(folder.path().join("packages"), &[&task]).unwrap();
+        assert_eq!(upgraded.get("tools", &spec).await.unwrap(), files);
+        upgraded.fetch("tools", &spec, "bob", &Reader::default()).await.unwrap_err();
     }
 
     #[tokio::test]
@@ -315,14 +390,14 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let from = tarball(folder.path());
         let packages = packages(folder.path());
-        let error = packages.fetch("tools", &spec(&from, &"0".repeat(64))).await.unwrap_err();
+        let error = packages.get("tools", &spec(&from, &"0".repeat(64))).await.unwrap_err();
         let said = format!("{error:#}");
         assert!(said.contains("package \"tools\"") && said.contains("SHA-256"), "{said}");
         assert!(!said.contains(&hash(&from).unwrap()), "{said}");
         assert_eq!(fs::read_dir(folder.path().join("packages")).unwrap().count(), 0);
-        let gone = packages.fetch("tools", &spec(Path::new("/nowhere"), &"0".repeat(64))).await;
+        let gone = packages.get("tools", &spec(Path::new("/nowhere"), &"0".repeat(64))).await;
         assert!(format!("{:#}", gone.unwrap_err()).contains("/nowhere"));
-        let endless = packages.fetch("tools", &spec(Path::new("/dev/zero"), &"0".repeat(64))).await;
+        let endless = packages.get("tools", &spec(Path::new("/dev/zero"), &"0".repeat(64))).await;
         assert!(format!("{:#}", endless.unwrap_err()).contains("neither a file nor a folder"));
     }
 
@@ -332,7 +407,12 @@ mod tests {
         let checked = hash(source.path()).unwrap();
         for (name, from) in [("a", tarball(source.path())), ("b", source.path().to_owned())] {
             let draft = packages.path().join(name);
-            assert!(fill(&draft, &from, &checked).unwrap_err().to_string().contains("changed"));
+            assert!(
+                fill(&draft, &from, &checked, &Reader::default())
+                    .unwrap_err()
+                    .to_string()
+                    .contains("changed")
+            );
             assert_eq!(fs::metadata(draft).unwrap().permissions().mode() & 0o077, 0);
         }
     }
@@ -347,7 +427,7 @@ mod tests {
         std::os::unix::fs::symlink("run", from.join("bin/link")).unwrap();
         let first = hash(&from).unwrap();
         let packages = packages(folder.path());
-        let place = packages.fetch("tools", &spec(&from, &first)).await.unwrap();
+        let place = packages.get("tools", &spec(&from, &first)).await.unwrap();
         assert_eq!(hash(&place).unwrap(), first);
         let mode = fs::metadata(place.join("bin/run")).unwrap().permissions().mode();
         assert_eq!(mode & 0o7777, 0o644, "{mode:o}");

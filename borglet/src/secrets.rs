@@ -18,6 +18,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::container::{Contained, has_own_files};
 use crate::folder;
+use crate::users::Reader;
 
 /// Largest secret, in bytes. Our own limit: keys and certificates have some thousand.
 const BYTES_MAX: u64 = 1 << 20;
@@ -47,11 +48,23 @@ impl Secrets {
         has_some.then(|| self.top.join(task.incarnation.0.to_string()))
     }
 
+    /// Returns the folder for the shared memory of a task that runs an image. It has to be in memory, too.
+    pub(crate) fn shared_memory(&self, task: &WantedTask) -> Option<PathBuf> {
+        task.container.as_ref()?.image.as_ref()?;
+        Some(self.top.join(format!("{}.shm", task.incarnation.0)))
+    }
+
     /// Copies a task's secrets, for the user that the task runs as.
     ///
     /// # Errors
     /// If the task may not have a secret, or the machine does not have it; in words for users.
     pub(crate) fn copy(&self, task: &Contained) -> anyhow::Result<()> {
+        if let Some(folder) = &task.shared_memory {
+            self.make_top()?;
+            let made = fs::create_dir_all(folder);
+            made.and_then(|()| fs::set_permissions(folder, Permissions::from_mode(0o1777)))
+                .context(MEMORY)?;
+        }
         let (Some(folder), Some(container)) = (&task.secrets, &task.record.task.container) else {
             return Ok(());
         };
@@ -65,7 +78,12 @@ impl Secrets {
         DirBuilder::new().mode(folder_mode).create(folder).with_context(path_text)?;
         let ids = task.record.given.ids.filter(|_| !is_open);
         for (name, secret) in &container.secrets {
-            let text = self.read(&task.record.task.user, Path::new(&secret.from));
+            let from = Path::new(&secret.from);
+            let read = || self.read(&task.record.task.user, from);
+            // Whoever may write to the folder could put a link to any file there.
+            let about = fs::metadata(from.parent().unwrap_or(from));
+            let is_operators = about.is_ok_and(|it| it.uid() == 0 && it.mode() & 0o022 == 0);
+            let text = if is_operators { read() } else { Reader::of(&task.record)?.read(read) };
             let text = text.with_context(|| format!("secret {name}: {}", secret.from))?;
             let to = folder.join(name);
             let mut file = File::options().write(true).create_new(true).mode(mode).open(&to);
@@ -141,7 +159,8 @@ impl Secrets {
         }
         for entry in fs::read_dir(&self.top).with_context(|| format!("{}", self.top.display()))? {
             let entry = entry?;
-            let is_known = |it: &Incarnation| entry.file_name() == *it.0.to_string();
+            let is_known =
+                |it: &Incarnation| entry.path().file_stem() == Some(it.0.to_string().as_ref());
             if !known.clone().any(is_known) {
                 folder::remove(&entry.path())?;
             }

@@ -22,9 +22,9 @@ use tokio::task::spawn_blocking;
 use crate::cgroup::{Group, Limits};
 use crate::container::{Contained, Containers, Spare, has_own_files};
 use crate::folder::{self, Record};
-use crate::health;
-use crate::kept;
 use crate::machine::{Event, Events, Host};
+use crate::users::Reader;
+use crate::{disk, files, health, kept};
 
 const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
@@ -118,12 +118,17 @@ impl Start {
         let container = self.record.task.container.as_deref();
         let wanted = container.map(|it| it.packages.clone()).unwrap_or_default();
         let mut packages = Vec::new();
-        if !wanted.is_empty() {
-            let (host, record) = (Arc::clone(&self.host), Arc::clone(&self.record));
-            spawn_blocking(move || host.folder.keep(&record)).await??;
+        if wanted.is_empty() {
+            return Ok(packages);
         }
+        let (host, record) = (Arc::clone(&self.host), Arc::clone(&self.record));
+        let reader = spawn_blocking(move || {
+            host.folder.keep(&record)?;
+            anyhow::Ok(Reader::of(&record)?)
+        });
+        let (owner, reader) = (&self.record.task.user, reader.await??);
         for (name, package) in wanted {
-            let folder = self.host.packages.fetch(&name, &package).await?;
+            let folder = self.host.packages.fetch(&name, &package, owner, &reader).await?;
             packages.push((name, folder));
         }
         Ok(packages)
@@ -162,6 +167,7 @@ fn make(contained: &Contained, limits: &Limits, is_begun: bool) -> anyhow::Resul
         contained.group.create().context("cgroup")?;
     }
     contained.group.limit_all_but_cpu(limits).context("cgroup")?;
+    files::write(contained).context("files of the task")?;
     kept::prepare(contained)
 }
 
@@ -169,6 +175,7 @@ fn make(contained: &Contained, limits: &Limits, is_begun: bool) -> anyhow::Resul
 pub(crate) async fn watch(host: Arc<Host>, contained: Arc<Contained>, events: Events) {
     let incarnation = contained.record.task.incarnation;
     let health = health::watch(Arc::clone(&host), Arc::clone(&contained), events.clone());
+    let disk = disk::watch(Arc::clone(&contained), host.sample_every, events.clone());
     let ended = async {
         let containers = host.containers_of(&contained);
         containers.wait(Arc::clone(&contained)).await
@@ -176,6 +183,7 @@ pub(crate) async fn watch(host: Arc<Host>, contained: Arc<Contained>, events: Ev
     let exit = tokio::select! {
         exit = ended => exit,
         never = health => match never {},
+        never = disk => match never {},
     };
     let exit = exit.unwrap_or_else(|error| {
         tracing::error!(incarnation = incarnation.0, %error, "cannot watch a task; how it ended is unknown");
@@ -209,7 +217,9 @@ pub(crate) async fn end(host: &Arc<Host>, contained: &Arc<Contained>, cause: &Ex
         let noted = kept.folder.keep_end(own.record.task.incarnation, &why);
         let ended = own.group.end().context("cgroup");
         let removed = folder::remove(&own.folder.join("home"));
-        let forgotten = own.secrets.as_deref().map_or(Ok(()), folder::remove);
+        files::remove(&own);
+        let forgotten =
+            own.secrets.iter().chain(&own.shared_memory).try_for_each(|it| folder::remove(it));
         noted.and(ended).and(removed).and(forgotten)
     });
     let ended = ended.await.map_err(anyhow::Error::from).flatten();
@@ -249,7 +259,7 @@ impl Host {
         group: &Group,
         packages: Vec<(String, PathBuf)>,
     ) -> Arc<Contained> {
-        let env = environment(&self.name, record);
+        let env = environment(&self.name, record, self.gpus.visible(record.task.gpu_devices));
         let folder = self.folder.task(record.task.incarnation);
         let kept = kept::places(&self.folder.kept(), &record.task);
         let secrets = self.secrets.place(&record.task);
@@ -260,6 +270,8 @@ impl Host {
             packages,
             kept,
             secrets,
+            shared_memory: self.secrets.shared_memory(&record.task),
+            devices: self.gpus.devices(record.task.gpu_devices),
             hosts: self.names.as_ref().map(|names| names.file_of(&record.task)),
             env,
         })
@@ -274,12 +286,13 @@ impl Host {
 }
 
 /// Returns the environment of a task's program. Variables that the job sets win over ours.
-fn environment(machine: &str, record: &Record) -> Vec<(String, String)> {
+fn environment(machine: &str, record: &Record, gpus: Option<String>) -> Vec<(String, String)> {
     let Record { task, given, .. } = record;
     let mut env: BTreeMap<String, String> = BTreeMap::new();
     let mut set = |name: &str, value: String| drop(env.insert(name.to_owned(), value));
     set("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".to_owned());
-    set("HOME", "/tmp".to_owned());
+    let account = given.account.as_ref().filter(|_| !has_own_files(task));
+    set("HOME", account.map_or("/tmp", |account| &account.home).to_owned());
     set("TMPDIR", "/tmp".to_owned());
     set("USER", task.user.clone());
     set("BORG_MACHINE", machine.to_owned());
@@ -291,6 +304,7 @@ fn environment(machine: &str, record: &Record) -> Vec<(String, String)> {
     set("BORG_INCARNATION", task.incarnation.0.to_string());
     set("BORG_CPU_MILLI", task.limit.cpu.0.to_string());
     set("BORG_RAM_BYTES", task.limit.ram.0.to_string());
+    gpus.into_iter().for_each(|gpus| set("CUDA_VISIBLE_DEVICES", gpus));
     for (name, port) in &given.ports {
         set(&variable("PORT", name), port.to_string());
     }

@@ -1,7 +1,7 @@
 //! Configuration of a replica: the command line, and `cell.toml`.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
@@ -50,7 +50,7 @@ pub(crate) struct Args {
     #[arg(long, default_value = "127.0.0.1:7100", conflicts_with = "config")]
     listen: SocketAddr,
     /// Address at which other replicas and clients reach the first replica of a new cell, if it is
-    /// not --listen: in a container, for example, where that is 0.0.0.0
+    /// not --listen [default for 0.0.0.0: this machine's address on its default route]
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["config", "join", "invitation"])]
     advertise: Option<String>,
     /// Store for the data of a new folder: RocksDB if this program was built with it. An existing
@@ -63,9 +63,9 @@ pub(crate) struct Args {
     /// Allow addresses that other machines can reach, although callers are not authenticated
     #[arg(long, conflicts_with = "security")]
     insecure: bool,
-    /// Callers that are answered
-    #[arg(long, value_enum, default_value_t = Security::Warn)]
-    security: Security,
+    /// Callers that are answered [default: what this folder was last started with, at first warn]
+    #[arg(long, value_enum)]
+    security: Option<Security>,
 }
 
 /// What to do instead of running a replica.
@@ -83,6 +83,9 @@ pub(crate) enum Command {
         to: Store,
     },
 }
+
+/// Time for which a new cell keeps ended jobs: a weekend. `Settings::default` has to stay, because logs begin with it.
+const ENDED_JOBS_KEEP_MS: u64 = 72 * 3_600_000;
 
 /// Addresses of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,7 +132,7 @@ pub(crate) struct Config {
     /// Number of schedulers that plan at the same time.
     pub scheduler_count: u32,
     /// Callers that are answered.
-    pub security: Security,
+    pub security: Option<Security>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -194,6 +197,10 @@ impl Config {
                 let address = listen.to_string();
                 let place = Place { client: address.clone(), peer: address };
                 let reached_at = match advertise {
+                    None if listen.ip().is_unspecified() => {
+                        let address = own_address(listen).to_string();
+                        Place { client: address.clone(), peer: address }
+                    }
                     None => place.clone(),
                     Some(address) => {
                         check_address(&address).context("--advertise")?;
@@ -213,7 +220,11 @@ impl Config {
                 };
                 let mut admins = vec!["admin".to_owned()];
                 admins.extend(user.filter(|user| user != "admin"));
-                let mut settings = Settings { admins, ..Settings::default() };
+                let mut settings = Settings {
+                    admins,
+                    dead_job_keep_ms: ENDED_JOBS_KEEP_MS,
+                    ..Settings::default()
+                };
                 if let Some(kept) = kept {
                     settings.cell_name = kept.cell;
                 }
@@ -235,14 +246,14 @@ impl Config {
         ensure!(config.id > 0, "replicas are numbered from 1");
         for address in [&config.place.client, &config.place.peer] {
             ensure!(
-                insecure || security == Security::Required || is_loopback(address)?,
+                insecure || security == Some(Security::Required) || is_loopback(address)?,
                 "{address} can be reached from other machines, and callers are not authenticated: \
                  add --security required, or --insecure if you mean it, or use a loopback address"
             );
         }
         // Strangers to each other, they could not elect a leader.
         let is_new = Identity::read(&config.data.join("db"))?.is_none();
-        if security == Security::Required && is_new && config.replicas.len() > 1 {
+        if security == Some(Security::Required) && is_new && config.replicas.len() > 1 {
             let places = config.replicas.values().map(|place| is_loopback(&place.peer));
             let are_here = places.collect::<anyhow::Result<Vec<bool>>>()?.into_iter().all(|it| it);
             ensure!(
@@ -290,7 +301,11 @@ impl Config {
             (None, None) => bail!("field `data`: is missing, and so is --data"),
         };
         let FileCell { name, admins } = file.cell;
-        let settings = Settings { cell_name: name, admins, ..file.settings };
+        let mut settings = Settings { cell_name: name, admins, ..file.settings };
+        let stated = text.parse::<toml::Table>()?;
+        if stated.get("settings").and_then(|it| it.get("dead_job_keep_ms")).is_none() {
+            settings.dead_job_keep_ms = ENDED_JOBS_KEEP_MS;
+        }
         check_settings(&settings)?;
         Ok(Self {
             id,
@@ -302,7 +317,7 @@ impl Config {
             ticket: None,
             settings,
             scheduler_count: 1,
-            security: Security::Warn,
+            security: None,
         })
     }
 }
@@ -330,6 +345,21 @@ fn check_address(text: &str) -> anyhow::Result<()> {
             .is_some_and(|(host, port)| is_name(host) && port.parse::<u16>().is_ok());
     ensure!(is_address, "{text:?} is not an address HOST:PORT");
     Ok(())
+}
+
+/// Returns the address at which others reach a program that listens at all addresses: that of the default route, or
+/// loopback on a machine without one.
+fn own_address(listen: SocketAddr) -> SocketAddr {
+    let (outside, loopback): (IpAddr, IpAddr) = match listen {
+        SocketAddr::V4(_) => ([198, 51, 100, 1].into(), Ipv4Addr::LOCALHOST.into()),
+        SocketAddr::V6(_) => ([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1].into(), Ipv6Addr::LOCALHOST.into()),
+    };
+    // Connecting a UDP socket only looks the route up, and sends nothing.
+    let routed = UdpSocket::bind((listen.ip(), 0)).and_then(|socket| {
+        socket.connect((outside, 9))?;
+        socket.local_addr()
+    });
+    SocketAddr::new(routed.map_or(loopback, |it| it.ip()), listen.port())
 }
 
 /// Returns whether an address resolves to loopback addresses only.
@@ -375,6 +405,17 @@ mod tests {
     fn read(line: &[&str]) -> anyhow::Result<Config> {
         let line = ["borgmaster"].iter().chain(line);
         Config::new(Args::try_parse_from(line)?, Some("ada".to_owned()))
+    }
+
+    #[test]
+    fn a_new_cell_stores_a_real_address_and_keeps_ended_jobs_overnight() {
+        let config = read(&["--data", "d", "--listen", "0.0.0.0:7100", "--insecure"]).unwrap();
+        assert_eq!(config.place.peer, "0.0.0.0:7100");
+        let stored = &config.replicas[&1].peer;
+        assert!(!is_unspecified(stored) && stored.ends_with(":7100"), "{stored}");
+        let kept = |text: &str| Config::from_file(text, 1, None).unwrap().settings.dead_job_keep_ms;
+        assert_eq!([config.settings.dead_job_keep_ms, kept(CELL)], [ENDED_JOBS_KEEP_MS; 2]);
+        assert_eq!(kept(&format!("{CELL}\ndead_job_keep_ms = 3600000")), 3_600_000);
     }
 
     const CELL: &str = r#"

@@ -9,6 +9,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use borgmaster_replica::{Loaded, Write};
+use callers::Security;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::identity::{Identity, KEY, MEMBERSHIP, ROSTER};
@@ -66,12 +67,14 @@ fn remove(folder: &Path) -> anyhow::Result<()> {
 
 /// Copies the replica's key and what it knows of the cell's members.
 fn copy_notes(folder: &Path, to: &Path) -> anyhow::Result<()> {
-    for name in [KEY, MEMBERSHIP, ROSTER] {
+    for name in [KEY, MEMBERSHIP, ROSTER, Security::MARKER] {
         if folder.join(name).exists() {
-            fs::copy(folder.join(name), to.join(name)).with_context(|| name.to_owned())?;
+            let copied = fs::copy(folder.join(name), to.join(name));
+            copied.and_then(|_| File::open(to.join(name))?.sync_all()).context(name)?;
         }
     }
-    Ok(())
+    // The old folder is removed next, with the only other copy of the key.
+    File::open(to).and_then(|it| it.sync_all()).with_context(|| to.display().to_string())
 }
 
 /// Makes a new store that holds all of `loaded`, and reads it again.

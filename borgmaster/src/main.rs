@@ -38,6 +38,7 @@ mod priority;
 mod replica_thread;
 mod rpc;
 mod store;
+mod time_zones;
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -64,8 +65,10 @@ use proto::wire::cell_client::CellClient;
 use proto::wire::cell_server::CellServer;
 use proto::wire::entrance_server::EntranceServer;
 use proto::wire::replica_server::ReplicaServer;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Endpoint;
 
@@ -81,6 +84,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Exit code for bad input, such as a wrong option.
 const BAD_INPUT: u8 = 2;
+
+/// Longest wait for the replica that `--join` names: a handshake and some elections.
+const JOIN_MAX: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
     let args: Args = terminal::parse();
@@ -132,6 +138,11 @@ fn run(config: Config) -> anyhow::Result<()> {
         scheduler_count,
         security,
     } = config;
+    // Each machine takes a connection, and a shell's soft limit is usually 1,024.
+    let most = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most }) {
+        tracing::warn!(%error, "cannot raise the limit on open files");
+    }
     fs::create_dir_all(&data).with_context(|| format!("cannot create {}", data.display()))?;
     let folder = data.join("db");
     let _lock = store::lock(&data)?;
@@ -160,7 +171,8 @@ fn run(config: Config) -> anyhow::Result<()> {
     );
     let key = Key::open(&folder.join(KEY)).context(KEY)?;
     let seed = RandomState::new().hash_one(id);
-    let core = borgmaster_core::Config { seed, scheduler_count, ..Default::default() };
+    let time_zones = borgmaster_core::TimeZones { newer: time_zones::newer };
+    let core = borgmaster_core::Config { seed, scheduler_count, time_zones, ..Default::default() };
     let replica = Replica::new(node::Config::new(id, seed), core, loaded)
         .with_context(|| format!("{}", data.display()))?;
     if let Some(address) = replica.addresses().get(&id).map(|text| Place::from_text(text).peer)
@@ -186,6 +198,7 @@ fn run(config: Config) -> anyhow::Result<()> {
         membership = Some(joined);
     }
     // `--security required` of other replicas is not in the log, so a replica remembers it from its join.
+    let security = Security::remember(security, &folder).context(Security::MARKER)?;
     let was_closed = membership.as_ref().is_some_and(|it| it.roster.needs_proof);
     let trust = Trust::new(&key, if was_closed { Security::Required } else { security })?;
     let connector = Connector::new(Arc::clone(&trust));
@@ -198,7 +211,9 @@ fn run(config: Config) -> anyhow::Result<()> {
     let crowd = priority::low_runtime("crowd", 1)?;
     let (cell, known) = match join {
         Some(address) if is_empty || replica.addresses().is_empty() => {
-            runtime.block_on(ask_about(&address, connector.clone()))?
+            let asked = async { timeout(JOIN_MAX, ask_about(&address, connector.clone())).await };
+            let silent = || format!("{address} has not answered within {JOIN_MAX:?}");
+            runtime.block_on(asked).ok().with_context(silent)??
         }
         Some(_) => {
             (kept.map_or_else(|| settings.cell_name.clone(), |kept| kept.cell), BTreeMap::new())

@@ -431,10 +431,20 @@ impl ReplicaThread {
         }
     }
 
+    /// Returns whether the cell still lacks its first settings, which name its administrators.
+    fn is_new(&self) -> bool {
+        let state = self.replica.state();
+        state.index() < NEW_INDEX_MAX && *state.settings() == Settings::default()
+    }
+
+    /// Returns whether permissions can be checked against this replica's state, outside of the log.
+    pub(crate) fn knows_permissions(&self) -> bool {
+        self.replica.node().leads().is_some() && !self.is_new()
+    }
+
     /// Applies the configuration's settings, if this replica is the first leader of a new cell.
     fn configure(&mut self) {
-        let state = self.replica.state();
-        let is_new = state.index() < NEW_INDEX_MAX && *state.settings() == Settings::default();
+        let is_new = self.is_new();
         if let Some(settings) = self.settings.take().filter(|_| is_new) {
             let mut out = Vec::new();
             let input = Input::Own(Op::Configure(settings));

@@ -16,6 +16,9 @@ impl Priority {
     /// The highest priority.
     pub const MAX: Self = Self(450);
 
+    /// The highest priority of the free band.
+    pub const FREE_MAX: Self = Self(99);
+
     /// Returns the priority `value`, or `None` if it is above [`Priority::MAX`].
     #[must_use]
     pub const fn new(value: u16) -> Option<Self> {

@@ -95,8 +95,8 @@ pub struct WantedTask {
 }
 
 /// Attribute by which a borglet tells which tasks it understands, as a number. The first released borglets
-/// have none; 2 stands for those that know [`ContainerSpec::kept`]. An older one would refuse every message
-/// that contains such a task.
+/// have none; 2 stands for those that know [`ContainerSpec::kept`], and 3 for [`ContainerSpec::files`]. An
+/// older one would refuse every message that contains such a task.
 pub const FORMAT_ATTRIBUTE: &str = "borglet";
 
 /// Attribute by which a borglet tells the IP address of its tasks, if that is not the one of the borglet.
@@ -106,7 +106,10 @@ pub const TASK_ADDRESS_ATTRIBUTE: &str = "task-address";
 pub const METRIC_MILLI_MAX: u64 = 1 << 43;
 
 /// The value of [`FORMAT_ATTRIBUTE`] of this version's borglet.
-pub const FORMAT: i64 = 2;
+pub const FORMAT: i64 = 3;
+
+/// Beginning of [`Details::failed_check`] of a task that was killed, as [`ExitCause::Unhealthy`], for its use of disk.
+pub const OUT_OF_DISK: &str = "out of disk";
 
 /// A request to end: SIGTERM after the drain, SIGKILL at the deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -247,7 +250,7 @@ pub enum ExitCause {
     OutOfMemory,
     /// Killed because the health check failed.
     Unhealthy,
-    /// Ended at the master's request, by [`WantedTask::stop`].
+    /// Ended at the master's request, by [`WantedTask::stop`]. As the cause of a failure: at the job's time limit.
     Stopped,
     /// Stopped because no master was heard for [`WantedTask::stop_after_disconnect_ms`].
     Disconnected,

@@ -31,6 +31,9 @@ pub const RAM_BYTES_MIN: u64 = 4 << 20;
 /// Maximum number of ports of a task, and equally of variables and of packages. Our own limit.
 pub const PARTS_COUNT_MAX: usize = 256;
 
+/// Maximum size of all [`ContainerSpec::files`] of a job, in bytes. Our own limit: each task's spec has a copy.
+pub const FILES_BYTES_MAX: usize = 128 << 10;
+
 /// The container of each task of a job.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -71,6 +74,10 @@ pub struct ContainerSpec {
     /// Absolute paths in a bundle or an image at which directories of `kept` appear too, by their names.
     #[serde(alias = "volume_mounts", skip_serializing_if = "BTreeMap::is_empty")]
     pub kept_at: BTreeMap<String, String>,
+    /// Small text files that appear read-only in a bundle or an image, by their absolute paths; 128 KiB together. One
+    /// that begins with `#!` is executable.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, String>,
     /// Secrets by name. The program finds the path of a file with the secret `db` in `SECRET_DB`; no other
     /// task can read that file.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -271,6 +278,7 @@ impl ContainerSpec {
             ("container.packages", self.packages.len()),
             ("container.kept", self.kept.len()),
             ("container.secrets", self.secrets.len()),
+            ("container.files", self.files.len()),
         ];
         for (field, count) in sizes {
             in_range(field, count as u64, 0, PARTS_COUNT_MAX as u64)?;
@@ -313,16 +321,18 @@ impl ContainerSpec {
                     "needs this name in `kept`, and a bundle or an image",
                 ));
             }
-            absolute(&field, path)?;
-            // The runtime trusts what it finds in these places while it still has the machine's rights.
-            let mut parts = path.split('/').filter(|part| !["", "."].contains(part));
-            let top = parts.next().filter(|top| !["dev", "proc", "sys", ".."].contains(top));
-            if top.is_none() || parts.any(|part| part == "..") {
-                return Err(SpecError::new(
-                    field,
-                    "must not be `/`, have `..`, or be in /dev, /proc or /sys",
-                ));
+            check_mount_point(&field, path)?;
+        }
+        for path in self.files.keys() {
+            let field = format!("container.files.{path}");
+            if self.bundle.is_none() && self.image.is_none() {
+                return Err(SpecError::new(field, "needs a bundle or an image"));
             }
+            check_mount_point(&field, path)?;
+        }
+        if self.files.values().map(String::len).sum::<usize>() > FILES_BYTES_MAX {
+            let problem = format!("have more than {FILES_BYTES_MAX} bytes: use a package");
+            return Err(SpecError::new("container.files", problem));
         }
         for (name, secret) in &self.secrets {
             let field = format!("container.secrets.{name}");
@@ -390,6 +400,7 @@ impl ContainerSpec {
             ("container.arguments", !self.arguments.is_empty()),
             ("container.hosts", !self.hosts.is_empty()),
             ("container.metric", self.metric.is_some()),
+            ("container.files", !self.files.is_empty()),
             ("container.health.ready", self.health.as_ref().is_some_and(|it| it.ready.is_some())),
         ];
         fields.into_iter().find_map(|(field, is_there)| is_there.then_some(field))
@@ -398,10 +409,10 @@ impl ContainerSpec {
     /// Returns the container without the fields that the first released version does not know.
     #[must_use]
     pub fn without_new_fields(&self) -> Self {
-        let Self { kept, kept_at, secrets, arguments, hosts, metric, .. } = Self::default();
+        let Self { kept, kept_at, files, secrets, arguments, hosts, metric, .. } = Self::default();
         let health = self.health.clone().map(|health| HealthSpec { ready: None, ..health });
         let health = health.filter(|health| *health != HealthSpec::default());
-        Self { kept, kept_at, secrets, arguments, hosts, metric, health, ..self.clone() }
+        Self { kept, kept_at, files, secrets, arguments, hosts, metric, health, ..self.clone() }
     }
 
     /// Returns the ports that are the same on every machine, by name.
@@ -437,6 +448,18 @@ fn variable_part(field: &str, name: &str) -> Result<(), SpecError> {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
     if !name.chars().all(is_plain) {
         return Err(SpecError::new(field, "names have a-z, 0-9, `-` and `_` alone"));
+    }
+    Ok(())
+}
+
+fn check_mount_point(field: &str, path: &str) -> Result<(), SpecError> {
+    absolute(field, path)?;
+    // The runtime trusts what it finds in these places while it still has the machine's rights.
+    let mut parts = path.split('/').filter(|part| !["", "."].contains(part));
+    let top = parts.next().filter(|top| !["dev", "proc", "sys", ".."].contains(top));
+    if top.is_none() || parts.any(|part| part == "..") {
+        let problem = "must not be `/`, have `..`, or be in /dev, /proc or /sys";
+        return Err(SpecError::new(field, problem));
     }
     Ok(())
 }
@@ -504,6 +527,10 @@ mod tests {
         check(probe, "container.health.live.http.path");
         let probe = r#"{"health": {"start_up": {"command": ["true"], "every_ms": 1}}}"#;
         check(probe, "container.health.start_up.every_ms");
+        check(r#"{"files": {"/a": ""}}"#, "container.files./a");
+        check(r#"{"image": "i", "files": {"/proc/a": ""}}"#, "container.files./proc/a");
+        let long = format!(r#"{{"image": "i", "files": {{"/a": "{}"}}}}"#, "a".repeat(200_000));
+        check(&long, "container.files");
         check(r#"{"processes_max": 0}"#, "container.processes_max");
         check(r#"{"io": {"weight": 0}}"#, "container.io.weight");
         assert!(read(r#"{"prots": {}}"#).unwrap_err().contains("prots"));

@@ -51,6 +51,7 @@ pub mod kube;
 pub mod live;
 mod machine;
 pub mod quantity;
+pub mod queue;
 mod resources;
 pub mod spec;
 

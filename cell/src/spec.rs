@@ -96,7 +96,7 @@ pub struct LimitSpec {
     /// RAM in bytes, or a size; left out: no limit is stated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ram: Option<Bytes>,
-    /// Local disk; none if left out.
+    /// Disk for what the task writes to `/tmp`; left out or 0: best effort.
     #[serde(default)]
     pub disk: Bytes,
     /// GPUs; none if left out.
@@ -360,10 +360,20 @@ pub fn read_job(
         }
     }
     spec.run.check()?;
+    run::check_queueing(spec, kind)?;
     if spec.run.every_machine && (kind == JobKind::AllocSet || spec.alloc_set.is_some()) {
         let problem =
             "allocs have places of their own: only a job outside of them can be on every machine";
         return Err(SpecError::new("run.every_machine", problem));
+    }
+    if kind == JobKind::AllocSet && spec.run.time_limit_seconds.or(spec.run.max_surge).is_some() {
+        let problem = "an alloc runs no program: it has neither a time limit nor a surge update";
+        return Err(SpecError::new("run", problem));
+    }
+    let has_volumes = spec.container.as_ref().is_some_and(|it| !it.kept.is_empty());
+    if spec.run.max_surge.is_some() && (has_volumes || !spec.tasks.is_empty()) {
+        let problem = "an extra task cannot stand in for one with a volume or settings of its own";
+        return Err(SpecError::new("run.max_surge", problem));
     }
     let mut packages = spec.packages.clone();
     let mut ports = Vec::new();
@@ -467,7 +477,7 @@ pub fn check_name(field: &str, name: &str) -> Result<(), SpecError> {
     Ok(())
 }
 
-fn resources(field: &str, spec: &LimitSpec) -> Result<Resources, SpecError> {
+pub(crate) fn resources(field: &str, spec: &LimitSpec) -> Result<Resources, SpecError> {
     let gpu = match spec.gpu {
         None => GpuRequest::NONE,
         Some(gpu) => {

@@ -13,6 +13,7 @@ use traces::{ReadOptions, Trace, TraceError};
 use crate::agreement::Agreement;
 use crate::plan::{CompareFlags, Plan, Queue, Row};
 use crate::run::{CompactFailure, Failure, Run, RunError, Runner, Watch, run};
+use crate::runner::Pool;
 use crate::trace_facts::TraceFacts;
 
 /// Reason why a comparison has no results.
@@ -47,9 +48,7 @@ pub fn compare(
     threads: Option<NonZeroUsize>,
     watch: Watch<'_>,
 ) -> Result<Run, CompareError> {
-    let pool = rayon::ThreadPoolBuilder::new()
-        .num_threads(threads.map_or(0, NonZeroUsize::get)) // 0: one a core
-        .build()?;
+    let pool = Pool::new(threads)?;
     let agreement = Agreement::of(&plan.flags.kube_cases, &plan.flags.kube_decisions)?;
     let laboratory = Laboratory { trace, flags: plan.flags.clone() };
     let run = pool.install(|| run(plan, TraceFacts::of(trace), &laboratory, watch))?;

@@ -5,11 +5,15 @@
 //! a folder with a manifest holds a whole report.
 
 use std::fs;
-use std::io;
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::interrupt::Unfinished;
 use crate::output::{MANIFEST, Output, names};
+
+/// Beginning of the names of temporary files and folders.
+pub(crate) const DRAFT: &str = ".experiments-";
 
 /// Reason why a report cannot be written.
 #[derive(Debug, thiserror::Error)]
@@ -18,7 +22,9 @@ pub enum FolderError {
     #[error("`{0}` is not a folder")]
     NotAFolder(PathBuf),
     /// The folder holds something else than a report.
-    #[error("`{0}` is not empty and holds no report (no {MANIFEST}); choose another folder")]
+    #[error(
+        "`{0}` is not empty and holds no report (no {MANIFEST}, or that of a study); choose another folder"
+    )]
     Foreign(PathBuf),
     /// The folder cannot be read or written.
     #[error("cannot write to `{path}`")]
@@ -76,6 +82,26 @@ pub fn write(folder: &Path, outputs: &[Output]) -> Result<(), FolderError> {
     Ok(())
 }
 
+/// Writes one file by way of a temporary one beside it, and makes its folder if that is missing.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), FolderError> {
+    replace_with_mode(path, bytes, 0o666)
+}
+
+/// Does the same with these permissions, less the umask.
+pub(crate) fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderError> {
+    let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let write = || {
+        fs::create_dir_all(folder)?;
+        let mut draft = tempfile::Builder::new()
+            .prefix(DRAFT)
+            .permissions(fs::Permissions::from_mode(mode))
+            .tempfile_in(folder)?;
+        draft.write_all(bytes)?;
+        draft.persist(path).map(drop).map_err(|error| error.error)
+    };
+    write().map_err(|source| FolderError::Write { path: path.to_owned(), source })
+}
+
 /// Creates a temporary folder on the same file system as `folder`: inside it, or in the nearest
 /// parent that exists. Dropping the returned value deletes it.
 fn begin(folder: &Path) -> Result<tempfile::TempDir, FolderError> {
@@ -85,7 +111,7 @@ fn begin(folder: &Path) -> Result<tempfile::TempDir, FolderError> {
         }
         let failed = |source| FolderError::Write { path: folder.to_owned(), source };
         let is_empty = fs::read_dir(folder).map_err(failed)?.next().is_none();
-        if !is_empty && !folder.join(MANIFEST).is_file() {
+        if !is_empty && (!folder.join(MANIFEST).is_file() || crate::study::is_study(folder)) {
             return Err(FolderError::Foreign(folder.to_owned()));
         }
         folder.to_owned()
@@ -96,13 +122,13 @@ fn begin(folder: &Path) -> Result<tempfile::TempDir, FolderError> {
         above.unwrap_or(Path::new("/")).to_owned()
     };
     tempfile::Builder::new()
-        .prefix(".experiments-")
+        .prefix(DRAFT)
         .tempdir_in(&place)
         .map_err(|source| FolderError::Write { path: place, source })
 }
 
 /// Removes a file if it exists. The manifest is removed first: see [`names`].
-fn remove(path: &Path) -> Result<(), FolderError> {
+pub(crate) fn remove(path: &Path) -> Result<(), FolderError> {
     match fs::remove_file(path) {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

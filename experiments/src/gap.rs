@@ -6,17 +6,17 @@
 use cell::{Band, TaskId};
 use fauxmaster::stats::{Interval, paired_difference};
 use fauxmaster::{CompactOptions, Compaction, PENDING_ALLOWANCE, QueueChoice, compact};
-use rayon::prelude::*;
 use scheduler::QueueOrder::{self, Fifo, RoundRobin};
 use scheduler::{Accounting, Policy, UsageRatio};
 use serde::Serialize;
 use traces::Trace;
 
+use crate::chart::{Axis, Chart, Mark, Series};
 use crate::number::{decimal, percent, signed};
 use crate::plan::Ratio;
 use crate::plot::Palette;
-use crate::plot::lines::{Lines, Series};
-use crate::svg::Dash;
+use crate::runner::Pool;
+use crate::svg::Colour;
 
 const BORG: &str = "borg-hybrid";
 const KUBERNETES: &str = "kube-default";
@@ -138,7 +138,7 @@ pub(crate) fn gap(
     let curve = ratios.filter(|_| usage.is_some()).map(|it| borg(Charge::Reclaimed(it)));
     let setups =
         fauxmaster::metrics::distinct(comparisons.iter().flat_map(|it| [it.2, it.1]).chain(curve));
-    let rows = setups.into_par_iter().map(|setup| row(trace, setup, trials, seed));
+    let rows = Pool::new(None)?.each(&setups, |&setup| row(trace, setup, trials, seed)).into_iter();
     let mut gap =
         Gap { rows: rows.collect::<anyhow::Result<_>>()?, differences: Vec::new(), usage };
     for (what, more, fewer) in comparisons {
@@ -238,7 +238,7 @@ impl Gap {
     }
 
     /// Draws the machines that Borg's rule needs over the reservation ratio, if there is one.
-    pub(crate) fn figure(&self) -> Option<String> {
+    pub(crate) fn figure(&self) -> Option<Chart> {
         self.usage?;
         let palette = Palette::by_name([BORG, KUBERNETES]);
         let point = |it: UsageRatio| {
@@ -247,30 +247,26 @@ impl Gap {
         let mut curve = CURVE.map(|it| point(ratio(it, it))).to_vec();
         curve.push((100.0, self.row(borg(Charge::Limits)).machines_mean));
         let level = self.row(kubernetes(Charge::Limits)).machines_mean;
-        let series = |policy, what, dash, points| Series {
-            name: format!("{policy}, {what}"),
-            colour: palette.colour(policy),
-            dash,
-            points,
-        };
-        let mark = |(name, it): (&str, UsageRatio)| {
-            (point(it), format!("{name} (CPU {} %)", it.cpu_permille / 10))
-        };
-        let lines = Lines {
-            x_label: "reservation in % of the memory limit; along the curve, of the CPU limit too",
-            y_label: "machines needed",
-            series: vec![
-                series(
-                    KUBERNETES,
-                    "by limits",
-                    Dash::Dashed,
-                    vec![(curve[0].0, level), (100.0, level)],
-                ),
-                series(BORG, "reclaiming", Dash::Solid, curve),
-            ],
-            marks: MARKS.map(mark).into(),
-            rule: None,
-        };
-        Some(lines.draw())
+        let lines = [
+            Series::new(format!("{BORG}, reclaiming"), Mark::Line, curve)
+                .coloured(palette.colour(BORG)),
+            Series::new(format!("{KUBERNETES}, by limits"), Mark::HorizontalRule, [(0.0, level)])
+                .coloured(palette.colour(KUBERNETES)),
+        ];
+        let marks = MARKS.map(|(name, it)| {
+            Series::new(
+                format!("{name} (CPU {} %)", it.cpu_permille / 10),
+                Mark::Points,
+                [point(it)],
+            )
+            .coloured(Colour::Ink)
+        });
+        Some(Chart::single(
+            Axis::linear(
+                "reservation in % of the memory limit; along the curve, of the CPU limit too",
+            ),
+            Axis::linear("machines needed"),
+            lines.into_iter().chain(marks),
+        ))
     }
 }

@@ -8,13 +8,18 @@
 //! for the names of policies and accountings. All files but the page and the timings are the same,
 //! byte for byte, on every run and any number of threads.
 //!
+//! For any question:
+//! - [`study`]: many runs of `replay`, `pack` or `compact` from one file, here or on Slurm.
+//! - `paper`: the studies that repeat the Borg and Omega papers.
+//! - `runner`: the threads of all experiments. [`chart`]: their figures and tables, with [`svg`].
+//!
 //! A comparison, from flags to files:
 //! - [`plan`]: the flags, and the rows of the tables that follow from them.
 //! - [`compare`]: runs a plan on a trace; [`run`] keeps the trials of all rows paired.
 //! - [`agreement`]: the Kubernetes model against cases and recordings of the real kube-scheduler.
 //! - [`results`]: every number that depends on neither clock nor host, with [`trace_facts`] about
 //!   the trace and [`fill`] about how full machines are. [`answer`] puts the result in words.
-//! - [`plot`]: the figures, drawn with [`svg`].
+//! - [`plot`]: the figures.
 //! - [`page`]: the HTML page. [`number`]: numbers as people read them.
 //! - [`manifest`]: flags, hashes and [`host`], which is all that a repetition needs.
 //! - [`output`]: the files as bytes. [`folder`]: writes all of them or none, `interrupt` even after
@@ -35,6 +40,7 @@
 pub mod ablation;
 pub mod agreement;
 pub mod answer;
+pub mod chart;
 pub mod compare;
 pub mod fidelity;
 pub mod fill;
@@ -47,12 +53,15 @@ pub mod manifest;
 pub mod number;
 pub mod output;
 pub mod page;
+mod paper;
 pub mod plan;
 pub mod plot;
 pub mod program;
 pub mod replay;
 pub mod results;
 pub mod run;
+mod runner;
+pub mod study;
 pub mod svg;
 pub mod trace_facts;
 pub mod verify;

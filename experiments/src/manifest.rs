@@ -59,7 +59,7 @@ pub struct Manifest<F = CompareFlags> {
     /// Policies that are not part of this program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_policies: Option<OwnPolicies>,
-    /// Whether figures colour policies by their names, and not in the order of the flags.
+    /// Whether figures colour policies by their names. Reports of `b6ab818` and before lack it.
     #[serde(default)]
     pub colours_by_name: bool,
     /// Host that the experiment ran on.

@@ -48,6 +48,11 @@ pub fn p_value(p: f64) -> String {
     if p < 0.001 { "<\u{a0}0.001".to_owned() } else { format!("{p:.3}") }
 }
 
+/// Formats a derived value for other programs: with ten digits, so that the last bit of a `libm` does not show.
+pub(crate) fn significant(value: f64) -> String {
+    (format!("{value:.9e}").parse().unwrap_or(value) + 0.0).to_string()
+}
+
 /// Rounds to `decimals` decimals, so that results do not depend on the last bit of a `libm`.
 #[must_use]
 pub fn rounded(value: f64, decimals: i32) -> f64 {

@@ -6,8 +6,9 @@
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
+use crate::chart::ENDINGS;
 use crate::fill::{BIN_COUNT, CDF_STEPS};
-use crate::plot::{Figure, FigureKind};
+use crate::plot::{Charts, Figure, FigureKind, compare};
 use crate::results::{Pair, Results, RowResult, SweepPoint, Table};
 use crate::run::{RowRun, Run};
 
@@ -20,6 +21,8 @@ pub(crate) const RESULTS_CSV: &str = "results.csv";
 const UTILISATION_CSV: &str = "utilisation.csv";
 const FREE_CSV: &str = "free.csv";
 const TIMINGS_CSV: &str = "timings.csv";
+const TABLES: [&str; 4] =
+    ["machines-limits.tex", "machines-reclaimed.tex", "gpu.tex", "replay.tex"];
 
 /// File of a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +36,11 @@ pub struct Output {
 }
 
 impl Output {
+    /// Makes a file that is the same on every run.
+    pub(crate) fn fixed(name: impl Into<String>, bytes: Vec<u8>) -> Self {
+        Self { name: name.into(), bytes, deterministic: true }
+    }
+
     /// Returns the SHA-256 of the content, in hexadecimal.
     #[must_use]
     pub fn sha256(&self) -> String {
@@ -55,21 +63,48 @@ pub fn names() -> Vec<String> {
     let of_gpu = crate::plot::arrivals::Measure::ALL.iter().map(|measure| measure.file_name());
     let of_replay =
         crate::plot::over_time::captions().into_keys().chain([crate::replay::output::METRICS_CSV]);
-    fixed.into_iter().chain(of_replay).map(str::to_owned).chain(figures).chain(of_gpu).collect()
+    let all = fixed
+        .into_iter()
+        .chain(TABLES)
+        .chain(of_replay)
+        .map(str::to_owned)
+        .chain(figures)
+        .chain(of_gpu);
+    let with_other_files = |name: String| match name.strip_suffix(".svg") {
+        Some(figure) => ENDINGS.map(|ending| format!("{figure}{ending}")).into(),
+        None => vec![name],
+    };
+    all.flat_map(with_other_files).collect()
+}
+
+/// Makes the figures of a comparison, and all its files that are the same on every run.
+pub(crate) fn all(results: &Results) -> (Vec<Figure>, Vec<Output>) {
+    let charts = Charts::of(results);
+    let figures = charts.figures();
+    let tables = results
+        .tables
+        .iter()
+        .map(|it| compare::table(it).latex(&format!("machines-{}", it.kind.name())));
+    let outputs =
+        deterministic(results, &figures).into_iter().chain(charts.other_files()).chain(tables);
+    (figures, outputs.collect())
+}
+
+/// Returns the SVG files of figures.
+pub(crate) fn svgs(figures: &[Figure]) -> impl Iterator<Item = Output> {
+    figures.iter().map(|figure| Output::fixed(&figure.name, figure.svg.clone().into_bytes()))
 }
 
 /// Makes the files that are the same, byte for byte, on every run with the same flags.
 #[must_use]
 pub fn deterministic(results: &Results, figures: &[Figure]) -> Vec<Output> {
-    let output = |name: &str, bytes| Output { name: name.to_owned(), bytes, deterministic: true };
     let mut outputs = vec![
-        output(RESULTS_JSON, json(results)),
-        output(RESULTS_CSV, csv(&results_rows(results))),
-        output(UTILISATION_CSV, csv(&utilisation_rows(results))),
-        output(FREE_CSV, csv(&free_rows(results))),
+        Output::fixed(RESULTS_JSON, json(results)),
+        Output::fixed(RESULTS_CSV, csv(&results_rows(results))),
+        Output::fixed(UTILISATION_CSV, csv(&utilisation_rows(results))),
+        Output::fixed(FREE_CSV, csv(&free_rows(results))),
     ];
-    outputs
-        .extend(figures.iter().map(|figure| output(&figure.name, figure.svg.clone().into_bytes())));
+    outputs.extend(svgs(figures));
     outputs
 }
 

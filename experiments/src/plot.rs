@@ -1,26 +1,40 @@
-//! Figures, one file each, as SVG.
+//! The figures of `compare`, `gpu` and `replay`, as [charts](crate::chart).
 //!
-//! In: [`Results`]. Out: a name and an SVG for each figure. A policy has the same colour in all
-//! figures; rows of the same policy in a table differ by the dashes of their lines. Figures depend
-//! on neither time nor host nor speed, so every run gives the same files.
+//! In: their results. Out: a name and a chart for each figure. A policy has the same colour in all
+//! figures. Figures depend on neither time nor host nor speed, so every run gives the same files.
 
 pub mod arrivals;
+pub(crate) mod compare;
 pub mod over_time;
 
-mod axis;
-mod bars;
-mod cdf;
-pub(crate) mod lines;
-mod scatter;
-mod sweep;
-
 use crate::answer::detail;
+use crate::chart::Chart;
+use crate::output::Output;
 use crate::plan::TableKind;
 use crate::results::{Results, RowResult, Table};
 use crate::svg::{Colour, Dash, POLICY_COLOUR_COUNT};
 
-/// Width of all figures, in pixels.
-const WIDTH: f64 = 960.0;
+/// Charts by the names of their SVG files.
+#[derive(Debug)]
+pub(crate) struct Charts(Vec<(String, Chart)>);
+
+impl Charts {
+    pub(crate) fn of(results: &Results) -> Self {
+        let chart = |kind: FigureKind| Some((kind.file_name(), compare::chart(results, kind)?));
+        Self(FigureKind::ALL.into_iter().filter_map(chart).collect())
+    }
+
+    pub(crate) fn figures(&self) -> Vec<Figure> {
+        self.0.iter().map(|(name, chart)| Figure { name: name.clone(), svg: chart.svg() }).collect()
+    }
+
+    /// Makes the CSV and the PDFs of each.
+    pub(crate) fn other_files(&self) -> impl Iterator<Item = Output> {
+        self.0
+            .iter()
+            .flat_map(|(name, chart)| chart.files_beside_svg(name.trim_end_matches(".svg")))
+    }
+}
 
 /// Figure with its file name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,24 +85,7 @@ impl FigureKind {
 /// Draws all figures of the results.
 #[must_use]
 pub fn figures(results: &Results) -> Vec<Figure> {
-    figures_in(results, &Palette::of(results))
-}
-
-pub(crate) fn figures_in(results: &Results, palette: &Palette) -> Vec<Figure> {
-    let mut figures = Vec::new();
-    for kind in FigureKind::ALL {
-        let table = |wanted| results.tables.iter().find(|table| table.kind == wanted);
-        let svg = match kind {
-            FigureKind::Machines(wanted) => {
-                table(wanted).map(|table| bars::draw(table, results.trace.machine_count, palette))
-            }
-            FigureKind::Utilisation(wanted) => table(wanted).map(|table| cdf::draw(table, palette)),
-            FigureKind::Free(wanted) => table(wanted).map(|table| scatter::draw(table, palette)),
-            FigureKind::Sweep => sweep::draw(results, palette),
-        };
-        figures.extend(svg.map(|svg| Figure { name: kind.file_name(), svg }));
-    }
-    figures
+    Charts::of(results).figures()
 }
 
 /// Colours of policies.
@@ -129,12 +126,12 @@ impl Palette {
                 policies[index] = others.next().unwrap_or_default();
             }
         }
-        Self::in_order(policies.into_iter().chain(others))
+        Self { policies: policies.into_iter().chain(others).map(str::to_owned).collect() }
     }
 
-    /// Gives colours in turn, as the reports of released versions have them.
-    pub(crate) fn in_order<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        Self { policies: names.into_iter().map(str::to_owned).collect() }
+    /// Whether a policy has a colour of its own on all pages.
+    pub(crate) fn knows(policy: &str) -> bool {
+        OWNERS.contains(&policy)
     }
 
     /// Returns the colour of a policy, or that of the first policy if the name is not in the

@@ -247,6 +247,21 @@ impl Svg {
         );
     }
 
+    /// Draws the lines of a path, with these lengths of dashes and gaps.
+    pub(crate) fn stroke(&mut self, path: &str, colour: Colour, width: f64, dash: &[f64]) {
+        let dash: Vec<String> = dash.iter().map(|&length| Number(length).to_string()).collect();
+        let dash = if dash.is_empty() {
+            String::new()
+        } else {
+            format!(" stroke-dasharray=\"{}\"", dash.join(" "))
+        };
+        let _ = writeln!(
+            self.body,
+            "<path d=\"{path}\" {} stroke-linejoin=\"round\"{dash}/>",
+            colour.stroke(width)
+        );
+    }
+
     /// Draws a disc.
     pub fn disc(&mut self, centre: Point, radius: f64, colour: Colour) {
         let _ = writeln!(
@@ -340,8 +355,8 @@ pub fn escape(text: &str) -> String {
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
             '"' => escaped.push_str("&quot;"),
-            // XML allows no control characters, not even as references.
-            c if c.is_control() => escaped.push(' '),
+            // XML allows none of these, not even as references.
+            c if c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}') => escaped.push(' '),
             c => escaped.push(c),
         }
     }

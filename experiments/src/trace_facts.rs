@@ -98,14 +98,15 @@ impl TraceFacts {
 /// Returns the source of a trace without the folders of its files, for headings.
 #[must_use]
 pub fn short_source(source: &str) -> String {
-    let Some((format, paths)) = source.split_once(':') else {
+    let (name, reading) = traces::Reading::split(source);
+    let Some((format, paths)) = name.split_once(':') else {
         return source.to_owned();
     };
     let names: Vec<&str> = paths
         .split(',')
         .map(|path| path.trim_end_matches('/').rsplit('/').next().unwrap_or(path))
         .collect();
-    format!("{format}: {}", names.join(", "))
+    reading.join(&format!("{format}: {}", names.join(", ")))
 }
 
 impl Finding {
@@ -113,7 +114,11 @@ impl Finding {
         Self {
             kind: finding.kind.name().to_owned(),
             count: finding.count,
-            note: finding.note.to_owned(),
+            note: if finding.is_count() {
+                finding.note.to_owned()
+            } else {
+                format!("note: {}", finding.example.detail)
+            },
         }
     }
 }

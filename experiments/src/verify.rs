@@ -8,7 +8,8 @@ use std::fmt;
 use std::fs;
 use std::path::Path;
 
-use crate::manifest::Manifest;
+use crate::chart::HAS_PDF;
+use crate::manifest::{Manifest, OutputEntry};
 use crate::output::{Output, sha256};
 
 /// Result of comparing a file.
@@ -77,32 +78,95 @@ pub fn check_trace<F>(manifest: &Manifest<F>, found: &str) -> Result<(), TraceCh
     })
 }
 
-/// Compares the report in `folder` with the deterministic outputs of a new run, byte for byte.
-#[must_use]
-pub fn verify<F>(folder: &Path, manifest: &Manifest<F>, outputs: &[Output]) -> Vec<FileFinding> {
-    let mut findings: Vec<FileFinding> = outputs
-        .iter()
-        .map(|output| FileFinding {
-            name: output.name.clone(),
-            finding: compare(folder, manifest, output),
-        })
-        .collect();
-    let made: BTreeSet<&str> = outputs.iter().map(|output| output.name.as_str()).collect();
-    findings.extend(
-        manifest
-            .outputs
-            .iter()
-            .filter(|entry| entry.deterministic && !made.contains(entry.name.as_str()))
-            .map(|entry| FileFinding { name: entry.name.clone(), finding: Finding::NotMade }),
-    );
-    findings
+/// Result of comparing a file, which tells data from how it is drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Outcome {
+    /// What comparing the bytes has found.
+    Bytes(Finding),
+    /// A figure or LaTeX table is as it was written, and all data is the same, but this version draws it
+    /// differently.
+    Redrawn,
+    /// The file is as it was written. It was not made again: this build writes no PDF, or only a sample of the
+    /// runs was repeated.
+    Unchanged,
 }
 
-fn compare<F>(folder: &Path, manifest: &Manifest<F>, output: &Output) -> Finding {
+impl Outcome {
+    /// Whether nothing speaks against the file.
+    #[must_use]
+    pub fn holds(self) -> bool {
+        matches!(self, Self::Bytes(Finding::Same) | Self::Redrawn | Self::Unchanged)
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Bytes(finding) => finding.fmt(f),
+            Self::Redrawn => f.write_str("drawn differently, from the same data"),
+            Self::Unchanged => f.write_str("unchanged, not made again"),
+        }
+    }
+}
+
+/// Does the same as [`outcomes`], and takes every file that [holds](Outcome::holds) for the same.
+#[must_use]
+pub fn verify<F>(folder: &Path, manifest: &Manifest<F>, outputs: &[Output]) -> Vec<FileFinding> {
+    let finding = |(name, outcome)| match outcome {
+        Outcome::Bytes(finding) => FileFinding { name, finding },
+        Outcome::Redrawn | Outcome::Unchanged => FileFinding { name, finding: Finding::Same },
+    };
+    outcomes(folder, &manifest.outputs, outputs).into_iter().map(finding).collect()
+}
+
+/// Compares the `listed` files in `folder` with the deterministic outputs of a new run, byte for byte.
+#[must_use]
+pub fn outcomes(
+    folder: &Path,
+    listed: &[OutputEntry],
+    outputs: &[Output],
+) -> Vec<(String, Outcome)> {
+    let made: BTreeSet<&str> = outputs.iter().map(|output| output.name.as_str()).collect();
+    let is_drawing =
+        |name: &str| [".svg", ".pdf", ".tex"].iter().any(|ending| name.ends_with(ending));
+    // Earlier versions wrote a figure as SVG alone, and no LaTeX.
+    let is_newer = |name: &str| {
+        let is_of_figure =
+            name.strip_suffix(".csv").is_some_and(|it| made.contains(&*format!("{it}.svg")));
+        (is_of_figure || name.ends_with(".pdf") || name.ends_with(".tex"))
+            && listed.iter().all(|it| it.name != name)
+    };
+    let compared = outputs.iter().filter(|output| !is_newer(&output.name));
+    let mut all: Vec<_> =
+        compared.map(|it| (it.name.clone(), Outcome::Bytes(compare(folder, listed, it)))).collect();
+    for entry in listed.iter().filter(|it| it.deterministic && !made.contains(it.name.as_str())) {
+        let is_left_out = !HAS_PDF && entry.name.ends_with(".pdf");
+        let outcome =
+            if is_left_out { as_written(folder, entry) } else { Outcome::Bytes(Finding::NotMade) };
+        all.push((entry.name.clone(), outcome));
+    }
+    if all.iter().all(|(name, outcome)| is_drawing(name) || outcome.holds()) {
+        let differing = all.iter_mut().filter(|it| it.1 == Outcome::Bytes(Finding::Differs));
+        differing.for_each(|it| it.1 = Outcome::Redrawn);
+    }
+    all
+}
+
+/// Compares a file with its hash in the manifest.
+pub(crate) fn as_written(folder: &Path, entry: &OutputEntry) -> Outcome {
+    match fs::read(folder.join(&entry.name)) {
+        Ok(bytes) if sha256(&bytes) == entry.sha256 => Outcome::Unchanged,
+        Ok(_) => Outcome::Bytes(Finding::Changed),
+        Err(_) => Outcome::Bytes(Finding::Missing),
+    }
+}
+
+fn compare(folder: &Path, listed: &[OutputEntry], output: &Output) -> Finding {
     let Ok(bytes) = fs::read(folder.join(&output.name)) else {
         return Finding::Missing;
     };
-    let listed = manifest.outputs.iter().find(|entry| entry.name == output.name);
+    let listed = listed.iter().find(|entry| entry.name == output.name);
     let is_listed = listed.is_some_and(|entry| entry.sha256 == sha256(&bytes));
     match (bytes == output.bytes, is_listed) {
         (true, true) => Finding::Same,
@@ -115,7 +179,6 @@ fn compare<F>(folder: &Path, manifest: &Manifest<F>, output: &Output) -> Finding
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::OutputEntry;
 
     fn output(name: &str, text: &str) -> Output {
         Output { name: name.to_owned(), bytes: text.as_bytes().to_vec(), deterministic: true }
@@ -152,6 +215,27 @@ mod tests {
         assert_eq!(findings, expected);
         let findings = verify(folder.path(), &manifest, &again[..3]);
         assert_eq!(findings[3], FileFinding { name: "d".to_owned(), finding: Finding::NotMade });
+    }
+
+    #[test]
+    fn a_figure_is_only_drawn_differently_while_all_data_is_the_same() {
+        let folder = tempfile::tempdir().unwrap();
+        let stored = [output("results.csv", "1"), output("f.svg", "old")];
+        stored.iter().for_each(|it| fs::write(folder.path().join(&it.name), &it.bytes).unwrap());
+        let listed: Vec<OutputEntry> = stored.iter().map(OutputEntry::from).collect();
+        let found = |data: &str| -> Vec<Outcome> {
+            let again = [
+                output("results.csv", data),
+                output("f.svg", "new"),
+                output("f.csv", ""),
+                output("f.pdf", ""),
+            ];
+            outcomes(folder.path(), &listed, &again).into_iter().map(|it| it.1).collect()
+        };
+        assert_eq!(found("1"), [Outcome::Bytes(Finding::Same), Outcome::Redrawn]);
+        assert_eq!(found("2"), [Outcome::Bytes(Finding::Differs); 2]);
+        fs::write(folder.path().join("f.svg"), "edited").unwrap();
+        assert_eq!(found("1")[1], Outcome::Bytes(Finding::Changed));
     }
 
     #[test]

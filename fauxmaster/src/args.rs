@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use anyhow::{Context, bail};
-use clap::{Args, ValueEnum};
+use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use scheduler::{Accounting, Examine, Policy, QueueOrder, Speed, UsageRatio};
 #[doc(hidden)]
 pub use terminal::usage_line;
@@ -13,26 +13,69 @@ use crate::compact::{CompactOptions, PENDING_ALLOWANCE};
 use crate::kube::config::policy_by_name;
 use crate::notes;
 use crate::pack::{PackOptions, QueueChoice, Start};
+use crate::reading::TableArgs;
 
 /// The trace to read, and how to read it.
-#[derive(Args, Clone, Debug)]
+#[derive(Clone, Debug)]
 pub struct TraceArgs {
-    /// The bundled trace google-2011-t0, or FORMAT:PATH. FORMAT is one of google-2011-t0,
-    /// google-2011, openb (NODES,PODS), cell (a folder or file of machines and jobs), manifests (a
-    /// folder or file of Kubernetes objects), part (N:TRACE, N machines of another trace's cell) and
-    /// scaled (N:TRACE, a cell of N copies of another trace's). A file named - is standard input.
-    #[arg(long, value_name = "TRACE", default_value = "google-2011-t0")]
+    /// The name of the trace, with the options that belong to it.
     pub trace: String,
+    /// A folder or file of Kubernetes objects, instead of `trace`.
+    pub manifests: Option<String>,
+    /// Whether wrong rows are skipped and counted.
+    pub lenient: bool,
+    /// Whether warnings about the trace are left out.
+    pub quiet: bool,
+}
+
+// The options that make a `TraceArgs`. A doc comment would be taken for that of the command.
+#[derive(Args)]
+struct TraceOptions {
+    /// The trace: a path, or FORMAT:PATH; --help lists the formats.
+    #[arg(long, value_name = "TRACE", default_value = "google-2011-t0", long_help = traces::Format::help())]
+    trace: String,
     /// A folder or file of Kubernetes objects, as `kubectl get -o yaml` writes them, or - for
     /// standard input; short for --trace manifests:DIR.
-    #[arg(long, value_name = "DIR", conflicts_with = "trace")]
-    pub manifests: Option<String>,
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["trace", "cluster", "columns", "at"])]
+    manifests: Option<String>,
+    #[command(flatten)]
+    table: TableArgs,
+    /// Take the tasks that run at this time if nobody waits: 6h on the trace's clock, begin+6h, or peak for the highest
+    /// demand.
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
     /// Skip and count wrong rows instead of stopping at the first.
     #[arg(long)]
-    pub lenient: bool,
+    lenient: bool,
     /// Do not print warnings about the trace on stderr.
     #[arg(long)]
-    pub quiet: bool,
+    quiet: bool,
+}
+
+impl FromArgMatches for TraceArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let TraceOptions { trace, manifests, table, at, lenient, quiet } =
+            TraceOptions::from_arg_matches(matches)?;
+        Ok(Self { trace: table.trace_at(&trace, at), manifests, lenient, quiet })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|args| *self = args)
+    }
+}
+
+impl Args for TraceArgs {
+    fn group_id() -> Option<clap::Id> {
+        TraceOptions::group_id()
+    }
+
+    fn augment_args(command: Command) -> Command {
+        TraceOptions::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        TraceOptions::augment_args_for_update(command)
+    }
 }
 
 impl TraceArgs {
@@ -44,7 +87,7 @@ impl TraceArgs {
         let options = ReadOptions { lenient: self.lenient };
         Ok(match &self.manifests {
             Some(folder) => traces::load(&format!("manifests:{folder}"), options)?,
-            None => traces::load(&self.trace, options)?,
+            None => crate::work::load(&self.trace, options)?,
         })
     }
 
@@ -239,8 +282,13 @@ impl PackShape {
     /// # Errors
     /// If there is no such policy, or its configuration file is wrong.
     pub fn options(&self) -> anyhow::Result<PackOptions> {
+        self.options_with(None)
+    }
+
+    /// Does the same with a custom policy in the place of the named one.
+    pub(crate) fn options_with(&self, custom: Option<Policy>) -> anyhow::Result<PackOptions> {
         Ok(PackOptions {
-            policy: self.policy.policy()?,
+            policy: custom.map_or_else(|| self.policy.policy(), Ok)?,
             accounting: self.policy.accounting(),
             queue: self.policy.queue(),
             seed: self.policy.seed,
@@ -292,8 +340,13 @@ impl CompactShape {
     /// # Errors
     /// If there is no such policy, or its configuration file is wrong.
     pub fn options(&self) -> anyhow::Result<CompactOptions> {
+        self.options_with(None)
+    }
+
+    /// Does the same with a custom policy in the place of the named one.
+    pub(crate) fn options_with(&self, custom: Option<Policy>) -> anyhow::Result<CompactOptions> {
         Ok(CompactOptions {
-            policy: self.policy.policy()?,
+            policy: custom.map_or_else(|| self.policy.policy(), Ok)?,
             accounting: self.policy.accounting(),
             queue: self.policy.queue(),
             seed: self.policy.seed,
@@ -307,7 +360,7 @@ impl CompactShape {
 
 /// Fails if no task of the trace runs although only running tasks are to be packed. `hint` is
 /// appended to the error.
-fn something_runs(trace: &Trace, hint: &str) -> anyhow::Result<()> {
+pub(crate) fn something_runs(trace: &Trace, hint: &str) -> anyhow::Result<()> {
     let runs = trace.cell.task_count(|_, task| task.is_running());
     if trace.workload == Workload::Running && runs == 0 {
         let waiting = trace.cell.task_count(|_, _| true);

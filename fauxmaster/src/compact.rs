@@ -150,30 +150,7 @@ pub fn compact(
         Some(clones) => (clones, problem.trials(clones, progress)?),
         None => problem.trials_on_enough(progress)?,
     };
-    let mut machines: Vec<usize> = trials.iter().map(|trial| trial.machines).collect();
-    let machines_by_trial = machines.clone();
-    machines.sort_unstable();
-    let lower_bound_by_trial: Vec<usize> = trials.iter().map(|trial| trial.lower_bound).collect();
-    Ok(CompactReport {
-        policy: options.policy.name().to_owned(),
-        accounting: options.accounting.name(),
-        seed: options.seed,
-        trials: options.trials,
-        machines_p90: nearest_rank(&machines, 90),
-        machines_median: nearest_rank(&machines, 50),
-        machines_min: machines[0],
-        machines_max: machines[machines.len() - 1],
-        machines_by_trial,
-        lower_bound: lower_bound_by_trial.iter().copied().min().unwrap_or(0),
-        lower_bound_by_trial,
-        clones,
-        task_count: problem.task_count(),
-        pending_allowed: problem.allowed,
-        pending_only_picky: problem.picky.is_some(),
-        jobs_softened: problem.jobs_softened,
-        packings: trials.iter().map(|trial| trial.packings).sum(),
-        seconds: began.elapsed().as_secs_f64(),
-    })
+    Ok(CompactReport { seconds: began.elapsed().as_secs_f64(), ..problem.report(clones, &trials) })
 }
 
 /// Returns the smallest value that at least `percent` per cent of the values do not exceed (nearest
@@ -193,14 +170,28 @@ impl<'a> Compaction<'a> {
     /// # Errors
     /// If there is nothing to compact, or the options make no sense.
     pub fn new(trace: &'a Trace, options: &'a CompactOptions) -> Result<Self, CompactError> {
-        let tasks = workload::from_scratch(trace);
+        Self::of(&trace.cell, workload::from_scratch(trace), options)
+    }
+
+    /// Checks that there is something to compact, and that the options make sense.
+    pub(crate) fn check(tasks: &[TaskId], options: &CompactOptions) -> Result<(), CompactError> {
         if tasks.is_empty() || options.trials == 0 {
             return Err(CompactError::Nothing);
         }
         if !(0.0..1.0).contains(&options.pending_allowance) {
             return Err(CompactError::Allowance(options.pending_allowance));
         }
-        let (cell, jobs_softened) = soften_large_jobs(&trace.cell, &tasks);
+        Ok(())
+    }
+
+    /// Prepares some tasks of a cell.
+    pub(crate) fn of(
+        cell: &'a Cell,
+        tasks: Vec<TaskId>,
+        options: &'a CompactOptions,
+    ) -> Result<Self, CompactError> {
+        Self::check(&tasks, options)?;
+        let (cell, jobs_softened) = soften_large_jobs(cell, &tasks);
         let task_count = count_tasks(&cell, &tasks);
         #[expect(
             clippy::cast_precision_loss,
@@ -263,28 +254,71 @@ impl<'a> Compaction<'a> {
     /// pending.
     #[must_use]
     pub fn plan(&self, machines: &[Slot], trial: u64) -> Plan<'_> {
+        let snapshot = Snapshot::empty(&self.cell, machines, self.options.accounting);
+        let limit = PendingLimit { max: self.allowed, picky: self.picky.as_deref() };
+        pass(&snapshot, &self.tasks, &self.pass_options(trial, Some(limit)))
+    }
+
+    pub(crate) fn pass_options<'p>(
+        &self,
+        trial: u64,
+        pending_limit: Option<PendingLimit<'p>>,
+    ) -> PassOptions<'p> {
         let options = self.options;
-        let snapshot = Snapshot::empty(&self.cell, machines, options.accounting);
-        pass(
-            &snapshot,
-            &self.tasks,
-            &PassOptions {
-                policy: options.policy.clone(),
-                queue: options.queue.for_policy(&options.policy),
-                seed: pass_seed(options.seed, trial),
-                speed: options.speed,
-                pending_limit: Some(PendingLimit {
-                    max: self.allowed,
-                    picky: self.picky.as_deref(),
-                }),
-            },
-        )
+        PassOptions {
+            policy: options.policy.clone(),
+            queue: options.queue.for_policy(&options.policy),
+            seed: pass_seed(options.seed, trial),
+            speed: options.speed,
+            pending_limit,
+        }
     }
 
     /// Returns the number of tasks, without allocs.
     #[must_use]
     pub fn task_count(&self) -> usize {
         count_tasks(&self.cell, &self.tasks)
+    }
+
+    /// Runs one trial, on as few copies as it needs unless the options name their number.
+    pub(crate) fn one_trial(&self, number: u64) -> Result<CompactReport, CompactError> {
+        let mut clones = self.options.clones.unwrap_or(1);
+        let may_grow = self.options.clones.is_none() && self.hopeless <= self.allowed;
+        loop {
+            match self.trial(clones, number) {
+                Ok(trial) => return Ok(self.report(clones, &[trial])),
+                Err(_) if may_grow && clones < CLONES_MAX => clones += 1,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    fn report(&self, clones: usize, trials: &[Trial]) -> CompactReport {
+        let mut machines: Vec<usize> = trials.iter().map(|trial| trial.machines).collect();
+        let machines_by_trial = machines.clone();
+        machines.sort_unstable();
+        let lower_bound_by_trial: Vec<usize> =
+            trials.iter().map(|trial| trial.lower_bound).collect();
+        CompactReport {
+            policy: self.options.policy.name().to_owned(),
+            accounting: self.options.accounting.name(),
+            seed: self.options.seed,
+            trials: trials.len(),
+            machines_p90: nearest_rank(&machines, 90),
+            machines_median: nearest_rank(&machines, 50),
+            machines_min: machines[0],
+            machines_max: machines[machines.len() - 1],
+            machines_by_trial,
+            lower_bound: lower_bound_by_trial.iter().copied().min().unwrap_or(0),
+            lower_bound_by_trial,
+            clones,
+            task_count: self.task_count(),
+            pending_allowed: self.allowed,
+            pending_only_picky: self.picky.is_some(),
+            jobs_softened: self.jobs_softened,
+            packings: trials.iter().map(|trial| trial.packings).sum(),
+            seconds: 0.0,
+        }
     }
 
     /// Runs all trials on the smallest number of copies on which each of them fits.

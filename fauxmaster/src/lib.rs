@@ -12,6 +12,8 @@
 //! - `workload`: which tasks are packed, and in which random order machines are taken.
 //! - `pack`: packs a workload once.
 //! - `compact`: finds the fewest machines that a workload needs, trial by trial.
+//! - [`transform`]: the same with separate cells or fixed sizes, as in the Borg paper.
+//! - [`measure`]: a packing, compaction or replay as named numbers, for studies.
 //! - `bound`: the lower bound that compaction starts from, by volume.
 //! - `inflate`: lets tasks arrive until the GPUs are used up.
 //! - [`kube`]: holds the model of kube-scheduler to cases with known outcomes and to recorded
@@ -23,6 +25,7 @@
 //! - [`metrics`] and [`records`]: its metrics as tables, and its CSV files.
 //! - [`autoscaling`]: options and tables of replays under the autoscaler.
 //! - [`work`]: what is replayed: a recorded history, or a synthetic one.
+//! - [`reading`]: options that say how a trace is read.
 //! - [`checkpoint`]: the state of a long replay in a file.
 //! - [`stats`]: differences of two policies, paired by trial.
 //! - [`report`], [`table`] and [`notes`]: results as data, results as tables, and what is odd about
@@ -38,15 +41,18 @@ pub mod checkpoint;
 pub mod cli;
 pub mod kube;
 pub mod live;
+pub mod measure;
 pub mod metrics;
 pub mod notes;
 pub mod program;
+pub mod reading;
 pub mod records;
 pub mod replay;
 pub mod report;
 pub mod scenario;
 pub mod stats;
 pub mod table;
+pub mod transform;
 pub mod work;
 pub mod workload;
 

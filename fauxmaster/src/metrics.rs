@@ -66,10 +66,13 @@ pub fn tables(report: &Report) -> String {
                 groups.iter().map(|&it| find(it).map(|row| shown(row)).unwrap_or_default());
             all.add_row([label.clone()].into_iter().chain(values));
         }
-        (groups.len() > 1).then(|| all.to_string())
+        (groups.len() > 1 || groups.len() == 1 && groupings == ["class"]).then(|| all.to_string())
     };
-    let tables =
-        [of("metric (≥: censored)", &["all", "band"]), of("by tasks of the job", &["size"])];
+    let tables = [
+        of("metric (≥: censored)", &["all", "band"]),
+        of("by tasks of the job", &["size"]),
+        of("by class of job", &["class"]),
+    ];
     tables.into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
 
@@ -99,10 +102,11 @@ pub fn accounting(report: &Report) -> String {
 pub fn setting(report: &Report) -> String {
     let load = report.offered_load.map(|load| format!("{:.3} ({})", load.value, load.resource));
     format!(
-        "offered load {}, start {}, queue {}, accounting {}{}",
+        "offered load {}, start {}, queue {}{}, accounting {}{}",
         load.as_deref().unwrap_or("not measured"),
         report.start,
         report.queue,
+        if report.oracle { " (oracle)" } else { "" },
         accounting(report),
         if report.drain { ", drained" } else { "" }
     )

@@ -82,7 +82,7 @@ impl ReclaimName {
 #[derive(Args, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayArgs {
     /// End the replay at this time on the trace's clock, such as 6h, even after the last row. Later events are
-    /// not read.
+    /// not read. --for counts from the beginning instead.
     #[arg(long, value_name = "TIME")]
     pub until: Option<TimeArg>,
     /// Effect of an eviction on the work of a task.
@@ -131,7 +131,7 @@ pub struct ReplayArgs {
     #[arg(long, visible_alias = "master-outage", value_name = "TIME/EVERY")]
     pub master_away: Option<AwayArg>,
     /// Time at the beginning that counts in no metric, because the recorded scheduler placed the
-    /// tasks that run then.
+    /// tasks that run then. For a table of jobs the default is 0s.
     #[arg(long, value_name = "TIME", default_value = "1h")]
     pub warm_up: TimeArg,
     /// Time between two samples of the cell's state.
@@ -253,18 +253,29 @@ impl ReplayArgs {
     /// # Errors
     /// If the trace cannot be read.
     pub fn read_unchecked(&self, trace: &str, options: ReadOptions) -> anyhow::Result<Work> {
-        let of = HistoryOptions {
+        Work::read(trace, options, self.history_options())
+    }
+
+    /// Returns all that reading a trace depends on.
+    pub(crate) fn history_options(&self) -> HistoryOptions {
+        HistoryOptions {
             until_us: self.until_us(),
             follows_parents: self.children == ChildrenName::Follow,
             reads_usage: self.reclaim.is_some() || self.autoscaling().is_some(),
-        };
-        Work::read(trace, options, of)
+        }
     }
 
     /// Checks that something is left to measure.
     pub(crate) fn check_window(&self, work: &Work) -> anyhow::Result<()> {
-        let trace = &work.recording.source;
-        let (begin_us, end_us) = work.window_us();
+        self.check_span(&work.recording.source, work.window_us())
+    }
+
+    /// Does the same for a beginning and an end on the trace's clock.
+    pub(crate) fn check_span(
+        &self,
+        trace: &str,
+        (begin_us, end_us): (u64, u64),
+    ) -> anyhow::Result<()> {
         if begin_us >= end_us {
             let begin = TimeArg(Duration::from_micros(begin_us));
             bail!("{trace}: nothing happens between its beginning, at {begin}, and --until");
@@ -276,12 +287,18 @@ impl ReplayArgs {
                 TimeArg(Duration::from_secs((end_us - begin_us) / 1_000_000))
             );
         }
-        if (end_us - begin_us) / self.sample_every.micros().max(1) > 10_000_000 {
-            bail!("--until and --sample-every ask for more than ten million samples");
-        }
+        self.check_samples((begin_us, end_us))?;
         let last_window_us = end_us - end_us % Autoscaling::EVERY_US;
         if self.autoscaling().is_some() && last_window_us <= begin_us + self.warm_up.micros() {
             bail!("--scale and --auto-limits need five minutes after --warm-up {}", self.warm_up);
+        }
+        Ok(())
+    }
+
+    /// Checks that the samples of a span of time fit into memory.
+    pub(crate) fn check_samples(&self, (begin_us, end_us): (u64, u64)) -> anyhow::Result<()> {
+        if end_us.saturating_sub(begin_us) / self.sample_every.micros().max(1) > 10_000_000 {
+            bail!("--until and --sample-every ask for more than ten million samples");
         }
         Ok(())
     }
@@ -307,7 +324,7 @@ fn steps(text: &str) -> Result<u64, &'static str> {
 }
 
 /// Returns a choice as written on the command line.
-fn written(choice: impl ValueEnum) -> Option<String> {
+pub(crate) fn written(choice: impl ValueEnum) -> Option<String> {
     Some(choice.to_possible_value()?.get_name().to_owned())
 }
 

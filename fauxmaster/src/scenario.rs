@@ -1,9 +1,12 @@
 //! The options of a replay that say how it begins and ends, how tight the cell is and how long
 //! decisions take; and the one place where options that cannot be honoured are refused.
 //!
-//! Every front end goes through the same steps: [`ScenarioArgs::resolve`], [`ScenarioArgs::adapt`]
+//! Every front end goes through the same steps: [`ScenarioArgs::name_trace`], [`ScenarioArgs::resolve`], [`ScenarioArgs::adapt`]
 //! for each policy, and [`ScenarioArgs::prepare`] for each workload.
 
+mod queue;
+mod schedulers;
+mod shape;
 mod values;
 
 use anyhow::{Context, bail, ensure};
@@ -15,10 +18,14 @@ use scheduler::{Accounting, Base, Examine, Policy, QueueOrder, UsageRatio};
 use serde::{Deserialize, Serialize};
 use traces::history::What;
 
+pub use self::queue::{DisciplineArg, QueueArgs, RackName};
+pub use self::schedulers::{CommitName, ConflictsName, SchedulersArg, SchedulersArgs};
+pub use self::shape::ReplayShape;
 pub use self::values::{BandRatioArg, DecisionTimeArg, Given};
 use crate::QueueChoice;
 use crate::args::{AccountingName, PolicyArgs};
-use crate::replay::{FactorArg, ReplayArgs};
+use crate::reading::WindowArgs;
+use crate::replay::{FactorArg, ReplayArgs, TimeArg};
 use crate::work::Work;
 
 /// The help of `--accounting` in replays.
@@ -96,11 +103,24 @@ pub struct ScenarioArgs {
     #[command(flatten)]
     #[serde(skip)]
     pub given: Given,
+    /// The batch queue.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub batch: QueueArgs,
+    /// Omega's schedulers.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub schedulers: SchedulersArgs,
+    /// How the trace is read, until [`ScenarioArgs::name_trace`] has moved that into its name.
+    #[command(flatten)]
+    #[serde(skip)]
+    pub reading: WindowArgs,
 }
 
 /// Whether a trace is Google's of 2011 or is drawn from it, so that its usage ratios apply.
 #[must_use]
-pub fn is_of_google(trace: &str) -> bool {
+pub fn is_of_google(whole: &str) -> bool {
+    let trace = traces::Reading::split(whole).0;
     let from = if trace.starts_with(Steady::PREFIX) {
         trace.parse().ok().map(|steady: Steady| steady.from)
     } else if trace.starts_with(Spec::PREFIX) {
@@ -108,7 +128,7 @@ pub fn is_of_google(trace: &str) -> bool {
     } else {
         None
     };
-    traces::is_google_2011(from.as_deref().unwrap_or(trace))
+    traces::is_google_2011(from.as_deref().unwrap_or(whole))
 }
 
 /// Options of [`ReplayArgs`] and [`PolicyArgs`] that the recorded schedule cannot honour.
@@ -135,13 +155,42 @@ const NOT_RECORDED: [&str; 14] = [
 /// If it has not.
 pub fn check_recorded(trace: &str) -> anyhow::Result<()> {
     ensure!(
-        traces::is_google_2011(trace),
-        "{trace}: the recorded schedule is known only for google-2011-4h, google-2011:DIR and parts of them"
+        traces::traits(trace).has_decisions,
+        "{trace}: the recorded schedule is known only for google-2011-4h, google-2011:DIR and parts of them, and for \
+         google-2019:DIR, from their beginning"
     );
     Ok(())
 }
 
 impl ScenarioArgs {
+    /// Gives the trace's name its format and its options. A table of jobs begins with an empty cell, so by default it has
+    /// no warm-up; and it drains, so that a worse policy does not lose its longest waits.
+    ///
+    /// # Errors
+    /// If the format is not recognised.
+    pub fn name_trace(
+        &mut self,
+        trace: &mut String,
+        replay: &mut ReplayArgs,
+        is_recorded: bool,
+    ) -> anyhow::Result<()> {
+        *trace = std::mem::take(&mut self.reading).trace(trace)?;
+        if is_recorded && traces::traits(trace).has_workload_file {
+            let mut reading = traces::Reading::default();
+            reading.tables = true;
+            *trace = reading.join(trace);
+        }
+        if traces::traits(trace).is_job_table {
+            if !self.given.has("warm_up") {
+                replay.warm_up = TimeArg(std::time::Duration::ZERO);
+            }
+            let has_end =
+                replay.until.is_some() || traces::Reading::split(trace).1.length.is_some();
+            self.drain |= !has_end && replay.autoscaling().is_none();
+        }
+        Ok(())
+    }
+
     /// Fills in the preset, and the accounting if the user has named none.
     ///
     /// # Errors
@@ -153,6 +202,7 @@ impl ScenarioArgs {
         replay: &ReplayArgs,
         (accounting, ratio): (&mut AccountingName, UsageRatio),
     ) -> anyhow::Result<()> {
+        self.batch.queueing()?;
         self.start = self.start.filter(|&start| start != InitialState::Recorded);
         let has_ratio = self.given.has("usage_ratio");
         if !self.given.has("accounting") {
@@ -182,6 +232,10 @@ impl ScenarioArgs {
                 }
             }
         }
+        ensure!(
+            self.schedulers.schedulers.is_none() || replay.master_away.is_none(),
+            "--master-away does not go with --schedulers"
+        );
         // The command on a report's page has the default ratio beside any accounting.
         ensure!(
             has_fixed_ratios || ratio == UsageRatio::GOOGLE_2011_SAMPLE,
@@ -234,13 +288,11 @@ impl ScenarioArgs {
             "--sample: {name} samples by percentageOfNodesToScore, which kube:FILE can set"
         );
         ensure!(
-            !(has_gangs && options.search_steps.is_some()),
-            "{name}: the optimizer cannot place the gangs of a job log"
-        );
-        ensure!(
             !self.spread || is_kubernetes || options.policy.weights.spread > 0.0,
             "--spread, which a --preset includes: {name} gives no weight to spreading"
         );
+        self.schedulers.check(&options, has_gangs)?;
+        self.batch.check(&options, &work.recording, self.schedulers.schedulers.is_some())?;
         options.queue = queue.for_policy(&options.policy);
         if !self.band_ratio.is_empty() {
             options.accounting = Accounting::Recorded;
@@ -261,9 +313,16 @@ impl ScenarioArgs {
         policies: &[Options],
     ) -> anyhow::Result<()> {
         let first = policies.first().context("there is no policy")?;
-        self.check_trace(work, replay)?;
+        self.check(work, replay)?;
+        if replay.machines_fail.is_some()
+            && !work.recording.outside.iter().any(|it| matches!(it.what, What::Leave(_)))
+        {
+            work.warnings
+                .push("the trace has no failures for --machines-fail to multiply".to_owned());
+        }
         replay.change(work, first.seed);
         work.scenario = self.scenario();
+        work.scenario.queueing = self.batch.queueing()?;
         if self.spread {
             what_if::spread_jobs(&mut work.recording.cell);
         }
@@ -274,10 +333,6 @@ impl ScenarioArgs {
                 own(it).map_or(ratio, |it| it.ratio)
             });
         }
-        ensure!(
-            self.offered_load.len() < 2,
-            "--offered-load takes one value here; `experiments replay` takes several"
-        );
         if let Some(FactorArg(load)) = self.offered_load.first() {
             work.set_offered_load(load.value(), first).context("--offered-load")?;
         }
@@ -311,7 +366,8 @@ impl ScenarioArgs {
         let own = own.as_object().into_iter().flatten().map(|(id, _)| id.as_str());
         if let Some(id) = own.chain(NOT_RECORDED.into_iter().filter(|id| self.given.has(id))).next()
         {
-            bail!("--{} cannot change the --recorded schedule", id.replace('_', "-"));
+            let option = if id == "discipline" { "queue" } else { id };
+            bail!("--{} cannot change the --recorded schedule", option.replace('_', "-"));
         }
         // The policy is never asked, and the trace has no reservations.
         replay.options(Policy::by_name("best-fit")?, Accounting::Limits)
@@ -349,11 +405,14 @@ impl ScenarioArgs {
     pub fn changes(&self) -> String {
         let time = self.decision_time.map(|time| format!(" --decision-time {time}"));
         let ratios = self.band_ratio.iter().map(|ratio| format!(" --band-ratio {ratio}"));
-        time.into_iter().chain(self.spread.then(|| " --spread".to_owned())).chain(ratios).collect()
+        let spread = self.spread.then(|| " --spread".to_owned());
+        time.into_iter().chain(spread).chain(ratios).collect::<String>()
+            + &self.schedulers.changes()
+            + &self.batch.changes()
     }
 
-    /// Refuses what a trace that was cut by `--until` cannot give, and notes what it lacks.
-    fn check_trace(&self, work: &mut Work, replay: &ReplayArgs) -> anyhow::Result<()> {
+    /// Refuses what this workload cannot give, as far as that is known without replaying it.
+    pub(crate) fn check(&self, work: &Work, replay: &ReplayArgs) -> anyhow::Result<()> {
         let history = &work.recording;
         let is_cut = !work.is_generated() && history.end_us >= replay.until_us();
         ensure!(
@@ -364,13 +423,18 @@ impl ScenarioArgs {
             !is_cut || self.drain || !history.gangs || self.offered_load.is_empty(),
             "--offered-load changes the clock of a job log: add --drain, and --until chooses its jobs"
         );
-        if replay.machines_fail.is_some()
-            && !history.outside.iter().any(|it| matches!(it.what, What::Leave(_)))
-        {
-            work.warnings
-                .push("the trace has no failures for --machines-fail to multiply".to_owned());
+        ensure!(
+            self.offered_load.len() < 2,
+            "--offered-load takes one value here; `experiments replay` takes several"
+        );
+        if !self.offered_load.is_empty() {
+            work.check_offered_load(self.scenario().start).context("--offered-load")?;
         }
-        Ok(())
+        // An offered load changes the length of a job log.
+        if self.drain || history.gangs && !self.offered_load.is_empty() {
+            return replay.check_samples(work.window_us());
+        }
+        replay.check_span(&history.source, work.window_until_us(replay.until.map(TimeArg::micros)))
     }
 
     fn scenario(&self) -> Scenario {
@@ -380,6 +444,11 @@ impl ScenarioArgs {
         }
         scenario.drains = self.drain;
         scenario.decision_time = self.decision_time.map(Into::into).unwrap_or_default();
+        scenario.schedulers = self.schedulers.schedulers();
+        // Schedulers that take no time would never conflict.
+        if scenario.schedulers.is_some() && self.decision_time.is_none() {
+            scenario.decision_time = schedulers::DECISION_TIME;
+        }
         scenario
     }
 }

@@ -162,6 +162,16 @@ pub fn of_compact(report: &CompactReport) -> String {
     )
 }
 
+/// Formats the compaction of a changed workload.
+pub(crate) fn of_transformed(compacted: &crate::transform::Transformed) -> String {
+    let unfit = match compacted.unfit_by_trial.iter().max() {
+        Some(&most @ 1..) => format!("; up to {} found no room", counted(most, "rounded task")),
+        _ => String::new(),
+    };
+    let (transform, cells) = (&compacted.transform, counted(compacted.cell_count, "cell"));
+    format!("changed by --transform {transform}: {cells}{unfit}\n{}", of_compact(&compacted.report))
+}
+
 /// Formats the reasons why a task is pending, and the changes that would place it.
 #[must_use]
 pub fn of_why(name: &str, explanation: &Explanation, is_in_alloc: bool) -> String {

@@ -1,11 +1,12 @@
 //! The work of a replay: a recorded history, or a synthetic one that is drawn from a recording.
 
 mod load;
+mod spooled;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use replay::offered_load::OfferedLoad;
 use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
@@ -14,8 +15,8 @@ use replay::{
     Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole,
     replay_autoscaled_scenario, replay_scenario,
 };
-use traces::ReadOptions;
 use traces::history::{History, HistoryOptions};
+use traces::{ReadOptions, Reading, Spool, Trace};
 
 /// Simulated time between the pauses of a recorded history.
 const PAUSE_EVERY_US: u64 = 3_600_000_000;
@@ -26,6 +27,8 @@ pub struct Work {
     /// The recording.
     pub recording: History,
     synthetic: Option<Spec>,
+    /// The rest of a long trace, of which `recording` is the first window.
+    spool: Option<Arc<Spool>>,
     /// The steady cell that `recording` is, with the recording that it was drawn from.
     steady: Option<(Steady, Arc<History>)>,
     until_us: u64,
@@ -39,6 +42,35 @@ pub struct Work {
     /// What every report has to say about the workload.
     pub(crate) warnings: Vec<String>,
     pub(crate) has_band_ratios: bool,
+    /// Whether reports name the offered load even if it was not set, which takes a replay of its own.
+    pub(crate) measures_load: bool,
+}
+
+fn is_generated(trace: &str) -> bool {
+    trace.starts_with(Steady::PREFIX) || trace.starts_with(Spec::PREFIX)
+}
+
+/// Does the same as [`traces::load`], also for a moment of a generated trace.
+///
+/// # Errors
+/// As that does.
+pub fn load(trace: &str, options: ReadOptions) -> anyhow::Result<Trace> {
+    let (name, mut reading) = Reading::split(trace);
+    let Some(at) = reading.at.take().filter(|_| is_generated(trace)) else {
+        return Ok(traces::load(trace, options)?);
+    };
+    let work = Work::read(&reading.join(name), options, HistoryOptions::default())?;
+    let mut history = match &work.synthetic {
+        None => work.recording,
+        Some(spec) => {
+            let end_us = Reading::time_us(&at, work.recording.begin_us);
+            let mut synthetic = Synthetic::new(work.recording, spec);
+            synthetic.end_at(end_us.unwrap_or(u64::MAX));
+            synthetic.whole()
+        }
+    };
+    trace.clone_into(&mut history.source);
+    Ok(traces::moment(history, &at)?)
 }
 
 impl Work {
@@ -48,6 +80,7 @@ impl Work {
         Self {
             recording,
             synthetic,
+            spool: None,
             steady: None,
             until_us: u64::MAX,
             scenario: Scenario::default(),
@@ -56,6 +89,7 @@ impl Work {
             own_end_us: None,
             warnings: Vec::new(),
             has_band_ratios: false,
+            measures_load: true,
         }
     }
 
@@ -64,11 +98,26 @@ impl Work {
     /// # Errors
     /// If the trace cannot be read, does not say when its tasks came, or has a wrong name.
     pub fn read(trace: &str, options: ReadOptions, of: HistoryOptions) -> anyhow::Result<Self> {
+        // The length is that of a generated trace, and the other options are for the one that it is drawn from.
+        let (name, mut reading) = Reading::split(trace);
+        let length_us = reading.length_us().map_err(anyhow::Error::msg)?;
+        reading.length = None;
+        if is_generated(trace) {
+            ensure!(
+                length_us.is_none() || of.until_us == u64::MAX,
+                "--for and --until exclude each other"
+            );
+            ensure!(
+                reading.from.is_none() || name.contains("from="),
+                "--from is for a recorded trace; --warm-up leaves a beginning out"
+            );
+        }
         if trace.starts_with(Steady::PREFIX) {
-            let steady: Steady = trace.parse().map_err(anyhow::Error::msg)?;
+            let mut steady: Steady = name.parse().map_err(anyhow::Error::msg)?;
+            steady.from = reading.join(&steady.from);
             let from = traces::history(&steady.from, options, HistoryOptions::default())
                 .context(trace.to_owned())?;
-            let recording = steady.history(&from, of.until_us);
+            let recording = steady.history(&from, length_us.unwrap_or(of.until_us));
             if recording.lives.is_empty() {
                 bail!(
                     "{trace}: nothing runs at the beginning of {}, from which it is drawn",
@@ -81,16 +130,39 @@ impl Work {
             });
         }
         if !trace.starts_with(Spec::PREFIX) {
-            let recording = traces::history(trace, options, of)?;
-            return Ok(Self::new(recording, None));
+            let mut recording = traces::history(trace, options, of)?;
+            let spec = recording.generator.take().map(|name| name.parse()).transpose()?;
+            let until_us = if spec.is_some() { of.until_us } else { u64::MAX };
+            return Ok(Self { until_us, ..Self::new(recording, spec) });
         }
-        let spec: Spec = trace.parse()?;
+        let mut spec: Spec = name.parse()?;
+        spec.from = reading.join(&spec.from);
         let whole = HistoryOptions { until_us: u64::MAX, ..of };
         let recording = traces::history(&spec.from, options, whole).context(trace.to_owned())?;
         if recording.end_us <= recording.begin_us {
             bail!("{trace}: nothing happens in {}, from which it is drawn", spec.from);
         }
-        Ok(Self { until_us: of.until_us, ..Self::new(recording, Some(spec)) })
+        let until_us = length_us.map_or(of.until_us, |us| recording.begin_us.saturating_add(us));
+        Ok(Self { until_us, ..Self::new(recording, Some(spec)) })
+    }
+
+    /// Does the same as [`Work::read`], but leaves a long trace on disk. Such work must not be changed or paused.
+    pub(crate) fn read_in_stretches(
+        trace: &str,
+        options: ReadOptions,
+        of: HistoryOptions,
+    ) -> anyhow::Result<Self> {
+        match traces::spool(trace, options, of)? {
+            Some((spool, first)) => {
+                Ok(Self { spool: Some(Arc::new(spool)), ..Self::new(first, None) })
+            }
+            None => Self::read(trace, options, of),
+        }
+    }
+
+    /// Returns the name of the synthetic trace that is drawn from the recording, if one is.
+    pub(crate) fn generator(&self) -> Option<String> {
+        self.synthetic.as_ref().map(Spec::to_string)
     }
 
     /// Returns when the work begins and ends on the trace's clock, in microseconds.
@@ -102,6 +174,12 @@ impl Work {
             None => end_us,
         };
         (begin_us, end_us.min(self.until_us))
+    }
+
+    /// Returns the window as it is after [`Work::run_until`].
+    pub(crate) fn window_until_us(&self, until_us: Option<u64>) -> (u64, u64) {
+        let (begin_us, end_us) = self.window_us();
+        (begin_us, until_us.filter(|_| self.synthetic.is_none()).unwrap_or(end_us))
     }
 
     /// Lets replays end at a time, which may be after the last row.
@@ -161,15 +239,15 @@ impl Work {
             replay_autoscaled_scenario(
                 [first.as_mut(), second.as_mut()],
                 options,
-                self.scenario,
+                self.scenario.clone(),
                 watch,
             )?
         } else {
             let mut stretches = self.stretches(pauses, paused.as_ref());
-            replay_scenario(stretches.as_mut(), options, self.scenario, watch, paused)?
+            replay_scenario(stretches.as_mut(), options, self.scenario.clone(), watch, paused)?
         };
         report.offered_load = match self.loads.get(&load::follows_usage(options)) {
-            None if !watch.is_over() => Some(self.offered_load(options)?),
+            None if self.measures_load && !watch.is_over() => Some(self.offered_load(options)?),
             known => known.copied(),
         };
         if let Some((load, wanted)) = report.offered_load.zip(self.wanted_load)
@@ -193,6 +271,9 @@ impl Work {
     /// Returns the work in stretches, from the beginning or from a pause.
     #[must_use]
     pub fn stretches(&self, pauses: bool, paused: Option<&Paused>) -> Box<dyn Stretches + '_> {
+        if let Some(spool) = &self.spool {
+            return Box::new(spooled::Spooled { spool, history: self.recording.clone() });
+        }
         let Some(spec) = &self.synthetic else {
             let pause_every_us = pauses.then_some(PAUSE_EVERY_US);
             return Box::new(Whole { history: &self.recording, pause_every_us });

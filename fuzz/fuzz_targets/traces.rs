@@ -9,13 +9,26 @@ use traces::history::HistoryOptions;
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
-const FORMATS: [(&str, [&str; 2]); 6] = [
+const FORMATS: [(&str, [&str; 2]); 19] = [
     ("google-2011-t0:DIR", ["cell_t0_machines.csv", "cell_t0_tasks.csv"]),
     ("google-2011:DIR", ["machine_events/part-0.csv", "task_events/part-0.csv"]),
     ("openb:DIR/nodes.csv,DIR/pods.csv", ["nodes.csv", "pods.csv"]),
     ("swf:DIR/log.swf", ["log.swf", "unused"]),
     ("alibaba-2017:DIR", ["server_event.csv", "batch_task.csv"]),
     ("cell:DIR/cell.yaml", ["cell.yaml", "unused"]),
+    ("jobs:DIR/machines,DIR/jobs", ["machines", "jobs"]),
+    ("sacct:DIR/nodes,DIR/jobs", ["nodes", "jobs"]),
+    ("helios:DIR/vcs,DIR/jobs", ["vcs", "jobs"]),
+    ("philly:DIR/vcs,DIR/jobs", ["vcs", "jobs"]),
+    ("batsim:DIR/workload", ["workload", "unused"]),
+    ("azure-2017:DIR/machines,DIR/vms", ["machines", "vms"]),
+    ("huawei:DIR/machines,DIR/vms", ["machines", "vms"]),
+    ("alibaba-2018:DIR", ["machine_meta.csv", "batch_task.csv"]),
+    ("alibaba-dlrm:DIR/machines,DIR/instances", ["machines", "instances"]),
+    ("opendc:DIR --cluster 2:cpu=8", ["tasks.csv", "fragments.csv"]),
+    ("google-2019:DIR", ["machine_events.json", "instance_events.json"]),
+    ("jobs:DIR/jobs --cluster 2:cpu=8,gpu=2 --from begin+1s", ["jobs", "unused"]),
+    ("DIR/any --cluster 2:cpu=8 --at peak", ["any", "unused"]),
 ];
 
 fn check<T>(read: Result<T, TraceError>) {
@@ -40,7 +53,8 @@ fuzz_target!(|bytes: &[u8]| {
     let source = source.replace("DIR", &folder);
     for lenient in [false, true] {
         check(traces::load(&source, ReadOptions { lenient }));
-        check(traces::history(&source, ReadOptions { lenient }, HistoryOptions::default()));
+        let of = HistoryOptions { reads_usage: true, ..HistoryOptions::default() };
+        check(traces::history(&source, ReadOptions { lenient }, of));
     }
     fs::remove_dir_all(&folder).expect("the folder can be removed");
 });

@@ -88,7 +88,7 @@ enum Command {
         mut_arg("sample_every", |arg| arg.default_value("5m")),
         mut_arg("out", |arg| arg.required(false).default_value("out/optimizer-replay")),
     )]
-    Replay(ReplayArgs),
+    Replay(Box<ReplayArgs>),
 }
 
 #[derive(Args, Debug)]
@@ -361,7 +361,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Repack(args) => run_repack(&args),
         #[cfg(target_os = "linux")]
         Command::Serve(args) => serve(&args).map(|()| ExitCode::SUCCESS),
-        Command::Replay(ReplayArgs { policy, mut flags, report }) => {
+        Command::Replay(args) => {
+            let ReplayArgs { policy, mut flags, report } = *args;
             if let Some(name) = policy {
                 flags.flags.policies =
                     vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];

@@ -156,7 +156,7 @@ impl Server {
             (least..=most).contains(&patience),
             "with this budget, --patience is {least:?} to {most:?}"
         );
-        login::choose(Some(&args.cell));
+        login::choose(Some(&args.cell))?;
         let user = args.user.clone().or_else(|| login::user().map(str::to_owned));
         let user = user
             .or_else(callers::system_user)

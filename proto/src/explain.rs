@@ -1,7 +1,7 @@
 //! Explanations: why a task is where it is or is pending, how many more tasks would fit, and why a job
 //! was scaled.
 
-use cell::live::view::{Fits, Measure, NextPass, Reason, Why, WhyScale};
+use cell::live::view::{Fits, Measure, NextPass, Queue, QueuedJob, Reason, Why, WhyScale};
 use cell::spec::JobSpec;
 
 use crate::field::{List, Names, Text, message};
@@ -38,6 +38,16 @@ pub struct JobQuery {
     pub consistency: Consistency,
 }
 
+/// Question about the batch queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QueueQuery {
+    /// Whether the jobs are wanted beside the settings.
+    pub with_jobs: bool,
+    /// Required consistency of the answer.
+    pub consistency: Consistency,
+}
+
+reply!(QueueReply, wire::queue_reply::Result { Queue, "queue" }, Queue);
 reply!(WhyScaleReply, wire::why_scale_reply::Result { WhyScale, "why_scale" }, WhyScale);
 reply!(WhyReply, wire::why_reply::Result { Why, "why" }, Why);
 reply!(FitsReply, wire::fits_reply::Result { Fits, "fits" }, Fits);
@@ -81,3 +91,9 @@ message!(
 message!(JobQuery = wire::JobRequest { job, consistency });
 message!(WhyScale = wire::WhyScale { count, measures: List, decisions: Text; at = at_ms });
 message!(Measure = wire::Measure { field, target: Text, measured: Text, proposed: Text });
+
+message!(QueueQuery = wire::QueueRequest { with_jobs, consistency });
+message!(Queue = wire::Queue { settings, jobs: List, row_count, index });
+message!(QueuedJob = wire::QueuedJob {
+    job, user, priority, partition: Text, task_count, reason, reserved: Names; expected_start = expected_start_ms
+});

@@ -126,6 +126,9 @@ impl TryFrom<Op> for wire::Op {
                 let settings = write_settings("configure.settings", &settings)?;
                 To::Configure(to::Configure { settings })
             }
+            Op::ConfigureQueue(settings) => To::ConfigureQueue(to::Configure {
+                settings: settings.write("configure_queue.settings")?,
+            }),
             Op::Propose(proposal) => To::Propose(proposal.into()),
             Op::Move { task, incarnation, to } => To::Move(to::Move {
                 task: Some(task.into()),
@@ -162,6 +165,9 @@ impl TryFrom<wire::Op> for Op {
     fn try_from(message: wire::Op) -> Result<Self, WireError> {
         use wire::op::Op as From;
         Ok(match required("op", message.op)? {
+            From::ConfigureQueue(it) => {
+                Self::ConfigureQueue(Field::read("configure_queue.settings", it.settings)?)
+            }
             From::OpenSession(_) => Self::OpenSession,
             From::Submit(it) => Self::Submit {
                 spec: read_job("submit.spec", it.spec)?,

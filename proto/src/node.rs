@@ -43,6 +43,33 @@ pub struct UsageQuery {
     pub user: String,
 }
 
+/// Request for a user's own runs of the jobs that had a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunsQuery {
+    /// User who asks.
+    pub user: String,
+    /// Name of the jobs.
+    pub job: String,
+}
+
+/// Runs whose logs a machine has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Runs {
+    /// The runs, newest first.
+    pub runs: Vec<Run>,
+}
+
+/// One placement of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Run {
+    /// Number of the task's job.
+    pub job: u64,
+    /// Index of the task.
+    pub index: u32,
+    /// Number of the placement.
+    pub incarnation: u64,
+}
+
 /// Usage of a machine and its tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MachineUsage {
@@ -189,6 +216,9 @@ pub enum ExecOutput {
 }
 
 message!(UsageQuery = wire::UsageRequest { user });
+message!(RunsQuery = wire::RunsRequest { user, job });
+message!(Runs = wire::RunsReply { runs: TaskList });
+message!(Run = wire::Run { job, index, incarnation });
 
 message!(
     MachineUsage = wire::UsageReply {

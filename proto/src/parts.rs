@@ -7,6 +7,7 @@ use cell::container::ContainerSpec;
 use cell::live::view::Action;
 use cell::live::view::PhaseKind;
 use cell::live::{Amounts, Capability, EvictCause, JobEnd, MachineStep, Settings};
+use cell::queue::QueueSettings;
 use cell::spec::{JobSpec, MachineSpec};
 use cell::{
     Band, Bytes, GPU_DEVICE, GPU_DEVICE_COUNT_MAX, GpuRequest, JobKind, MilliCpu, MilliGpu,
@@ -14,7 +15,7 @@ use cell::{
 };
 
 use crate::error::WireError;
-use crate::field::{part, same_fields};
+use crate::field::{Field, part, same_fields};
 use crate::limits::{
     AMOUNT_MAX, SPEC_BYTES_MAX, SPEC_NAME_BYTES_MAX, at_most, cut, plain_list, text, words,
 };
@@ -30,10 +31,10 @@ pub(crate) trait Coded: Sized {
 
 /// Implements [`Coded`]. A variant after the semicolon is sent as one that earlier versions know.
 macro_rules! coded {
-    ($own:ty = $wire:ty { $($a:ident = $b:ident),+ $(,)? $(; $new:ident as $old:ident)? }) => {
+    ($own:ty = $wire:ty { $($a:ident = $b:ident),+ $(,)? $(; $($new:ident as $old:ident),+)? }) => {
         impl crate::parts::Coded for $own {
             fn code(self) -> i32 {
-                let code = match self { $(Self::$a => <$wire>::$b,)+ $(Self::$new => <$wire>::$old)? };
+                let code = match self { $(Self::$a => <$wire>::$b,)+ $($(Self::$new => <$wire>::$old,)+)? };
                 code as i32
             }
 
@@ -97,7 +98,8 @@ coded!(EvictCause = wire::EvictCause {
     OutOfResources = OutOfResources,
     Updated = Updated,
     AllocEnded = AllocEnded;
-    Moved as MachineDrained
+    Moved as MachineDrained,
+    GangBroken as Preempted
 });
 coded!(MachineStep = wire::event::machine::Step {
     Added = Added,
@@ -270,6 +272,16 @@ pub(crate) fn read_settings(field: &str, json: String) -> Result<Settings, WireE
     let settings: Settings = read_json(field, json)?;
     spec_name(&format!("{field}.cell_name"), &settings.cell_name)?;
     Ok(settings)
+}
+
+impl Field<String> for QueueSettings {
+    fn write(self, field: &str) -> Result<String, WireError> {
+        write_json(field, &self)
+    }
+
+    fn read(field: &str, wire: String) -> Result<Self, WireError> {
+        read_json(field, wire)
+    }
 }
 
 /// Reads the hash of a state: 16 bytes, the most significant first.

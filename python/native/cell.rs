@@ -19,7 +19,8 @@ pub(crate) struct Cell {
 
 impl Cell {
     pub(crate) fn load(py: Python<'_>, source: &str, lenient: bool) -> PyResult<Self> {
-        let trace = py.detach(|| traces::load(source, ReadOptions { lenient })).map_err(wrong)?;
+        let trace =
+            py.detach(|| fauxmaster::work::load(source, ReadOptions { lenient })).map_err(wrong)?;
         Ok(Self { trace: Arc::new(trace) })
     }
 }

@@ -9,7 +9,7 @@ use experiments::manifest::{Experiment, Manifest, OwnPolicies, experiment};
 use experiments::plan::{CompareFlags, Plan};
 use experiments::program::{Comparison, compare_again};
 use experiments::run::{Progress, Watch};
-use experiments::verify::verify;
+use experiments::verify::outcomes;
 use pyo3::prelude::*;
 use scheduler::own::add_policy;
 use traces::Trace;
@@ -114,7 +114,7 @@ pub(crate) fn check(
         let progress = watch(&of_worker);
         let outputs =
             compare_again(&manifest, threads, Watch::progress(&progress)).map_err(wrong)?;
-        let findings = verify(&folder, &manifest, &outputs);
-        Ok(findings.into_iter().map(|file| (file.name, file.finding.to_string())).collect())
+        let findings = outcomes(&folder, &manifest.outputs, &outputs);
+        Ok(findings.into_iter().map(|(name, outcome)| (name, outcome.to_string())).collect())
     })
 }

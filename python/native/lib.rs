@@ -5,7 +5,7 @@
 //! for each call of a user's function.
 //!
 //! - `cell`: a cell that was read.
-//! - `pack`, `compact`, `replay` and `compare`: what the functions of the package do.
+//! - `pack`, `compact`, `replay`, `compare` and `study`: what the functions of the package do.
 //! - `records`: the jobs, tasks and events of a replay.
 //! - `policy`: policies as Python names them.
 //! - `judge` and `memo`: calls a function, checks its answers and remembers them.
@@ -27,6 +27,7 @@ mod pack;
 mod policy;
 mod records;
 mod replay;
+mod study;
 mod task;
 
 use pyo3::prelude::*;
@@ -45,6 +46,8 @@ mod _native {
     use crate::options::OptionError;
     #[pymodule_export]
     use crate::replay::Recording;
+    #[pymodule_export]
+    use crate::study::{study_gather, study_run, study_verify, study_work};
     #[pymodule_export]
     use crate::task::{Queue, Task};
 

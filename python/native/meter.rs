@@ -1,6 +1,7 @@
 //! How far a run is: shown in Python now and then, and the place where Ctrl-C is noticed.
 
 use std::panic::resume_unwind;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -21,13 +22,18 @@ pub(crate) struct Meter {
     all: AtomicU64,
     /// Whether each decision about a task is a step.
     counts_tasks: bool,
-    is_stopped: AtomicBool,
+    is_stopped: Arc<AtomicBool>,
 }
 
 impl Meter {
     /// Makes a meter that counts decisions about tasks.
     pub(crate) fn of_tasks(show: Option<Py<PyAny>>) -> Self {
         Self { counts_tasks: true, ..Self::new(show) }
+    }
+
+    /// Makes a meter that shows nothing, and stops with another.
+    pub(crate) fn below(other: &Self) -> Self {
+        Self { is_stopped: Arc::clone(&other.is_stopped), ..Self::new(None) }
     }
 
     /// Makes a meter that the work itself [sets](Self::set).
@@ -39,7 +45,7 @@ impl Meter {
             done: AtomicU64::new(0),
             all: AtomicU64::new(0),
             counts_tasks: false,
-            is_stopped: AtomicBool::new(false),
+            is_stopped: Arc::default(),
         }
     }
 

@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::Args;
-use fauxmaster::args::PolicyArgs;
 use fauxmaster::metrics::CsvRow;
-use fauxmaster::replay::{ReplayArgs, of_replay};
-use fauxmaster::scenario::ScenarioArgs;
+use fauxmaster::replay::of_replay;
+use fauxmaster::scenario::ReplayShape;
 use fauxmaster::work::Work;
 use pyo3::prelude::*;
 use replay::records::{JobRecord, TaskRecord};
 use replay::{Options, Report, Watch};
-use traces::ReadOptions;
 use traces::events::Happened;
 use traces::history::History;
 
@@ -29,6 +27,8 @@ use crate::records::{EventRow, Records, Rows};
 pub(crate) struct Replayed {
     report: String,
     summary: String,
+    /// What the reader says about the trace.
+    notes: Vec<String>,
     refused_count: usize,
     refused: Vec<String>,
     /// Compressed CSV by the name of the table.
@@ -54,53 +54,45 @@ pub(crate) fn record(
     given: &[String],
     show: Option<Py<PyAny>>,
 ) -> PyResult<Recording> {
-    let shape = ReplayShape::of(given)?;
+    let shape = Arguments::of(given)?.shape;
     let meter = Arc::new(Meter::new(show));
-    Ok(Recording(Arc::new(apart(py, &meter, move || shape.work())??)))
+    Ok(Recording(Arc::new(apart(py, &meter, move || shape.read().map_err(wrong))??)))
 }
 
 #[derive(Args, Clone)]
-struct ReplayShape {
+struct Arguments {
     #[command(flatten)]
-    scenario: ScenarioArgs,
-    #[command(flatten)]
-    policy: PolicyArgs,
-    #[command(flatten)]
-    replay: ReplayArgs,
-    #[arg(long)]
-    trace: String,
-    #[arg(long)]
-    lenient: bool,
+    shape: ReplayShape,
     #[arg(long)]
     records: bool,
 }
 
-impl ReplayShape {
+impl Arguments {
     fn of(given: &[String]) -> PyResult<Self> {
-        let mut shape: Self = read(given)?;
-        let Self { scenario, trace, policy, replay, .. } = &mut shape;
-        let names = std::slice::from_ref(&policy.policy);
-        scenario
-            .resolve(trace, names, replay, (&mut policy.accounting, policy.usage_ratio.0))
-            .map_err(wrong)?;
-        Ok(shape)
-    }
-
-    fn work(&self) -> PyResult<Work> {
-        self.replay
-            .read_unchecked(&self.trace, ReadOptions { lenient: self.lenient })
-            .map_err(wrong)
+        let mut args: Self = read(given)?;
+        args.shape.resolve().map_err(wrong)?;
+        Ok(args)
     }
 }
 
 /// Follows a replay: turns the clock of the function, and notices Ctrl-C.
-struct Onlooker<'a> {
+pub(crate) struct Onlooker<'a> {
     meter: &'a Meter,
     /// The function that places tasks, if one does.
     judge: Option<&'a Function>,
     clock: Option<&'a Clock>,
     began_us: u64,
     records: Option<Records>,
+}
+
+impl<'a> Onlooker<'a> {
+    pub(crate) fn new(
+        meter: &'a Meter,
+        judge: Option<&'a Function>,
+        clock: Option<&'a Clock>,
+    ) -> Self {
+        Self { meter, judge, clock, began_us: 0, records: None }
+    }
 }
 
 impl Watch for Onlooker<'_> {
@@ -164,28 +156,22 @@ pub(crate) fn replay(
     let recorded = recording.map(|Recording(work)| Arc::clone(work));
     // A built-in policy is among the options: replays know more names than packings do.
 
-    let shape = ReplayShape::of(&given)?;
+    let Arguments { shape, records } = Arguments::of(&given)?;
     let meter = Arc::new(Meter::new(show));
     let clock = Arc::new(Clock::default());
     let Some(judge) = wish.judge(py, Some(&clock), &meter)? else {
-        let options =
-            shape.scenario.options_of(&shape.trace, &shape.replay, &shape.policy).map_err(wrong)?;
+        let options = shape.options(None).map_err(wrong)?;
         let of_worker = Arc::clone(&meter);
         return apart(py, &meter, move || {
             let (work, options) = load(&shape, recorded, options)?;
-            replayed(&shape, &work, options, &of_worker, None)
+            replayed(records, &work, options, &of_worker, None)
         })?;
     };
-    // The function would be asked by two replays in turn, and its clock follows only one.
-    if shape.replay.autoscaling().is_some() {
-        return Err(wrong(anyhow::anyhow!("--scale and --auto-limits need a built-in policy")));
-    }
-    let policy = wish.policy(&judge);
-    let options = shape.replay.options(policy, shape.policy.accounting()).map_err(wrong)?;
+    let options = shape.options(Some(wish.policy(&judge))).map_err(wrong)?;
     let of_worker = shape.clone();
     let (work, options) = apart(py, &meter, move || load(&of_worker, recorded, options))??;
     let asked = Some((&*judge, wish.takes_now().then_some(&*clock)));
-    let replay = py.detach(|| judge.run(|| replayed(&shape, &work, options, &meter, asked)))??;
+    let replay = py.detach(|| judge.run(|| replayed(records, &work, options, &meter, asked)))??;
     let Refused { count, names } = judge.refused();
     Ok(Replayed { refused_count: count, refused: names, ..replay })
 }
@@ -198,20 +184,20 @@ fn load(
 ) -> PyResult<(Work, Options)> {
     let seed = shape.policy.seed;
     let mut work = match recorded {
-        None => shape.work()?,
+        None => shape.read().map_err(wrong)?,
         Some(recorded) => {
             let mut work = Work::clone(&recorded);
             work.draw_jobs(seed);
             work
         }
     };
-    let options = shape.scenario.prepare_one(&mut work, &shape.replay, &shape.policy, options);
+    let options = shape.prepare(&mut work, options);
     Ok((work, options.map_err(wrong)?))
 }
 
 /// Replays the work. `asked` is the function that places tasks, if one does, with the clock that it reads.
 fn replayed(
-    shape: &ReplayShape,
+    has_records: bool,
     work: &Work,
     options: Options,
     meter: &Meter,
@@ -225,7 +211,7 @@ fn replayed(
         judge,
         clock: clock.flatten(),
         began_us,
-        records: shape.records.then(Records::default),
+        records: has_records.then(Records::default),
     };
     let report: Report = work.replay(&options, &mut onlooker, false, None).map_err(wrong)?;
     let mut metrics = Rows::default();
@@ -238,6 +224,7 @@ fn replayed(
         tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
         report: serde_json::to_string(&report).map_err(wrong)?,
         summary: of_replay(&report) + &warnings,
+        notes: work.recording.doctor.lines(|_| !traces::is_bundled(&work.recording.source)),
         refused_count: 0,
         refused: Vec::new(),
     })

@@ -55,7 +55,7 @@ type RuleKey = (
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Classes {
     pub all: Vec<Class>,
-    by_key: BTreeMap<(Demand, usize), ClassIndex>,
+    by_key: BTreeMap<(Demand, usize, bool), ClassIndex>,
     rules: BTreeMap<RuleKey, usize>,
     rules_of_job: Vec<Option<usize>>,
     /// Class of each task, by job and position. Filled in when a task is first looked up.
@@ -71,8 +71,14 @@ impl Classes {
         }
     }
 
-    /// Returns the class of a task, creating it if it is new.
-    pub(crate) fn of(&mut self, snapshot: &Snapshot<'_>, task: TaskId, seed: u64) -> ClassIndex {
+    /// Returns the class of a task, creating it if it is new. Tasks that are `is_apart` share none with others.
+    pub(crate) fn of(
+        &mut self,
+        snapshot: &Snapshot<'_>,
+        task: TaskId,
+        seed: u64,
+        is_apart: bool,
+    ) -> ClassIndex {
         let (job, position) = (task.job.index(), task.position as usize);
         let of_job = &mut self.of_task[job];
         if of_job.is_empty() {
@@ -88,7 +94,7 @@ impl Classes {
         };
         let demand = snapshot.demand(task);
         let next = self.all.len();
-        let class = *self.by_key.entry((demand, rules)).or_insert(next);
+        let class = *self.by_key.entry((demand, rules, is_apart)).or_insert(next);
         if class == next {
             self.all.push(Class::new(snapshot, task, demand, seed));
         }

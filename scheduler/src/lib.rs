@@ -27,7 +27,7 @@
 //!   describes the steps.
 //! - `session`: a scheduler that stays while its cell changes, and keeps what it computed.
 //! - `unlimited`: a session for which there is always room.
-//! - `queue`: the order of tasks: priority, then round-robin over users or first-in-first-out.
+//! - [`queue`]: the order of tasks, and the batch queue with its gangs and disciplines.
 //! - [`feasible`]: whether a host can run a task, and all reasons why not, in a fixed order.
 //! - `job_state`: the hosts that a job's own placements forbid (different machines, spread).
 //! - [`score`]: Borg's scores, one file each, and the weighted terms beside them.
@@ -57,6 +57,7 @@ pub mod feasible;
 pub mod kube;
 pub mod own;
 pub mod peers;
+pub mod queue;
 pub mod score;
 pub mod why;
 
@@ -75,7 +76,6 @@ mod pass;
 mod policy;
 mod ports;
 mod preempt;
-mod queue;
 mod score_bounds;
 mod score_cache;
 mod score_table;

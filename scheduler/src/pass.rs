@@ -22,7 +22,6 @@
 //! caching, equivalence classes, relaxed randomization).
 
 mod backlog;
-mod gangs;
 mod judged;
 mod options;
 mod rows;
@@ -34,7 +33,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::{JobId, Priority, TaskId};
 
 use self::backlog::{Backlog, Freed};
-use self::gangs::Gangs;
 pub(crate) use self::rows::{ClassNeeds, Row};
 use self::score_blocks::Blocks;
 use crate::equivalence::{Class, ClassIndex, Classes, mix};
@@ -44,7 +42,7 @@ use crate::own::{self, Asked, Desk};
 use crate::peers::{self, shuffle::Shuffle};
 use crate::policy::{Base, Examine};
 use crate::preempt;
-use crate::queue::{Queue, QueueOrder};
+use crate::queue::Queue;
 use crate::score::best_fit::BestFit;
 use crate::score::e_pvm::EPvm;
 use crate::score::hybrid::Hybrid;
@@ -150,8 +148,10 @@ pub(crate) struct Pass<'a, 'c, S: RowScore> {
     hopeless: Vec<Option<(Priority, u64)>>,
     /// Whether the pass goes on after its queue is empty, so that its tables stay useful.
     is_standing: bool,
-    /// Whether all tasks of a job that are in the queue get places at once or not at all.
-    has_gangs: bool,
+    /// Whether victims go back to the queue of the same pass. Beside a batch queue, the session sorts them out.
+    requeues: bool,
+    /// Whether a task that finds no room may evict others.
+    preempts: bool,
     /// Columns and scores for a judge from outside.
     pub(crate) desk: Desk,
     /// Whether such a judge ended the pass.
@@ -200,7 +200,8 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             news_count: 0,
             hopeless: Vec::new(),
             is_standing: false,
-            has_gangs: false,
+            requeues: true,
+            preempts: true,
             desk: Desk::default(),
             is_stopped: false,
             backlog: Backlog::default(),
@@ -231,9 +232,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
     /// Decides about a queue of tasks, and carries the decisions out on the snapshot.
     pub(crate) fn decide(&mut self, tasks: &[TaskId]) -> Decisions {
         let cell = self.snapshot.cell;
-        // The tasks of a gang follow one another, or two gangs might keep room from each other.
-        let order = if self.has_gangs { QueueOrder::Fifo } else { self.options.queue };
-        let mut queue = Queue::new(cell, tasks, order);
+        let mut queue = Queue::new(cell, tasks, self.options.queue);
         for &task in tasks {
             let class = self.class_of(task);
             self.waiting[class] += 1;
@@ -242,7 +241,6 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             Decisions { assignments: Vec::with_capacity(tasks.len()), ..Decisions::default() };
         let mut pending = Vec::new();
         let mut is_complete = true;
-        let mut gangs = self.has_gangs.then(|| Gangs::new(tasks));
         if S::IS_JUDGED
             && let Some(judge) = self.score.judge()
             && let Asked::Queue(size) = judge.asked()
@@ -253,18 +251,8 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             self.decision_count += 1;
             let class = self.class_of(task);
             self.waiting[class] -= 1;
-            if gangs.as_mut().is_some_and(|gangs| gangs.is_hopeless(task.job, class)) {
-                pending.push(task);
-                continue;
-            }
             let Some((row, victims)) = self.find_place(class, task) else {
                 pending.push(task);
-                if let Some(gangs) = &mut gangs {
-                    let placed = self.take_back(task.job, &mut decisions.assignments);
-                    let is_alike = placed.iter().all(|&task| self.class_of(task) == class);
-                    gangs.fails(task.job, class, is_alike.then_some(placed.len()));
-                    pending.extend(placed);
-                }
                 if self.gives_up(&pending) {
                     is_complete = false;
                     break;
@@ -273,6 +261,9 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             };
             let known = decisions.evicted.len();
             self.assign(task, row, victims, &mut decisions);
+            if !self.requeues {
+                continue;
+            }
             for &(_, evicted) in &decisions.evicted[known..] {
                 let class = self.class_of(evicted);
                 self.waiting[class] += 1;
@@ -295,18 +286,6 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         to.assignments.push(Assignment { task, row, gpu_devices, victims });
     }
 
-    /// Takes the tasks of a gang off their hosts again, because one of them found none, and returns
-    /// them.
-    fn take_back(&mut self, gang: JobId, assignments: &mut Vec<Assignment>) -> Vec<TaskId> {
-        let is_of_gang = |assignment: &mut Assignment| assignment.task.job == gang;
-        let tasks = assignments.extract_if(.., is_of_gang).map(|assignment| assignment.task);
-        let tasks: Vec<TaskId> = tasks.collect();
-        for &task in &tasks {
-            self.remove(task);
-        }
-        tasks
-    }
-
     /// Returns the row for a task and the tasks that have to be evicted there, or `None` if it fits
     /// nowhere.
     fn find_place(&mut self, class: ClassIndex, task: TaskId) -> Option<(usize, Vec<TaskId>)> {
@@ -320,8 +299,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         if let Some(best) = self.choose(class, task) {
             return Some((best.row, Vec::new()));
         }
-        // A gang evicts nobody, because it might not need the room in the end.
-        let eviction = if self.has_gangs || self.is_stopped {
+        let eviction = if self.is_stopped || !self.preempts {
             None
         } else {
             preempt::choose(self, class, task)
@@ -345,7 +323,10 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
     }
 
     pub(crate) fn class_of(&mut self, task: TaskId) -> ClassIndex {
-        let class = self.classes.of(&self.snapshot, task, self.options.seed);
+        let gpus = |position| self.snapshot.cell.task(TaskId { position, ..task }).limit.gpu.count;
+        let for_remainder = S::FOR_REMAINDERS.filter(|_| gpus(task.position) < gpus(0));
+        let class =
+            self.classes.of(&self.snapshot, task, self.options.seed, for_remainder.is_some());
         if class == self.needs.len() {
             self.waiting.push(0);
             self.hopeless.push(None);
@@ -357,7 +338,9 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
                 ram: at_least(demand.charge.ram),
                 prod_cpu: at_least(prod.cpu),
                 prod_ram: at_least(prod.ram),
-                score: self.score.class(&self.classes.all[class].ask, &self.shapes),
+                score: for_remainder.unwrap_or(|it| it)(
+                    self.score.class(&self.classes.all[class].ask, &self.shapes),
+                ),
             });
         }
         class

@@ -82,7 +82,7 @@ pub const OPS: [&str; 26] = [
 ];
 
 /// Rows for messages and timers.
-const OTHERS: [&str; 27] = [
+const OTHERS: [&str; 28] = [
     "rpc mutate",
     "rpc read",
     "rpc answer",
@@ -96,6 +96,7 @@ const OTHERS: [&str; 27] = [
     "rpc plan",
     "rpc history",
     "rpc why scale",
+    "rpc queue",
     "rpc services",
     "rpc follow",
     "rpc events",
@@ -127,7 +128,7 @@ pub(crate) const fn op_row(op: &Op) -> &'static str {
         Op::Drain { .. } => "op drain",
         Op::Repair { .. } => "op repair",
         Op::RemoveMachine { .. } => "op remove machine",
-        Op::Configure(_) => "op configure",
+        Op::Configure(_) | Op::ConfigureQueue(_) => "op configure",
         Op::Assign { .. } => "op assign",
         Op::Observe { .. } => "op observe",
         Op::Health { .. } => "op health",
@@ -160,7 +161,7 @@ pub fn reason(row: &str, column: Column) -> Option<&'static str> {
     let is_timer = row.starts_with("timer");
     match row {
         "rpc why" | "rpc fits" | "rpc events" | "rpc checkpoint" | "rpc plan" | "rpc history"
-        | "rpc why scale" | "rpc services" | "rpc follow" => {
+        | "rpc why scale" | "rpc queue" | "rpc services" | "rpc follow" => {
             return Some("one replica answers it from its own state, and it changes nothing");
         }
         "rpc restore" => return Some("in the log it is `op restore part` and `op restore finish`"),

@@ -69,7 +69,7 @@ impl Master {
     /// it starts again.
     fn rules_max(&self, seed: u64) -> u32 {
         let is_older = self.id == 2 && self.start == 0 && seed.is_multiple_of(4);
-        if is_older { 1 } else { RULES_NEWEST }
+        if is_older { 1 + u32::from(seed.is_multiple_of(8)) } else { RULES_NEWEST }
     }
 
     pub(crate) fn begin(&mut self, seed: u64, mutations: &Mutations) -> Result<(), String> {
@@ -132,7 +132,7 @@ pub struct Mutations {
 impl Mutations {
     /// The names of all known bugs.
     #[cfg(debug_assertions)]
-    pub const NAMES: [&'static str; 12] = [
+    pub const NAMES: [&'static str; 13] = [
         "ignore-fsync",
         "skip-term-check",
         "apply-twice",
@@ -145,6 +145,7 @@ impl Mutations {
         "forget-revocation",
         "skip-owner-check",
         "share-sessions",
+        "split-gangs",
     ];
 
     /// Returns the bug of this name; `None` if the name is unknown.
@@ -166,6 +167,7 @@ impl Mutations {
             "ignore-expiry" => mutations.state.insert(cell::live::Mutation::IgnoreExpiry),
             "forget-revocation" => mutations.state.insert(cell::live::Mutation::ForgetRevocation),
             "skip-owner-check" => mutations.state.insert(cell::live::Mutation::SkipOwnerCheck),
+            "split-gangs" => mutations.state.insert(cell::live::Mutation::SplitGangs),
             "share-sessions" => mutations.state.insert(cell::live::Mutation::ShareSessions),
             _ => return None,
         };

@@ -32,7 +32,7 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
         _ => random.random_range(100..119),
     };
     let is_one_in = |random: &mut ChaCha8Rng, n: u32| random.random_range(0..n) == 0;
-    let run = RunSpec {
+    let mut run = RunSpec {
         restart: match random.random_range(0..4) {
             0 => RestartPolicy::Never,
             1 => RestartPolicy::Always,
@@ -49,6 +49,12 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
         give_up_seconds: is_one_in(random, 4).then_some(15),
         ..RunSpec::default()
     };
+    if !run.every_machine && !keeps_data(name) && is_one_in(random, 4) {
+        match run.restart {
+            RestartPolicy::Always => (run.max_surge, run.update_max_down) = (Some(1), 1),
+            RestartPolicy::OnFailure | RestartPolicy::Never => run.time_limit_seconds = Some(20),
+        }
+    }
     // Half of the specs of a name have the same size, so that some updates need not restart tasks.
     let size = match is_one_in(random, 2) {
         true => 1 + name.bytes().map(u64::from).sum::<u64>() % 8,
@@ -56,7 +62,7 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
     };
     let is_scaled = name.starts_with("batch") || name.starts_with("service");
     let auto = (is_scaled && is_one_in(random, 4)).then_some(Auto::Limits);
-    JobSpec {
+    let spec = JobSpec {
         name: name.to_owned(),
         user: user.to_owned(),
         priority,
@@ -97,7 +103,30 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
                 ..Default::default()
             })
         }),
-    }
+    };
+    if name.starts_with("batch") && name.ends_with("-2") { as_gang(spec) } else { spec }
+}
+
+/// Makes a gang of a job. Its size decides about the rest.
+fn as_gang(spec: JobSpec) -> JobSpec {
+    let run = RunSpec {
+        gang: true,
+        gang_min: (spec.count == 5).then_some(3),
+        gang_rack: (spec.count == 2).then_some(cell::queue::Rack::Required),
+        wait_for_quota: spec.count > 2 && spec.run.restart != RestartPolicy::Always,
+        canary: None,
+        max_surge: None,
+        ..spec.run
+    };
+    JobSpec { run, max_disrupted: None, scale: None, ..spec }
+}
+
+/// Returns a change of the queue discipline, to one that preempts only for a higher priority.
+pub(crate) fn queue(random: &mut ChaCha8Rng) -> Op {
+    let names = [None, Some("fcfs"), Some("easy"), Some("conservative"), Some("fair-share")];
+    let mut settings = cell::queue::QueueSettings::default();
+    settings.discipline = names[random.random_range(0..names.len())].map(str::to_owned);
+    Op::ConfigureQueue(settings)
 }
 
 /// Returns whether jobs of this name have a task on every machine, which an update cannot change.

@@ -30,10 +30,18 @@ pub struct Finding {
     pub kind: FindingKind,
     /// Number of occurrences, at least 1.
     pub count: u64,
-    /// Meaning of the kind: [`FindingKind::note`].
+    /// What was counted: [`FindingKind::note`], or a narrower case of it.
     pub note: &'static str,
     /// The first occurrence.
     pub example: Example,
+}
+
+impl Finding {
+    /// Whether it counts something. If not, its example says how a file was read.
+    #[must_use]
+    pub fn is_count(&self) -> bool {
+        self.note != TOLD
+    }
 }
 
 /// Number of rows read from one file.
@@ -61,6 +69,9 @@ pub struct Doctor {
     pub unread_files: Vec<String>,
 }
 
+/// The note of a finding that says how a file was read, and counts nothing.
+const TOLD: &str = "how the file is read";
+
 /// Maximum number of file names in one line. Our guess at what still reads well.
 const NAMED_MAX: usize = 10;
 
@@ -75,6 +86,9 @@ impl Doctor {
 
     fn line(&self, finding: &Finding) -> String {
         let Finding { kind, count, note, example: Example { file, line, detail } } = finding;
+        if *note == TOLD {
+            return format!("{file}: {detail}");
+        }
         if *kind == FindingKind::UnreadFile {
             return format!("{count} {note}: {}", self.unread_file_names());
         }
@@ -111,7 +125,7 @@ impl Doctor {
     /// Returns how often a kind of finding occurred.
     #[must_use]
     pub fn count(&self, kind: FindingKind) -> u64 {
-        self.findings.iter().find(|finding| finding.kind == kind).map_or(0, |f| f.count)
+        self.findings.iter().filter(|it| it.kind == kind && it.is_count()).map(|it| it.count).sum()
     }
 }
 
@@ -125,6 +139,44 @@ pub(crate) struct Examiner {
 impl Examiner {
     pub(crate) fn new(options: ReadOptions) -> Self {
         Self { options, doctor: Doctor::default() }
+    }
+
+    /// Goes on with a report.
+    pub(crate) fn of(doctor: Doctor) -> Self {
+        Self { options: ReadOptions::default(), doctor }
+    }
+
+    /// Returns an examiner for an attempt whose findings may be dropped.
+    pub(crate) fn fresh(&self) -> Self {
+        Self::new(self.options)
+    }
+
+    /// Takes over what the examiner of an attempt has found.
+    pub(crate) fn absorb(&mut self, other: Self) {
+        self.doctor.files.extend(other.doctor.files);
+        self.doctor.findings.extend(other.doctor.findings);
+        self.doctor.findings.sort_by_key(|finding| finding.kind);
+    }
+
+    /// Says how a file is read.
+    pub(crate) fn tell(&mut self, file: &str, text: String) {
+        let (kind, example) = (
+            FindingKind::ImputedValue,
+            Example { file: file.to_owned(), line: 1, detail: one_line(&text) },
+        );
+        let at = self.doctor.findings.partition_point(|finding| finding.kind <= kind);
+        self.doctor.findings.insert(at, Finding { kind, count: 1, note: TOLD, example });
+    }
+
+    /// Counts a narrower case of a kind of finding, which `note` describes in the plural.
+    pub(crate) fn remark(
+        &mut self,
+        kind: FindingKind,
+        note: &'static str,
+        place: &Place,
+        detail: impl FnOnce() -> String,
+    ) {
+        self.record_as(kind, note, (&place.file, place.line), detail);
     }
 
     /// Begins a file: [`admit`](Self::admit) counts the rows that follow as rows of this file.
@@ -225,15 +277,26 @@ impl Examiner {
         line: u64,
         detail: impl FnOnce() -> String,
     ) {
-        match self.doctor.findings.binary_search_by_key(&kind, |finding| finding.kind) {
-            Ok(at) => self.doctor.findings[at].count += 1,
-            Err(at) => {
-                let detail = one_line(&detail());
-                let example = Example { file: file.to_owned(), line, detail };
-                let finding = Finding { kind, count: 1, note: kind.note(), example };
-                self.doctor.findings.insert(at, finding);
-            }
+        self.record_as(kind, kind.note(), (file, line), detail);
+    }
+
+    fn record_as(
+        &mut self,
+        kind: FindingKind,
+        note: &'static str,
+        (file, line): (&str, u64),
+        detail: impl FnOnce() -> String,
+    ) {
+        let findings = &mut self.doctor.findings;
+        if let Some(finding) = findings.iter_mut().find(|it| it.kind == kind && it.note == note) {
+            finding.count += 1;
+            return;
         }
+        let example = Example { file: file.to_owned(), line, detail: one_line(&detail()) };
+        findings.insert(
+            findings.partition_point(|it| it.kind <= kind),
+            Finding { kind, count: 1, note, example },
+        );
     }
 
     pub(crate) fn finish(self) -> Doctor {

@@ -68,11 +68,21 @@ pub struct History {
     pub usage: Option<Arc<Usage>>,
     /// Whether all tasks of a job get places at once or not at all.
     pub gangs: bool,
+    /// The real nodes, if the cell has one machine for all their processors, and one task for each job: see
+    /// [`pooled_history`](crate::pooled_history).
+    pub nodes: Arc<[cell::Machine]>,
     /// Placements and evictions by the recorded scheduler, by time, if the trace has them. No policy
     /// sees them.
     pub decisions: Arc<[Decision]>,
     /// Run times that users asked for, by the trace's job ids.
     pub requested_us: Arc<BTreeMap<u64, u64>>,
+    /// For jobs that follow others, the ids of these. The tasks of such a job arrive once all tasks of the others have
+    /// ended, however they did. A job without tasks that run counts as ended.
+    pub dependencies: BTreeMap<u64, Vec<u64>>,
+    /// Whether tasks that never ran are held back whatever the options say, as in the replay that this is the workload of.
+    pub holds_never_ran: bool,
+    /// The name of a synthetic trace, if the source stands for that one as drawn from this history.
+    pub generator: Option<String>,
     /// Report on what is odd about the trace.
     pub doctor: Doctor,
     /// SHA-256 in hexadecimal over the names and bytes of the input files.
@@ -273,6 +283,19 @@ impl History {
     /// Brings the numbers of tasks up to date after jobs were added at the end of the cell.
     pub fn renumber(&mut self) {
         self.first_numbers = Self::count(&self.cell);
+    }
+
+    /// Makes a job of the cell of each task of some jobs of the trace. Beside gangs, the scheduler takes every job for one.
+    pub(crate) fn split_jobs(&mut self, is_split: impl Fn(u64) -> bool) {
+        let jobs = self.cell.jobs.iter().zip(&self.first_numbers).flat_map(|(job, &first)| {
+            let size =
+                if is_split(self.lives[first as usize].key.job) { 1 } else { job.tasks.len() };
+            job.tasks
+                .chunks(size)
+                .map(|tasks| cell::Job { tasks: tasks.to_vec().into(), ..job.clone() })
+        });
+        self.cell.jobs = jobs.collect();
+        self.renumber();
     }
 
     /// Computes the number of each job's first task.

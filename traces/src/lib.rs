@@ -7,46 +7,42 @@
 //!
 //! The crate never schedules, and never panics, whatever the input.
 //!
-//! Formats, each a module:
+//! [`history()`] reads a trace over time instead of one moment of it, and [`follow`] the rows of Google's of 2011.
+//! [`Format::all`] lists the formats, and [`Reading`] has the options that a source may end with.
 //!
-//! - `google_2011`: Google's trace of 2011, from its original tables or from two small tables
-//!   derived from them. The derived tables of time 0 are bundled in `traces/data`.
-//! - `openb`: the node and pod lists of Alibaba's GPU cluster of 2023.
-//! - `cell_folder`: machines, alloc sets and jobs in YAML or JSON, in the schema of [`cell::spec`].
-//! - `manifests`: a Kubernetes cluster, as `kubectl get -o yaml` writes it.
-//! - `scaled`: several copies of another trace's cell, merged into one.
-//! - `part`: a random part of another trace's cell.
-//! - `swf`: logs of parallel computers in the Standard Workload Format. Only for replays, as the next.
-//! - `alibaba_2017`: the batch jobs of Alibaba's trace of 2017.
-//!
-//! Shared by the formats:
-//!
+//! - `format`, `formats`: the list of formats, and those that are presets of `jobs`.
+//! - `jobs`: any table of jobs. `records` reads its rows from CSV, JSON or Parquet.
+//! - `google_2011`, `google_2019`, `openb`, `swf`, `alibaba_2017`, `cell_folder`, `manifests`: other readers.
+//! - `scaled`, `part`: traces that are made of others. `timeline` cuts windows and moments out of a history.
+//! - `export`: writes the schema of 2019. `workload_file` completes the tables of 2011 that a replay writes.
 //! - `input`: finds, reads, unpacks and hashes files.
 //! - `table`: reads csv files, however a program or spreadsheet saved them.
 //! - `doctor` and `finding`: collect and describe what is odd about a trace.
-//! - `error`: [`TraceError`].
-//! - `source`: splits the names of traces.
+//! - `source`, `reading`: split the names of traces.
 //! - `submissions`: builds histories of jobs whose tasks each run once.
-//! - `other_traces`: recognises published traces that no module reads, to name them in errors.
-//!
-//! [`follow`] and [`history()`] read a trace over time instead of one moment of it.
-//!
-//! To add a format, write a module that returns a `Cell` and reports to the doctor, and add it to
-//! [`FORMATS`] and [`load`].
+//! - `other_traces`: recognises tables that were taken for `openb`, to name them in errors.
 
 mod alibaba_2017;
 mod cell_folder;
 mod doctor;
 mod error;
+pub mod export;
 mod finding;
+mod format;
+mod formats;
 mod google_2011;
+mod google_2019;
 pub mod history;
 mod input;
-mod manifests;
+mod jobs;
+pub mod manifests;
 mod openb;
 mod other_traces;
 mod part;
+mod reading;
 pub mod recorded;
+mod records;
+mod rules;
 pub mod sample;
 mod scaled;
 mod source;
@@ -57,6 +53,8 @@ mod table;
 mod testing;
 #[cfg(test)]
 mod tests;
+mod timeline;
+mod workload_file;
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -67,8 +65,12 @@ use serde::Serialize;
 pub use doctor::{Doctor, Example, FileRows, Finding};
 pub use error::TraceError;
 pub use finding::{Concerns, FindingKind};
+pub use format::{Format, recognise};
+pub use google_2011::Spool;
+pub use reading::Reading;
 
 use doctor::Examiner;
+use format::Reader;
 use google_2011::Tables;
 use history::{History, HistoryOptions};
 use input::{InputFile, InputHash};
@@ -84,52 +86,19 @@ pub mod events {
 }
 
 /// Name and one-line description of each format.
-pub const FORMATS: &[(&str, &str)] = &[
-    (
-        "google-2011-t0",
-        "Google's cell of May 2011 at time 0, bundled; with :DIR, from cell_t0_machines.csv[.gz] and \
-         cell_t0_tasks.csv[.gz] there",
-    ),
-    (
-        "google-2011",
-        "google-2011:DIR: the tables of clusterdata-2011-2 (machine_events/ and task_events/, each \
-         part-*.csv[.gz]), as of time 0",
-    ),
-    (
-        "google-2011-4h",
-        "the first four hours of Google's cell of May 2011, bundled: the tables of the whole cell, for replays",
-    ),
-    ("openb", "openb:NODES,PODS: Alibaba's GPU cluster of 2023, a node and a pod list, csv[.gz]"),
-    (
-        "cell",
-        "cell:DIR: machines, alloc sets and jobs from all *.yaml, *.yml and *.json there; or one file, or - \
-         for standard input",
-    ),
-    (
-        "manifests",
-        "manifests:DIR: a Kubernetes cluster from all *.yaml, *.yml and *.json there and below, as \
-         `kubectl get -o yaml` writes them; or one file, or - for standard input",
-    ),
-    (
-        "scaled",
-        "scaled:N:TRACE: N copies of another trace's cell as one, with the copies' limits perturbed",
-    ),
-    (
-        "part",
-        "part:N[,seed=S]:TRACE: N machines of another trace's cell, drawn at random, with their share of its \
-         tasks",
-    ),
-    ("swf", "swf:FILE: an HPC job log in the Standard Workload Format, for replays"),
-    (
-        "alibaba-2017",
-        "alibaba-2017:DIR: the batch jobs of Alibaba's trace of 2017 (server_event.csv[.gz] and \
-         batch_task.csv[.gz]), for replays",
-    ),
-    (
-        "synthetic",
-        "synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE]: a workload like that of a trace, for replays",
-    ),
-];
+pub const FORMATS: &[(&str, &str)] = &{
+    let (mut all, mut at) = ([("", ""); formats::ALL.len()], 0);
+    while at < all.len() {
+        all[at] = (formats::ALL[at].name, formats::ALL[at].about);
+        at += 1;
+    }
+    all
+};
+
+const ONLY_TABLES: &str =
+    "the events of a synthetic trace can only be cut as tables: write `google-2011:DIR --tables`";
+
+const NO_PARQUET: &str = "this build has no Parquet: `make build` makes one that has";
 
 /// Tasks that a packing from scratch places unless told otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -172,7 +141,7 @@ pub fn is_bundled(source: &str) -> bool {
     let made_of = ["scaled:", "part:"].iter().find_map(|format| source.strip_prefix(format));
     match made_of.and_then(|made_of| made_of.split_once(':')) {
         Some((_, of)) => is_bundled(of),
-        None => matches!(source, "google-2011-t0" | "google-2011-4h"),
+        None => matches!(Source::new(source).name, "google-2011-t0" | "google-2011-4h"),
     }
 }
 
@@ -182,46 +151,73 @@ pub fn is_bundled(source: &str) -> bool {
 /// If the source names no format, a file cannot be read, a row or an entry is wrong (in strict
 /// reading only), or the trace has no machine or no job. The message is one line.
 pub fn load(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
+    let source = &*recognise(source)?;
     if let Some(scaled) = source.strip_prefix("scaled:") {
         return load_scaled(source, scaled, options);
     }
     if let Some(part) = part::Wish::read(source) {
         return load_part(source, part?, options);
     }
-    let mut examiner = Examiner::new(options);
-    let mut hash = InputHash::default();
     let named = Source::new(source);
-    let (cell, workload) = match named.format {
-        "google-2011-t0" if named.path.is_none() => {
-            (google_2011::t0::read_bundled(&mut examiner, &mut hash)?, Workload::Running)
-        }
-        "google-2011-t0" => {
-            (google_2011::t0::read(&named.folder()?, &mut examiner, &mut hash)?, Workload::Running)
-        }
-        "google-2011" => {
-            let tables = Tables::find(&named.folder()?, &mut examiner)?;
-            (google_2011::read(&tables, &mut examiner, &mut hash)?, Workload::Running)
-        }
-        "google-2011-4h" if named.path.is_none() => {
-            let tables = Tables::bundled();
-            (google_2011::read(&tables, &mut examiner, &mut hash)?, Workload::Running)
-        }
-        "openb" => (openb::read(&named.lists()?, &mut examiner, &mut hash)?, Workload::All),
-        "cell" => {
-            (cell_folder::read(&named.path("DIR")?, &mut examiner, &mut hash)?, Workload::All)
-        }
-        "manifests" => {
-            (manifests::read(&named.path("DIR")?, &mut examiner, &mut hash)?, Workload::All)
-        }
-        "swf" | "alibaba-2017" | "synthetic" => {
-            return Err(named.error(
-                "its jobs come one after another and never were in the cell at once: use \
-                 `fauxmaster replay`",
-            ));
-        }
-        _ => return Err(TraceError::UnknownFormat { given: source.to_owned() }),
+    let format = Format::of(&named)?;
+    if named.reading.from.is_some() || named.reading.length.is_some() {
+        return Err(
+            named.error("--from and --for are for replays; --at chooses the moment to pack")
+        );
+    }
+    if let Some(at) = &named.reading.at {
+        return moment(whole_history(&named, options, HistoryOptions::default())?, at);
+    }
+    let Some(snapshot) = format.snapshot else {
+        return Err(named.error(
+            "its jobs come one after another and never were in the cell at once: use \
+             `fauxmaster replay`, or choose a moment with --at TIME or --at peak",
+        ));
     };
-    finish(source, cell, workload, examiner, hash)
+    let mut reader = Reader::new(&named, options, HistoryOptions::default());
+    let (cell, workload) = snapshot(&mut reader)?;
+    finish(source, cell, workload, reader.examiner, reader.hash)
+}
+
+/// Returns the machines of a history at a time, with the tasks that run then if nobody waits. `at` is a time, or `peak`
+/// for that of the highest demand for the scarcest resource.
+///
+/// # Errors
+/// If `at` is no time, or nothing runs then.
+pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
+    let (source, sha256) = (history.source.clone(), history.sha256.clone());
+    let wrong = |problem| TraceError::BadSource { given: source.clone(), problem };
+    if history.generator.is_some() {
+        return Err(wrong(ONLY_TABLES.to_owned()));
+    }
+    let time_us = if at == "peak" {
+        Ok(history.peak_us())
+    } else {
+        reading::time_us("--at", at, history.begin_us)
+    };
+    let time_us = time_us.map_err(wrong)?;
+    check_within("--at", time_us, &history).map_err(wrong)?;
+    let mut examiner = Examiner::of(history.doctor.clone());
+    examiner.tell("--at", format!("the tasks that run at {} if nobody waits", hours(time_us)));
+    let cell = history.moment(time_us);
+    if cell.jobs.is_empty() || cell.machines.is_empty() {
+        return Err(wrong(format!("nothing runs at {}; try --at peak", hours(time_us))));
+    }
+    Ok(Trace { source, cell, workload: Workload::All, doctor: examiner.finish(), sha256 })
+}
+
+fn hours(time_us: u64) -> String {
+    format!("{:.2} h", time_us as f64 / 3.6e9)
+}
+
+fn check_within(option: &str, time_us: u64, history: &History) -> Result<(), String> {
+    if (history.begin_us..=history.end_us).contains(&time_us) {
+        return Ok(());
+    }
+    let (begin, end) = (hours(history.begin_us), hours(history.end_us));
+    Err(format!(
+        "{option} is not within {begin} to {end} on the trace's clock; begin+TIME counts from the first"
+    ))
 }
 
 /// Reads the trace that `source` names as a stream of events in the order of time, and passes them
@@ -275,68 +271,172 @@ pub fn history(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
+    read_history(source, options, of, false)
+}
+
+/// Does the same as [`history()`], but reads an SWF log in which only processors count as one machine, with one task
+/// for each job. Its size then follows the jobs and not their processors.
+///
+/// # Errors
+/// As [`history()`].
+pub fn pooled_history(
+    source: &str,
+    options: ReadOptions,
+    of: HistoryOptions,
+) -> Result<History, TraceError> {
+    read_history(source, options, of, true)
+}
+
+fn read_history(
+    source: &str,
+    options: ReadOptions,
+    of: HistoryOptions,
+    pools: bool,
+) -> Result<History, TraceError> {
+    let source = &*recognise(source)?;
     if let Some(part) = part::Wish::read(source) {
         return history_of_part(source, part?, options, of);
     }
-    let mut examiner = Examiner::new(options);
-    let mut hash = InputHash::default();
-    let named = Source::new(source);
-    let history = match named.format {
-        "openb" => openb::history(source, &named.lists()?, of, &mut examiner, &mut hash)?,
-        "swf" => swf::history(source, &named.path("FILE")?, of, &mut examiner, &mut hash)?,
-        "alibaba-2017" => {
-            alibaba_2017::history(source, &named.folder()?, of, &mut examiner, &mut hash)?
-        }
-        _ => {
-            let tables = tables_of(named, &mut examiner)?.ok_or_else(|| {
-                if FORMATS.iter().all(|(format, _)| *format != named.format) {
-                    return TraceError::UnknownFormat { given: source.to_owned() };
-                }
-                named.error(
-                    "it does not say when its tasks came; these do: `google-2011-4h`, which is \
-                     bundled, `google-2011:DIR`, `openb:NODES,PODS`, `swf:FILE`, `alibaba-2017:DIR`, \
-                     `synthetic:DAYS`, and parts of them such as `part:200:google-2011-4h`",
-                )
-            })?;
-            google_2011::history(source, &tables, of, &mut examiner, &mut hash)?
-        }
+    let mut named = Source::new(source);
+    named.reading.pools = pools;
+    let wrong = |problem: String| named.error(problem);
+    if named.reading.at.is_some() {
+        return Err(named.error("--at is for packing; --from and --for choose a window"));
+    }
+    let length_us = named.reading.length_us().map_err(wrong)?;
+    let from_us = |begin_us| {
+        named
+            .reading
+            .from
+            .as_ref()
+            .map_or(Ok(begin_us), |it| reading::time_us("--from", it, begin_us))
     };
-    Ok(History { doctor: examiner.finish(), sha256: hash.finish(), ..history })
+    if length_us.is_some() && of.until_us < u64::MAX {
+        return Err(named.error("--for and --until exclude each other"));
+    }
+    let mut history = whole_history(&named, options, of)?;
+    if history.generator.is_some() && (length_us.is_some() || named.reading.from.is_some()) {
+        return Err(named.error(ONLY_TABLES));
+    }
+    let from_us = from_us(history.begin_us).map_err(wrong)?;
+    if named.reading.from.is_some() {
+        check_within("--from", from_us, &history).map_err(wrong)?;
+        history.begin_at(from_us);
+        history.decisions = Default::default();
+    }
+    length_us.into_iter().for_each(|us| history.end_at(from_us.saturating_add(us)));
+    Ok(history)
+}
+
+/// Reads a `google-2011:DIR` of more than a day into temporary files. Returns these with the history of the first window,
+/// which has the report on the whole; `None` for any other trace, which [`history()`] reads.
+///
+/// # Errors
+/// As [`history()`].
+pub fn spool(
+    source: &str,
+    options: ReadOptions,
+    of: HistoryOptions,
+) -> Result<Option<(Spool, History)>, TraceError> {
+    let named = Source::new(source);
+    if named.format != "google-2011" || !has_rows(source) || traits(source).has_workload_file {
+        return Ok(None);
+    }
+    let mut reader = Reader::new(&named, options, of);
+    let tables = Tables::of(&named, &mut reader.examiner)?;
+    let Some((spool, first)) = Spool::read(&tables, &mut reader)? else { return Ok(None) };
+    let said = "it lasts more than a day, so it is replayed in stretches, in each of which the scheduler begins anew";
+    reader.examiner.tell(named.name, said.to_owned());
+    Ok(Some((
+        spool,
+        History { doctor: reader.examiner.finish(), sha256: reader.hash.finish(), ..first },
+    )))
+}
+
+/// Reads a history without cutting a window out of it.
+fn whole_history(
+    source: &Source<'_>,
+    options: ReadOptions,
+    of: HistoryOptions,
+) -> Result<History, TraceError> {
+    let read = Format::of(source)?.history.ok_or_else(|| {
+        let known = Format::all().iter().filter(|it| it.history.is_some()).map(|it| format!("`{}`", it.syntax));
+        source.error(format!(
+            "it does not say when its tasks came; these do: {}, `synthetic:DAYS`, and parts of them such as \
+             `part:200:google-2011-4h`",
+            known.collect::<Vec<_>>().join(", ")
+        ))
+    })?;
+    let mut reader = Reader::new(source, options, of);
+    let history = read(&mut reader)?;
+    Ok(History { doctor: reader.examiner.finish(), sha256: reader.hash.finish(), ..history })
+}
+
+/// What the defaults of a replay depend on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Traits {
+    /// Whether the workload is that of Google's tables of 2011.
+    pub is_google_2011: bool,
+    /// Whether it is a list of jobs that begins with an empty cell.
+    pub is_job_table: bool,
+    /// Whether its history has the decisions of its own scheduler.
+    pub has_decisions: bool,
+    /// Whether it is the events of a replay, with the workload beside them.
+    pub has_workload_file: bool,
+}
+
+/// Returns the traits of a source, or of the trace that it is a part of. One that cannot be read has none.
+#[must_use]
+pub fn traits(source: &str) -> Traits {
+    let source = &*recognise(source).unwrap_or_default();
+    if let Some(part) = part::Wish::read(source) {
+        return part.map_or(Traits::default(), |part| traits(part.of));
+    }
+    let named = Source::new(source);
+    if let Ok(Some(header)) = workload_file::Header::of_source(&named) {
+        let workload_file::Header { is_google_2011, is_job_table, .. } = header;
+        return Traits {
+            is_google_2011,
+            is_job_table,
+            has_decisions: false,
+            has_workload_file: true,
+        };
+    }
+    let is_google_2011 = matches!(named.format, "google-2011" | "google-2011-4h");
+    Traits {
+        is_google_2011,
+        is_job_table: Format::of(&named).is_ok_and(|it| it.is_job_table),
+        has_decisions: (is_google_2011 || named.format == "google-2019")
+            && named.reading.from.is_none(),
+        has_workload_file: false,
+    }
 }
 
 /// Returns whether a trace says where its tasks ran, so that [`follow`] can read it.
 #[must_use]
 pub fn has_rows(source: &str) -> bool {
-    matches!(Source::new(source).format, "google-2011" | "google-2011-4h")
+    let Source { format, reading, .. } = Source::new(source);
+    matches!(format, "google-2011" | "google-2011-4h")
+        && Reading { tables: false, ..reading } == Reading::default()
 }
 
 /// Returns whether a source is made of Google's tables of 2011, or of a part of them.
 #[must_use]
 pub fn is_google_2011(source: &str) -> bool {
-    match part::Wish::read(source) {
-        Some(part) => part.is_ok_and(|part| is_google_2011(part.of)),
-        None => has_rows(source),
-    }
+    traits(source).is_google_2011
 }
 
 /// Returns the tables of a trace that says where its tasks ran.
 fn events_of(source: &str, examiner: &mut Examiner) -> Result<Tables, TraceError> {
     let named = Source::new(source);
-    tables_of(named, examiner)?.ok_or_else(|| {
-        named.error(
+    if !has_rows(source) {
+        return Err(named.error(
             "it does not say where its tasks ran; these do: `google-2011-4h`, which is bundled, and \
              `google-2011:DIR`",
-        )
-    })
-}
-
-/// Returns the tables of Google's trace; `None` if the source is another one.
-fn tables_of(source: Source<'_>, examiner: &mut Examiner) -> Result<Option<Tables>, TraceError> {
-    match (source.format, source.path) {
-        ("google-2011-4h", None) => Ok(Some(Tables::bundled())),
-        ("google-2011", _) => Tables::find(&source.folder()?, examiner).map(Some),
-        _ => Ok(None),
+        ));
     }
+    Tables::of(&named, examiner)
 }
 
 /// Reads a scaled trace; `text` is the part `N:TRACE` of `source`.
@@ -379,6 +479,9 @@ fn history_of_part(
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
     let whole = history(part.of, options, HistoryOptions { follows_parents: false, ..of })?;
+    if whole.generator.is_some() {
+        return Err(Source::new(source).error(ONLY_TABLES));
+    }
     part.check(source, &whole.cell.machines)?;
     let drawn = part::draw_over_time(whole, part.machine_count, part.seed);
     Ok(History { source: source.to_owned(), ..drawn })

@@ -1,4 +1,4 @@
-//! Published traces that this crate does not read. Their columns identify them, so that the error
+//! Published traces that may be taken for `openb`. Their columns identify them, so that the error
 //! can name them.
 
 use crate::error::TraceError;
@@ -32,8 +32,8 @@ pub(crate) fn named(file: &InputFile, error: TraceError) -> TraceError {
         Some((_, trace)) => TraceError::Unreadable {
             file: file.label.to_string(),
             problem: format!(
-                "this is {trace}, which is not supported; `openb` reads the lists of \
-                 cluster-trace-gpu-v2023"
+                "this is {trace}, but `openb` reads the lists of cluster-trace-gpu-v2023: \
+                 try `jobs:` or `google-2019:`"
             ),
         },
     }

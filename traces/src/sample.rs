@@ -203,6 +203,11 @@ pub struct EventCounts {
 impl EventCounts {
     /// Counts an event.
     pub fn add(&mut self, kind: TaskEventKind) {
+        self.add_many(kind, 1);
+    }
+
+    /// Counts several events of a kind.
+    pub fn add_many(&mut self, kind: TaskEventKind, count: u64) {
         *match kind {
             TaskEventKind::Submit => &mut self.submit,
             TaskEventKind::Schedule => &mut self.schedule,
@@ -213,7 +218,7 @@ impl EventCounts {
             TaskEventKind::Lost => &mut self.lost,
             TaskEventKind::UpdatePending => &mut self.update_pending,
             TaskEventKind::UpdateRunning => &mut self.update_running,
-        } += 1;
+        } += count;
     }
 }
 

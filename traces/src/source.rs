@@ -5,11 +5,15 @@ use std::path::{Path, PathBuf};
 use crate::error::TraceError;
 use crate::input;
 use crate::openb::Lists;
+use crate::reading::Reading;
 
 /// A source, split into its parts.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Source<'a> {
     pub(crate) given: &'a str,
+    /// The source without its options.
+    pub(crate) name: &'a str,
+    pub(crate) reading: Reading,
     pub(crate) format: &'a str,
     /// `None` if the source has no colon, as that of a bundled trace.
     pub(crate) path: Option<&'a str>,
@@ -17,10 +21,9 @@ pub(crate) struct Source<'a> {
 
 impl<'a> Source<'a> {
     pub(crate) fn new(given: &'a str) -> Self {
-        match given.split_once(':') {
-            Some((format, path)) => Self { given, format, path: Some(path) },
-            None => Self { given, format: given, path: None },
-        }
+        let (name, reading) = Reading::split(given);
+        let (format, path) = name.split_once(':').map_or((name, None), |it| (it.0, Some(it.1)));
+        Self { given, name, reading, format, path }
     }
 
     /// Returns the error for this source.
@@ -42,6 +45,16 @@ impl<'a> Source<'a> {
             return Err(self.error(problem));
         }
         Ok(folder)
+    }
+
+    /// Returns the paths of `[MACHINES,]JOBS`. A comma may also be in the name of a file.
+    pub(crate) fn machines_and_jobs(&self) -> Result<(Option<PathBuf>, PathBuf), TraceError> {
+        let whole = self.path("[MACHINES,]JOBS")?;
+        match self.path.and_then(|path| path.split_once(',')).filter(|_| !whole.exists()) {
+            Some(("-", "-")) => Err(self.error("standard input is one table, not both")),
+            Some((machines, jobs)) => Ok((Some(input::path(machines)), input::path(jobs))),
+            None => Ok((None, whole)),
+        }
     }
 
     /// Returns the paths of a node list and a pod list.

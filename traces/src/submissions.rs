@@ -17,7 +17,10 @@ use crate::history::{
 
 /// Maximum number of tasks in a history. Our own limit: four times the largest trace that we know,
 /// so that a slip of the pen is an error and does not fill the memory.
-const TASK_COUNT_MAX: u64 = 50_000_000;
+pub(crate) const TASK_COUNT_MAX: u64 = 50_000_000;
+
+/// Less than the memory that a replay takes for each task.
+const TASK_BYTES_MIN: usize = 400;
 
 /// Behaviour of a job's tasks when they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +86,8 @@ pub(crate) struct Submissions {
     absent: Vec<MachineId>,
     /// Number of tasks by the numbers of their jobs. Only used for lookups, never iterated.
     task_counts: HashMap<u64, u32>,
+    /// The highest number so far, and its tasks. While numbers ascend, the map stays empty.
+    highest: Option<(u64, u32)>,
     /// Run lengths of the jobs that finished, by band.
     finished: [Vec<u64>; Band::ALL.len()],
     /// Tasks whose run length is unknown, by job.
@@ -103,6 +108,7 @@ impl Submissions {
             outside: Vec::new(),
             absent: Vec::new(),
             task_counts: HashMap::new(),
+            highest: None,
             finished: Default::default(),
             unmeasured: Vec::new(),
             first_us: None,
@@ -140,13 +146,41 @@ impl Submissions {
 
     /// Adds a job. Returns the number of its first task.
     pub(crate) fn add(&mut self, job: Job, of: Submission) -> TaskNumber {
+        let first = self.add_tasks(job.tasks.len(), job.priority, of);
+        self.cell.jobs.push(job);
+        first
+    }
+
+    /// Makes room for so many more tasks. The error says that a replay of them would run out of memory.
+    pub(crate) fn reserve(&mut self, task_count: u64) -> Result<(), String> {
+        let count = usize::try_from(task_count).unwrap_or(usize::MAX);
+        // Address space alone is asked for, and given back.
+        let mut trial: Vec<[u8; TASK_BYTES_MIN]> = Vec::new();
+        if trial.try_reserve_exact(count).is_err() {
+            return Err(format!(
+                "its {task_count} tasks need more memory than there is: end the replay earlier"
+            ));
+        }
+        drop(std::hint::black_box(trial));
+        self.lives.reserve_exact(count);
+        self.outside.reserve_exact(count);
+        Ok(())
+    }
+
+    /// Adds the lives of tasks that the caller adds to the cell. Returns the number of the first.
+    pub(crate) fn add_tasks(
+        &mut self,
+        count: usize,
+        priority: Priority,
+        of: Submission,
+    ) -> TaskNumber {
         let Submission { number, at_us, arrival, run, killed_us, last_us } = of;
         self.first_us = Some(self.first_us.map_or(at_us, |first| first.min(at_us)));
         self.last_us = self.last_us.max(last_us).max(at_us);
         let first = self.lives.len();
         // All tasks of the job share one act.
         let first_act = small(self.acts.len());
-        let band = job.priority.band();
+        let band = priority.band();
         match run {
             Run::Ends { work_us, end } => {
                 self.acts.push(Act { work_us, end, back_after_us: None });
@@ -156,12 +190,23 @@ impl Submissions {
             }
             Run::Endless => {}
             Run::Unmeasured | Run::Never => {
-                self.unmeasured.push((first..first + job.tasks.len(), band));
+                self.unmeasured.push((first..first + count, band));
             }
         }
         let acts = first_act..small(self.acts.len());
-        let next_index = self.task_counts.entry(number).or_default();
-        for task in (small(first)..).take(job.tasks.len()) {
+        let next_index = match &mut self.highest {
+            highest if self.task_counts.is_empty() && highest.is_none_or(|it| it.0 <= number) => {
+                &mut highest.insert(highest.filter(|it| it.0 == number).unwrap_or((number, 0))).1
+            }
+            _ => {
+                if self.task_counts.is_empty() {
+                    self.task_counts
+                        .extend(self.lives.iter().map(|it| (it.key.job, it.key.index + 1)));
+                }
+                self.task_counts.entry(number).or_default()
+            }
+        };
+        for task in (small(first)..).take(count) {
             self.lives.push(Life {
                 key: TaskKey { job: number, index: *next_index },
                 arrival,
@@ -180,7 +225,6 @@ impl Submissions {
                 self.outside.push(Outside { time_us, what: What::Kill(task) });
             }
         }
-        self.cell.jobs.push(job);
         small(first)
     }
 
@@ -192,6 +236,14 @@ impl Submissions {
         let given = source.to_owned();
         if self.cell.machines.is_empty() {
             return Err(TraceError::Empty { given, what: "machine" });
+        }
+        let machines = self.cell.machines.iter().map(|it| it.capacity.cpu.0.max(it.capacity.ram.0));
+        let tasks = self.cell.tasks().map(|(.., it)| it.limit.cpu.0.max(it.limit.ram.0));
+        if machines.fold(0, u64::saturating_add).max(tasks.fold(0, u64::saturating_add)) >= 1 << 63
+        {
+            let problem =
+                "its machines or its tasks have 8 EiB or more in all: check the units".to_owned();
+            return Err(TraceError::BadSource { given, problem });
         }
         let Some(begin_us) = self.first_us else {
             return Err(match self.first_late_us {
@@ -225,8 +277,12 @@ impl Submissions {
             families: Vec::new(),
             absent: self.absent,
             gangs: false,
+            nodes: Default::default(),
             decisions: Default::default(),
             requested_us: Default::default(),
+            dependencies: Default::default(),
+            holds_never_ran: false,
+            generator: None,
             kinship: Kinship::default(),
             usage: None,
             doctor: crate::Doctor::default(),
@@ -253,6 +309,6 @@ impl Submissions {
     }
 }
 
-fn small(index: usize) -> u32 {
+pub(crate) fn small(index: usize) -> u32 {
     u32::try_from(index).expect("a history has fewer than 2^32 tasks and acts")
 }

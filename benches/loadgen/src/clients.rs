@@ -173,7 +173,7 @@ async fn drive_every(
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let Args { masters, clients, seconds, op: what, tasks, prefix, user, any, every_ms } = args;
-    login::choose(Some(&masters));
+    login::choose(Some(&masters))?;
     let wish = Wish { what, tasks, prefix, user };
     let clients = open(&masters, clients, &wish, any).await?;
     let (interval, length) = (every_ms.map(Duration::from_millis), Duration::from_secs(seconds));

@@ -121,7 +121,7 @@ impl Asker {
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let Args { master, user, calls, connections, seconds, status } = args;
     let masters = [master];
-    login::choose(Some(&masters));
+    login::choose(Some(&masters))?;
     let mut client = clients::client(&masters);
     let mut sessions = Vec::new();
     for _ in 0..if status { 0 } else { calls.min(SESSION_COUNT_MAX) } {

@@ -16,10 +16,12 @@ pub(crate) struct EnvFile<'a> {
     pub(crate) named_by: Option<&'a Node>,
     /// Whether values are taken as they stand, with quotes and dollar signs.
     pub(crate) is_raw: bool,
+    /// The `environment` of the service that names the file.
+    pub(crate) stated: &'a Variables,
 }
 
 impl EnvFile<'_> {
-    /// Adds the file's variables to `own`. Values may refer to those of `scope`, then to `own`.
+    /// Adds the file's variables to `own`. Values may refer to those of `scope`, then to `stated` and `own`.
     pub(crate) fn read(
         &self,
         budget: &Budget,
@@ -38,10 +40,13 @@ impl EnvFile<'_> {
             }
             let mut node = Node::new(&source, number, Value::Null);
             let line = line.strip_prefix("export ").unwrap_or(line);
-            let (name, value) = line.split_once(['=', ':']).unzip();
+            let ends: &[char] = if self.is_raw { &['='] } else { &['=', ':'] };
+            let (name, value) = line.split_once(ends).unzip();
             let name = name.unwrap_or(line).trim();
-            if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c))
-            {
+            let is_allowed = |c: char| {
+                c.is_alphanumeric() || "_.-[]".contains(c) || (self.is_raw && !c.is_whitespace())
+            };
+            if name.is_empty() || !name.chars().all(is_allowed) {
                 return Err(node.error("expected `NAME=VALUE`"));
             }
             name.clone_into(&mut node.field);
@@ -51,7 +56,12 @@ impl EnvFile<'_> {
                 Some(value) => {
                     let text = unquote(value, lines.by_ref().map(|(_, line)| line));
                     node.value = Value::Text(text.map_err(|problem| node.error(problem))?);
-                    interpolate(budget, &[&scope.variables, own], &mut node, findings)?;
+                    interpolate(
+                        budget,
+                        &[&scope.variables, self.stated, own],
+                        &mut node,
+                        findings,
+                    )?;
                     Some(node.text()?.to_owned())
                 }
             };

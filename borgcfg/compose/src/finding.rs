@@ -29,7 +29,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// The outcome for one field of a Compose file. Shown as `FILE:LINE: FIELD: TEXT`, without the level.
+/// The outcome for one field of an imported file. Shown as `FILE:LINE: FIELD: TEXT`, without the level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// How much of the field's meaning is left.

@@ -1,4 +1,4 @@
-//! Importer of Compose projects, for `borgcfg import compose`.
+//! Importers of Compose projects and of [Kubernetes manifests](kubernetes), for `borgcfg import`.
 //!
 //! In: Compose files, and the files that they name. Out: the text of one job file for each service,
 //! and a [`Finding`] for each field that says what became of it. Never writes a file, reads the
@@ -9,19 +9,23 @@
 //! - `load` and `merge` make one tree of overrides, `extends` and `include`.
 //! - `project` chooses the services by their profiles, and works out what they share.
 //! - `service` translates the fields of one service, with `units` for their values.
+//! - `draft` is a job in the making, and `unread` reports the fields that no translation has read.
 //! - `write` makes the text of a job file.
 //!
 //! Source: the Compose specification.
 
+mod draft;
 mod env_file;
 mod finding;
 mod input;
+pub mod kubernetes;
 mod load;
 mod merge;
 mod project;
 mod service;
 mod tree;
 mod units;
+mod unread;
 mod variables;
 mod write;
 mod yaml;
@@ -89,10 +93,7 @@ pub struct JobFile {
 /// If a file cannot be read, is no valid Compose file or exceeds a limit, or if an option is out of
 /// range. What is valid, but cannot run in a cell, is an [impossible](Level::Impossible) finding.
 pub fn import(options: &Options) -> Result<Imported, Error> {
-    if Priority::new(options.priority).is_none() {
-        let problem = format!("{} is above {}", options.priority, Priority::MAX.get());
-        return Err(Error::about("--priority", problem));
-    }
+    check_priority(options.priority)?;
     let budget = Budget::new();
     let (loaded, mut findings) = load::load(options, &budget)?;
     let project = Project::new(options, &budget, &loaded, &mut findings)?;
@@ -101,19 +102,33 @@ pub fn import(options: &Options) -> Result<Imported, Error> {
         let (job, mut own) = service::translate(&project, service)?;
         let prefix = format!("{}.", service.node.field);
         own.extend(findings.extract_if(.., |finding| finding.field.starts_with(&prefix)));
-        own.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
-        drafts.push((service, job, own));
+        drafts.push((service.node, job, own));
     }
+    finish(loaded.name.clone(), drafts, findings)
+}
+
+fn check_priority(priority: u16) -> Result<(), Error> {
+    let problem = || format!("{priority} is above {}", Priority::MAX.get());
+    Priority::new(priority).map(drop).ok_or_else(|| Error::about("--priority", problem()))
+}
+
+/// Writes the jobs, each of which comes with its place in the input and its findings.
+fn finish(
+    project: String,
+    drafts: Vec<(&tree::Node, serde_json::Value, Vec<Finding>)>,
+    mut findings: Vec<Finding>,
+) -> Result<Imported, Error> {
     let mut jobs = Vec::new();
-    for (service, job, own) in drafts {
+    for (node, job, mut own) in drafts {
+        own.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
         // Findings about the whole project are written once, into the first job.
         let first_index = if jobs.is_empty() { 0 } else { findings.len() };
         findings.extend(own);
         let text = write::job_file(&job, &findings[first_index..]);
-        check(&text).map_err(|problem| service.node.error(problem))?;
-        jobs.push(JobFile { name: service.job.clone(), text });
+        check(&text).map_err(|problem| node.error(problem))?;
+        jobs.push(JobFile { name: job["name"].as_str().unwrap_or_default().to_owned(), text });
     }
-    Ok(Imported { project: loaded.name.clone(), jobs, findings })
+    Ok(Imported { project, jobs, findings })
 }
 
 /// Reads a job file back, so that no rule of job files has to be repeated in this crate.

@@ -16,6 +16,16 @@ use crate::{Error, Finding, Level, Options, units, yaml};
 
 const NAME_VARIABLE: &str = "COMPOSE_PROJECT_NAME";
 
+/// Names that Compose looks for, in its order.
+const FILE_NAMES: [&str; 4] =
+    ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+const OVERRIDE_NAMES: [&str; 4] = [
+    "compose.override.yml",
+    "compose.override.yaml",
+    "docker-compose.override.yml",
+    "docker-compose.override.yaml",
+];
+
 pub(crate) struct Loaded {
     /// Name of the project, a DNS label.
     pub(crate) name: String,
@@ -26,12 +36,13 @@ pub(crate) struct Loaded {
 type Named<'a> = (PathBuf, Option<&'a Node>);
 
 pub(crate) fn load(options: &Options, budget: &Budget) -> Result<(Loaded, Vec<Finding>), Error> {
-    let files: Vec<Named<'_>> = find(&options.files)?.into_iter().map(|it| (it, None)).collect();
-    let env_files = options.env_files.iter().map(|path| (path.clone(), None)).collect();
-    let mut loader = Loader { budget, findings: Vec::new(), including: Vec::new() };
-    let shell = Rc::new(options.environment.clone());
-    let shell = Scope { folder: folder_of(&files[0].0), variables: shell };
-    let mut scope = loader.with_env_files(shell, env_files)?;
+    let (files, variables) = find(options, budget)?;
+    let files: Vec<Named<'_>> = files.into_iter().map(|it| (it, None)).collect();
+    let mut loader = Loader::new(budget);
+    let mut scope = loader.outermost(options, folder_of(&files[0].0))?;
+    for (name, value) in variables {
+        Rc::make_mut(&mut scope.variables).entry(name).or_insert(value);
+    }
     // The files are parsed twice, since their values may refer to the name that they state. They
     // are read once, since one may be a pipe.
     let texts = loader.texts(&files)?;
@@ -47,28 +58,31 @@ pub(crate) fn load(options: &Options, budget: &Budget) -> Result<(Loaded, Vec<Fi
     Ok((Loaded { name: label, root }, loader.findings))
 }
 
-/// Returns at least one file, with each folder replaced by the files that Compose looks for.
-fn find(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
-    if paths.is_empty() {
-        return find(&[PathBuf::from(".")]);
-    }
-    let mut files = Vec::new();
-    for path in paths {
+/// Returns at least one file, with each folder replaced by the files that Compose takes there. If `COMPOSE_FILE`
+/// names them, the variables of that folder come too: the first file may be in another.
+fn find(options: &Options, budget: &Budget) -> Result<(Vec<PathBuf>, Variables), Error> {
+    let here = [PathBuf::from(".")];
+    let (mut files, mut variables) = (Vec::new(), Variables::new());
+    for path in if options.files.is_empty() { &here[..] } else { &options.files } {
         if !path.is_dir() {
             files.push(path.clone());
             continue;
         }
-        let first = |middle: &str| {
-            let names = ["compose", "docker-compose"].into_iter();
-            let names =
-                names.flat_map(|it| ["yaml", "yml"].map(|end| format!("{it}{middle}.{end}")));
-            names.map(|name| path.join(name)).find(|file| file.is_file())
-        };
+        let own = Loader::new(budget).outermost(options, path.clone())?.variables;
+        let stated = |name: &str| own.get(name).map(String::as_str).filter(|it| !it.is_empty());
+        if let Some(list) = stated("COMPOSE_FILE") {
+            let names = list.split(stated("COMPOSE_PATH_SEPARATOR").unwrap_or(":"));
+            files.extend(names.map(|name| path.join(name)));
+            variables = Variables::clone(&own);
+            continue;
+        }
+        let first =
+            |names: [&str; 4]| names.map(|it| path.join(it)).into_iter().find(|it| it.is_file());
         let problem = "the folder has neither compose.yaml nor docker-compose.yml";
-        files.push(first("").ok_or_else(|| Error::about(path.display(), problem))?);
-        files.extend(first(".override"));
+        files.push(first(FILE_NAMES).ok_or_else(|| Error::about(path.display(), problem))?);
+        files.extend(first(OVERRIDE_NAMES));
     }
-    Ok(files)
+    Ok((files, variables))
 }
 
 fn folder_of(file: &Path) -> PathBuf {
@@ -99,7 +113,18 @@ struct Extending {
     chain: Vec<(PathBuf, String)>,
 }
 
-impl Loader<'_> {
+impl<'a> Loader<'a> {
+    fn new(budget: &'a Budget) -> Self {
+        Self { budget, findings: Vec::new(), including: Vec::new() }
+    }
+
+    /// Returns the scope of a project in `folder`: the shell's variables, and those of the files of variables.
+    fn outermost(&mut self, options: &Options, folder: PathBuf) -> Result<Scope, Error> {
+        let env_files = options.env_files.iter().map(|path| (path.clone(), None)).collect();
+        let variables = Rc::new(options.environment.clone());
+        self.with_env_files(Scope { folder, variables }, env_files)
+    }
+
     /// Adds the variables of environment files, or of `.env`, that a scope does not have yet.
     fn with_env_files(&mut self, scope: Scope, mut files: Vec<Named<'_>>) -> Result<Scope, Error> {
         let usual = scope.folder.join(".env");
@@ -109,7 +134,8 @@ impl Loader<'_> {
         let Some((first, _)) = files.first() else { return Ok(scope) };
         let mut own = Variables::new();
         for (path, named_by) in &files {
-            let file = EnvFile { path, named_by: *named_by, is_raw: false };
+            let file =
+                EnvFile { path, named_by: *named_by, is_raw: false, stated: &Variables::new() };
             file.read(self.budget, &scope, &mut own, &mut self.findings)?;
         }
         let sizes =
@@ -271,8 +297,16 @@ impl Loader<'_> {
                     && part == "services"
                     && old.source.identity != node.source.identity
                 {
-                    let (file, line) = (&node.source.name, node.line);
-                    return Err(old.error(format!("{file}:{line} has a service of this name too")));
+                    if old.source.identity != item.source.identity {
+                        let (file, line) = (&node.source.name, node.line);
+                        let problem = format!("{file}:{line} has a service of this name too");
+                        return Err(old.error(problem));
+                    }
+                    // The including file overrides fields of the included service.
+                    let mut merged = node;
+                    merge("", &mut merged, old.clone());
+                    ours.map_mut()?.insert(name, merged);
+                    continue;
                 }
                 ours.map_mut()?.entry(name).or_insert(node);
             }

@@ -1,6 +1,6 @@
 //! Merging of a later file into an earlier one, and of a service into the one that it extends.
 //!
-//! Mappings join and lists append. Commands are replaced, and an item replaces the earlier one that
+//! Mappings join, and lists append what they do not have yet. An empty field changes nothing. Commands are replaced, and an item replaces the earlier one that
 //! stands for the same port or path. `!override` replaces any value, and `!reset` removes it.
 
 use std::collections::BTreeMap;
@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use crate::Error;
 use crate::service::{Mount, Ports};
 use crate::tree::{Node, Tag, Value};
+
+/// Number of mappings in a list among which a later, equal one is found. Our own limit.
+const COMPARED_COUNT_MAX: usize = 64;
 
 /// Brings the fields of a service that have two forms into one, so that either merges with either.
 pub(crate) fn normalize(service: &mut Node) -> Result<(), Error> {
@@ -40,23 +43,27 @@ pub(crate) fn merge(key: &str, earlier: &mut Node, later: Node) {
         return;
     }
     match (&mut earlier.value, later.value) {
-        (Value::Map(_) | Value::List(_), Value::Null) => {}
+        (_, Value::Null) => {}
         (Value::Map(map), Value::Map(more)) => {
+            // A variable without a value takes that of the shell, whatever it had before.
+            let joins = key != "environment";
             for (key, node) in more {
-                if let Some(old) = map.get_mut(&key) {
-                    merge(&key, old, node);
-                } else {
-                    map.insert(key, node);
+                match map.get_mut(&key).filter(|old| joins || old.is_map()) {
+                    Some(old) => merge(&key, old, node),
+                    None => drop(map.insert(key, node)),
                 }
             }
         }
         (Value::List(items), Value::List(more)) => {
+            // Only the first items are compared, so that long lists take no quadratic time.
+            let count = items.len().min(COMPARED_COUNT_MAX);
             let known = items.iter().enumerate();
             let known: BTreeMap<String, usize> =
                 known.filter_map(|(index, item)| Some((identity(key, item)?, index))).collect();
             for item in more {
                 match identity(key, &item).and_then(|identity| known.get(&identity)) {
                     Some(&index) => items[index] = item,
+                    None if items[..count].iter().any(|old| old.equals(&item)) => {}
                     None => items.push(item),
                 }
             }
@@ -92,8 +99,7 @@ fn identity(key: &str, item: &Node) -> Option<String> {
             let source = item.main("source").ok()?.as_text()?;
             Some(item.detail_text("target").ok()?.unwrap_or(source).to_owned())
         }
-        // The order of these files decides which value holds.
-        "env_file" => None,
+        "env_file" => Some(item.main("path").ok()?.path().ok()?.display().to_string()),
         _ => item.as_text().map(str::to_owned),
     }
 }

@@ -3,12 +3,13 @@
 //! In: the merged tree. Out: what the translation of one service has to know about the others.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use cell::spec::is_label;
 
 use crate::input::Budget;
 use crate::load::Loaded;
-use crate::service::{Mount, Ports, aliases, host_name, link};
+use crate::service::{Mount, Ports, aliases, guess_ports, host_name, link};
 use crate::tree::Node;
 use crate::{Error, Finding, Level, Options, units};
 
@@ -30,6 +31,8 @@ pub(crate) struct Project<'a> {
     pub(crate) publishers: BTreeMap<u16, (&'a str, u16)>,
     /// Named volumes, each with the services that mount it.
     pub(crate) mounters: BTreeMap<&'a str, BTreeSet<&'a str>>,
+    /// Paths of the host, each with the services that bind it.
+    pub(crate) binders: BTreeMap<PathBuf, BTreeSet<&'a str>>,
 }
 
 pub(crate) struct Service<'a> {
@@ -71,6 +74,7 @@ impl<'a> Project<'a> {
             let (ports, needs) = (Ports::of(node)?, needs(root, &active, node)?);
             services.push(Service { name: service, job, node, ports, needs });
         }
+        guess_ports(&mut services);
         let mut project = Self {
             options,
             budget,
@@ -81,6 +85,7 @@ impl<'a> Project<'a> {
             listeners: BTreeMap::new(),
             publishers: BTreeMap::new(),
             mounters: BTreeMap::new(),
+            binders: BTreeMap::new(),
         };
         project.index()?;
         Ok(project)
@@ -114,8 +119,14 @@ impl<'a> Project<'a> {
                 }
             }
             for item in service.node.list("volumes")? {
-                if let Mount { kind: "volume", source: Some(volume), .. } = Mount::read(item)? {
-                    self.mounters.entry(volume).or_default().insert(service.name);
+                match Mount::read(item)? {
+                    Mount { kind: "volume", source: Some(volume), .. } => {
+                        self.mounters.entry(volume).or_default().insert(service.name);
+                    }
+                    Mount { kind: "bind", source: Some(source), .. } => {
+                        self.binders.entry(item.resolve(source)).or_default().insert(service.name);
+                    }
+                    _ => {}
                 }
             }
         }

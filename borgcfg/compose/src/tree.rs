@@ -1,4 +1,4 @@
-//! The content of Compose files, as nodes that know where they were written.
+//! The content of imported files, as nodes that know where they were written.
 //!
 //! Scalars stay texts until a field asks for a number, so `22:22` and `NO` mean what was typed. A
 //! node remembers that it was read, so that no field can be passed over in silence.
@@ -19,7 +19,7 @@ pub(crate) const NODE_BYTES: usize = 200;
 /// Longest path of a field. Each node has a copy, so long keys must not multiply.
 const FIELD_BYTES_MAX: usize = 300;
 
-/// A Compose file.
+/// An imported file.
 pub(crate) struct Source {
     /// Name in messages.
     pub(crate) name: String,
@@ -165,7 +165,19 @@ impl Node {
     }
 
     pub(crate) fn path(&self) -> Result<PathBuf, Error> {
-        Ok(self.source.scope.folder.join(self.text()?).components().collect())
+        Ok(self.resolve(self.text()?))
+    }
+
+    /// Returns the path that `text` means in this node's file; `~` is the home folder.
+    pub(crate) fn resolve(&self, text: &str) -> PathBuf {
+        let Scope { folder, variables } = &self.source.scope;
+        let below_home = text.strip_prefix('~').filter(|it| it.is_empty() || it.starts_with('/'));
+        match below_home.zip(variables.get("HOME")) {
+            Some((rest, home)) => PathBuf::from(format!("{home}{rest}")),
+            None => folder.join(text),
+        }
+        .components()
+        .collect()
     }
 
     pub(crate) fn truth(&self) -> Result<bool, Error> {
@@ -190,6 +202,18 @@ impl Node {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.as_text().is_none_or(str::is_empty) && self.children().is_empty()
+    }
+
+    /// Returns whether two nodes have equal values, wherever they stand.
+    pub(crate) fn equals(&self, other: &Self) -> bool {
+        let has_same_shape = match (&self.value, &other.value) {
+            (Value::Null, Value::Null) => true,
+            (Value::Text(a), Value::Text(b)) => a == b,
+            (Value::List(a), Value::List(b)) => a.len() == b.len(),
+            (Value::Map(a), Value::Map(b)) => a.keys().eq(b.keys()),
+            _ => false,
+        };
+        has_same_shape && self.children().iter().zip(other.children()).all(|(a, b)| a.equals(b))
     }
 
     pub(crate) fn children(&self) -> Vec<&Self> {

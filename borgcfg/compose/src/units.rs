@@ -8,6 +8,10 @@ use crate::tree::Node;
 /// Reads a size in bytes. Unlike in job files, `m` and `MB` are powers of 1024.
 pub(crate) fn bytes(node: &Node) -> Result<u64, Error> {
     let text = node.text()?.trim().to_ascii_lowercase();
+    // Docker takes -1, like 0, for "no limit".
+    if text == "-1" {
+        return Ok(0);
+    }
     let (number, unit) = split_number(&text);
     let shift = match unit.strip_suffix('b').unwrap_or(unit).trim() {
         "" => Some(0),
@@ -26,6 +30,11 @@ pub(crate) fn size(bytes: u64) -> serde_json::Value {
     let mut units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
     let unit = units.find(|(shift, _)| bytes > 0 && bytes.trailing_zeros() >= *shift);
     unit.map_or(bytes.into(), |(shift, unit)| format!("{}{unit}", bytes >> shift).into())
+}
+
+/// Writes milli-cores for a job file.
+pub(crate) fn cores(milli: u64) -> serde_json::Value {
+    if milli.is_multiple_of(1000) { (milli / 1000).into() } else { format!("{milli}m").into() }
 }
 
 /// Reads a number of cores, in milli-cores.
@@ -51,6 +60,8 @@ pub(crate) fn duration_ms(node: &Node) -> Result<u64, Error> {
             "s" => 1_000_000_000,
             "m" => 60_000_000_000,
             "h" => 3_600_000_000_000,
+            "d" => 86_400_000_000_000,
+            "w" => 604_800_000_000_000,
             _ => return Err(error()),
         };
         sum_ns = sum_ns.saturating_add(scaled(number, unit_ns).ok_or_else(error)?);
@@ -73,7 +84,11 @@ pub(crate) fn words(node: &Node) -> Result<Vec<String>, Error> {
             (Some(open), _) if c == open => quote = None,
             (None | Some('"'), '\\') => {
                 let next = chars.next().ok_or_else(|| node.error("ends with a backslash"))?;
-                word.get_or_insert_default().push(next);
+                word.get_or_insert_default().push(match next {
+                    'n' => '\n',
+                    't' => '\t',
+                    other => other,
+                });
             }
             (None, '"' | '\'') => {
                 quote = Some(c);

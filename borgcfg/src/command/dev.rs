@@ -29,7 +29,7 @@ use tokio::time::{Instant, sleep};
 use crate::failure::Failure;
 use crate::node;
 use crate::options::{Options, UNREACHABLE_MAX};
-use crate::output::answer;
+use crate::output::{answer, note};
 
 /// First user of tasks: the one after those of a borglet without `--uids`. `deploy/tasks.nft` covers both.
 const FIRST_UID: u32 = 2_100_004_096;
@@ -39,6 +39,9 @@ const UP_MAX: Duration = Duration::from_secs(60);
 
 /// Time that processes have to end before they are killed.
 const END_MAX: Duration = Duration::from_secs(10);
+
+/// Time after which `dev down` says what it waits for.
+const SILENT_MAX: Duration = Duration::from_secs(2);
 
 /// Name of the optimiser's program, and of its process in the cell.
 const OPTIMIZER: &str = "optimizer";
@@ -260,7 +263,14 @@ async fn down(folder: &Path, options: &Options) -> Result<(), Failure> {
             folder.display()
         )));
     };
-    end(folder, &local).await?;
+    let ending = end(folder, &local);
+    tokio::pin!(ending);
+    if let Ok(ended) = tokio::time::timeout(SILENT_MAX, &mut ending).await {
+        ended?;
+    } else {
+        note(&format!("waiting for the cell's processes, which are killed after {END_MAX:?}"));
+        ending.await?;
+    }
     answer(options.json, &local, |_| {
         "the local cell and all its tasks are stopped, and its folder is removed".to_owned()
     })
@@ -278,8 +288,11 @@ impl Local {
         let export =
             if is_usual { String::new() } else { format!("export BORGCFG_CELL={masters}\n") };
         let at = if is_usual { String::new() } else { format!(" --folder {}", folder.display()) };
+        let notes = self.borglets.iter().map(|it| fs::read_to_string(it.data.join("unenforced")));
+        let unenforced = notes.flatten().next().map(|it| format!("without root, {it}\n"));
+        let unenforced = unenforced.unwrap_or_default();
         format!(
-            "a local cell is running: masters at {masters}{optimizer}\nmachines: {}\nlogs: {}\nnext:\n{export}borgcfg submit \
+            "a local cell is running: masters at {masters}{optimizer}\n{unenforced}machines: {}\nlogs: {}\nnext:\n{export}borgcfg submit \
              examples/hello.yaml --wait\nborgcfg top\nborgcfg dev down{at}",
             borglets.join(", "),
             folder.join("logs").display()
@@ -354,10 +367,13 @@ impl Local {
             command.args(["--ports", &format!("{task_port}-{}", task_port + 511)]);
             if !rustix::process::geteuid().is_root() {
                 // Tasks run as this user, and could read the keys of the masters.
-                command.arg("--hide").arg(folder);
+                command.arg("--hide").arg(folder).args(["--cgroups", "optional"]);
             }
             if self.borglets.is_empty() {
                 command.args(["--dns", &format!("127.0.0.1:{}", port + 53)]);
+            } else {
+                // The machines share one computer, and the first has its GPUs.
+                command.args(["--gpus", "none"]);
             }
             self.borglets.push(Machine { name: name.clone(), address, data });
             self.spawn(folder, self.processes.len(), &name, command)?;
@@ -504,13 +520,17 @@ fn signal_all(pids: Vec<Pid>, signal: Signal) {
 async fn end(folder: &Path, local: &Local) -> Result<(), Failure> {
     // A process that ends loses its command line first, and its files and ports last.
     let known: Vec<&Process> = local.processes.iter().filter(|it| it.is_alive(folder)).collect();
-    signal_all(daemons_of(folder)?, Signal::TERM);
+    let mut told = Vec::new();
     let give_up = Instant::now() + END_MAX;
     loop {
         let (left, is_late) = (daemons_of(folder)?, Instant::now() >= give_up);
         if left.is_empty() && (is_late || !known.iter().any(|it| it.is_there())) {
             break;
         }
+        // A borglet whose proxy ends first starts another one.
+        let new: Vec<Pid> = left.iter().copied().filter(|pid| !told.contains(pid)).collect();
+        told.extend(&new);
+        signal_all(new, Signal::TERM);
         if is_late {
             signal_all(left, Signal::KILL);
         }

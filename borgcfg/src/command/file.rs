@@ -114,9 +114,20 @@ pub(crate) async fn checkpoint(
     output::answer(options.json, &Report::of(out, bytes, &held), Report::text)
 }
 
+/// Returns all that a replica holds. It goes through a file without a name, because it has the jobs' environments.
+pub(super) async fn fetch(client: &mut Client) -> Result<CellFile, Failure> {
+    let failed = |error: &dyn std::fmt::Display| {
+        Failure::Failed(format!("cannot fetch the cell's log: {error}"))
+    };
+    let mut file = tempfile::tempfile().map_err(|error| failed(&error))?;
+    receive(&mut file, None, client).await?;
+    file.rewind().map_err(|error| failed(&error))?;
+    CellFile::read(BufReader::new(file)).map_err(|error| failed(&error))
+}
+
 /// Writes the cell file as it arrives. Returns its length in bytes.
 async fn receive(
-    file: &mut NamedTempFile,
+    file: &mut impl Write,
     until_index: Option<u64>,
     client: &mut Client,
 ) -> Result<u64, Failure> {
@@ -176,6 +187,9 @@ pub(crate) async fn restore(
         held.state_at(index).map_err(|error| bad(&format_args!("--until: {error}")))?;
     }
     if !args.yes {
+        if options.json {
+            output::answer(true, &report, Report::text)?;
+        }
         let problem =
             "the file is whole, and nothing was changed; --yes replaces the whole cell by it";
         return Err(Failure::BadInput(format!("{}: {problem}", report.text())));

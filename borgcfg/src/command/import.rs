@@ -1,4 +1,4 @@
-//! `import compose`: writes job files for a Compose project, and says what became of each field.
+//! `import`: writes job files for a Compose project or for Kubernetes manifests, and says what became of each field.
 
 use std::fs;
 use std::io::{self, Write};
@@ -26,6 +26,22 @@ enum Source {
     ///
     /// Example: borgcfg import compose examples/compose.yaml
     Compose(ComposeArgs),
+    /// Write a job file for each workload of Kubernetes manifests; nothing is submitted
+    ///
+    /// Example: borgcfg import kubernetes examples/deployment.yaml
+    Kubernetes(KubernetesArgs),
+}
+
+#[derive(Args, Debug)]
+struct KubernetesArgs {
+    /// Manifests, or folders of them
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// Group of the jobs [default: the name of the first file or folder]
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    #[command(flatten)]
+    shared: SharedArgs,
 }
 
 #[derive(Args, Debug)]
@@ -33,9 +49,6 @@ struct ComposeArgs {
     /// Compose files, later ones overriding earlier ones, or their folder [default: the working directory]
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Folder for the job files [default: the project's name]
-    #[arg(long, value_name = "DIR")]
-    out: Option<PathBuf>,
     /// Name of the project, with which the names of its jobs begin [default: as Compose finds it]
     #[arg(long, value_name = "NAME")]
     project: Option<String>,
@@ -45,18 +58,27 @@ struct ComposeArgs {
     /// File with variables for the Compose files; may be repeated [default: the project's .env]
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
-    /// Priority of the jobs; from 100 on they need quota
-    #[arg(long, value_name = "NUMBER", default_value_t = 50)]
-    priority: u16,
-    /// CPU limit of services that state none
-    #[arg(long, value_name = "CORES", value_parser = MilliCpu::parse)]
-    cpu: Option<MilliCpu>,
-    /// RAM limit of services that state none
-    #[arg(long, value_name = "BYTES", value_parser = Bytes::parse)]
-    ram: Option<Bytes>,
     /// Leave out the volumes that a cell cannot have, for a trial
     #[arg(long)]
     drop_volumes: bool,
+    #[command(flatten)]
+    shared: SharedArgs,
+}
+
+#[derive(Args, Debug)]
+struct SharedArgs {
+    /// Folder for the job files [default: the name of the project or group]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Priority of the jobs; from 100 on they need quota
+    #[arg(long, value_name = "NUMBER", default_value_t = 50)]
+    priority: u16,
+    /// CPU limit of containers that state none [default: 250m, if they have no RAM limit either]
+    #[arg(long, value_name = "CORES", value_parser = MilliCpu::parse)]
+    cpu: Option<MilliCpu>,
+    /// RAM limit of containers that state none [default: 512MiB, if they have no CPU limit either]
+    #[arg(long, value_name = "BYTES", value_parser = Bytes::parse)]
+    ram: Option<Bytes>,
     /// Write the files although some fields are impossible in a cell
     #[arg(long)]
     lenient: bool,
@@ -73,24 +95,32 @@ struct Written {
     findings: Vec<Finding>,
 }
 
-pub(crate) fn run(
-    ImportArgs { from: Source::Compose(args) }: ImportArgs,
-    options: &Options,
-) -> Result<(), Failure> {
-    let variables = std::env::vars_os()
-        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    let imported = compose::import(&compose::Options {
-        files: args.files,
-        project: args.project,
-        profiles: args.profile,
-        env_files: args.env_file,
-        environment: variables.collect(),
-        user: options.user()?.to_owned(),
-        priority: args.priority,
-        cpu: args.cpu,
-        ram: args.ram,
-        drops_volumes: args.drop_volumes,
-    });
+pub(crate) fn run(ImportArgs { from }: ImportArgs, options: &Options) -> Result<(), Failure> {
+    let (imported, args) = match from {
+        Source::Compose(args) => {
+            let variables = std::env::vars_os()
+                .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+            let options = compose::Options {
+                files: args.files,
+                project: args.project,
+                profiles: args.profile,
+                env_files: args.env_file,
+                environment: variables.collect(),
+                user: options.user()?.to_owned(),
+                priority: args.shared.priority,
+                cpu: args.shared.cpu,
+                ram: args.shared.ram,
+                drops_volumes: args.drop_volumes,
+            };
+            (compose::import(&options), args.shared)
+        }
+        Source::Kubernetes(KubernetesArgs { files, group, shared }) => {
+            let mut options = compose::kubernetes::Options::default();
+            (options.files, options.group, options.priority) = (files, group, shared.priority);
+            (options.cpu, options.ram) = (shared.cpu, shared.ram);
+            (compose::kubernetes::import(&options), shared)
+        }
+    };
     let compose::Imported { project, jobs, findings } =
         imported.map_err(|it| Failure::BadInput(it.to_string()))?;
     let impossible: Vec<&Finding> =

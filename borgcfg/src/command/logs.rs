@@ -4,8 +4,10 @@
 //! - `job`: prints the output of all tasks of a job, line by line.
 //! - `follow`: prints new output of one task or of all, by a `follower` for each. `news` tells them of
 //!   new runs, and `printed` what they may leave out after a broken connection.
+//! - `earlier`: prints the output of a job whose name was taken again.
 //! - `lines`: puts lines together.
 
+mod earlier;
 mod follow;
 mod follower;
 mod job;
@@ -23,7 +25,7 @@ use proto::node::{LogStream, LogsPiece};
 use serde::Serialize;
 
 use self::follow::{Wanted, follow};
-use self::place::Places;
+use self::place::{Output, Places};
 use crate::failure::Failure;
 use crate::node;
 use crate::options::{Options, duration};
@@ -53,6 +55,11 @@ pub(crate) struct LogsArgs {
     /// Number of the task's placement to print, as `borgcfg events --json` has it; by default the newest
     #[arg(long, value_name = "NUMBER")]
     incarnation: Option<u64>,
+    /// Print the output of your last job of this name before the present one, or of the N-th before it; also if the
+    /// cell has forgotten that job, or another user has the name now
+    #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "1",
+        conflicts_with_all = ["follow", "previous", "incarnation"], value_parser = clap::value_parser!(u32).range(1..))]
+    earlier: Option<u32>,
 }
 
 /// Piece of a log in JSON, one a line.
@@ -68,6 +75,9 @@ pub(crate) async fn run(
     options: &Options,
     client: &mut Client,
 ) -> Result<(), Failure> {
+    if let Some(back) = args.earlier {
+        return earlier::run(back, args, options, client).await;
+    }
     if !args.name.contains('/') {
         return job::run(args, options, client).await;
     }
@@ -82,10 +92,14 @@ pub(crate) async fn run(
         places = Places::find(args, options, client, true).await?;
         found = places.of(&task).open(options.timeout()).await?;
     }
-    let Some(mut output) = found else { return Err(places.nothing_of(&task.name)) };
+    let Some(output) = found else { return Err(places.nothing_of(&task.name)) };
+    print_pieces(output, &task.name, options.json).await
+}
+
+async fn print_pieces(mut output: Output, task: &str, is_json: bool) -> Result<(), Failure> {
     while let Some(LogsPiece { stream, data }) = output.next().await? {
-        if options.json {
-            say_piece(&task.name, stream, &data)?;
+        if is_json {
+            say_piece(task, stream, &data)?;
         } else {
             write(stream, &data)?;
         }

@@ -3,16 +3,17 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use cell::live::{Member, MemberChange, Op};
+use cell::live::view::{Filter, JobStatus};
+use cell::live::{Member, MemberChange, Op, Rejected};
 use clap::{Args, Subcommand};
-use client::{Client, Session, Ticket};
+use client::{Client, Error, Session, Ticket};
 use serde::Serialize;
 
 use super::invite::{InviteArgs, invite};
 use crate::failure::Failure;
 use crate::login;
 use crate::options::{self, Options};
-use crate::output::answer;
+use crate::output::{answer, note};
 
 #[derive(Args, Debug)]
 pub(crate) struct UsersArgs {
@@ -50,6 +51,9 @@ pub(crate) struct RevokeArgs {
     /// Members: machine/NAME, user/NAME or replica/NUMBER
     #[arg(value_name = "MEMBER", required = true, value_parser = member)]
     members: Vec<Member>,
+    /// Kill the jobs of these users, too; without it they go on, and are named
+    #[arg(long)]
+    kill_jobs: bool,
 }
 
 fn member(text: &str) -> Result<Member, String> {
@@ -61,15 +65,57 @@ pub(crate) async fn revoke(
     options: &Options,
     client: &mut Client,
 ) -> Result<(), Failure> {
-    let mut session = Session::open(client, options.user()?).await?;
-    for member in &args.members {
-        let change = MemberChange::Revoke { member: member.clone() };
-        session.change(Op::Members(change)).await?;
+    if args.kill_jobs && !args.members.iter().any(|it| matches!(it, Member::User(_))) {
+        return Err(Failure::BadInput("--kill-jobs: only users have jobs".to_owned()));
     }
-    answer(options.json, &args.members, |members| {
-        let lines = members.iter().map(|member| format!("{member}: revoked"));
-        lines.collect::<Vec<_>>().join("\n")
-    })
+    // Whoever revokes their own keys gets no answers afterwards.
+    let mut owned = Vec::new();
+    for member in &args.members {
+        owned.push(living_jobs(client, member).await?);
+    }
+    let mut session = Session::open(client, options.user()?).await?;
+    let mut lines = Vec::new();
+    for (member, mut jobs) in args.members.iter().zip(owned) {
+        match session.change(Op::Members(MemberChange::Revoke { member: member.clone() })).await {
+            // The command may be repeated with `--kill-jobs`, as its first answer suggests.
+            Err(Error::Rejected(Rejected::Unknown { .. }))
+                if args.kill_jobs && !jobs.is_empty() => {}
+            Err(error) => return Err(error.into()),
+            Ok(_) => {}
+        }
+        if args.kill_jobs {
+            // The user may have submitted more until now.
+            jobs = living_jobs(session.client(), member).await?;
+            for job in &jobs {
+                match session.change(Op::Kill { job: job.clone(), indexes: None }).await {
+                    Ok(_) | Err(Error::Rejected(Rejected::Ended(_))) => {}
+                    Err(error) => {
+                        return Err(Failure::from(error).and(&format!("{member} is revoked")));
+                    }
+                }
+            }
+        }
+        let line = match (jobs.join(", "), args.kill_jobs) {
+            (none, _) if none.is_empty() => format!("{member}: revoked"),
+            (jobs, true) => format!("{member}: revoked, and these jobs are killed: {jobs}"),
+            (jobs, false) => {
+                format!("{member}: revoked; these jobs go on, unless you add --kill-jobs: {jobs}")
+            }
+        };
+        if options.json && !jobs.is_empty() {
+            note(&line);
+        }
+        lines.push(line);
+    }
+    answer(options.json, &args.members, |_| lines.join("\n"))
+}
+
+/// Returns the names of a user's jobs that have not ended.
+async fn living_jobs(client: &mut Client, member: &Member) -> Result<Vec<String>, Failure> {
+    let Member::User(user) = member else { return Ok(Vec::new()) };
+    let filter = Filter { user: Some(user.clone()), ..Filter::default() };
+    let (jobs, _) = client.list::<JobStatus>(&filter, usize::MAX).await?;
+    Ok(jobs.into_iter().filter(|job| job.ended.is_none()).map(|job| job.name).collect())
 }
 
 #[derive(Args, Debug)]

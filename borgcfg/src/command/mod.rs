@@ -11,6 +11,7 @@ pub(crate) mod completions;
 pub(crate) mod dev;
 pub(crate) mod events;
 pub(crate) mod exec;
+pub(crate) mod export;
 pub(crate) mod file;
 pub(crate) mod fits;
 pub(crate) mod history;
@@ -19,6 +20,7 @@ pub(crate) mod invite;
 pub(crate) mod logs;
 pub(crate) mod machines;
 pub(crate) mod members;
+pub(crate) mod queue;
 pub(crate) mod quota;
 pub(crate) mod render;
 pub(crate) mod repack;
@@ -63,6 +65,7 @@ pub(crate) async fn run(
         Command::Services => services::list(options, client).await,
         Command::Endpoints(args) => services::endpoints(&args, options, client).await,
         Command::Why(args) => why::run(&args, options, client).await,
+        Command::Queue => queue::run(options, client).await,
         Command::Fits(args) => fits::run(&args, options, client).await,
         Command::Machines(args) => machines::run(args, options, client).await,
         Command::Repack(args) => repack::run(&args, options, client).await,
@@ -75,6 +78,7 @@ pub(crate) async fn run(
         Command::Top(args) => top::run(&args, options, client).await,
         Command::Dev(args) => dev::run(args, options).await,
         Command::Checkpoint(args) => file::checkpoint(&args, options, client).await,
+        Command::Export(args) => export::run(&args, options, client).await,
         Command::Restore(args) => file::restore(&args, options, client).await,
         Command::Replicas(args) => replicas::run(args, options, client).await,
         Command::Users(args) => members::users(args, options, client).await,

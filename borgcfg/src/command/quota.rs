@@ -1,10 +1,13 @@
 //! `quota`: lists quota by user, granted and used, and grants it.
 
-use cell::live::view::{Filter, QuotaStatus};
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::live::view::{Filter, JobStatus, PhaseKind, QuotaStatus, TaskStatus};
 use cell::live::{Amounts, Op, Quota, Timestamp};
 use cell::{Band, Bytes, MilliCpu};
 use clap::{Args, Subcommand};
 use client::{Client, Session};
+use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::options::{self, Options};
@@ -82,7 +85,54 @@ pub(crate) async fn run(
     }
     let filter = Filter { user: owner, ..Filter::default() };
     let (quotas, _) = client.list::<QuotaStatus>(&filter, usize::MAX).await?;
-    answer(options.json, &quotas, |quotas| quotas_text(quotas))
+    let mut rows: BTreeMap<(String, Band), Row> =
+        quotas.into_iter().map(|it| ((it.user.clone(), it.band), Row::of(it))).collect();
+    let (jobs, _) = client.list::<JobStatus>(&filter, usize::MAX).await?;
+    let jobs: BTreeMap<&str, &JobStatus> =
+        jobs.iter().filter(|job| job.ended.is_none()).map(|job| (&*job.name, job)).collect();
+    // A task that starts meanwhile is in several lists.
+    let mut seen = BTreeSet::new();
+    // Ended tasks may be many more than the others.
+    for phase in [PhaseKind::Pending, PhaseKind::Assigned, PhaseKind::Starting, PhaseKind::Running]
+    {
+        let filter = Filter { phase: Some(phase), ..filter.clone() };
+        let (tasks, _) = client.list::<TaskStatus>(&filter, usize::MAX).await?;
+        for task in tasks.into_iter().filter(|it| seen.insert(it.name.clone())) {
+            let unstated = task.limit.unstated;
+            let job = task.name.rsplit_once('/').and_then(|(job, _)| jobs.get(job));
+            let Some(job) = job.filter(|_| unstated.cpu || unstated.ram) else { continue };
+            let (user, band, used) = (job.user.clone(), job.band(), Amounts::default());
+            let row = rows.entry((user.clone(), band)).or_insert_with(|| {
+                Row::of(QuotaStatus { user, band, granted: None, used, until: None })
+            });
+            row.unlimited_cpu_task_count += u32::from(unstated.cpu);
+            row.unlimited_ram_task_count += u32::from(unstated.ram);
+        }
+    }
+    answer(options.json, &rows.into_values().collect::<Vec<_>>(), |rows| quotas_text(rows))
+}
+
+/// A user's quota in a band, with the tasks that use CPU or RAM as best effort, because they have no limit of it.
+#[derive(Debug, Serialize)]
+struct Row {
+    #[serde(flatten)]
+    quota: QuotaStatus,
+    unlimited_cpu_task_count: u32,
+    unlimited_ram_task_count: u32,
+}
+
+impl Row {
+    const fn of(quota: QuotaStatus) -> Self {
+        Self { quota, unlimited_cpu_task_count: 0, unlimited_ram_task_count: 0 }
+    }
+
+    fn best_effort(&self) -> String {
+        let counts =
+            [("CPU", self.unlimited_cpu_task_count), ("RAM", self.unlimited_ram_task_count)];
+        let counts = counts.into_iter().filter(|(_, count)| *count > 0);
+        let parts = counts.map(|(name, count)| format!("{name} of {}", show::count(count, "task")));
+        parts.collect::<Vec<_>>().join(", ")
+    }
 }
 
 fn granted(set: SetArgs) -> Result<Quota, Failure> {
@@ -101,7 +151,7 @@ fn granted(set: SetArgs) -> Result<Quota, Failure> {
     Ok(Quota { user: owner, band, amounts, until: until.transpose()? })
 }
 
-fn quotas_text(quotas: &[QuotaStatus]) -> String {
+fn quotas_text(quotas: &[Row]) -> String {
     if quotas.is_empty() {
         return "nothing is granted or used: `borgcfg quota set` grants some".to_owned();
     }
@@ -111,8 +161,10 @@ fn quotas_text(quotas: &[QuotaStatus]) -> String {
         Column::Words("used"),
         Column::Words("granted"),
         Column::Words("until"),
+        Column::Words("best effort, without a limit"),
     ];
-    let rows = quotas.iter().map(|quota| {
+    let rows = quotas.iter().map(|row| {
+        let quota = &row.quota;
         let granted = match quota.granted {
             _ if quota.band == Band::Free => "needs none".to_owned(),
             Some(granted) => show::amounts(&granted),
@@ -124,6 +176,7 @@ fn quotas_text(quotas: &[QuotaStatus]) -> String {
             show::amounts(&quota.used),
             granted,
             quota.until.map(show::time).unwrap_or_default(),
+            row.best_effort(),
         ]
     });
     table(&columns, rows)

@@ -14,7 +14,7 @@ use crate::show;
 
 #[derive(Args, Debug)]
 pub(crate) struct RestartArgs {
-    /// Jobs, or tasks as JOB/INDEX
+    /// Jobs, or tasks as JOB/INDEX; of an ended job, the tasks that did not finish run again
     #[arg(value_name = "JOB[/INDEX]", required = true)]
     names: Vec<String>,
     /// Let the tasks go to other machines, without their local persistent volumes
@@ -31,7 +31,8 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let wish = |(name, indexes): (String, Option<BTreeSet<u32>>)| {
         let said = match &indexes {
-            None => "its tasks start again one after the other".to_owned(),
+            None => "its tasks start again: running ones in turn, those of an ended job at once"
+                .to_owned(),
             Some(indexes) => {
                 let count = u64::try_from(indexes.len()).unwrap_or(u64::MAX);
                 format!("{} started again", show::count(count, "task"))

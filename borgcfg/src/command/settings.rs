@@ -1,8 +1,10 @@
 //! `settings`: shows the settings of a cell, and changes them.
 
 use cell::live::{Op, Rejected, Settings};
+use cell::queue::QueueSettings;
 use clap::Args;
 use client::{Client, Error, Session};
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::failure::Failure;
@@ -29,8 +31,16 @@ Settings:
   session_keep_ms              time without a request after which a client's session ends
   policy                       placement policy; `fauxmaster policies` lists them";
 
+const QUEUE_SETTINGS: &str = "\
+Settings of the batch queue, which are listed once one is set:
+  queue                        discipline: fifo, fcfs, easy, easy-sjbf, conservative, sjf, srtf, tiresias,
+                               tiresias-nsdi, drf, fair-share, or nothing
+  queue_weights                weights of users under drf and fair-share, such as ann:2,bob:3; others have 1
+  queue_half_life_ms           time in which past usage halves
+  queue_thresholds_ms          GPU time, or CPU time, after which a job leaves each queue of tiresias";
+
 #[derive(Args, Debug)]
-#[command(after_long_help = SETTINGS)]
+#[command(after_long_help = format!("{SETTINGS}\n\n{QUEUE_SETTINGS}"))]
 pub(crate) struct SettingsArgs {
     /// Settings to change; the items of a list are separated by commas
     #[arg(value_name = "NAME=VALUE")]
@@ -43,17 +53,88 @@ pub(crate) async fn run(
     client: &mut Client,
 ) -> Result<(), Failure> {
     let mut settings = client.cell().await?.settings;
-    if !args.changes.is_empty() {
-        settings = changed(&settings, &args.changes)?;
-        let op = Op::Configure(settings.clone());
-        let done = Session::open(client, options.user()?).await?.change(op).await;
-        // Only the master knows which policies there are. An unknown one is bad input nevertheless.
+    let (of_queue, of_cell): (Vec<String>, Vec<String>) =
+        args.changes.iter().cloned().partition(|change| change.starts_with("queue"));
+    let mut queue = match super::queue::ask(client, false).await {
+        Ok(queue) => queue.settings,
+        // An older master has no batch queue.
+        Err(_) if of_queue.is_empty() => QueueSettings::default(),
+        Err(failure) => return Err(failure),
+    };
+    settings = changed(&settings, &of_cell)?;
+    of_queue.iter().try_for_each(|change| change_queue(&mut queue, change))?;
+    let ops =
+        [(Op::ConfigureQueue(queue.clone()), of_queue), (Op::Configure(settings.clone()), of_cell)];
+    for (op, _) in ops.into_iter().filter(|(_, changes)| !changes.is_empty()) {
+        let done = Session::open(&mut *client, options.user()?).await?.change(op).await;
+        // Only the master knows which policies and disciplines there are. An unknown one is bad input nevertheless.
         if let Err(Error::Rejected(it @ Rejected::Invalid { .. })) = done {
             return Err(Failure::BadInput(it.to_string()));
         }
         done?;
     }
-    answer(options.json, &settings, settings_text)
+    let queue = (queue != QueueSettings::default()).then(|| Queue {
+        queue: queue.discipline.unwrap_or_default(),
+        queue_weights: queue
+            .weights
+            .iter()
+            .map(|(user, weight)| format!("{user}:{weight}"))
+            .collect(),
+        queue_half_life_ms: queue.half_life_ms,
+        queue_thresholds_ms: queue.thresholds_ms,
+    });
+    answer(options.json, &All { settings, queue }, settings_text)
+}
+
+#[derive(Serialize)]
+struct All {
+    #[serde(flatten)]
+    settings: Settings,
+    #[serde(flatten)]
+    queue: Option<Queue>,
+}
+
+/// The settings of the batch queue under the names that they have here.
+#[derive(Serialize)]
+struct Queue {
+    queue: String,
+    queue_weights: Vec<String>,
+    queue_half_life_ms: u64,
+    queue_thresholds_ms: Vec<u64>,
+}
+
+fn change_queue(settings: &mut QueueSettings, change: &str) -> Result<(), Failure> {
+    let bad = |problem: String| Failure::BadInput(problem);
+    let (name, text) =
+        change.split_once('=').ok_or_else(|| bad(format!("{change:?} is not NAME=VALUE")))?;
+    let items = || text.split(',').filter(|item| !item.is_empty());
+    let wrong = |expected: &str| bad(format!("setting `{name}`: expected {expected}"));
+    match name {
+        "queue" => settings.discipline = items().next().map(|_| text.to_owned()),
+        "queue_weights" => {
+            let weight = |item: &str| {
+                item.rsplit_once([':', '='])
+                    .and_then(|it| Some((it.0.to_owned(), it.1.parse().ok()?)))
+            };
+            settings.weights = items()
+                .map(weight)
+                .collect::<Option<_>>()
+                .ok_or_else(|| wrong("USER:N, such as ann:2"))?;
+        }
+        "queue_half_life_ms" => {
+            settings.half_life_ms = text.parse().map_err(|_| wrong("a number"))?
+        }
+        "queue_thresholds_ms" => {
+            settings.thresholds_ms =
+                items().map(str::parse).collect::<Result<_, _>>().map_err(|_| wrong("numbers"))?;
+        }
+        _ => {
+            return Err(bad(format!(
+                "there is no setting {name:?}; `borgcfg settings --help` lists all"
+            )));
+        }
+    }
+    settings.check().map_err(|error| bad(format!("setting `{name}`: {}", error.problem)))
 }
 
 fn changed(settings: &Settings, changes: &[String]) -> Result<Settings, Failure> {
@@ -82,12 +163,13 @@ fn changed(settings: &Settings, changes: &[String]) -> Result<Settings, Failure>
     Ok(changed)
 }
 
-fn settings_text(settings: &Settings) -> String {
+fn settings_text(settings: &impl Serialize) -> String {
     let Ok(Value::Object(all)) = serde_json::to_value(settings) else { return String::new() };
     let lines = all.into_iter().map(|(name, value)| match value {
         Value::String(text) => format!("{name}={text}"),
         Value::Array(items) => {
-            let items: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
+            let text = |item: &Value| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
+            let items: Vec<String> = items.iter().map(text).collect();
             format!("{name}={}", items.join(","))
         }
         value @ (Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_)) => {
@@ -128,6 +210,25 @@ mod tests {
             BTreeSet::from_iter(names.iter().copied()),
             BTreeSet::from_iter(all.iter().copied())
         );
+    }
+
+    #[test]
+    fn the_batch_queue_has_settings_of_its_own() {
+        let mut settings = QueueSettings::default();
+        for change in ["queue=drf", "queue_weights=ann:2,bob=3", "queue_thresholds_ms=1000,5000"] {
+            change_queue(&mut settings, change).unwrap();
+        }
+        assert_eq!(
+            (settings.weight("bob"), settings.weight("eve"), settings.thresholds_ms.len()),
+            (3, 1, 2)
+        );
+        change_queue(&mut settings, "queue=").unwrap();
+        assert_eq!(settings.discipline, None);
+        for change in
+            ["queue_weights=ann", "queue_weights=ann:0", "queue_half_life_ms=1", "queues=1"]
+        {
+            assert!(change_queue(&mut settings.clone(), change).is_err(), "{change}");
+        }
     }
 
     #[test]

@@ -269,7 +269,10 @@ fn state(job: &JobStatus) -> String {
         (Some((_, JobEnd::Finished)), _) => "finished".to_owned(),
         (Some((_, JobEnd::Failed)), _) => "failed".to_owned(),
         (Some((_, JobEnd::Killed)), _) => "killed".to_owned(),
-        (None, _) if !job.waits_for.is_empty() => format!("after {}", job.waits_for.join(", ")),
+        (None, Some(_)) if !job.waits_for.is_empty() => {
+            format!("updates after {}", job.waits_for.join(", "))
+        }
+        (None, None) if !job.waits_for.is_empty() => format!("after {}", job.waits_for.join(", ")),
         (None, Some(rollout)) => {
             let progress = format!("updating {}/{}", rollout.done, rollout.total);
             match rollout.failed_task {

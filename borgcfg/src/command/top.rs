@@ -85,6 +85,9 @@ struct Top {
     /// Numbers of machines and of tasks that are not shown, of a large cell.
     #[serde(skip)]
     left_out: Option<(usize, usize)>,
+    /// Whether machines were asked, and none has answered.
+    #[serde(skip)]
+    is_unanswered: bool,
 }
 
 pub(crate) async fn run(
@@ -96,7 +99,12 @@ pub(crate) async fn run(
     loop {
         let top = look(args, options, client).await?;
         if !is_watched {
-            return answer(options.json, &top, top_text);
+            answer(options.json, &top, top_text)?;
+            // Programs find the silent machines in the JSON, and rely on exit code 0.
+            return match top.is_unanswered && !options.json {
+                true => Err(Failure::Failed("no machine answers".to_owned())),
+                false => Ok(()),
+            };
         }
         // Clears the screen and starts at its top left corner.
         say(&format!("\x1b[H\x1b[2J{}", top_text(&top)))?;
@@ -110,6 +118,7 @@ async fn look(args: &TopArgs, options: &Options, client: &mut Client) -> Result<
     if let Some(job) = &args.job {
         client.job(job).await?;
     }
+    client::login::learn_members(client).await?;
     let (mut machines, _) = client.list::<MachineStatus>(&Filter::default(), usize::MAX).await?;
     if let Some(wanted) = &args.machine {
         machines.retain(|machine| machine.name == *wanted);
@@ -141,6 +150,7 @@ async fn look(args: &TopArgs, options: &Options, client: &mut Client) -> Result<
         .filter_map(|task| Some(((task.name.clone(), task.incarnation?.0), task)))
         .collect();
     let Asked { usages, silent } = asked::ask(machines, user, options.timeout()).await?;
+    top.is_unanswered = usages.is_empty() && !silent.is_empty();
     top.silent.extend(silent);
     for usage in usages {
         if busiest.is_none() {

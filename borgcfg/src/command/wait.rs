@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cell::live::JobEnd;
-use cell::live::view::{Filter, JobStatus, PhaseKind, TaskStatus};
+use cell::live::view::{Filter, JobStatus, MACHINE_IS_DRAINED, PhaseKind, TaskStatus};
 use clap::Args;
-use client::Client;
+use client::{Client, Error};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
@@ -59,7 +59,7 @@ pub(crate) async fn wait(
         bar.set_message(name.clone());
         let mut version = None;
         loop {
-            let job = client.job(name).await?;
+            let job = without_drained(client, name).await?;
             check_not_given_up(client, &job, &mut version).await?;
             bar.set_length(job.counts.total().into());
             bar.set_position((job.counts.total() - unsettled(&job)).into());
@@ -87,6 +87,24 @@ pub(crate) async fn wait(
     }
     bar.finish_and_clear();
     Ok(())
+}
+
+/// Returns the status of a job without the tasks that wait for their own, drained machine: a job on every machine
+/// runs as well as it can without them.
+pub(super) async fn without_drained(client: &mut Client, name: &str) -> Result<JobStatus, Error> {
+    let mut job = client.job(name).await?;
+    let count = job.counts.get(PhaseKind::Pending) as usize;
+    if !(1..=SEARCHED_COUNT_MAX).contains(&count) || job.counts.get(PhaseKind::Running) == 0 {
+        return Ok(job);
+    }
+    let phase = Some(PhaseKind::Pending);
+    let filter = Filter { job: Some(name.to_owned()), phase, ..Filter::default() };
+    let (pending, _) = client.list::<TaskStatus>(&filter, count).await?;
+    let is_drained = |task: &TaskStatus| task.last_cause.as_deref() == Some(MACHINE_IS_DRAINED);
+    if pending.len() == count && pending.iter().all(is_drained) {
+        job.counts.counts[PhaseKind::Pending as usize] = 0;
+    }
+    Ok(job)
 }
 
 /// Fails if the cell has taken an update back since the job had the version that was `seen` last.
@@ -159,13 +177,45 @@ pub(super) fn unsettled(job: &JobStatus) -> u32 {
     phases.into_iter().map(|phase| job.counts.get(phase)).sum::<u32>() + job.unhealthy_count
 }
 
-/// Returns why the job will not run as wanted, if that is known: its update has stopped, or a task
-/// cannot be started.
+/// Returns why a job never starts, if a job that it starts after, directly or not, will never finish.
+pub(super) async fn blocked(
+    client: &mut Client,
+    job: &JobStatus,
+) -> Result<Option<Failure>, Failure> {
+    let (mut left, mut seen) = (job.waits_for.clone(), BTreeSet::new());
+    while let Some(name) = left.pop() {
+        if !seen.insert(name.clone()) {
+            continue;
+        }
+        let before = client.job(&name).await?;
+        let how = match before.ended {
+            Some((_, JobEnd::Failed)) => "has failed",
+            Some((_, JobEnd::Killed)) => "was killed",
+            Some((_, JobEnd::Finished)) | None => {
+                left.extend(before.waits_for);
+                continue;
+            }
+        };
+        let what = if job.rollout.is_some() { "the update of job" } else { "job" };
+        let text = format!(
+            "{what} {} never starts: it comes after {name}, which {how}; `borgcfg restart {name}` runs that again",
+            job.name
+        );
+        return Ok(Some(Failure::Failed(text)));
+    }
+    Ok(None)
+}
+
+/// Returns why the job will not run as wanted, if that is known: a job before it has failed, its update has
+/// stopped, or a task cannot be started.
 pub(super) async fn hopeless(
     client: &mut Client,
     job: &JobStatus,
 ) -> Result<Option<Failure>, Failure> {
     let name = &job.name;
+    if let Some(failure) = blocked(client, job).await? {
+        return Ok(Some(failure));
+    }
     if let Some(index) = job.rollout.and_then(|rollout| rollout.failed_task) {
         let all = tasks(client, name, None, usize::MAX).await?;
         let task = all.into_iter().find(|task| task.name == format!("{name}/{index}"));

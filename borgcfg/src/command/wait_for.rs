@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use client::{Client, Error};
 use tokio::time::{Instant, sleep};
 
-use super::wait::{AGAIN, hopeless, late, unsettled};
+use super::wait::{AGAIN, blocked, hopeless, late, unsettled, without_drained};
 use crate::failure::Failure;
 use crate::options::duration;
 
@@ -50,7 +50,7 @@ pub(crate) async fn run(args: &WaitForArgs, client: &mut Client) -> Result<(), F
     for name in names {
         let mut version = None;
         loop {
-            let job = match client.job(name).await {
+            let job = match without_drained(client, name).await {
                 Ok(job) => Some(job),
                 Err(Error::Rejected(Rejected::Unknown { .. })) if *goal == Goal::Gone => break,
                 Err(Error::Rejected(Rejected::Unknown { .. })) if *appear => None,
@@ -113,6 +113,9 @@ impl Goal {
         match self {
             Self::Running | Self::Healthy | Self::Updated => hopeless(client, job).await,
             Self::Finished => {
+                if let Some(failure) = blocked(client, job).await? {
+                    return Ok(Some(failure));
+                }
                 let restart = client.spec(&job.name).await?.run.restart;
                 let never =
                     format!("job {} never finishes: its tasks always start again", job.name);

@@ -43,7 +43,10 @@ pub(crate) fn evaluate(path: &Path, libraries: &[PathBuf]) -> Option<String> {
         refused: None,
     };
     let text = files.load(&mut program, path).and_then(|thunk| {
-        let value = program.eval_value(&thunk, &mut files).ok()?;
+        let mut value = program.eval_value(&thunk, &mut files).ok()?;
+        if value.is_function() {
+            value = program.eval_call(&thunk, &[], &[], &mut files).ok()?;
+        }
         let text = program.manifest_json(&value, true).ok()?;
         // A list of jobs is what job files have under this name.
         Some(if text.starts_with('[') { format!("{{\n\"jobs\": {text}\n}}") } else { text })
@@ -63,7 +66,10 @@ fn explain(path: &Path, libraries: &[PathBuf]) {
     for folder in libraries {
         session.add_search_path(folder.clone());
     }
-    let value = session.load_real_file(path).and_then(|thunk| session.eval_value(&thunk));
+    let value = session.load_real_file(path).and_then(|thunk| {
+        let value = session.eval_value(&thunk)?;
+        if value.is_function() { session.eval_call(&thunk, &[], &[]) } else { Some(value) }
+    });
     value.and_then(|value| session.manifest_json(&value, true));
 }
 

@@ -174,7 +174,7 @@ fn an_import_writes_nothing_impossible_and_replaces_no_edited_file() {
     let cell = Cell::alone();
     let file = cell.file(
         "compose.yaml",
-        "name: shop\nservices:\n  db:\n    image: db\n    volumes: [./data:/data]\n",
+        "name: shop\nservices:\n  db:\n    image: db\n    volumes: [/srv/data:/data:ro]\n",
     );
     let out = file.replace("compose.yaml", "jobs");
     let import = |more: &[&str]| {

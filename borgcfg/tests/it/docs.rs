@@ -291,18 +291,27 @@ fn examples_of_the_readme_run() {
     let Some(programs) = programs() else { return };
     let readme = Page::read(root().join("README.md"));
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
-    let examples = readme
-        .code
-        .iter()
-        .filter(|line| line.split_whitespace().next().is_some_and(|word| PROGRAMS.contains(&word)));
+    let is_example = |word: &str| word == "cp" || PROGRAMS.contains(&word);
+    let examples =
+        readme.code.iter().filter(|line| line.split_whitespace().next().is_some_and(is_example));
+    // Examples write files, so they run beside links to what they read.
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["examples", "experiments"] {
+        std::os::unix::fs::symlink(root().join(name), folder.path().join(name)).unwrap();
+    }
     let mut count = 0;
     for example in examples {
         let mut command = Command::new("sh");
-        command.args(["-c", example]).current_dir(root()).env("PATH", &path);
+        // No job goes to a Slurm that this machine may have.
+        let line = example.replace("--on slurm", "--dry-run --on slurm");
+        command.args(["-c", &line]).current_dir(&folder).env("PATH", &path);
         let output = command.output().unwrap();
         let error = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "`{example}`: {error}");
-        assert!(!output.stdout.is_empty(), "`{example}` prints nothing");
+        assert!(
+            example.starts_with("cp") || !output.stdout.is_empty(),
+            "`{example}` prints nothing"
+        );
         count += 1;
     }
     assert!(count >= 3, "the README has {count} examples");

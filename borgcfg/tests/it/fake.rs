@@ -104,6 +104,13 @@ impl Cell for Fake {
         not_scripted()
     }
 
+    async fn queue(
+        &self,
+        _: Request<wire::QueueRequest>,
+    ) -> Result<Response<wire::QueueReply>, Status> {
+        not_scripted()
+    }
+
     async fn why_scale(
         &self,
         _: Request<wire::JobRequest>,

@@ -49,6 +49,24 @@ fn a_job_is_submitted_runs_is_explained_and_killed() {
 }
 
 #[test]
+fn waiting_ends_when_an_earlier_job_of_the_chain_cannot_finish() {
+    let cell = Cell::alone();
+    for (name, after) in [("first", ""), ("second", "first"), ("third", "second")] {
+        let run = format!("{{command: [go], start_after: [{after}]}}");
+        let job = format!("name: {name}\npriority: 50\nlimit: {{cpu: 1}}\nrun: {run}\n");
+        cell.borgcfg(&["submit", &cell.file("job.yaml", &job)]).out();
+    }
+    cell.borgcfg(&["kill", "first"]).out();
+    for goal in ["running", "finished"] {
+        let said = cell.borgcfg(&["wait", "third", "--for", goal]).failure(1);
+        assert!(
+            said.contains("third never starts: it comes after first, which was killed"),
+            "{said}"
+        );
+    }
+}
+
+#[test]
 fn an_update_is_rolled_out_and_undone() {
     let cell = Cell::alone().with_machines(1);
     cell.borgcfg(&["submit", &example("master/hello.yaml"), "--wait=60s"]).out();
@@ -167,4 +185,61 @@ fn more_tasks_are_counted_for_a_job_and_for_a_file() {
         "name: large\npriority: 50\nlimit: {cpu: 10, ram: 1GiB}\nrun: {command: [serve]}\n",
     );
     assert_eq!(count(&file), 6);
+}
+
+#[test]
+fn an_export_follows_the_cell_and_has_no_commands() {
+    let cell = Cell::alone().with_machines(1);
+    let job = |name: &str| {
+        let text = format!(
+            "name: {name}\npriority: 50\ncount: 2\nlimit: {{cpu: 1, ram: 1GiB}}\nrun: {{command: [s3cret]}}\n"
+        );
+        cell.borgcfg(&["submit", &cell.file("job.yaml", &text), "--wait=60s"]).out();
+    };
+    job("early");
+    let [once, followed] = ["once", "followed"]
+        .map(|name| cell.file("file", "").replace("/file", &format!("/{name}")));
+    // Two tasks are submitted, enabled and scheduled.
+    assert_eq!(
+        cell.borgcfg(&["export", "trace", "--out", &once, "--json"]).json()["instance_events"],
+        6
+    );
+    let mut export = crate::cell::command(
+        &cell.at,
+        &["export", "trace", "--out", &followed, "--follow", "--every", "1s"],
+    )
+    .spawn()
+    .unwrap();
+    let jobs = |wanted: &[&str], end_count: usize| {
+        let history = traces::history(
+            &format!("google-2019:{followed}"),
+            Default::default(),
+            Default::default(),
+        )
+        .ok()?;
+        let ends = history
+            .outside
+            .iter()
+            .filter(|it| matches!(it.what, traces::history::What::Kill(_)))
+            .count();
+        (history.cell.jobs.iter().map(|job| &job.name).eq(wanted) && ends == end_count)
+            .then_some(())
+    };
+    until("the past is there", || jobs(&["early"], 0));
+    job("late");
+    cell.borgcfg(&["kill", "early"]).out();
+    until("the news is there", || jobs(&["early", "late"], 2));
+    rustix::process::kill_process(
+        rustix::process::Pid::from_child(&export),
+        rustix::process::Signal::TERM,
+    )
+    .unwrap();
+    assert!(export.wait().unwrap().success());
+    for file in std::fs::read_dir(&followed).unwrap().map(|it| it.unwrap().path()) {
+        let bytes = std::fs::read(&file).unwrap();
+        assert!(
+            bytes.ends_with(b"PAR1") && !bytes.windows(6).any(|it| it == b"s3cret"),
+            "{file:?}"
+        );
+    }
 }

@@ -24,6 +24,9 @@ fn a_program_is_submitted_as_what_it_makes() {
     let updated = cell.borgcfg(&["update", &plain]).out();
     assert!(updated.contains("stock-south: updated to version 2"), "{updated}");
 
+    let function = cell.file("function.jsonnet", "function(count=2) { count: count }");
+    assert_eq!(render(&[&function]).json()["count"], 2);
+
     let wrong = cell.file("wrong.jsonnet", "{ name: 'a', priority: 400 + 51, limit: {} }");
     let said = cell.borgcfg(&["submit", &wrong]).failure(2);
     // The line is the field's in what `render` prints.
@@ -48,7 +51,8 @@ fn a_mistake_in_a_program_is_one_line_with_its_place() {
         "has not ended after 5 seconds",
     );
     check("std.length(std.range(1, 1e9))", "needs more than 1024 MiB of memory");
-    check("function(x) x", "a.jsonnet: ");
+    check("function(x) x", "parameter");
+    check(&format!("{}1{}", "{a:".repeat(50_000), "}".repeat(50_000)), "nested too deeply");
     let missing = render(&["nowhere.jsonnet"]).failure(2);
     assert!(missing.contains("nowhere.jsonnet: No such file"), "{missing}");
 }

@@ -23,8 +23,8 @@ use rustix::fs::{Mode, OFlags};
 use rustix::thread::{CapabilitySet, CapabilitySets};
 
 use crate::run::{At, Step, as_code, command, enter_groups, set_oom_score_adj};
-use crate::seccomp;
 use crate::signals::Signals;
+use crate::{seccomp, setup};
 
 /// Exit code of shells for a command that cannot be run.
 const NOT_RUN: u8 = 127;
@@ -108,8 +108,8 @@ fn attempt(enter: &Enter) -> Step<u8> {
         // once.
         command.process_group(0);
     }
-    if let Some((uid, gid)) = enter.ids {
-        command.uid(uid).gid(gid);
+    if let Some(ids) = enter.ids {
+        setup::run_as(&mut command, ids, &enter.groups);
     }
     rustix::thread::set_no_new_privs(true).at("no_new_privs")?;
     limit_rights(enter.capabilities)?;

@@ -88,6 +88,7 @@ pub struct Go;
 
 /// The kind of container that a program runs in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "a launch has one, and its shape is released")]
 pub enum Container {
     /// New namespaces, with the machine's files.
     Process(Process),
@@ -96,7 +97,23 @@ pub enum Container {
     Oci {
         /// File to which the runtime writes the process id.
         pid_file: PathBuf,
+        /// Parts of the job's bundle, which are mounted where the runtime expects them.
+        #[serde(default)]
+        pinned: Vec<Pinned>,
     },
+}
+
+/// A file or folder that the borglet has checked, and that nobody may swap for another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pinned {
+    /// Its path.
+    pub from: PathBuf,
+    /// Its device (stat(2)).
+    pub device: u64,
+    /// Its inode.
+    pub inode: u64,
+    /// The place at which it is mounted, for the runtime alone.
+    pub at: PathBuf,
 }
 
 /// Settings of a program that runs with the machine's files.
@@ -104,6 +121,9 @@ pub enum Container {
 pub struct Process {
     /// User and group ids of the program; `None`: those of the borglet, in a user namespace.
     pub ids: Option<(u32, u32)>,
+    /// Supplementary groups of the program.
+    #[serde(default)]
+    pub groups: Vec<u32>,
     /// Home of the program. It appears as `/tmp`. Except for `kept`, it is the only place on disk that
     /// the program may write to.
     pub home: PathBuf,
@@ -119,6 +139,15 @@ pub struct Process {
     /// File that appears read-only as `/etc/hosts`.
     #[serde(default)]
     pub hosts: Option<PathBuf>,
+    /// Files that appear in place of the machine's, each with its path.
+    #[serde(default)]
+    pub files: Vec<(PathBuf, String)>,
+    /// Device files that the program cannot open.
+    #[serde(default)]
+    pub denied_devices: Vec<PathBuf>,
+    /// Size of `/dev/shm` in bytes; `None`: half of the machine's RAM.
+    #[serde(default)]
+    pub shared_memory_bytes: Option<u64>,
     /// Folders of the machine that appear empty.
     #[serde(default)]
     pub hidden: Vec<PathBuf>,
@@ -168,6 +197,9 @@ pub struct Enter {
     pub oom_score_adj: i32,
     /// User and group ids of the command; `None`: those of the borglet.
     pub ids: Option<(u32, u32)>,
+    /// Supplementary groups of the command.
+    #[serde(default)]
+    pub groups: Vec<u32>,
     /// Whether these ids belong to the container's own user namespace. If there are none, it always has
     /// one.
     #[serde(default)]

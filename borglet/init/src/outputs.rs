@@ -115,7 +115,7 @@ mod tests {
             env: Vec::new(),
             log_bytes_max: 1 << 20,
             log_file_count: 2,
-            container: Container::Oci { pid_file: folder.path().join("pid") },
+            container: Container::Oci { pid_file: folder.path().join("pid"), pinned: Vec::new() },
         };
         let flags = OFlags::DIRECTORY | OFlags::RDONLY;
         let opened = rustix::fs::open(folder.path(), flags, Mode::empty()).unwrap();

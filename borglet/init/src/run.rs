@@ -251,7 +251,8 @@ fn first(launch: &Launch, prepared: Prepared, mut messages: Messages, answers: &
     drop(messages);
     let (program, mut outputs) = match (&launch.container, program) {
         (Container::Process(_), Some(program)) => program.launch(launch)?,
-        (Container::Oci { pid_file }, None) => {
+        (Container::Oci { pid_file, pinned }, None) => {
+            setup::pin(pinned)?;
             // The program outlives the runtime that started it, and then becomes a child of this
             // process.
             rustix::process::set_child_subreaper(rustix::process::Pid::from_raw(1))
@@ -297,6 +298,11 @@ impl Program {
         let pipe = || std::io::pipe().at("pipe");
         let ((messages, launch), (failed, fails)) = (pipe()?, pipe()?);
         let ((stdout, out), (stderr, err)) = (pipe()?, pipe()?);
+        // The program opens these pipes anew as `/dev/stdout` and `/dev/stderr`, as another user. No other
+        // process can get at them.
+        for pipe in [&out, &err] {
+            rustix::fs::fchmod(pipe, Mode::from_raw_mode(0o666)).at("pipe")?;
+        }
         let pid = match fork_here()? {
             ForkResult::Parent { child } => child,
             ForkResult::Child => {
@@ -332,8 +338,8 @@ impl Program {
     fn exec(launch: &Launch, signals: &Signals) -> Step<std::convert::Infallible> {
         let mut command = command(&launch.command, &launch.env)?;
         command.current_dir("/tmp").process_group(0);
-        if let Container::Process(Process { ids: Some((uid, gid)), .. }) = launch.container {
-            command.uid(uid).gid(gid);
+        if let Container::Process(Process { ids: Some(ids), groups, .. }) = &launch.container {
+            setup::run_as(&mut command, *ids, groups);
         }
         signals.unblock_in(&mut command);
         Err(command.exec()).at(&launch.command[0])

@@ -5,12 +5,17 @@
 //! `PR_SET_NO_NEW_PRIVS`.
 
 use std::fs;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use borglet_init::Process;
+use borglet_init::{Pinned, Process};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use nix::unistd::Pid;
+use nix::unistd::{Gid, Pid, Uid, setgid, setgroups, setuid};
+use rustix::fs::{Mode, OFlags};
 use rustix::process::{Resource, Rlimit};
 use rustix::thread::{CapabilitySet, CapabilitySets};
 
@@ -94,16 +99,30 @@ pub(crate) fn enter(process: &Process, cgroups: &[PathBuf], program: Pid) -> Ste
         let flags = no_programs | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | NO_DEVICES;
         mount(none, hosts, none, flags, none).at("/etc/hosts")?;
     }
+    // They are root's, so the program cannot change them.
+    for (from, to) in process.files.iter().filter(|(_, to)| Path::new(to).is_file()) {
+        bind(from, Path::new(to))?;
+    }
+    for device in &process.denied_devices {
+        bind(device, device)?;
+        let flags = MsFlags::MS_NOEXEC | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | NO_DEVICES;
+        mount(none, device, none, flags, none).at(&device.to_string_lossy())?;
+    }
     bind(&process.home, Path::new("/tmp"))?;
-    for shared in ["/var/tmp", "/dev/shm"] {
-        if Path::new(shared).is_dir() {
-            mount(Some("tmpfs"), shared, Some("tmpfs"), NO_DEVICES, Some("size=64m,mode=1777"))
-                .at(shared)?;
+    // The pages count against the task's RAM limit.
+    let shared_memory = process.shared_memory_bytes.map_or("50%".to_owned(), |it| it.to_string());
+    for (folder, size) in [("/var/tmp", "64m"), ("/dev/shm", &shared_memory)] {
+        if Path::new(folder).is_dir() {
+            let options = format!("size={size},mode=1777");
+            mount(Some("tmpfs"), folder, Some("tmpfs"), NO_DEVICES, Some(&*options)).at(folder)?;
         }
     }
     let flags = NO_DEVICES | MsFlags::MS_NOEXEC;
     // A folder is gone already if it lies in one that was hidden before.
-    for folder in process.hidden.iter().filter(|folder| folder.is_dir()) {
+    // The cache of the machine's user database does not know the task's user.
+    let cache = (!process.files.is_empty()).then_some(Path::new("/run/nscd"));
+    let hidden = process.hidden.iter().map(PathBuf::as_path).chain(cache);
+    for folder in hidden.filter(|folder| folder.is_dir()) {
         mount(Some("tmpfs"), folder, Some("tmpfs"), flags | MsFlags::MS_RDONLY, none)
             .at(&folder.to_string_lossy())?;
     }
@@ -122,6 +141,51 @@ pub(crate) fn enter(process: &Process, cgroups: &[PathBuf], program: Pid) -> Ste
     rustix::process::prlimit(program, Resource::Nofile, limit).at("files_max").map(drop)
 }
 
+/// Mounts the checked parts of a bundle, in a mount namespace that only the runtime will share.
+pub(crate) fn pin(parts: &[Pinned]) -> Step<()> {
+    if parts.is_empty() {
+        return Ok(());
+    }
+    let none = None::<&str>;
+    unshare(CloneFlags::CLONE_NEWNS).at("namespaces")?;
+    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).at("mounts")?;
+    for Pinned { from, device, inode, at } in parts {
+        let name = from.to_string_lossy();
+        let flags = OFlags::PATH | OFlags::CLOEXEC;
+        let part = fs::File::from(rustix::fs::open(from, flags, Mode::empty()).at(&name)?);
+        let about = part.metadata().at(&name)?;
+        if (about.dev(), about.ino()) != (*device, *inode) {
+            return Err(format!("{name} was replaced while the task started"));
+        }
+        bind(Path::new(&format!("/proc/self/fd/{}", part.as_raw_fd())), at)?;
+    }
+    Ok(())
+}
+
+/// Lets a command run as a user. Its working directory has to be set before.
+pub(crate) fn run_as(command: &mut Command, (uid, gid): (u32, u32), groups: &[u32]) {
+    if groups.is_empty() {
+        command.uid(uid).gid(gid);
+        return;
+    }
+    // The standard library would drop the supplementary groups.
+    let groups: Vec<Gid> = groups.iter().copied().map(Gid::from_raw).collect();
+    // It would also enter the working directory first, which only the user may.
+    let folder = command.get_current_dir().map(Path::to_owned);
+    command.current_dir("/");
+    let change = move || {
+        setgroups(&groups)?;
+        setgid(Gid::from_raw(gid))?;
+        setuid(Uid::from_raw(uid))?;
+        folder.as_ref().map_or(Ok(()), std::env::set_current_dir)
+    };
+    // SAFETY: the closure only makes system calls, and this program has one thread.
+    #[allow(unsafe_code, reason = "see above")]
+    unsafe {
+        command.pre_exec(change);
+    }
+}
+
 /// Drops the first process's capabilities, except the one to kill the program, which has another
 /// user.
 pub(crate) fn stay() -> Step<()> {
@@ -132,7 +196,7 @@ pub(crate) fn stay() -> Step<()> {
 pub(crate) fn begin() -> Step<()> {
     let none = Rlimit { current: Some(0), maximum: Some(0) };
     rustix::process::setrlimit(Resource::Core, none).at("core files")?;
-    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    rustix::process::umask(Mode::from_raw_mode(0o022));
     rustix::thread::set_no_new_privs(true).at("no_new_privs")
 }
 

@@ -1,14 +1,12 @@
 //! Serves the zone by UDP and TCP.
 //!
-//! Hickory reads and writes all messages, and serves TCP. UDP has a thread of its own, which keeps the bytes of its
-//! answers until the zone changes: most questions come again and again.
+//! Hickory reads and writes all messages, and serves TCP.
 
 mod ready;
+mod udp;
 
-use std::collections::HashMap;
-use std::io::{self, IoSlice, IoSliceMut};
+use std::io;
 use std::net::UdpSocket;
-use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,10 +15,8 @@ use hickory_server::net::runtime::Time;
 use hickory_server::proto::op::{
     Edns, Header, HeaderCounts, Message, MessageType, Metadata, OpCode, ResponseCode,
 };
-use hickory_server::proto::serialize::binary::{BinEncodable, BinEncoder};
 use hickory_server::server::{Request, RequestHandler, ResponseHandler, ResponseInfo};
 use hickory_server::zone_handler::MessageResponseBuilder;
-use nix::sys::socket::{MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg, sendmmsg};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -29,12 +25,6 @@ use crate::zone::Zone;
 
 /// Size of the largest message by UDP: what the smallest packet of IPv6 holds.
 const UDP_BYTES_MAX: u16 = 1232;
-
-/// Maximum number of messages in one system call.
-const BATCH_COUNT_MAX: usize = 32;
-
-/// Number of kept answers at which all are forgotten.
-const KEPT_COUNT_MAX: usize = 16_384;
 
 /// Time after which an idle connection is closed.
 const IDLE_MAX: Duration = Duration::from_secs(5);
@@ -68,8 +58,7 @@ impl Dns {
     }
 
     fn serve(&mut self, udp: UdpSocket, tcp: TcpListener) -> io::Result<()> {
-        let zone = self.zone.subscribe();
-        std::thread::Builder::new().name("dns".to_owned()).spawn(move || serve_udp(&udp, zone))?;
+        udp::serve(udp, self.zone.subscribe())?;
         let mut server = Server::new(ByTcp(self.zone.subscribe()));
         server.register_listener(tcp, IDLE_MAX, 32);
         tokio::spawn(async move { server.block_until_done().await });
@@ -103,55 +92,6 @@ fn reply(zone: &Newest, bytes: &[u8]) -> Option<(Message, u16)> {
         _ => *code = ResponseCode::FormErr,
     }
     Some((reply, request.max_payload().min(UDP_BYTES_MAX)))
-}
-
-/// Returns the bytes of a reply. A truncated one has as many records as fit: some resolvers never ask again by TCP.
-fn reply_by_udp(zone: &Newest, request: &[u8]) -> Option<Vec<u8>> {
-    let (reply, length_max) = reply(zone, request)?;
-    let mut bytes = Vec::new();
-    let mut encoder = BinEncoder::new(&mut bytes);
-    encoder.set_max_size(length_max);
-    reply.emit(&mut encoder).ok()?;
-    encoder.trim();
-    Some(bytes)
-}
-
-fn serve_udp(socket: &UdpSocket, mut zone: Newest) {
-    let mut kept: HashMap<Vec<u8>, Vec<u8>> = HashMap::new();
-    let mut buffers = [[0; UDP_BYTES_MAX as usize]; BATCH_COUNT_MAX];
-    let headers = || MultiHeaders::<SockaddrStorage>::preallocate(BATCH_COUNT_MAX, None);
-    let (mut received, mut sent) = (headers(), headers());
-    loop {
-        let mut slices = buffers.each_mut().map(|buffer| [IoSliceMut::new(buffer)]);
-        let batch = recvmmsg(
-            socket.as_raw_fd(),
-            &mut received,
-            &mut slices,
-            MsgFlags::MSG_WAITFORONE,
-            None,
-        );
-        let batch: Vec<_> = batch.into_iter().flatten().map(|it| (it.bytes, it.address)).collect();
-        let Ok(has_changed) = zone.has_changed() else { return };
-        if has_changed || kept.len() >= KEPT_COUNT_MAX {
-            zone.mark_unchanged();
-            kept.clear();
-        }
-        // Each answer replaces its question, behind the two bytes of their id.
-        let answered = buffers.iter_mut().zip(batch).filter_map(|(buffer, (length, from))| {
-            let question = buffer.get(2..length)?;
-            let answer = match kept.get(question) {
-                Some(answer) => answer,
-                None => {
-                    kept.entry(question.to_vec()).or_insert(reply_by_udp(&zone, &buffer[..length])?)
-                }
-            };
-            buffer.get_mut(2..answer.len())?.copy_from_slice(&answer[2..]);
-            Some(([IoSlice::new(&buffer[..answer.len()])], from))
-        });
-        let (answers, clients): (Vec<_>, Vec<_>) = answered.unzip();
-        // A client that misses its answer asks again.
-        let _ = sendmmsg(socket.as_raw_fd(), &mut sent, &answers, clients, [], MsgFlags::empty());
-    }
 }
 
 struct ByTcp(Newest);

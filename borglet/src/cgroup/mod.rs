@@ -14,6 +14,7 @@
 mod alarm;
 mod files;
 mod mounts;
+mod none;
 mod v1;
 mod v2;
 
@@ -27,6 +28,7 @@ use std::time::{Duration, Instant};
 use cell::container::{CPU_MILLI_MIN, Control, IoSpec};
 
 pub(crate) use self::alarm::Alarm;
+use crate::config::Place;
 
 /// Period of CPU quotas, in microseconds: the kernel's default.
 const PERIOD_US: u64 = 100_000;
@@ -38,6 +40,8 @@ pub(crate) enum Appetite {
     LatencySensitive,
     /// The task does work that nobody waits for.
     Batch,
+    /// The task has the least weight: it goes before best-effort tasks alone.
+    Least,
     /// The task gets only CPU that no other task wants.
     BestEffort,
 }
@@ -99,6 +103,9 @@ pub(crate) enum Unusable {
         "another borglet runs as machine {0:?} on this host: --name gives this one another name"
     )]
     Taken(String),
+    /// The borglet's folder was used without cgroups.
+    #[error("this folder's tasks have no cgroups: add --cgroups optional, or end them and remove {}", .0.display())]
+    WasWithout(PathBuf),
     /// The kernel refused an operation.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -117,6 +124,8 @@ pub(crate) struct Hierarchy {
 enum Version {
     V1(v1::V1),
     V2(v2::V2),
+    /// No cgroups; the folder of all tasks.
+    None(PathBuf),
 }
 
 /// The control group of a task.
@@ -129,6 +138,7 @@ pub(crate) struct Group {
 enum Kind {
     V1(v1::Group),
     V2(v2::Group),
+    None(none::Group),
 }
 
 impl Hierarchy {
@@ -152,6 +162,31 @@ impl Hierarchy {
         Ok(Self { kind, _lock: lock })
     }
 
+    /// Does the same as [`Self::open`] for the borglet with the folder `data`. With `may_lack` it does without cgroups
+    /// if it cannot have any, and from then on. Returns also what is not enforced then.
+    pub(crate) fn open_or_do_without(
+        machine: &str,
+        place: &Place,
+        may_lack: bool,
+    ) -> Result<(Self, Option<String>), Unusable> {
+        let note = place.data.join("unenforced");
+        let text = match std::fs::read_to_string(&note) {
+            // Tasks that were started without cgroups cannot be found in any.
+            Ok(text) if may_lack => text,
+            Ok(_) => return Err(Unusable::WasWithout(note)),
+            Err(_) => match Self::open(machine, place.cgroup_parent.as_deref()) {
+                Err(error @ (Unusable::Missing(_) | Unusable::Io(_))) if may_lack => format!(
+                    "limits of CPU, RAM, processes and disk bandwidth are not enforced: the borglet has no cgroups \
+                     ({error})"
+                ),
+                opened => return opened.map(|it| (it, None)),
+            },
+        };
+        std::fs::write(&note, &text)?;
+        let (kind, lock) = (Version::None(place.data.join("tasks")), File::open(note)?);
+        Ok((Self { kind, _lock: lock }, Some(text)))
+    }
+
     /// Limits all tasks together.
     ///
     /// # Errors
@@ -160,6 +195,7 @@ impl Hierarchy {
         match &self.kind {
             Version::V1(v1) => v1.limit_machine(cpu_milli, ram_bytes),
             Version::V2(v2) => v2.limit_machine(cpu_milli, ram_bytes),
+            Version::None(_) => Ok(()),
         }
     }
 
@@ -170,6 +206,7 @@ impl Hierarchy {
         match &self.kind {
             Version::V1(v1) => v1.limit_ram(bytes),
             Version::V2(v2) => v2.limit_ram(bytes),
+            Version::None(_) => Ok(()),
         }
     }
 
@@ -178,14 +215,15 @@ impl Hierarchy {
     pub(crate) fn protect_ram(&self, bytes: u64) -> io::Result<()> {
         match &self.kind {
             // Only has soft limits, which do not depend on the groups around.
-            Version::V1(_) => Ok(()),
+            Version::V1(_) | Version::None(_) => Ok(()),
             Version::V2(v2) => v2.protect_ram(bytes),
         }
     }
 
-    /// Returns the version of the control groups, 1 or 2.
+    /// Returns the version of the control groups, 1 or 2; 0 without any.
     pub(crate) const fn version(&self) -> u8 {
         match &self.kind {
+            Version::None(_) => 0,
             Version::V1(_) => 1,
             Version::V2(_) => 2,
         }
@@ -196,6 +234,7 @@ impl Hierarchy {
         match &self.kind {
             Version::V1(v1) => v1.has(control),
             Version::V2(v2) => v2.has(control),
+            Version::None(_) => false,
         }
     }
 
@@ -204,6 +243,7 @@ impl Hierarchy {
         let kind = match &self.kind {
             Version::V1(v1) => Kind::V1(v1.group(name)),
             Version::V2(v2) => Kind::V2(v2.group(name)),
+            Version::None(tasks) => Kind::None(none::Group { folder: tasks.join(name) }),
         };
         Group { kind }
     }
@@ -213,6 +253,7 @@ impl Hierarchy {
         match &self.kind {
             Version::V1(v1) => v1.machine().ram_used(),
             Version::V2(v2) => v2.machine().ram_used(),
+            Version::None(_) => Err(io::ErrorKind::Unsupported.into()),
         }
     }
 
@@ -222,6 +263,7 @@ impl Hierarchy {
         match &self.kind {
             Version::V1(v1) => Alarm::of_version_1(v1.folder(), range),
             Version::V2(v2) => Alarm::of_version_2(v2.folder(), range),
+            Version::None(_) => Err(io::ErrorKind::Unsupported.into()),
         }
     }
 
@@ -230,6 +272,7 @@ impl Hierarchy {
         match &self.kind {
             Version::V1(v1) => v1.names(),
             Version::V2(v2) => files::children(v2.folder()),
+            Version::None(_) => Ok(BTreeSet::new()),
         }
     }
 
@@ -238,6 +281,7 @@ impl Hierarchy {
         match &self.kind {
             Version::V1(v1) => v1.remove(),
             Version::V2(v2) => v2.remove(),
+            Version::None(_) => Ok(()),
         }
     }
 }
@@ -247,6 +291,7 @@ impl Version {
         match self {
             Self::V1(v1) => v1.folder(),
             Self::V2(v2) => v2.folder(),
+            Self::None(tasks) => tasks,
         }
     }
 }
@@ -260,6 +305,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => group.create(),
             Kind::V2(group) => group.create(),
+            Kind::None(_) => Ok(()),
         }
     }
 
@@ -269,6 +315,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => group.limit_all_but_cpu(limits),
             Kind::V2(group) => group.limit_all_but_cpu(limits),
+            Kind::None(_) => Ok(()),
         }
     }
 
@@ -277,6 +324,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => group.limit_cpu(limits),
             Kind::V2(group) => group.limit_cpu(limits),
+            Kind::None(_) => Ok(()),
         }
     }
 
@@ -292,6 +340,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => group.folders(),
             Kind::V2(group) => vec![group.folder().to_owned()],
+            Kind::None(_) => Vec::new(),
         }
     }
 
@@ -301,6 +350,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => Ok(group.folders()),
             Kind::V2(group) => Ok(files::holding(group.folder(), pid)?.into_iter().collect()),
+            Kind::None(_) => Ok(Vec::new()),
         }
     }
 
@@ -309,6 +359,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => group.ram_used(),
             Kind::V2(group) => group.ram_used(),
+            Kind::None(group) => group.sample().map(|sample| sample.ram_bytes),
         }
     }
 
@@ -317,6 +368,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => group.sample(),
             Kind::V2(group) => group.sample(),
+            Kind::None(group) => group.sample(),
         }
     }
 
@@ -326,6 +378,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => group.oom_kill_count(),
             Kind::V2(group) => group.oom_kill_count(),
+            Kind::None(_) => Ok(0),
         }
         .unwrap_or(0)
     }
@@ -334,13 +387,11 @@ impl Group {
     pub(crate) fn end(&self) -> io::Result<()> {
         let give_up = Instant::now() + REMOVE_MAX;
         loop {
-            match &self.kind {
-                Kind::V1(group) => group.kill()?,
-                Kind::V2(group) => group.kill()?,
-            }
+            self.kill()?;
             let removed = match &self.kind {
                 Kind::V1(group) => group.remove(),
                 Kind::V2(group) => group.remove(),
+                Kind::None(group) => group.remove(),
             };
             match removed {
                 Ok(()) => return Ok(()),
@@ -360,6 +411,7 @@ impl Group {
         match &self.kind {
             Kind::V1(group) => group.kill(),
             Kind::V2(group) => group.kill(),
+            Kind::None(group) => group.kill(),
         }
     }
 }
@@ -374,7 +426,7 @@ const fn weight_permille(limits: &Limits) -> u64 {
     match limits.appetite {
         Appetite::LatencySensitive => cpu * 10,
         Appetite::Batch => cpu,
-        Appetite::BestEffort => 0,
+        Appetite::Least | Appetite::BestEffort => 0,
     }
 }
 

@@ -34,6 +34,7 @@ pub(crate) use self::shim::{Settings, Shim, oom_score_adj};
 pub(crate) use self::spare::{Spare, Spares};
 use crate::cgroup::{Group, Limits};
 use crate::folder::Record;
+use crate::gpus::Devices;
 use crate::names::HostsFile;
 
 /// A task with everything that its container needs to know.
@@ -51,6 +52,10 @@ pub(crate) struct Contained {
     pub kept: Vec<(String, PathBuf)>,
     /// Folder with copies of the task's secrets; `None`: it has none.
     pub secrets: Option<PathBuf>,
+    /// Folder that becomes `/dev/shm` of an image, whose runtime would give it 64 MiB.
+    pub shared_memory: Option<PathBuf>,
+    /// Device files of GPUs.
+    pub devices: Devices,
     /// File that becomes the task's `/etc/hosts`; `None`: it keeps the one that it has.
     pub hosts: Option<Arc<HostsFile>>,
     /// The complete environment of the program.

@@ -14,7 +14,9 @@
 
 mod bundle;
 mod groups;
+mod source;
 
+use std::cell::RefCell;
 use std::fs;
 use std::io;
 use std::ops::RangeInclusive;
@@ -23,19 +25,24 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, ensure};
+use borglet_init::Pinned;
 
 pub(super) use self::bundle::KEPT_CAPABILITIES;
 use self::bundle::{Additions, words};
 use self::groups::{CONTAINER_GROUP, Groups};
+use self::source::Source;
 use super::{Contained, make_tmp};
 use crate::cgroup::{Group, Limits};
-use crate::folder;
+use crate::users::Reader;
+use crate::{files, folder};
 
 /// The call of a runtime that starts a container.
 #[derive(Debug)]
 pub(super) struct Prepared {
     /// File to which the runtime writes the program's process id.
     pub pid_file: PathBuf,
+    /// Parts of the job's bundle, at the places where the runtime expects them.
+    pub pinned: Vec<Pinned>,
     /// The command. It ends once the program runs.
     pub command: Vec<String>,
     /// Control groups that the first process has to join.
@@ -79,7 +86,20 @@ pub(super) fn prepare(
     let packages: Vec<_> = packages.collect();
     let kept = task.kept.iter().map(|(name, from)| (name.clone(), absolute(from)));
     let kept: Vec<_> = kept.collect();
+    let files = files::mounts(task).into_iter().map(|(from, to)| (absolute(&from), to));
+    let files: Vec<_> = files.collect();
+    let reader = Reader::of(&task.record).map_err(|error| named(error.to_string()))?;
+    let source = Source::open(bundle, uids, &reader).map_err(named)?;
+    // Root in the container could read whatever the bundle's author has managed to get into its folder.
+    let user = task.record.given.ids.filter(|_| !source.is_roots);
+    // The volumes may have files from when the program ran as the bundle's user.
+    for ((_, place), ids) in kept.iter().filter_map(|it| Some(it).zip(user)) {
+        crate::kept::give(place, ids).map_err(|error| format!("{error:#}"))?;
+    }
     let additions = Additions {
+        files: &files,
+        devices: &task.devices.allowed,
+        user,
         task: &task.record.task,
         env: &task.env,
         packages: &packages,
@@ -89,7 +109,6 @@ pub(super) fn prepare(
         tmp: &tmp,
         cgroup: &groups.path.join(CONTAINER_GROUP),
     };
-    let spec = bundle::read(bundle, uids, &additions).map_err(named)?;
 
     let failed = |path: &Path| {
         let path = path.display().to_string();
@@ -97,6 +116,17 @@ pub(super) fn prepare(
     };
     fs::create_dir_all(&own).map_err(failed(&own))?;
     fs::set_permissions(&own, fs::Permissions::from_mode(0o700)).map_err(failed(&own))?;
+    let pinned = RefCell::new(Vec::new());
+    let pin = |path: &Path| {
+        let at = own.join(format!("part-{}", pinned.borrow().len()));
+        let part = source.pin(path, at.clone())?;
+        pinned.borrow_mut().push(part);
+        Ok(at)
+    };
+    let spec = bundle::translate(&source.config, &additions, &pin).map_err(named)?;
+    if spec.root().as_ref().is_some_and(|root| !root.path().is_dir()) {
+        return Err(named("root.path: is not a folder".to_owned()));
+    }
     let config = own.join("config.json");
     let written = serde_json::to_vec(&spec).map_err(|error| error.to_string())?;
     fs::write(&config, written).map_err(failed(&config))?;
@@ -107,7 +137,7 @@ pub(super) fn prepare(
     let mut command = call(task, runtime);
     command.extend(words(&["run", "--detach", "--pid-file"]));
     command.extend([text(&pid_file), "--bundle".to_owned(), text(&own), id(task)]);
-    Ok(Prepared { pid_file, command, cgroups })
+    Ok(Prepared { pid_file, pinned: pinned.into_inner(), command, cgroups })
 }
 
 /// Removes the runtime's state of the container and the task's own bundle. The container's

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use borglet_init::{Container, Exit, Launch, Process, Run};
+use cell::borglet::WantedTask;
 use cell::container::FILES_DEFAULT;
 use cell::{Band, Priority};
 use rustix::process::{Pid, PidfdFlags};
@@ -21,7 +22,9 @@ use super::command::filled;
 use super::spare::{FirstProcess, NotLaunched};
 use super::{Contained, Containers, Found, Keep, Spare, oci};
 use crate::cgroup::Limits;
+use crate::files;
 use crate::hidden::Hidden;
+use crate::limits::memory_priority;
 
 /// Settings for all containers.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +52,11 @@ pub(crate) struct Shim {
 /// Returns a task's `oom_score_adj`, by which the kernel kills the lowest priority first when
 /// memory runs out. The kernel adds this many thousandths of all memory to what a task uses. So the
 /// gaps between bands are as large as the usage of their tasks is likely to differ.
-pub(crate) fn oom_score_adj(priority: u16) -> i32 {
+pub(crate) fn oom_score_adj(task: &WantedTask) -> i32 {
+    of_priority(memory_priority(task))
+}
+
+fn of_priority(priority: u16) -> i32 {
     match Priority::new(priority).map(Priority::band) {
         Some(Band::Free) => 1000 - i32::from(priority),
         Some(Band::Batch | Band::Mid) => 700 - i32::from(priority - 100),
@@ -72,6 +79,16 @@ impl Shim {
                 let files_max = wanted.container.as_ref().and_then(|it| it.files_max);
                 let process = Process {
                     ids: task.record.given.ids,
+                    groups: task
+                        .record
+                        .given
+                        .account
+                        .iter()
+                        .flat_map(|it| it.groups.clone())
+                        .collect(),
+                    files: files::mounts(task),
+                    denied_devices: task.devices.denied.clone(),
+                    shared_memory_bytes: (!wanted.limit.unstated.ram).then_some(wanted.limit.ram.0),
                     home: task.folder.join("home"),
                     packages: task.packages.clone(),
                     kept: task.kept.clone(),
@@ -94,19 +111,19 @@ impl Shim {
                 let runtime = self.settings.oci_runtime.as_ref().ok_or(
                     "the machine has no OCI runtime: install runc or crun, or start borglet with --oci-runtime",
                 )?;
-                let oci::Prepared { pid_file, command, cgroups } =
+                let oci::Prepared { pid_file, pinned, command, cgroups } =
                     oci::prepare(task, self.settings.uids.as_ref(), bundle.as_ref(), runtime)?;
                 // The runtime runs as root on the machine, so it must not see the job's variables,
                 // such as LD_PRELOAD. The program gets its environment from the bundle.
                 let path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
                 let env = vec![("PATH".to_owned(), path.to_owned())];
-                (Container::Oci { pid_file }, command, cgroups, env)
+                (Container::Oci { pid_file, pinned }, command, cgroups, env)
             }
         };
         Ok(Launch {
             folder: task.folder.clone(),
             cgroups,
-            oom_score_adj: oom_score_adj(wanted.priority),
+            oom_score_adj: oom_score_adj(wanted),
             command,
             env,
             log_bytes_max: self.settings.log_bytes_max,
@@ -219,7 +236,7 @@ mod tests {
 
     #[test]
     fn lower_priorities_are_killed_first_and_bands_are_far_apart() {
-        let all: Vec<i32> = (0..=450).map(oom_score_adj).collect();
+        let all: Vec<i32> = (0..=450).map(of_priority).collect();
         assert!(all.windows(2).all(|pair| pair[0] >= pair[1]), "{all:?}");
         assert!(all[99] - all[100] >= 200 && all[119] - all[120] >= 300, "{all:?}");
         assert!(all.iter().all(|it| (100..=1000).contains(it)));

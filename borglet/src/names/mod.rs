@@ -33,6 +33,9 @@ const WATCH_AGAIN: Duration = Duration::from_secs(5);
 /// Time between two searches for hosts files that no task has any more.
 const TIDY_EVERY: Duration = Duration::from_secs(600);
 
+/// Time between attempts to open a port that is taken, as by a task that is still stopping.
+const REOPEN_EVERY: Duration = Duration::from_secs(2);
+
 /// Number of users above which all services are watched, because a request cannot name any number.
 const USER_COUNT_MAX: usize = 256;
 
@@ -119,8 +122,10 @@ impl Names {
                     .filter(|file| file.users().all(is_known))
                     .for_each(|file| file.fill(&names));
             }
+            let has_problems = !proxy.served.problems.is_empty();
             tokio::select! {
                 _ = watched.changed() => {}
+                () = tokio::time::sleep(REOPEN_EVERY), if has_problems => {}
                 () = proxy.gone() => {}
                 () = self.has_new_file.notified() => {}
                 _ = tidy.tick() => self.tidy(),

@@ -7,7 +7,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use callers::Caller;
 use cell::borglet::Incarnation;
-use proto::node::LogsQuery;
+use proto::limits::MACHINE_TASK_COUNT_MAX;
+use proto::node::{LogsQuery, Run, Runs, RunsQuery};
 use proto::wire;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
@@ -47,6 +48,24 @@ impl Service {
             }
         });
         Ok(ReceiverStream::new(receiver))
+    }
+
+    /// Lists a user's runs of the jobs that had a name.
+    pub(super) async fn runs_of(&self, RunsQuery { user, job }: RunsQuery) -> Result<Runs, Status> {
+        let host = Arc::clone(&self.host);
+        let runs = spawn_blocking(move || {
+            let tasks = host.folder.newest_first()?.flatten().map(|(record, _)| record.task);
+            let own = tasks.filter(|it| {
+                it.user == user && it.name.rsplit_once('/').is_some_and(|(name, _)| name == job)
+            });
+            let runs = own.map(|it| Run {
+                job: it.key.job,
+                index: it.key.index,
+                incarnation: it.incarnation.0,
+            });
+            anyhow::Ok(runs.take(MACHINE_TASK_COUNT_MAX).collect())
+        });
+        Ok(Runs { runs: runs.await.map_err(internal)?.map_err(internal)? })
     }
 
     /// Finds the placement that a query is about.

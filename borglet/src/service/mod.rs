@@ -14,7 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use callers::{Caller, Deed, caller_of};
-use proto::node::{LogsQuery, MachineUsage, UsageQuery, with_version};
+use proto::node::{LogsQuery, MachineUsage, RunsQuery, UsageQuery, with_version};
 use proto::wire;
 use proto::wire::node_server::Node;
 use tokio::sync::oneshot;
@@ -93,7 +93,11 @@ impl Service {
             return Ok(());
         }
         let task = &record.task.name;
-        Err(Status::permission_denied(format!("{task} belongs to {owner}, not to {user}")))
+        let hint = match access {
+            Access::Read => "; `borgcfg logs --earlier` finds your own earlier job of that name",
+            Access::Enter => "",
+        };
+        Err(Status::permission_denied(format!("{task} belongs to {owner}, not to {user}{hint}")))
     }
 }
 
@@ -151,6 +155,18 @@ impl Node for Service {
         self.note(&who, &user, "logs", &task, pieces.as_ref().err());
         let pieces = pieces?;
         Ok(with_version(Response::new(Box::pin(pieces))))
+    }
+
+    async fn runs(
+        &self,
+        request: Request<wire::RunsRequest>,
+    ) -> Result<Response<wire::RunsReply>, Status> {
+        let (caller, who) = (caller_of(&request), self.members.trust.name_of(&request));
+        let query: RunsQuery = request.into_inner().try_into()?;
+        caller
+            .speaks_for(&query.user)
+            .inspect_err(|denied| self.note(&who, &query.user, "logs", &query.job, Some(denied)))?;
+        Ok(Response::new(self.runs_of(query).await?.try_into()?))
     }
 
     async fn exec(

@@ -329,7 +329,7 @@ impl Cell {
 
     /// Returns a task in the format of `top --json`; `None` while it is not running.
     pub(crate) fn usage(&self, task: &str) -> Option<Value> {
-        let top = self.borgcfg(&["top", "--json"]).json();
+        let top: Value = serde_json::from_str(&self.borgcfg(&["top", "--json"]).out).unwrap();
         let tasks = top["tasks"].as_array().unwrap();
         tasks.iter().find(|it| it["name"] == task && it["pid"] != 0).cloned()
     }

@@ -70,6 +70,34 @@ fn a_stolen_machine_key_adds_no_machine_changes_nothing_and_plays_no_replica() {
 }
 
 #[test]
+fn top_reaches_the_machines_of_other_hosts_and_a_damaged_login_is_refused() {
+    let Some((host, mut cell)) = closed_cell() else { return };
+    let name = machine_name();
+    let ticket = host.write("far.txt", &cell.borgcfg(&["machines", "invite", &name]).out());
+    cell.add_invited(
+        &ticket,
+        &name,
+        &host.folder.join(&name),
+        "10.213.0.2:7300",
+        host.networks.inside(0),
+    );
+    until("the machine is up", || (state(&cell, &name)? == "up").then_some(()));
+    assert_eq!(host.borgcfg("admin", &["top", "--json"]).json()["machines"][0]["name"], name);
+
+    for file in ["key.pem", "cells/test.json"] {
+        let path = host.folder.join("admin/cell-manager").join(file);
+        let whole = fs::read(&path).unwrap();
+        fs::write(&path, "damaged").unwrap();
+        assert_refused(
+            &host.borgcfg("admin", &["status"]),
+            &format!("{file}: your login is damaged"),
+        );
+        host.borgcfg("admin", &["schema"]).out();
+        fs::write(&path, whole).unwrap();
+    }
+}
+
+#[test]
 fn an_invitation_works_once_for_its_own_name_and_in_its_time() {
     let Some((host, mut cell)) = closed_cell() else { return };
     let name = machine_name();

@@ -38,7 +38,15 @@ const ENDS: [(&str, &str, &str); 3] = [
 /// Runs the whole suite against one kind of container. The container needs nothing but a shell.
 fn conforms(kind: &Kind) {
     let mut cell = Cell::of(vec![[free_address(), free_address()]], Vec::new(), SILENT_AFTER_MS);
-    let arguments: Vec<&str> = kind.arguments.iter().map(String::as_str).collect();
+    // Stand-ins for GPUs, which read as /dev/zero does.
+    let devices = tempfile::tempdir_in("/dev").unwrap();
+    let gpus = ["nvidia0", "nvidia1"].map(|it| devices.path().join(it).display().to_string());
+    for gpu in &gpus {
+        said(Command::new("mknod").args(["-m", "666", gpu, "c", "1", "5"])).out();
+    }
+    let named = gpus.join(",");
+    let arguments = kind.arguments.iter().map(String::as_str).chain(["--gpus", &named]);
+    let arguments: Vec<&str> = arguments.collect();
     cell.add_machine(&free_address(), &arguments, Vec::new());
     cell.wait_for_machines();
     let submit = |name: &str, script: &str, restart: &str, more: Value| {
@@ -73,6 +81,29 @@ fn conforms(kind: &Kind) {
     submit("signalled", "/bin/sh -c 'kill -9 $$'; exit $?", "never", json!({}));
     let cause = cell.cause("signalled");
     assert!(cause.contains("signal 9") || cause.contains("exit code 137"), "{cause}");
+
+    // A task can open its own GPU alone, and finds its standard output, shared memory and the job's files.
+    cell.wait_for_newest_rules();
+    let probe = format!(
+        "for it in {}; do (exec <$it) 2>/dev/null && echo open; done; echo x >/dev/shm/x; \
+         cat /etc/job/a 2>/dev/null; echo [$CUDA_VISIBLE_DEVICES] >/dev/stdout",
+        gpus.join(" ")
+    );
+    let mut container = kind.container.clone();
+    let mut file = "";
+    if container != json!({}) {
+        file = "file\n";
+        container["files"] = json!({ "/etc/job/a": file });
+    }
+    for (gpu, open, visible) in [(json!({ "count": 1 }), "open\n", "0"), (Value::Null, "", "")] {
+        cell.submit(&json!({
+            "name": "gpu", "container": container, "limit": { "cpu": "500m", "ram": "64MiB", "gpu": gpu },
+            "run": { "command": ["/bin/sh", "-c", probe], "restart": "never" }
+        }));
+        cell.wait("gpu", "finished");
+        let logs = cell.borgcfg(&["logs", "gpu/0"]);
+        assert_eq!((logs.out, &*logs.err), (format!("{open}{file}[{visible}]\n"), ""));
+    }
 
     // A directory stays when the task ends.
     let note = "echo $BORG_INCARNATION >>$KEPT_DB/log; cat $KEPT_DB/log; exit 3";
@@ -268,21 +299,26 @@ fn the_machines_own_programs() {
     }
 }
 
-fn bundles(runtime: &str) {
-    if !can_run() {
-        return;
-    }
-    let runtime = installed(runtime);
-    let is_there =
-        runtime.is_some() && installed("runc").is_some() && installed("busybox").is_some();
-    if !test_support::requires("an OCI runtime and a static busybox", is_there) {
-        return;
+/// Makes a bundle; `None` if this machine cannot run one.
+pub(crate) fn bundle() -> Option<tempfile::TempDir> {
+    let is_there = installed("runc").is_some() && installed("busybox").is_some();
+    if !can_run() || !test_support::requires("runc and a static busybox", is_there) {
+        return None;
     }
     let folder = tempfile::tempdir().unwrap();
     root_files(&folder.path().join("rootfs"));
     let made =
         said(Command::new(installed("runc").unwrap()).arg("spec").current_dir(folder.path()));
     assert_eq!(made.code, Some(0), "{made:?}");
+    Some(folder)
+}
+
+fn bundles(runtime: &str) {
+    let Some(folder) = bundle() else { return };
+    let runtime = installed(runtime);
+    if !test_support::requires("the OCI runtime", runtime.is_some()) {
+        return;
+    }
     conforms(&Kind {
         container: json!({ "bundle": folder.path() }),
         arguments: vec!["--oci-runtime".to_owned(), runtime.unwrap().to_str().unwrap().to_owned()],

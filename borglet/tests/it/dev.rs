@@ -21,13 +21,28 @@ use crate::cell::{Said, can_run, is_alive, machine_name, program, said, until};
 struct Local {
     folder: TempDir,
     port: u16,
+    /// The command that starts `borgcfg`, whose path follows it; may be empty.
+    before: Vec<&'static str>,
 }
 
 impl Local {
+    fn new(before: Vec<&'static str>) -> Self {
+        // Use ports below those of a user's own local cell and of the kernel's outgoing connections.
+        let bases = (11_000..19_000).step_by(10).cycle();
+        let mut bases = bases.skip(usize::try_from(std::process::id()).unwrap() % 800).take(100);
+        let is_free = |base: &u16| {
+            let ports = [0, 1, 2, 100, 101, 102, 200, 201].map(|offset| base + offset);
+            ports.iter().all(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok())
+        };
+        Self { folder: TempDir::new().unwrap(), port: bases.find(is_free).unwrap(), before }
+    }
+
     fn borgcfg(&self, words: &[&str]) -> Said {
         let state = self.folder.path();
-        let mut command = Command::new(program("borgcfg"));
+        let mut command = Command::new("env");
         command
+            .args(&self.before)
+            .arg(program("borgcfg"))
             .args(words)
             .env("XDG_STATE_HOME", state)
             .env("USER", "ann")
@@ -138,15 +153,7 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     {
         return;
     }
-    // Use ports below those of a user's own local cell and of the kernel's outgoing connections.
-    let bases = (11_000..19_000).step_by(10).cycle();
-    let mut bases = bases.skip(usize::try_from(std::process::id()).unwrap() % 800).take(100);
-    let is_free = |base: &u16| {
-        let ports = [0, 1, 2, 100, 101, 102, 200, 201].map(|offset| base + offset);
-        ports.iter().all(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok())
-    };
-    let port = bases.find(is_free).unwrap();
-    let local = Local { folder: TempDir::new().unwrap(), port };
+    let local = Local::new(Vec::new());
     let port = local.port.to_string();
     let prefix = machine_name();
     let up =
@@ -159,7 +166,8 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     local.borgcfg(&["submit", &example, "--wait"]).out();
     // The processes of the job's three tasks, once all borglets report them.
     let pids = || {
-        let top = local.borgcfg(&["top", "--json"]).json();
+        let top: serde_json::Value =
+            serde_json::from_str(&local.borgcfg(&["top", "--json"]).out).unwrap();
         let pid = |task: &str| {
             let tasks = top["tasks"].as_array()?;
             tasks.iter().find(|it| it["name"] == task)?["pid"].as_u64().filter(|&pid| pid != 0)
@@ -190,4 +198,30 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     assert!(!mounts.contains(local.folder.path().to_str().unwrap()));
     let down = local.borgcfg(&["dev", "down"]);
     assert!(down.code == Some(1) && down.err.contains("no local cell"), "{down:?}");
+}
+
+#[test]
+fn without_root_a_local_cell_runs_jobs_and_says_what_it_cannot_enforce() {
+    if !can_run() {
+        return;
+    }
+    // The user may not reach the programs' folder, so it is mounted elsewhere.
+    let start = r#"mount --bind "${0%/*}" /mnt; exec setpriv --reuid 65534 --regid 65534 --clear-groups /mnt/borgcfg "$@""#;
+    let local = Local::new(vec!["unshare", "-m", "sh", "-ec", start]);
+    std::os::unix::fs::chown(local.folder.path(), Some(65_534), Some(65_534)).unwrap();
+    let (port, prefix) = (local.port.to_string(), machine_name());
+    let up =
+        ["dev", "up", "--masters", "1", "--borglets", "1", "--port", &port, "--prefix", &prefix];
+    let told = local.borgcfg(&up).out();
+    assert!(told.contains("without root") && told.contains("RAM"), "{told}");
+    let file = local.folder.path().join("job.yaml");
+    let job = "{name: a, priority: 50, limit: {ram: 64MiB}, run: {command: [sh, -c, 'echo hi; sleep infinity']}}";
+    fs::write(&file, job).unwrap();
+    local.borgcfg(&["submit", file.to_str().unwrap(), "--wait"]).out();
+    until("it says hi", || (local.borgcfg(&["logs", "a/0"]).out == "hi\n").then_some(()));
+    let pid = until("it has a process", || {
+        local.borgcfg(&["top", "--json"]).json()["tasks"][0]["pid"].as_u64()
+    });
+    local.borgcfg(&["dev", "down"]).out();
+    assert!(!is_alive(pid));
 }

@@ -31,12 +31,12 @@ fn a_task_finds_its_directory_again_and_others_do_not() {
     cell.submit(&notes("db", "exit 3"));
     let first = told(&cell, "db/0", 1).remove(0);
     cell.wait("db", "failed");
-    // The next task with such a directory gets the user that the first one had.
+    // All tasks of one owner have the same user.
     cell.submit(&notes("other", "sleep infinity"));
     assert_eq!(told(&cell, "other/0", 1), [&*first]);
     cell.submit(&notes("db", "exit 3"));
     let second = told(&cell, "db/0", 2).remove(1);
-    assert_ne!(first, second);
+    assert_eq!(first, second);
     cell.wait("db", "failed");
 
     cell.machines[0].kill();

@@ -74,6 +74,8 @@ fn ram_of_tasks_is_protected_by_the_groups_around_them_too() {
         (found.trim() == bytes).then_some(())
     };
     let mut job = service("kept", 2);
+    // Only what quota pays for is protected.
+    job["priority"] = json!(100);
     job["container"] = json!({ "ram_low": "16MiB" });
     cell.submit(&job);
     until("both are protected", || is_protected("33554432"));

@@ -31,6 +31,7 @@ mod restart;
 mod rootless;
 mod secrets;
 mod services;
+mod sharing;
 mod soak;
 mod tasks;
 mod users;

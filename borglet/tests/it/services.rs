@@ -1,6 +1,8 @@
 //! Tasks find each other by name, on hosts with networks of their own.
 
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpStream, UdpSocket};
+use std::time::Duration;
 
 use cell::directory::{News, Scope};
 use client::{Client, Config, Repeat};
@@ -12,6 +14,9 @@ use serde_json::{Value, json};
 use crate::cell::{Cell, SILENT_AFTER_MS, can_run, is_alive, service, until};
 use crate::load::{Load, enter, get};
 use crate::networks::{HOSTS, Networks};
+
+/// A query with the id 7 for the SOA record of borg.internal.
+const SOA_QUERY: &[u8; 31] = b"\0\x07\0\0\0\x01\0\0\0\0\0\0\x04borg\x08internal\0\0\x06\0\x01";
 
 /// Starts a cell with a machine on each of two hosts, and moves this thread to the first.
 fn two_hosts() -> Option<(Networks, Cell)> {
@@ -30,7 +35,8 @@ fn two_hosts_and_master_on(master: usize) -> Option<(Networks, Cell)> {
         SILENT_AFTER_MS,
     );
     for host in 0..2 {
-        let more = ["--attribute", &format!("host={host}"), "--dns", "127.0.0.1:53"];
+        let more =
+            ["--attribute", &format!("host={host}"), "--dns", ["127.0.0.1:53", "0.0.0.0:53"][host]];
         cell.add_machine(&at(host, 7300), &more, networks.inside(host));
     }
     cell.wait_for_machines();
@@ -72,7 +78,7 @@ fn proxy_of(cell: &Cell) -> Option<u64> {
 
 #[test]
 fn a_name_leads_to_its_own_tasks_wherever_they_are() {
-    let Some((_networks, cell)) = two_hosts() else { return };
+    let Some((networks, cell)) = two_hosts() else { return };
     cell.submit(&on(0, service("client", 1)));
     cell.wait("client", "running");
     let fetches = |url: &str, text| {
@@ -90,6 +96,20 @@ fn a_name_leads_to_its_own_tasks_wherever_they_are() {
     cell.send("update", &on(0, server("web", 1, 0, "near")));
     fetches("web", "near");
     until_it_prints(&cell, "client/0", lookup, &Networks::ip(0));
+
+    // The second machine listens at all addresses, and answers from the one that was asked.
+    let ask_second = || {
+        enter(&networks, 1);
+        let client = UdpSocket::bind("127.0.0.1:0").unwrap();
+        client.connect("127.0.0.2:53").unwrap();
+        client.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
+        until("an answer comes", || {
+            client.send(SOA_QUERY).and_then(|_| client.recv(&mut [0; 512])).ok()
+        })
+    };
+    assert!(
+        std::thread::scope(|threads| threads.spawn(ask_second).join().unwrap()) > SOA_QUERY.len()
+    );
 
     // A failed ready check takes the task out of traffic, and never kills it.
     let pid = cell.pid("web/0");
@@ -118,6 +138,12 @@ fn no_request_fails_through_an_update_or_the_end_of_a_borglet() {
     let (proxy, open) = (proxy_of(&cell).unwrap(), TcpStream::connect(&address));
     cell.machines[0].kill();
     assert_eq!([get(open), get(TcpStream::connect(&address))], ["two", "two"]);
+    // By TCP a message follows its length.
+    let mut dns = TcpStream::connect("127.0.0.1:53").unwrap();
+    dns.write_all(&[&[0, 31], &SOA_QUERY[..]].concat()).unwrap();
+    let mut answer = [0; 4];
+    dns.read_exact(&mut answer).unwrap();
+    assert_eq!(answer[2..], [0, 7]);
     cell.machines[0].start();
     cell.submit(&on(0, service("client", 1)));
     until_it_prints(&cell, "client/0", "busybox wget -qO- http://web", "two");

@@ -7,7 +7,7 @@
 use cell::live::{Entry, Op, Seen};
 
 /// Newest format that this version reads.
-const FORMAT: u8 = 2;
+const FORMAT: u8 = 3;
 
 /// Returns whether the second format brought an operation, or a part of it.
 fn is_new(op: &Op) -> bool {
@@ -28,12 +28,18 @@ fn is_new(op: &Op) -> bool {
             | Op::Release { .. }
             | Op::Propose(_)
             | Op::Move { .. }
+            | Op::ConfigureQueue(_)
     )
 }
 
 /// Returns the first format that has all operations of an entry.
 fn format_of(entry: &Entry) -> u8 {
-    if entry.commands.iter().any(|command| is_new(&command.op)) { 2 } else { 1 }
+    // A replica that does not know the third rules has to stop at their adoption.
+    let of = |op: &Op| {
+        1 + u8::from(is_new(op))
+            + u8::from(matches!(op, Op::Adopt { rules: 3.. } | Op::ConfigureQueue(_)))
+    };
+    entry.commands.iter().map(|command| of(&command.op)).max().unwrap_or(1)
 }
 
 /// Reason why a log entry cannot be read.
@@ -85,13 +91,14 @@ mod tests {
 
     #[test]
     fn entries_come_back_and_newer_ones_are_refused() {
-        for (op, format) in [(Op::Expire, 1), (Op::Adopt { rules: 2 }, 2)] {
+        let adopt = |rules| Op::Adopt { rules };
+        for (op, format) in [(Op::Expire, 1), (adopt(2), 2), (adopt(3), 3)] {
             let entry = Entry { at: Timestamp(7), commands: vec![Command { request: None, op }] };
             let mut bytes = encode(&entry);
             assert_eq!(bytes[0], format);
             assert_eq!(decode(&bytes).unwrap(), entry);
             bytes[0] = FORMAT + 1;
-            assert!(matches!(decode(&bytes), Err(EntryError::TooNew(3))));
+            assert!(matches!(decode(&bytes), Err(EntryError::TooNew(4))));
         }
         let mut bytes = encode(&Entry { at: Timestamp(7), commands: Vec::new() });
         bytes[0] = 0;

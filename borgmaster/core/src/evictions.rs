@@ -7,7 +7,7 @@ use crate::health::lost_tasks;
 use crate::rollout::outdated_tasks;
 
 /// Returns the evictions that a master would propose now: from machines that are down or drained,
-/// and of jobs that are being updated.
+/// of jobs that are being updated, and at time limits.
 #[must_use]
 pub fn evictions(state: &State, now: Timestamp) -> Vec<Op> {
     let off = |tasks, cause| Op::Evict { tasks, cause };
@@ -18,5 +18,6 @@ pub fn evictions(state: &State, now: Timestamp) -> Vec<Op> {
     let updated = outdated_tasks(state, now).into_iter();
     all.extend(updated.map(|tasks| off(tasks, EvictCause::Updated)));
     all.retain(|op| !matches!(op, Op::Evict { tasks, .. } if tasks.is_empty()));
+    all.extend(state.is_expiry_urgent(now).then_some(Op::Expire));
     all
 }

@@ -25,6 +25,8 @@
 //! - `plan`: starts passes and proposes their plans. A pass borrows the cell and its occupancy
 //!   without a copy. Later changes of the cell copy only the part that they touch (`cell::CowVec`);
 //!   changes of the occupancy wait until the pass is over.
+//! - `live_pass`: the passes themselves, in which lower bands give way to higher ones.
+//! - `job_queue`: the passes of the batch queue, for gangs and for jobs under a discipline.
 //! - `occupancy`: the scheduler's view of the cell, kept current by the changes of each applied
 //!   entry.
 //! - `outside`: leaves waiting tasks to the optimiser while it does its work. `mirror` is the optimiser's side.
@@ -61,7 +63,9 @@ mod codec;
 mod drain;
 mod evictions;
 mod health;
+mod job_queue;
 mod link;
+mod live_pass;
 mod mirror;
 mod observations;
 mod occupancy;
@@ -90,12 +94,13 @@ use cell::{MachineId, TaskId};
 pub use codec::{EntryError, decode, encode};
 pub use evictions::evictions;
 pub use link::{Heard, LinkShard, ShardInput, ShardOutput};
+pub use live_pass::{LivePass, Planned};
 pub use mirror::{Batch, BatchPlan, Mirror};
 pub use occupancy::LiveOccupancy;
-pub use plan::{PlanRequest, PlanResult, Planned};
+pub use plan::{PlanRequest, PlanResult};
 pub use publisher::Published;
 pub use request::check_settings;
-pub use schedule::check_schedule;
+pub use schedule::{TimeZones, check_schedule, next_times};
 pub use single_replica::{Machines, SingleReplica};
 
 use self::autoscale::Autoscale;
@@ -219,7 +224,7 @@ pub struct Core {
 }
 
 /// Settings of this master alone; they are not replicated.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Config {
     /// Seed of scheduling passes, and of the numbers of requests that open a session.
     pub seed: u64,
@@ -231,6 +236,8 @@ pub struct Config {
     /// Newest version of the rules ([`State::rules`]) that this replica takes part in. Below the newest
     /// one, it stands for a replica of an older version.
     pub rules_max: u32,
+    /// Rules of the time zones of cron jobs.
+    pub time_zones: TimeZones,
 }
 
 impl Default for Config {
@@ -240,6 +247,7 @@ impl Default for Config {
             scheduler_count: 1,
             pass_task_count_max: plan::PASS_TASK_COUNT_MAX,
             rules_max: RULES_NEWEST,
+            time_zones: TimeZones::default(),
         }
     }
 }

@@ -132,6 +132,7 @@ impl Mirror {
         }
         let mut keys: Vec<_> =
             state.waiting().filter(|&key| state.is_eligible(key, now.max(state.now()))).collect();
+        keys.retain(|&key| state.task_id(key).is_some_and(|id| !state.is_queued(id.job)));
         if keys.is_empty() || self.fruitless == Some((state.index(), keys.len())) {
             return None;
         }

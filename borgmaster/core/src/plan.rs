@@ -11,11 +11,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cell::borglet::{Incarnation, TaskKey};
-use cell::live::{Applied, Assignment, Change, Entry, Op, Refusal, State, Target, Timestamp};
+use cell::live::{
+    Applied, Assignment, Change, Entry, EvictCause, Op, Refusal, State, Target, Timestamp,
+};
 use cell::{Cell, Host, TaskId};
-use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed, pass_on};
+use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
 
-use crate::backlog::Backlog;
+use crate::backlog::{AGAIN_MS, Backlog};
+use crate::job_queue::{Kept, QueuePass, QueuePlan};
+use crate::live_pass::{LivePass, Planned};
 use crate::occupancy::LiveOccupancy;
 use crate::outside::Look;
 use crate::{Core, Output, PROPOSE_AGAIN_MS, stats};
@@ -42,6 +46,26 @@ pub(crate) struct Planner {
     /// Number of changes so far that may have made room for waiting tasks.
     news_count: u64,
     pass_count: u64,
+    batch: Batch,
+}
+
+/// Number of the batch queue's scheduler.
+const BATCH: u32 = u32::MAX;
+
+/// State of the batch queue's scheduler.
+#[derive(Debug, Default)]
+struct Batch {
+    kept: Option<Kept>,
+    /// Time of its last look at the state, and `news_count` then; `None` if a job has come since.
+    looked: Option<(Timestamp, u64)>,
+    /// Whether the cell is known to have no job for it.
+    is_unused: bool,
+}
+
+#[derive(Debug)]
+enum Pass {
+    Tasks(LivePass),
+    Batch(Box<(QueuePass, Option<Kept>)>),
 }
 
 /// A scheduling pass that is ready to run.
@@ -51,6 +75,7 @@ pub struct PlanRequest {
     cell: Cell,
     occupancy: Arc<Occupancy>,
     queue: Vec<TaskId>,
+    pass: Pass,
     policy: Policy,
     seed: u64,
     origin: Origin,
@@ -73,38 +98,30 @@ pub struct PlanResult {
     origin: Origin,
     examined_count: usize,
     planned: Vec<Planned>,
-}
-
-/// One assignment of a plan.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Planned {
-    task: TaskId,
-    on: Host,
-    gpu_devices: u16,
-    victims: Vec<TaskId>,
+    preempted: Vec<TaskId>,
+    kept: Option<Box<Kept>>,
 }
 
 impl PlanRequest {
     /// Runs the pass. The same request gives the same plan.
     #[must_use]
     pub fn run(self) -> PlanResult {
-        let snapshot = Snapshot::resume(&self.cell, Arc::unwrap_or_clone(self.occupancy));
         let options = pass_options(self.policy, self.seed);
-        let plan = pass_on(snapshot, &self.queue, &options);
-        let planned = plan.assignments.into_iter().map(|assignment| Planned {
-            task: assignment.task,
-            on: match plan.end.alloc(assignment.row) {
-                Some(alloc) => Host::Alloc(alloc),
-                None => Host::Machine(plan.end.slot(assignment.row).machine),
+        let occupancy = Arc::unwrap_or_clone(self.occupancy);
+        let QueuePlan { planned, preempted, kept } = match self.pass {
+            Pass::Tasks(pass) => QueuePlan {
+                planned: pass.run(&self.cell, occupancy, &self.queue, &options),
+                ..QueuePlan::default()
             },
-            gpu_devices: assignment.gpu_devices,
-            victims: assignment.victims,
-        });
+            Pass::Batch(both) => both.0.run(both.1, &self.cell, occupancy, &options),
+        };
         PlanResult {
             scheduler: self.scheduler,
             origin: self.origin,
             examined_count: self.queue.len(),
-            planned: planned.collect(),
+            planned,
+            preempted,
+            kept: kept.map(Box::new),
         }
     }
 }
@@ -154,6 +171,7 @@ impl Planner {
         self.proposed.clear();
         self.backlog.clear();
         self.planning.clear();
+        self.batch = Batch::default();
     }
 
     /// Starts anew with another state, which a snapshot brought.
@@ -176,6 +194,16 @@ impl Planner {
         applied: &Applied,
         scheduler_count: u32,
     ) {
+        let queues = |change: &Change| {
+            let (Change::Job(job) | Change::Waits(TaskId { job, .. })) = *change else {
+                return false;
+            };
+            state.has_task(TaskId { job, position: 0 }) && state.is_queued(job)
+        };
+        let configures = entry.commands.iter().any(|it| matches!(it.op, Op::ConfigureQueue(_)));
+        if configures || applied.changes.iter().any(queues) {
+            (self.batch.looked, self.batch.is_unused) = (None, false);
+        }
         for command in &entry.commands {
             if let Op::Assign { assignments } = &command.op {
                 for assignment in assignments {
@@ -258,12 +286,38 @@ impl Core {
             planner.backlog.values_mut().for_each(Backlog::clear);
             return;
         }
-        if look == Look::Nothing {
+        planner.news_count += u64::from(look == Look::Everything);
+        for scheduler in (0..count).filter(|_| look != Look::Nothing) {
+            self.plan_one(now, scheduler, count, out);
+        }
+        self.plan_batch(now, out);
+    }
+
+    /// Starts a pass of the batch queue if something may have changed for it, and its last plan has been applied.
+    fn plan_batch(&mut self, now: Timestamp, out: &mut Vec<Output>) {
+        let (state, planner) = (&self.state, &mut self.planner);
+        let Batch { kept, looked, is_unused } = &mut planner.batch;
+        let is_due = looked
+            .is_none_or(|(at, news)| news != planner.news_count || now.since_ms(at) >= AGAIN_MS)
+            || kept
+                .as_ref()
+                .and_then(Kept::wakes_at)
+                .is_some_and(|at| looked.is_none_or(|it| it.0 <= at) && at <= now);
+        let is_queued =
+            |key: &TaskKey| state.task_id(*key).is_some_and(|id| state.is_queued(id.job));
+        if *is_unused
+            || !is_due
+            || planner.planning.contains_key(&BATCH)
+            || planner.proposed.keys().any(is_queued)
+        {
             return;
         }
-        planner.news_count += u64::from(look == Look::Everything);
-        for scheduler in 0..count {
-            self.plan_one(now, scheduler, count, out);
+        let pass = QueuePass::new(state, now);
+        let queue: Vec<TaskId> = pass.waiting().collect();
+        (*looked, *is_unused) = (Some((now, planner.news_count)), !pass.has_jobs());
+        if !queue.is_empty() {
+            let pass = Pass::Batch(Box::new((pass, kept.take())));
+            self.start_pass(BATCH, queue, pass, out);
         }
     }
 
@@ -276,6 +330,7 @@ impl Core {
             scheduler_of(task.job, count) == scheduler
                 && !planner.proposed.contains_key(&task)
                 && state.is_eligible(task, now)
+                && state.task_id(task).is_some_and(|id| !state.is_queued(id.job))
         };
         let most = self.config.pass_task_count_max.max(2);
         let backlog = planner.backlog.entry(scheduler).or_default();
@@ -283,12 +338,26 @@ impl Core {
         if keys.is_empty() {
             return;
         }
+        let queue: Vec<TaskId> = keys.iter().filter_map(|key| state.task_id(*key)).collect();
+        let pass = Pass::Tasks(LivePass::new(state, &queue));
+        self.start_pass(scheduler, queue, pass, out);
+    }
+
+    fn start_pass(
+        &mut self,
+        scheduler: u32,
+        queue: Vec<TaskId>,
+        pass: Pass,
+        out: &mut Vec<Output>,
+    ) {
+        let (state, planner) = (&self.state, &mut self.planner);
         planner.pass_count += 1;
         planner.planning.insert(scheduler, planner.pass_count);
         out.push(Output::Plan(Box::new(PlanRequest {
             scheduler,
             cell: state.cell().clone(),
-            queue: keys.iter().filter_map(|key| state.task_id(*key)).collect(),
+            pass,
+            queue,
             seed: scheduler::mix(self.config.seed ^ planner.pass_count),
             origin: Origin::of(state, planner.pass_count),
             occupancy: Arc::clone(planner.occupancy.get(state)),
@@ -305,22 +374,29 @@ impl Core {
 
     /// Proposes those assignments of a finished plan that still make sense.
     pub(crate) fn planned(&mut self, now: Timestamp, result: PlanResult, out: &mut Vec<Output>) {
-        let PlanResult { scheduler, origin, examined_count, planned } = result;
+        let PlanResult { scheduler, origin, examined_count, planned, preempted, kept } = result;
         let (state, planner) = (&self.state, &mut self.planner);
         let Some(leader) = &mut self.leader else { return };
         if planner.planning.get(&scheduler) != Some(&origin.pass) {
             return; // Planned for an earlier leader.
         }
         planner.planning.remove(&scheduler);
+        if scheduler == BATCH {
+            planner.batch.kept = kept.map(|it| *it);
+        }
         let staleness = state.index().saturating_sub(origin.index);
         stats::count_pass(&mut leader.stats, examined_count, staleness);
         let mut assignments = Vec::with_capacity(planned.len());
-        for Planned { task, on, gpu_devices, victims } in planned {
+        for Planned { task, on, gpu_devices, victims, .. } in planned {
             let Some(task) = origin.key(state, task) else {
                 // The task is gone; the room planned for it is free for others.
                 planner.news_count += 1;
                 continue;
             };
+            // A victim of the ordinary pass may belong to the batch queue.
+            if scheduler != BATCH && state.task_id(task).is_some_and(|id| state.is_queued(id.job)) {
+                continue;
+            }
             let on = match on {
                 Host::Machine(machine) => Some(Target::Machine(machine)),
                 Host::Alloc(alloc) => origin.key(state, alloc).map(Target::Alloc),
@@ -335,10 +411,23 @@ impl Core {
                 _ => planner.refused(state, task, self.config.scheduler_count.max(1)),
             }
         }
-        leader.outside.hold_back(state, now, scheduler, &mut assignments);
+        if scheduler != BATCH {
+            leader.outside.hold_back(state, now, scheduler, &mut assignments);
+        }
         planner.proposed.extend(assignments.iter().map(|it| (it.task, now)));
+        let tasks: Vec<_> =
+            preempted.into_iter().filter_map(|id| origin.placement(state, id)).collect();
+        if !tasks.is_empty() {
+            self.propose(now, Op::Evict { tasks, cause: EvictCause::Preempted }, out);
+        }
         while !assignments.is_empty() {
-            let rest = assignments.split_off(assignments.len().min(ASSIGNMENT_COUNT_MAX));
+            let mut count = assignments.len().min(ASSIGNMENT_COUNT_MAX);
+            let last = assignments[count - 1].task.job;
+            // A gang goes into one entry.
+            if state.job_of(last).is_some_and(|job| job.spec.run.gang) {
+                count += assignments[count..].iter().take_while(|it| it.task.job == last).count();
+            }
+            let rest = assignments.split_off(count);
             let chunk = std::mem::replace(&mut assignments, rest);
             self.propose(now, Op::Assign { assignments: chunk }, out);
         }
@@ -351,7 +440,6 @@ mod tests {
     use cell::live::Settings;
 
     use super::*;
-    use crate::backlog::AGAIN_MS;
     use crate::{Config, Input, decode};
 
     fn submit(name: &str, priority: u16, count: u32) -> Op {

@@ -4,6 +4,7 @@
 use cell::live::{Capability, Done, Op, Rejected, Request, Settings, Timestamp};
 use cell::spec::SpecError;
 use scheduler::mix;
+use scheduler::queue::discipline_of;
 
 use crate::schedule::check_schedule;
 use crate::{Core, Output, Token};
@@ -54,6 +55,9 @@ impl Core {
         let mut checked = Ok(());
         if let Op::Configure(settings) = &op {
             checked = check_settings(settings);
+        }
+        if let Op::ConfigureQueue(settings) = &op {
+            checked = discipline_of(settings).map(drop).map_err(|it| SpecError::new("queue", it));
         }
         if let Op::Submit { spec, .. } | Op::Update { spec } = &op {
             checked = check_schedule(spec, now);

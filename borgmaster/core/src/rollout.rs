@@ -23,6 +23,9 @@ impl Core {
         for tasks in outdated_tasks(&self.state, now) {
             self.propose(now, Op::Evict { tasks, cause: EvictCause::Updated }, out);
         }
+        if self.state.is_expiry_urgent(now) {
+            self.propose(now, Op::Expire, out);
+        }
         self.trial_round(now, out);
     }
 }

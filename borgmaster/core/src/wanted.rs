@@ -1,12 +1,17 @@
 //! Derives from the state which tasks a machine has to run.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use cell::borglet::{FORMAT_ATTRIBUTE, Incarnation, Stop, WantedTask};
-use cell::live::{Phase, State};
+use cell::container::ContainerSpec;
+use cell::live::{GRACE_MS_MAX_IN_THE_WAY, Phase, State};
 use cell::{JobKind, MachineId, TaskId};
 
 use crate::WantedSet;
+
+/// Ports at which the first tasks of gangs listen, each by its job's number. They lie below those that borglets hand out.
+const GANG_PORTS: std::ops::Range<u64> = 15_000..20_000;
 
 /// Returns all tasks that a machine has to run.
 pub(crate) fn of(state: &State, machine: MachineId, term: u64) -> WantedSet {
@@ -57,12 +62,18 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
     let heard_within_ms = 2 * state.settings().poll_interval_ms;
     let stop_after = run.stop_after_disconnect_seconds;
     // An update may bring fields for which an old borglet would refuse the whole message, the stop included.
-    let is_old = || !state.machine_at(place.machine).spec.attributes.contains_key(FORMAT_ATTRIBUTE);
+    let format = || state.machine_at(place.machine).spec.attributes.get(FORMAT_ATTRIBUTE);
     let program = state.spec_to_start(id);
     let container = match &program.container {
-        Some(it) if it.new_field().is_some() && is_old() => Some(it.without_new_fields().into()),
+        Some(it) if it.new_field().is_some() && format().is_none() => {
+            Some(it.without_new_fields().into())
+        }
+        Some(it) if !it.files.is_empty() && format().is_some_and(|it| it.0 == "2") => {
+            Some(ContainerSpec { files: BTreeMap::new(), ..(**it).clone() }.into())
+        }
         container => container.clone(),
     };
+    let container = if run.gang { Some(with_rank(state, id, container).into()) } else { container };
     Some(WantedTask {
         key: state.key(id),
         incarnation,
@@ -77,6 +88,37 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
         stop_after_disconnect_ms: stop_after
             .map(|seconds| (u64::from(seconds) * 1000).max(heard_within_ms)),
         container,
-        stop: drain_ms.map(|drain_ms| Stop { deadline_in_ms: drain_ms + grace_ms, drain_ms }),
+        stop: drain_ms.map(|drain_ms| {
+            let all_ms = drain_ms + grace_ms;
+            match all_ms > GRACE_MS_MAX_IN_THE_WAY && state.is_in_the_way(id) {
+                true => Stop { deadline_in_ms: GRACE_MS_MAX_IN_THE_WAY, drain_ms: 0 },
+                false => Stop { deadline_in_ms: all_ms, drain_ms },
+            }
+        }),
     })
+}
+
+/// Adds the variables by which the tasks of a gang find each other, under the names that `torch.distributed` reads.
+/// Those that the job sets itself win.
+fn with_rank(state: &State, id: TaskId, container: Option<Arc<ContainerSpec>>) -> ContainerSpec {
+    let (job, mut container) =
+        (state.job_at(id.job), Arc::unwrap_or_clone(container.unwrap_or_default()));
+    let first = state.record(TaskId { position: 0, ..id }).phase.place();
+    let host =
+        first.map(|it| state.machine_at(it.machine).host().trim_matches(['[', ']']).to_owned());
+    let variables = [
+        ("RANK", Some(id.position.to_string())),
+        ("WORLD_SIZE", Some(job.spec.count.to_string())),
+        // A task sees only its own GPUs.
+        ("LOCAL_RANK", Some("0".to_owned())),
+        ("MASTER_ADDR", host),
+        (
+            "MASTER_PORT",
+            Some((GANG_PORTS.start + job.uid % (GANG_PORTS.end - GANG_PORTS.start)).to_string()),
+        ),
+    ];
+    for (name, value) in variables.into_iter().filter_map(|(name, value)| Some((name, value?))) {
+        container.env.entry(name.to_owned()).or_insert(value);
+    }
+    container
 }

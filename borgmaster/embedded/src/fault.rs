@@ -36,8 +36,10 @@ pub(crate) fn classify_io(folder: &Path, error: &io::Error) -> StorageError {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
             StorageError::Full { place }
         }
-        // redb's word for a file that is no database.
-        ErrorKind::InvalidData => corrupt(folder, format!("{FILE}: {error}")),
+        // redb's words for a file that is no database, and for one that ends within its header.
+        ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
+            corrupt(folder, format!("{FILE}: {error}"))
+        }
         _ => StorageError::Io { place, what: error.to_string() },
     }
 }

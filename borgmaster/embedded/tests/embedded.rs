@@ -70,6 +70,16 @@ fn an_emptied_file_is_refused_again_and_again() {
 }
 
 #[test]
+fn a_file_that_ends_within_its_header_is_damaged() {
+    let folder = TempDir::new().unwrap();
+    put(&mut Store::open(folder.path()).unwrap(), &entries(1..=1, 10));
+    let path = folder.path().join(FILE);
+    fs::write(&path, &fs::read(&path).unwrap()[..100]).unwrap();
+    let error = Store::open(folder.path()).unwrap_err();
+    assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
+}
+
+#[test]
 fn a_newer_format_is_refused() {
     let folder = TempDir::new().unwrap();
     drop(Store::open(folder.path()).unwrap());

@@ -508,9 +508,10 @@ impl Replica {
         }
         let own = self.node.id();
         if self.core.term().is_some() {
-            let others = self.node.members().all().filter(|&id| id != own);
-            if self.versions.all_know(newest, others) {
-                self.step(now, CoreInput::Own(Op::Adopt { rules: newest }), out);
+            let others = || self.node.members().all().filter(|&id| id != own);
+            let mut newer = (self.state().rules() + 1..=newest).rev();
+            if let Some(rules) = newer.find(|&rules| self.versions.all_know(rules, others())) {
+                self.step(now, CoreInput::Own(Op::Adopt { rules }), out);
             }
         } else if let Some(leader) = self.node.leader().filter(|&id| id != own) {
             self.node.tell(leader, versions::message(newest));

@@ -30,7 +30,7 @@ pub(super) fn of(op: &Op) -> Option<(&'static str, String)> {
         Op::Drain { machine } => ("drain", machine.clone()),
         Op::Repair { machine } => ("open", machine.clone()),
         Op::RemoveMachine { machine } => ("remove", machine.clone()),
-        Op::Configure(_) => ("settings", String::new()),
+        Op::Configure(_) | Op::ConfigureQueue(_) => ("settings", String::new()),
         Op::Members(MemberChange::Invite { member, .. }) => ("invite", member.to_string()),
         Op::Members(MemberChange::Admit { member, .. }) => ("admit", member.to_string()),
         Op::Members(MemberChange::Revoke { member }) => ("revoke", member.to_string()),

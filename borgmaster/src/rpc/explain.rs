@@ -10,9 +10,9 @@ use borgmaster_core::ask;
 use borgmaster_replica::replica::Answer;
 use callers::Turn;
 use cell::JobKind;
-use cell::live::view::{Fits, Plan, Why, WhyScale};
+use cell::live::view::{Fits, Plan, Queue, Why, WhyScale};
 use cell::live::{Rejected, State};
-use proto::explain::{FitsQuery, JobQuery, WhyQuery};
+use proto::explain::{FitsQuery, JobQuery, QueueQuery, WhyQuery};
 use proto::plan::PlanQuery;
 use proto::reply::Reply;
 use proto::status::Consistency;
@@ -43,6 +43,30 @@ impl Service {
             ask::why_at(&state, now(), &task, policy, SEED)
         })
         .await
+    }
+
+    /// Lists the batch queue.
+    pub(super) async fn list_queue(
+        &self,
+        query: QueueQuery,
+        turn: &Turn,
+    ) -> Result<Reply<Queue>, Status> {
+        if query.with_jobs {
+            return self
+                .in_turn(turn, query.consistency, |state, policy| {
+                    Ok(ask::queue(&state, now(), policy, SEED))
+                })
+                .await;
+        }
+        let settings = |thread: &mut ReplicaThread| {
+            let state = thread.replica.state();
+            Ok(Queue {
+                settings: state.queue_settings().clone(),
+                index: state.index(),
+                ..Queue::default()
+            })
+        };
+        self.ask(query.consistency, settings).await
     }
 
     /// Says what applying job files would change.

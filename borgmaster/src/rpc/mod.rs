@@ -438,6 +438,15 @@ impl Cell for Service {
         wire::WhyReply::try_from(reply).map(Response::new).map_err(too_large)
     }
 
+    async fn queue(
+        &self,
+        request: Request<wire::QueueRequest>,
+    ) -> Result<Response<wire::QueueReply>, Status> {
+        let (_, turn) = self.asker(&request).await?;
+        let query = request.into_inner().try_into().map_err(malformed)?;
+        self.list_queue(query, &turn).await?.try_into().map(Response::new).map_err(too_large)
+    }
+
     async fn fits(
         &self,
         request: Request<wire::FitsRequest>,

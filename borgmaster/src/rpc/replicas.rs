@@ -63,8 +63,7 @@ impl Service {
         let is_list = change == ReplicaChange::List;
         let allowed = self
             .peek(move |thread| {
-                let node = thread.replica.node();
-                if node.leads().is_none() {
+                if !thread.knows_permissions() {
                     return Err(thread.replica.not_leader());
                 }
                 let state = thread.replica.state();

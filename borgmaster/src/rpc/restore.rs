@@ -112,8 +112,7 @@ impl Service {
     async fn standing(&self, start: &Start) -> Result<Standing, Status> {
         let (user, request) = (start.user.clone(), start.request.clone());
         self.peek(move |thread| {
-            let node = thread.replica.node();
-            if node.leads().is_none() {
+            if !thread.knows_permissions() {
                 return Standing::NotLeader(thread.replica.not_leader());
             }
             let state = thread.replica.state();

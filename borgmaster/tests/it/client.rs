@@ -28,13 +28,16 @@ pub(crate) struct Daemon {
 
 impl Daemon {
     pub(crate) fn start(arguments: &[&str]) -> Self {
+        Self::of(Command::new(env!("CARGO_BIN_EXE_borgmaster")).args(arguments))
+    }
+
+    pub(crate) fn of(command: &mut Command) -> Self {
         let log = NamedTempFile::new().unwrap();
-        let process = Command::new(env!("CARGO_BIN_EXE_borgmaster"))
-            .args(arguments)
-            .stderr(log.reopen().unwrap())
-            .spawn()
-            .unwrap();
-        Self { process, log }
+        Self { process: command.stderr(log.reopen().unwrap()).spawn().unwrap(), log }
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.process.id()
     }
 
     /// Returns the daemon's log so far.

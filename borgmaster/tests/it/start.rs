@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::net::{TcpListener, TcpStream};
+use std::process::Command;
 
 use borgmaster_replica::engine::Engine as _;
 use borgmaster_replica::replica::first_write;
@@ -88,6 +90,49 @@ async fn an_address_in_use_is_refused() {
     connect(&address).await;
     let said = Daemon::alone(&folder.path().join("2"), &address).refusal(1);
     assert!(said.contains(&format!("cannot listen at {address}")), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn authentication_stays_required_without_the_option_and_in_another_store() {
+    let (folder, address) = (TempDir::new().unwrap(), free_address());
+    let data = folder.path().to_str().unwrap();
+    let is_open = async |more: &[&str]| {
+        let daemon = Daemon::start(&[&["--data", data, "--listen", &address], more].concat());
+        Session::open(&address, "admin").await;
+        let log = daemon.log();
+        assert!(daemon.terminate().success());
+        log.contains("whoever reaches this replica may act as any user")
+    };
+    assert!(!is_open(&["--security", "required"]).await && !is_open(&[]).await);
+    assert_eq!(Daemon::start(&["convert", "--data", data, "--to", "embedded"]).end().0, Some(0));
+    assert!(!is_open(&[]).await);
+    assert!(is_open(&["--security", "warn"]).await && is_open(&[]).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_limit_on_open_files_is_raised_and_reaching_it_is_told_and_survived() {
+    let (folder, address) = (TempDir::new().unwrap(), free_address());
+    let mut command = Command::new("prlimit");
+    command.args(["--nofile=64:128", env!("CARGO_BIN_EXE_borgmaster"), "--listen", &address]);
+    let daemon = Daemon::of(command.arg("--data").arg(folder.path()));
+    Session::open(&address, "admin").await.ask(&address, job("web", 1)).await.unwrap();
+    let limits = fs::read_to_string(format!("/proc/{}/limits", daemon.id())).unwrap();
+    let files = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap();
+    assert_eq!(files.split_whitespace().next(), Some("128"));
+    let idle: Vec<_> = (0..128).map(|_| TcpStream::connect(&address).unwrap()).collect();
+    daemon.says("cannot accept connections").await;
+    drop(idle);
+    assert_eq!(job_count(&address).await, 1);
+}
+
+#[test]
+fn joining_a_frozen_replica_ends() {
+    let (folder, frozen) = (TempDir::new().unwrap(), free_address());
+    let _listener = TcpListener::bind(&frozen).unwrap();
+    let (data, own) = (folder.path().to_str().unwrap(), free_address());
+    let said = Daemon::start(&["--data", data, "--listen", &own, "--id", "2", "--join", &frozen])
+        .refusal(1);
+    assert!(said.contains(&format!("{frozen} has not answered")), "{said}");
 }
 
 /// Folder for a `cell.toml`.

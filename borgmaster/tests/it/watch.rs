@@ -129,8 +129,7 @@ async fn why_names_a_job_that_waits_in_vain() {
         [
             "it waits until these jobs have finished: first",
             "first was killed, and will not finish",
-            "so then never starts: kill it (`borgcfg kill then`), and submit it again without that in its \
-             `start_after`"
+            "so then never starts, unless that runs again (`borgcfg restart`); `borgcfg kill then` gives it up"
         ]
     );
 }

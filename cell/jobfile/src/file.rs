@@ -113,6 +113,16 @@ pub fn read_machines(path: &Path) -> Result<Vec<MachineSpec>, String> {
 
 /// Reads a file. Returns its name in messages, too.
 fn read(path: &Path) -> Result<(String, Contents), String> {
+    let (file, text) = read_text(path)?;
+    let contents = parse(&text, Words::AsYaml).map_err(|fault| format!("{file}:{fault}"))?;
+    Ok((file, contents))
+}
+
+/// Returns the name of a file in messages, and its text. `-` is standard input.
+///
+/// # Errors
+/// If it cannot be read, is too long, or is neither UTF-8 nor UTF-16.
+pub fn read_text(path: &Path) -> Result<(String, String), String> {
     let (file, bytes) = match path.to_str() {
         Some("-") => ("standard input".to_owned(), read_up_to(io::stdin().lock(), MIB_MAX)),
         _ => {
@@ -126,8 +136,7 @@ fn read(path: &Path) -> Result<(String, Contents), String> {
         let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
         format!("{file}:{line}: not UTF-8")
     })?;
-    let contents = parse(&text, Words::AsYaml).map_err(|fault| format!("{file}:{fault}"))?;
-    Ok((file, contents))
+    Ok((file, text))
 }
 
 /// Decodes UTF-8, or UTF-16 that begins with a byte order mark, as Windows saves it.

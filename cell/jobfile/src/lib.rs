@@ -6,6 +6,7 @@
 //! that names line and field.
 //!
 //! - [`parse`] reads a text, for callers that check the entries themselves.
+//! - [`read_text`] and [`parse_document`] read a file of another schema in the same way.
 //! - [`schema`] and [`tables`] describe every field of a job.
 //! - [`read_jobs`], [`read_job`] and [`read_machines`] read a file whose fields are all in range.
 
@@ -30,7 +31,9 @@ pub use lines::Lines;
 pub use place::Place;
 pub use schema::{schema, tables};
 
-pub use file::{Job, jobs_in, one, owned, read_job, read_jobs, read_machines, read_up_to};
+pub use file::{
+    Job, jobs_in, one, owned, read_job, read_jobs, read_machines, read_text, read_up_to,
+};
 
 /// Entry of a text.
 #[derive(Clone, Debug)]
@@ -93,9 +96,7 @@ pub enum Words {
 /// # Errors
 /// If the text is empty or not YAML, or has an unknown field or a value of the wrong kind.
 pub fn parse(text: &str, words: Words) -> Result<Contents, Fault> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    // YAML ends lines with CR too, but documents and comments are found by LF.
-    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let text = normalised(text);
     let documents = documents(&text);
     if documents.is_empty() {
         return Err(Fault { line: 1, problem: "the file is empty".to_owned() });
@@ -118,6 +119,30 @@ pub fn parse(text: &str, words: Words) -> Result<Contents, Fault> {
         contents.jobs.extend(entries(&fields, "jobs", lists.jobs));
     }
     Ok(contents)
+}
+
+/// Reads a text of one document in any schema, such as a study, with the lines of its fields.
+///
+/// # Errors
+/// If the text is not one document of that schema.
+pub fn parse_document<T: DeserializeOwned>(text: &str) -> Result<Entry<T>, Fault> {
+    let text = normalised(text);
+    match documents(&text)[..] {
+        [] => Err(Fault { line: 1, problem: "the file is empty".to_owned() }),
+        [document] => {
+            let fields = Fields::new(document.line_offset, document.text);
+            Ok(entry(&fields, String::new(), document.read(Words::AsTyped)?))
+        }
+        [_, second, ..] => Err(Fault {
+            line: second.line_offset + 1,
+            problem: "a second document begins here, and only one is expected".to_owned(),
+        }),
+    }
+}
+
+/// Removes a byte order mark, and ends lines with LF, by which documents and comments are found.
+fn normalised(text: &str) -> String {
+    text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n").replace('\r', "\n")
 }
 
 fn entry<T>(fields: &Arc<Fields>, prefix: String, read: Spanned<T>) -> Entry<T> {

@@ -23,6 +23,11 @@ impl<'a> DisruptionsLeft<'a> {
     /// Counts one more task, and returns whether its job and the jobs of the tasks in it can bear
     /// that. If not, nothing is counted.
     pub fn take(&mut self, task: TaskId) -> bool {
+        self.take_but(task, |_| false)
+    }
+
+    /// Does the same as [`Self::take`], and lets the jobs that `yields` names bear anything.
+    pub(super) fn take_but(&mut self, task: TaskId, yields: impl Fn(JobId) -> bool) -> bool {
         let inside = self.state.envelopes.get(&task).into_iter().flat_map(|it| &it.tasks);
         // A task that is already disrupted is already counted.
         let is_there = |id: &&TaskId| !self.state.record(**id).is_disrupted;
@@ -32,7 +37,8 @@ impl<'a> DisruptionsLeft<'a> {
         }
         let bears = |(job, count): (&JobId, &u32)| {
             let taken = self.taken.get(job).copied().unwrap_or(0);
-            self.state.disruptions_left(*job).is_none_or(|left| taken + count <= left)
+            yields(*job)
+                || self.state.disruptions_left(*job).is_none_or(|left| taken + count <= left)
         };
         if !more.iter().all(bears) {
             return false;

@@ -53,6 +53,7 @@ enum Kind {
     Choice,
     Move,
     Revoked,
+    Queue,
 }
 
 fn of(kind: Kind, record: &impl Serialize) -> u128 {
@@ -181,6 +182,7 @@ impl State {
         if self.rules > 1 {
             sum.add(of(Kind::Rules, &self.rules));
         }
+        self.queue_record().into_iter().for_each(|record| sum.add(of(Kind::Queue, record)));
         sum.0
     }
 

@@ -43,7 +43,7 @@ impl Release {
     }
 }
 
-/// An update that has canaries or a time limit, until all tasks run well.
+/// An update that has canaries or a progress deadline, or waits for other jobs, until all tasks run well.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
     /// Whether the update may go beyond its canaries.
@@ -111,6 +111,9 @@ impl State {
     #[must_use]
     pub fn canaries_left(&self, slot: JobId) -> Option<u32> {
         self.histories.get(&slot)?.trial.filter(|trial| !trial.is_promoted)?;
+        if self.update_waits(slot) {
+            return Some(0);
+        }
         Some(self.job_at(slot).spec.run.canary?.saturating_sub(self.canary_count(slot)))
     }
 

@@ -35,10 +35,11 @@ pub struct DataOf {
 /// or does not drain.
 pub(super) fn with_format(spec: &JobSpec, mut job: Job) -> Job {
     let has_new = spec.container.as_ref().is_some_and(|container| container.new_field().is_some());
+    let has_files = spec.container.as_ref().is_some_and(|container| !container.files.is_empty());
     if has_new || spec.service.is_some() || spec.run.drain_seconds.is_some() {
         job.constraints.push(Constraint {
             attribute: FORMAT_ATTRIBUTE.to_owned(),
-            predicate: Predicate::Greater(1),
+            predicate: Predicate::Greater(if has_files { 2 } else { 1 }),
             strength: Strength::Hard,
         });
     }

@@ -15,9 +15,10 @@
 //! - `details`: what borglets tell about single tasks. `choice`: who placed a task, and where it moves.
 //! - `history`: earlier specs of jobs, and canaries. `services`: where the tasks of jobs listen.
 //! - `schedule`: jobs that run at given times. `home`: tasks that belong to a machine.
+//! - `queue`: the batch queue's settings, past usage, and gangs.
 //! - `rules`: which version of the rules holds, so that old logs give their old states.
 //! - [`account`], `ports`, `disruption`: what fits on a host, which ports are taken there, and how many
-//!   tasks may be disrupted.
+//!   tasks may be disrupted. `standing`: where these give way to a higher band.
 //! - `hash`, `check`: the hash by which replicas compare states, and a slow check of everything
 //!   that is derived from the records.
 //! - `saved`, `blob`, `text`: states and records as bytes and as text.
@@ -42,6 +43,7 @@ mod members;
 mod op;
 mod outcome;
 mod ports;
+mod queue;
 mod quota;
 mod record;
 mod rules;
@@ -51,6 +53,7 @@ mod services;
 mod session;
 mod settings;
 mod staged;
+mod standing;
 mod text;
 pub mod view;
 
@@ -84,9 +87,11 @@ pub use saved::{Records, Saved, SavedError};
 pub use schedule::UNSET;
 pub use settings::Settings;
 pub use staged::{RESTORE_BYTES_MAX, RESTORE_PART_BYTES_MAX, restore_checksum};
+pub use standing::GRACE_MS_MAX_IN_THE_WAY;
 
 use self::account::{Account, Need, Size};
 use self::hash::Sum;
+pub(crate) use self::queue::QueueRecord;
 pub(crate) use self::session::Session;
 use self::staged::Staged;
 use crate::band::{Band, Priority};
@@ -122,6 +127,8 @@ pub enum Mutation {
     SkipOwnerCheck,
     /// Lets every user send requests in every session.
     ShareSessions,
+    /// Lets the rest of a gang run on when one of its tasks is evicted.
+    SplitGangs,
 }
 
 /// Number of failures of a task of a new version after which the update stops. Our choice: one or two
@@ -167,6 +174,7 @@ pub struct State {
     choices: BTreeMap<TaskId, Choice>,
     /// Destinations of the tasks that stop because they are moved.
     moves: BTreeMap<TaskId, Destination>,
+    queue: Arc<QueueRecord>,
 
     // The fields below are derived from those above, and are not saved.
     cell: Cell,
@@ -243,6 +251,7 @@ impl State {
             histories: BTreeMap::new(),
             choices: BTreeMap::new(),
             moves: BTreeMap::new(),
+            queue: Arc::default(),
             cell: Cell::default(),
             slots: BTreeMap::new(),
             job_names: BTreeMap::new(),
@@ -346,7 +355,7 @@ impl State {
     }
 
     /// Returns whether a waiting task may be placed at this time: its back-off is over, its job
-    /// waits for no other job, and its alloc set, if any, has not ended.
+    /// waits neither for another job nor for quota, and its alloc set, if any, has not ended.
     #[must_use]
     pub fn is_eligible(&self, key: TaskKey, now: Timestamp) -> bool {
         self.task_id(key).is_some_and(|id| {
@@ -356,8 +365,15 @@ impl State {
                     self.jobs[set.index()].as_ref().is_some_and(|set| set.ended.is_none())
                 })
             };
-            job.waits_for.is_empty()
+            // While an update waits, tasks of the version before go on.
+            let goes_on = || {
+                self.has_rules_3()
+                    && job.is_outdated(self.record(id))
+                    && job.tasks.iter().any(|task| task.placed_count > 0)
+            };
+            (job.waits_for.is_empty() || goes_on())
                 && alloc_has_place()
+                && !self.waits_for_quota(job.uid)
                 && matches!(self.record(id).phase,
                     Phase::Waiting { not_before, .. } if not_before <= now)
         })
@@ -477,7 +493,7 @@ impl State {
     #[must_use]
     pub fn rollout_left(&self, slot: JobId, now: Timestamp) -> u32 {
         let job = self.job_at(slot);
-        if self.update_failure(slot).is_some() {
+        if self.update_failure(slot).is_some() || self.update_waits(slot) {
             return 0;
         }
         let is_down = |task: &TaskRecord| match &task.phase {
@@ -493,8 +509,17 @@ impl State {
         let tasks = (0..job.spec.count).zip(&job.tasks);
         let down = tasks.filter(|(position, task)| is_down(task) && !is_away(*position)).count();
         let down = u32::try_from(down).unwrap_or(u32::MAX);
-        let left = job.spec.run.update_max_down.saturating_sub(down);
+        let spare = match job.spec.run.max_surge {
+            None => job.spec.run.update_max_down,
+            Some(_) => job.surge_tasks().map(|(_, it)| u32::from(job.does_well(it, now))).sum(),
+        };
+        let left = spare.saturating_sub(down);
         self.canaries_left(slot).map_or(left, |canaries| canaries.min(left))
+    }
+
+    /// Returns whether the newest version of a job may not start yet, because of `start_after`.
+    fn update_waits(&self, slot: JobId) -> bool {
+        self.has_rules_3() && !self.job_at(slot).waits_for.is_empty()
     }
 
     /// Returns the index of a task whose failures stop the update of its job: it runs the new version,
@@ -516,7 +541,8 @@ impl State {
             let is_failed = matches!(task.phase, Phase::Dead { cause: DeathCause::Failed(_), .. });
             !job.is_outdated(task) && (is_failed || task.failures >= UPDATE_FAILURES_MAX)
         };
-        tasks().find(|(_, task)| is_under_way && fails(task)).map(|(index, _)| index)
+        let mut tasks = tasks().chain(job.surge_tasks());
+        tasks.find(|(_, task)| is_under_way && fails(task)).map(|(index, _)| index)
     }
 
     /// Returns the task's position; `None` if its job is gone or has no such task.

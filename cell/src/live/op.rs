@@ -16,6 +16,7 @@ use super::quota::{Capability, Quota};
 use super::settings::Settings;
 use crate::borglet::{Details, ExitCause, Incarnation, TaskKey};
 use crate::id::MachineId;
+use crate::queue::QueueSettings;
 use crate::resources::Resources;
 use crate::spec::{JobSpec, MachineSpec};
 
@@ -163,7 +164,8 @@ pub enum Op {
         /// New reservations, none above its task's limit, each with the placement that it is for.
         reservations: Vec<(TaskKey, Incarnation, Resources)>,
     },
-    /// Ends sessions that were idle for too long, and drops jobs that ended long ago.
+    /// Ends sessions that were idle for too long, and drops jobs that ended long ago. Also stops tasks at their time
+    /// limit, and starts and ends the extra tasks of surge updates.
     Expire,
     /// Brings in a part of a saved state that is to replace this one.
     RestorePart {
@@ -191,7 +193,7 @@ pub enum Op {
         rules: u32,
     },
     /// Starts tasks of a job again: the given ones at once, or all of them one after the other as in an
-    /// update. Needs version 2 of the rules.
+    /// update. Needs version 2 of the rules, and version 3 for a job that has ended.
     Restart {
         /// The job's name.
         job: String,
@@ -250,6 +252,8 @@ pub enum Op {
         /// The new place.
         to: Destination,
     },
+    /// Changes the settings of the batch queue. Needs version 3 of the rules.
+    ConfigureQueue(QueueSettings),
 }
 
 /// Plan of a scheduler outside of the master.
@@ -328,6 +332,7 @@ impl Op {
             | Self::Move { .. }
             | Self::RemoveMachine { .. } => Needs::Capability(Capability::Machines),
             Self::Configure(_)
+            | Self::ConfigureQueue(_)
             | Self::Members(_)
             | Self::Propose(_)
             | Self::RestorePart { .. }
@@ -396,7 +401,7 @@ pub enum Seen {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EvictCause {
-    /// A task of higher priority needed the room.
+    /// A task of higher priority needed the room, or the queue discipline gave it to another job.
     Preempted,
     /// The machine fell silent.
     MachineLost,
@@ -410,6 +415,8 @@ pub enum EvictCause {
     AllocEnded,
     /// A user moves the task to another machine.
     Moved,
+    /// Another task of its gang lost its place.
+    GangBroken,
 }
 
 impl EvictCause {
@@ -424,6 +431,7 @@ impl EvictCause {
             Self::Updated => "updated",
             Self::AllocEnded => "alloc ended",
             Self::Moved => "moved",
+            Self::GangBroken => "gang broken",
         }
     }
 }

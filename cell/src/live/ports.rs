@@ -9,7 +9,9 @@
 use std::collections::BTreeMap;
 
 use super::record::Phase;
+use super::standing::outranks;
 use super::{State, TaskRecord};
+use crate::band::Band;
 use crate::id::{MachineId, TaskId};
 
 /// Time for which a port is wanted.
@@ -35,12 +37,19 @@ impl When {
 impl State {
     /// Returns whether another task on the machine holds a fixed port that this task needs. Version 1 of
     /// the rules knows no ports.
-    pub(super) fn lacks_port(&self, id: TaskId, machine: MachineId, when: When) -> bool {
+    pub(super) fn lacks_port(
+        &self,
+        id: TaskId,
+        machine: MachineId,
+        when: When,
+        victims: &[TaskId],
+    ) -> bool {
         let wanted = &self.cell.job(id.job).ports;
         self.has_rules_2()
             && !wanted.is_empty()
             && self.tasks_at_ports_of(machine).any(|other| {
                 other != id
+                    && !(self.has_rules_3() && victims.contains(&other))
                     && when.holds(self.record(other))
                     && self.cell.job(other.job).ports.iter().any(|port| wanted.contains(port))
             })
@@ -54,15 +63,18 @@ impl State {
     }
 
     /// Iterates over the tasks on a machine and on those that share its ports.
-    fn tasks_at_ports_of(&self, machine: MachineId) -> impl Iterator<Item = TaskId> {
+    pub(super) fn tasks_at_ports_of(&self, machine: MachineId) -> impl Iterator<Item = TaskId> {
         let machines = self.port_sharers(machine).into_iter();
         machines.flat_map(|id| self.machine_at(id).tasks().iter().map(|&(_, task)| task))
     }
 
-    /// Returns the first of these ports that is taken on every machine of the cell.
-    pub(super) fn port_taken_everywhere(&self, ports: &[u16]) -> Option<u16> {
+    /// Returns the first of these ports that is taken on every machine of the cell, by tasks that a job of this
+    /// band cannot preempt.
+    pub(super) fn port_taken_everywhere(&self, ports: &[u16], band: Band) -> Option<u16> {
+        let stays = |id: &TaskId| !self.has_rules_3() || !outranks(band, self.paid_band(id.job));
         let is_taken = |port: u16, machine: MachineId| {
-            self.tasks_at_ports_of(machine).any(|id| self.cell.job(id.job).ports.contains(&port))
+            let mut tasks = self.tasks_at_ports_of(machine);
+            tasks.any(|id| self.cell.job(id.job).ports.contains(&port) && stays(&id))
         };
         let machines = || self.machines().filter(|(_, machine)| !machine.is_removed);
         let all = |port: &u16| machines().all(|(id, _)| is_taken(*port, id));

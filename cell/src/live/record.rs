@@ -313,7 +313,9 @@ impl JobRecord {
     /// Iterates over the tasks with their indexes, without those that ended because the job shrank.
     pub fn present_tasks(&self) -> impl Iterator<Item = (u32, &TaskRecord)> {
         let is_gone = |index: u32, task: &TaskRecord| {
-            index >= self.spec.count && matches!(task.phase, Phase::Dead { .. })
+            index >= self.spec.count
+                && matches!(task.phase, Phase::Dead { .. })
+                && self.surge_tasks().all(|(extra, _)| extra != index)
         };
         (0..).zip(&self.tasks).filter(move |(index, task)| !is_gone(*index, task))
     }

@@ -22,13 +22,21 @@
 //! - A scheduler outside of the master may place tasks, and users may move them.
 //! - Machines that a task avoids are forgiven after a good run, or if no other is left.
 //!
+//! Version 3:
+//! - A disruption budget, a fixed port or a long grace period does not hold up a task of a higher band.
+//! - A job runs in another user's alloc set only if a user with the capability `any-job` submits it.
+//! - An ended job can be restarted or submitted again, and the jobs that wait for it follow.
+//! - An update waits for the jobs of `start_after`, and no job starts after a cron job.
+//! - Jobs may have a time limit, surge updates and files.
+//! - Jobs may be gangs and wait for quota, and the batch queue has settings.
+//!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart
 
 use super::State;
 
 /// The newest version of the rules that this program knows.
-pub const RULES_NEWEST: u32 = 2;
+pub const RULES_NEWEST: u32 = 3;
 
 impl State {
     /// Returns the version of the rules by which the next entry is applied.
@@ -40,6 +48,11 @@ impl State {
     /// Whether version 2 of the rules holds.
     pub(super) const fn has_rules_2(&self) -> bool {
         self.rules >= 2
+    }
+
+    /// Whether version 3 of the rules holds.
+    pub(super) const fn has_rules_3(&self) -> bool {
+        self.rules >= 3
     }
 }
 

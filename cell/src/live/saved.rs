@@ -17,14 +17,14 @@ use super::rules::RULES_NEWEST;
 use super::session::Session;
 use super::settings::Settings;
 use super::staged::Staged;
-use super::{Choice, DataOf, Destination, Envelope, History, Roster, State};
+use super::{Choice, DataOf, Destination, Envelope, History, QueueRecord, Roster, State};
 use crate::borglet::Details;
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind, Task, TaskState};
 use crate::resources::Resources;
 use crate::spec::{read_job, read_machine};
 
-/// The fields from [`Saved::details`] on, all empty, as bytes. The first format ends before them.
+/// The fields from [`Saved::details`] to [`Saved::revoked_machines`], all empty, as bytes. The first format ends before them.
 const NOTHING_NEW: [u8; 10] = [0; 10];
 
 /// State as it is read.
@@ -70,6 +70,9 @@ pub struct Saved {
     /// Missing in the first format.
     #[serde(default)]
     pub(crate) revoked_machines: Vec<String>,
+    /// Missing before the third format, and while it is empty.
+    #[serde(default)]
+    pub(crate) queue: Option<QueueRecord>,
 }
 
 /// State as it is written: the fields of [`Saved`], borrowed.
@@ -97,6 +100,8 @@ pub(crate) struct Saving<'a> {
     pub(crate) choices: Vec<(&'a TaskId, &'a Choice)>,
     pub(crate) moves: Vec<(&'a TaskId, &'a Destination)>,
     pub(crate) revoked_machines: Vec<&'a String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) queue: Option<&'a QueueRecord>,
 }
 
 /// Reason why a state cannot be read.
@@ -166,6 +171,7 @@ impl State {
             histories,
             choices,
             moves,
+            queue,
             sum,
             cell: _,
             slots: _,
@@ -207,6 +213,7 @@ impl State {
             histories: histories.clone(),
             choices: choices.clone(),
             moves: moves.clone(),
+            queue: Arc::clone(queue),
             sum: *sum,
             ..Self::new(settings.clone())
         })
@@ -242,7 +249,7 @@ impl State {
             return Err(SavedError::TooNew { found, newest });
         }
         // Earlier versions wrote fewer fields. If a missing one was not empty, the hash tells.
-        let whole = [rest, &NOTHING_NEW].concat();
+        let whole = [rest, &NOTHING_NEW, &[0]].concat();
         let saved: Saved = postcard::from_bytes(&whole).map_err(SavedError::Malformed)?;
         Self::from_saved_under(found, saved)
     }
@@ -277,6 +284,7 @@ impl State {
             choices: self.choices.iter().collect(),
             moves: self.moves.iter().collect(),
             revoked_machines: self.revoked_machines.iter().collect(),
+            queue: self.queue_record(),
         }
     }
 
@@ -329,6 +337,16 @@ impl State {
             state.put_kept(of, Some(machine));
         }
         state.enter_jobs(saved.slot_count as usize, saved.jobs)?;
+        state.queue = Arc::new(saved.queue.unwrap_or_default());
+        state.queue.settings.check().map_err(|error| wrong(error.to_string()))?;
+        if state
+            .queue
+            .held
+            .iter()
+            .any(|&uid| state.job_of(uid).is_none_or(|job| job.ended.is_some()))
+        {
+            return Err(wrong("a job that is not there waits for quota".to_owned()));
+        }
         state.share_ports(|_| true);
         state.enter_places()?;
         for (id, details) in saved.details {

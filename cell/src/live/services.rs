@@ -1,5 +1,6 @@
 //! Jobs as services: their endpoints as a function of the state, and the names and ports that they may not share.
 
+use super::standing::outranks;
 use super::{AfterStop, Capability, EvictCause, JobRecord, Phase, Rejected, State, TaskRecord};
 use crate::borglet::TASK_ADDRESS_ATTRIBUTE;
 use crate::directory::{Endpoint, Service, ServicePort};
@@ -84,7 +85,18 @@ impl State {
             .map(|(_, job)| &*job.spec)
             .filter(|other| spec.service.is_some() || other.service.is_some())
             .filter(|other| other.has_ports() && other.name != spec.name)
+            .filter(|other| !self.loses_port(other, spec))
             .try_for_each(|other| Ok(check_apart(spec, &ports, keeps_name, other)?))
+    }
+
+    /// Returns whether a job has a fixed port that a job of a higher band opens as a public port. Every machine
+    /// listens at that, so the job can run nowhere.
+    pub(super) fn loses_port(&self, holder: &JobSpec, to: &JobSpec) -> bool {
+        let mut public = to.service.iter().flat_map(|it| it.public.values());
+        let fixed = || holder.container.iter().flat_map(|it| it.ports.values());
+        self.has_rules_3()
+            && public.any(|number| fixed().any(|it| it == number))
+            && outranks(self.band_paid_by(to), self.band_paid_by(holder))
     }
 }
 

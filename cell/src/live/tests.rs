@@ -478,6 +478,9 @@ fn growing_again_takes_quota() {
 const EVERY_MACHINE_BUT_A: &str = r#", "run": {"every_machine": true},
     "constraints": [{"attribute": "name", "op": "!=", "value": "a"}]"#;
 
+const SURGE_AFTER_JOB1: &str = r#", "run": {"restart": "always", "max_surge": 2,
+    "healthy_seconds": 0, "start_after": ["job1"]}"#;
+
 /// Step of a random history: numbers that `random_op` turns into an operation.
 pub(crate) type Step = (u8, u8, u8, u8);
 
@@ -492,6 +495,10 @@ pub(crate) fn random_op(state: &State, (kind, a, b, c): Step) -> Op {
             "job4" if state.rules() > 1 => r#", "container": {"kept": {"db": 8}}"#,
             "job5" if state.rules() > 1 && b % 4 == 0 => EVERY_MACHINE_BUT_A,
             "job5" if state.rules() > 1 => r#", "run": {"every_machine": true}"#,
+            "job1" if state.rules() > 2 => r#", "run": {"time_limit_seconds": 1}"#,
+            "job2" if state.rules() > 2 => SURGE_AFTER_JOB1,
+            "job3" if state.rules() > 2 => r#", "container": {"ports": {"web": 80}}"#,
+            "job0" if state.rules() > 2 && c % 2 == 0 => r#", "container": {"ports": {"a": 80}}"#,
             _ => "",
         };
         let more = format!("{max}{own}");
@@ -566,6 +573,7 @@ pub(crate) fn random_op(state: &State, (kind, a, b, c): Step) -> Op {
             ];
             Op::Evict { tasks: pick(c).into_iter().collect(), cause: causes[usize::from(a) % 4] }
         }
+        13 if state.rules() > 2 && c % 2 == 0 => Op::Expire,
         14 => {
             let bytes = state.to_bytes();
             Op::RestorePart { restore: u64::from(a % 2), offset: 0, data: bytes.as_slice().into() }
@@ -593,7 +601,7 @@ fn the_refusal_of_a_newer_saved_state_names_both_formats() {
     assert!(State::from_bytes(&bytes).is_ok());
     bytes[0] = 9;
     let error = State::from_bytes(&bytes).unwrap_err().to_string();
-    assert!(error.contains("format 9 is newer than 2"), "{error}");
+    assert!(error.contains("format 9 is newer than 3"), "{error}");
 }
 
 proptest! {

@@ -3,7 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{JOB_TASK_COUNT_MAX, SpecError, check_name, truth};
+use super::{JOB_TASK_COUNT_MAX, JobSpec, SpecError, check_name, truth};
+use crate::job::JobKind;
+use crate::queue::Rack;
 
 /// Settings for running a job's tasks on a live cell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -17,6 +19,22 @@ pub struct RunSpec {
     /// Number of failures after which a task is not started again; left out: no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failures_max: Option<u32>,
+    /// Time limit: time after which a run of a task is stopped and fails for good, in seconds, 1..=31536000; left out:
+    /// none. A cron job runs again at its next time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_limit_seconds: Option<u32>,
+    /// Whether the tasks form a gang: they start together or not at all, and if one is evicted or fails, all start again.
+    #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
+    pub gang: bool,
+    /// Number of a gang's tasks that is enough to start, 1..=count; left out: all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gang_min: Option<u32>,
+    /// Whether one rack is `required` or `preferred` for a gang; left out: any machines.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gang_rack: Option<Rack>,
+    /// Whether the job waits until its owner's other jobs leave it enough quota, instead of being refused.
+    #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
+    pub wait_for_quota: bool,
     /// Time from the notice (SIGTERM) to the kill (SIGKILL) of a task that is preempted, updated or
     /// killed, in seconds, 0..=3600.
     pub grace_seconds: u32,
@@ -40,6 +58,10 @@ pub struct RunSpec {
     /// limits an update too.
     #[serde(alias = "max_unavailable")]
     pub update_max_down: u32,
+    /// Number of extra tasks that a rolling update starts before it stops as many old ones, 1..=1000; left out: it
+    /// stops a task first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_surge: Option<u32>,
     /// Time that a task must run well before an update continues with the next, in seconds,
     /// 0..=86400.
     pub healthy_seconds: u32,
@@ -66,12 +88,18 @@ impl Default for RunSpec {
             command: Vec::new(),
             restart: RestartPolicy::OnFailure,
             failures_max: None,
+            time_limit_seconds: None,
+            gang: false,
+            gang_min: None,
+            gang_rack: None,
+            wait_for_quota: false,
             grace_seconds: 10,
             drain_seconds: None,
             schedule: None,
             every_machine: false,
             start_after: Vec::new(),
             update_max_down: 1,
+            max_surge: None,
             healthy_seconds: 5,
             canary: None,
             give_up_seconds: None,
@@ -143,6 +171,24 @@ impl RunSpec {
         if let Some(max) = self.failures_max {
             in_range("failures_max", max, 1..=1_000_000)?;
         }
+        if let Some(seconds) = self.time_limit_seconds {
+            in_range("time_limit_seconds", seconds, 1..=31_536_000)?;
+            if self.restart == RestartPolicy::Always || self.every_machine {
+                let problem = "a task that always restarts, or runs on every machine, has no end";
+                return Err(SpecError::new("run.time_limit_seconds", problem));
+            }
+        }
+        if let Some(count) = self.max_surge {
+            in_range("max_surge", count, 1..=1000)?;
+            if self.restart != RestartPolicy::Always || self.every_machine {
+                let problem = "needs `restart: always`, and a job that is not on every machine";
+                return Err(SpecError::new("run.max_surge", problem));
+            }
+            if self.update_max_down != 1 {
+                let problem = "with `max_surge` no task is missing during an update: leave it out";
+                return Err(SpecError::new("run.update_max_down", problem));
+            }
+        }
         if self.schedule.is_some() && self.restart == RestartPolicy::Always {
             let problem =
                 "`always` leaves a scheduled job no end: `on-failure` or `never` go with it";
@@ -157,4 +203,54 @@ impl RunSpec {
         }
         Ok(())
     }
+}
+
+/// Most tasks of a gang, which is placed by one entry of the log. Our limit.
+const GANG_COUNT_MAX: u32 = 10_000;
+
+/// Checks the fields of the batch queue against the rest of a job.
+pub(super) fn check_queueing(spec: &JobSpec, kind: JobKind) -> Result<(), SpecError> {
+    let run = &spec.run;
+    let refuse =
+        |field: &str, problem: String| Err(SpecError::new(format!("run.{field}"), problem));
+    for (field, is_set) in
+        [("gang_min", run.gang_min.is_some()), ("gang_rack", run.gang_rack.is_some())]
+    {
+        if is_set && !run.gang {
+            return refuse(field, "needs `gang: true`".to_owned());
+        }
+    }
+    if let Some(min) = run.gang_min.filter(|min| !(1..=spec.count).contains(min)) {
+        return refuse("gang_min", format!("{min} is not in 1..={}", spec.count));
+    }
+    if run.gang && spec.count > GANG_COUNT_MAX {
+        return refuse("gang", format!("a gang has at most {GANG_COUNT_MAX} tasks"));
+    }
+    if run.gang_min.is_some() && run.gang_rack == Some(Rack::Required) {
+        return refuse(
+            "gang_rack",
+            "tasks beyond `gang_min` start anywhere: write `preferred`".to_owned(),
+        );
+    }
+    let for_neither = [
+        ("an alloc set", kind == JobKind::AllocSet),
+        ("`run.every_machine`", run.every_machine),
+        ("`scale`", spec.scale.is_some()),
+    ];
+    let for_no_gang = [
+        ("`alloc_set`", spec.alloc_set.is_some()),
+        ("`max_disrupted`", spec.max_disrupted.is_some()),
+        ("`run.schedule`", run.schedule.is_some()),
+        ("`run.canary`", run.canary.is_some()),
+        ("`run.max_surge`", run.max_surge.is_some()),
+    ];
+    let services = [("`restart: always`", run.restart == RestartPolicy::Always)];
+    for (field, is_set, own) in
+        [("gang", run.gang, &for_no_gang[..]), ("wait_for_quota", run.wait_for_quota, &services)]
+    {
+        if let Some((other, _)) = for_neither.iter().chain(own).find(|it| is_set && it.1) {
+            return refuse(field, format!("does not go with {other}"));
+        }
+    }
+    Ok(())
 }

@@ -16,16 +16,15 @@ pub mod results;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use fauxmaster::{InflateError, InflateOptions, InflationPoint, inflate};
-use rayon::prelude::*;
 use scheduler::{Policy, UnknownPolicy};
 use serde::{Deserialize, Serialize};
 use traces::{ReadOptions, Trace, TraceError};
 
 use crate::manifest::Seeds;
 use crate::run::Progress;
+use crate::runner::{Pool, counter, pairs};
 use crate::trace_facts::TraceFacts;
 
 /// GPU demand at which arrivals end, in percent of the cell's capacity: the paper's `tune` of 1.3.
@@ -157,34 +156,25 @@ pub fn run(
     threads: Option<NonZeroUsize>,
     progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> Result<GpuRun, GpuError> {
-    let pool = rayon::ThreadPoolBuilder::new()
-        .num_threads(threads.map_or(0, NonZeroUsize::get)) // 0: one a core
-        .build()?;
-    let seeds = (0..plan.flags.seeds as u64).map(|n| plan.flags.seed.wrapping_add(n));
-    let seeds: Vec<u64> = seeds.collect();
-    let (done, total) = (AtomicUsize::new(0), plan.policies.len() * seeds.len());
-    let one = |policy: &Policy, seed: u64| {
+    let seeds: Vec<u64> =
+        (0..plan.flags.seeds as u64).map(|n| plan.flags.seed.wrapping_add(n)).collect();
+    let runs = pairs(&plan.policies, &seeds);
+    let done = counter(runs.len(), progress);
+    let inflated = Pool::new(threads)?.each(&runs, |&(policy, seed)| {
         let options = InflateOptions { policy: policy.clone(), seed, until_percent: UNTIL_PERCENT };
-        let points = inflate(trace, &options)?;
-        let done = done.fetch_add(1, Ordering::Relaxed) + 1;
-        progress(Progress { done, total, row: policy.name() });
-        Ok(points)
-    };
-    let rows: Result<Vec<GpuRow>, InflateError> = pool.install(|| {
-        plan.policies
-            .par_iter()
-            .map(|policy| {
-                let by_seed: Result<Vec<_>, InflateError> =
-                    seeds.par_iter().map(|&seed| one(policy, seed)).collect();
-                Ok(GpuRow { policy: policy.name().to_owned(), by_seed: by_seed? })
-            })
-            .collect()
+        inflate(trace, &options).inspect(|_| done(policy.name()))
+    });
+    let inflated = inflated.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let rows = plan.policies.iter().zip(inflated.chunks(seeds.len()));
+    let rows = rows.map(|(policy, by_seed)| GpuRow {
+        policy: policy.name().to_owned(),
+        by_seed: by_seed.to_vec(),
     });
     let gpus = trace.cell.machines.iter().map(|machine| u64::from(machine.capacity.gpu_count));
     Ok(GpuRun {
         flags: plan.flags.clone(),
         trace: TraceFacts::of(trace),
         gpu_count: gpus.sum(),
-        rows: rows?,
+        rows: rows.collect(),
     })
 }

@@ -3,10 +3,11 @@
 use serde::Serialize;
 
 use super::GpuRun;
-use super::results::GpuResults;
-use crate::number::rounded;
-use crate::output::{Output, RESULTS_CSV, RESULTS_JSON, csv, json};
-use crate::plot::Figure;
+use super::results::{GpuResults, Over};
+use crate::chart::table::Table;
+use crate::number::{percent, rounded};
+use crate::output::{Output, RESULTS_CSV, RESULTS_JSON, csv, json, svgs};
+use crate::plot::{Figure, arrivals};
 
 /// Row of `results.csv`: the state at one percent, under one policy with one seed.
 #[derive(Debug, Serialize)]
@@ -24,12 +25,26 @@ struct CsvRow<'a> {
 /// Makes the results as JSON and CSV, and the figures.
 #[must_use]
 pub fn deterministic(run: &GpuRun, results: &GpuResults, figures: &[Figure]) -> Vec<Output> {
-    let output = |name: &str, bytes| Output { name: name.to_owned(), bytes, deterministic: true };
-    let mut outputs =
-        vec![output(RESULTS_JSON, json(results)), output(RESULTS_CSV, csv(&csv_rows(run)))];
+    let mut outputs = vec![
+        Output::fixed(RESULTS_JSON, json(results)),
+        Output::fixed(RESULTS_CSV, csv(&csv_rows(run))),
+    ];
+    outputs.extend(svgs(figures));
     outputs
-        .extend(figures.iter().map(|figure| output(&figure.name, figure.svg.clone().into_bytes())));
-    outputs
+}
+
+/// Makes the figures, and all files that are the same on every run.
+pub(crate) fn all(run: &GpuRun, results: &GpuResults) -> (Vec<Figure>, Vec<Output>) {
+    let charts = arrivals::charts(results);
+    let figures = charts.figures();
+    let mut table = Table::new(1, ["policy", "GPUs allocated", "lowest", "highest"]);
+    table.rows.extend(results.rows.iter().map(|row| {
+        let Over { mean, min, max } = row.at(100).allocated;
+        [row.policy.clone()].into_iter().chain([mean, min, max].map(|it| percent(it, 1))).collect()
+    }));
+    table.note = "Mean and range of the seeds, once tasks have asked for all GPUs.".to_owned();
+    let outputs = deterministic(run, results, &figures).into_iter().chain(charts.other_files());
+    (figures, outputs.chain([table.latex("gpu")]).collect())
 }
 
 fn csv_rows(run: &GpuRun) -> Vec<CsvRow<'_>> {

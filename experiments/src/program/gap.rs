@@ -1,6 +1,5 @@
 //! `experiments gap`.
 
-use std::fs;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
@@ -9,6 +8,7 @@ use fauxmaster::args::TraceArgs;
 use scheduler::UsageRatio;
 
 use super::report::answer;
+use crate::folder::replace;
 use crate::plan::Ratio;
 
 #[derive(Debug, clap::Args)]
@@ -25,7 +25,7 @@ pub(super) struct Arguments {
     /// Seed of all random numbers
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Draw the machines over the reservation ratio into this SVG file
+    /// Draw the machines over the reservation ratio into this SVG file; its CSV and PDFs go beside it
     #[arg(long, value_name = "FILE")]
     figure: Option<PathBuf>,
     /// Print JSON instead of tables
@@ -34,6 +34,10 @@ pub(super) struct Arguments {
 }
 
 pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
+    ensure!(
+        args.figure.as_ref().is_none_or(|it| it.extension().is_some_and(|end| end == "svg")),
+        "--figure names an SVG file, such as reclamation.svg"
+    );
     let trace = args.trace.load_aloud("experiments")?;
     let default = traces::is_bundled(&trace.source).then_some(UsageRatio::GOOGLE_2011_SAMPLE);
     let usage = args.usage_ratio.map(Ratio::get).or(default);
@@ -43,10 +47,12 @@ pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
     );
     let gap = crate::gap::gap(&trace, usage, args.trials.get(), args.seed)?;
     answer(args.json, &gap, || gap.tables())?;
-    let Some((path, svg)) = args.figure.as_deref().zip(gap.figure()) else { return Ok(()) };
-    let draft = path.with_added_extension("draft");
-    fs::create_dir_all(path.parent().unwrap_or(Path::new("")))
-        .and_then(|()| fs::write(&draft, svg))
-        .and_then(|()| fs::rename(&draft, path))
-        .with_context(|| format!("cannot write `{}`", path.display()))
+    let Some((path, chart)) = args.figure.as_deref().zip(gap.figure()) else { return Ok(()) };
+    let name = path.file_stem().context("--figure names no file")?.to_string_lossy();
+    let folder = path.parent().unwrap_or(Path::new(""));
+    replace(path, chart.svg().as_bytes())?;
+    chart
+        .files_beside_svg(&name)
+        .iter()
+        .try_for_each(|it| Ok(replace(&folder.join(&it.name), &it.bytes)?))
 }

@@ -1,12 +1,13 @@
-//! The `experiments` program. `compare`, `gpu` and `replay` write reports, `verify` checks that a report can
-//! be reproduced, `gap`, `ablation` and `fidelity` print a table.
+//! The `experiments` program. `run` and `paper` do studies, `compare`, `gpu` and `replay` write reports,
+//! `verify` checks that either can be reproduced, `gap`, `ablation` and `fidelity` print a table.
 //!
-//! Exit codes: 0 done; 1 the report cannot be reproduced; 2 bad input, which is explained in one
+//! Exit codes: 0 done; 1 runs are missing, or the report cannot be reproduced; 2 bad input, which is explained in one
 //! line on standard error before anything is written; 130 after ctrl-c.
 #![expect(clippy::print_stderr, reason = "a program's output is its job")]
 
 mod gap;
 mod report;
+mod study;
 mod terminal;
 mod verify;
 
@@ -33,8 +34,8 @@ use crate::interrupt;
 use crate::plan::CompareFlags;
 use crate::replay::ReplaySettings;
 
-/// Experiments in the style of the Borg paper: how many machines does a workload need under each
-/// policy?
+/// Many runs of the scheduler and a report: studies from a file, the figures of papers, comparisons of
+/// policies.
 #[derive(Debug, Parser)]
 #[command(name = "experiments", version, max_term_width = 100)]
 struct Cli {
@@ -44,6 +45,34 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Runs a study: a command of fauxmaster for every combination of factors and seeds, here or on Slurm
+    ///
+    /// Writes results.csv, paired differences, figures, tables, a page and a manifest. Finished runs are kept, so
+    /// the same command resumes a study or adds to it. Paths of traces start at the working directory.
+    #[command(
+        after_help = "Examples:\n  experiments run experiments/papers/borg/figure-7.yaml --quick --out out/cells\n  \
+        experiments run study.yaml --out out/study --on slurm -- --partition=short --time=30\n\n\
+        Exit codes: 0 done, 1 runs have failed, 2 bad input"
+    )]
+    Run(study::RunArguments),
+    /// Repeats the figures of the Borg or the Omega paper, by studies that you can copy and change
+    #[command(after_help = "Example:\n  experiments paper borg --quick --out out/borg")]
+    Paper(study::PaperArguments),
+    /// Writes the results of a study whose runs Slurm or another engine does
+    ///
+    /// Waits for Slurm's jobs, and submits the runs of tasks that have died again.
+    #[command(
+        after_help = "Example:\n  experiments gather out/study\n\nExit codes: 0 done, 1 runs are missing, 2 bad input"
+    )]
+    Gather(study::GatherArguments),
+    /// Prints the JSON Schema of study files
+    Schema,
+    /// Does the runs of a bundle that `run --print-commands` or `run --on slurm` has written
+    Work {
+        /// File of the bundle
+        #[arg(value_name = "FILE")]
+        bundle: PathBuf,
+    },
     /// Compares policies by cell compaction and writes a report: a page, figures, tables, a
     /// manifest
     #[command(after_help = "Example:\n  experiments compare --trace google-2011-t0 \
@@ -64,7 +93,7 @@ enum Command {
         mut_arg("sample_every", |arg| arg.default_value("5m")),
         after_help = "Example:\n  experiments replay --policies borg-hybrid,kube-default --out out/replay"
     )]
-    Replay(ReplayCommand),
+    Replay(Box<ReplayCommand>),
     /// Splits the gap in machines between Borg's rules and Kubernetes' into score, queue order and
     /// reclamation
     #[command(
@@ -81,12 +110,13 @@ enum Command {
     /// afterwards. borgmaster, borgcfg, borglet and borglet-init have to be beside this program.
     #[command(after_help = "Example:\n  experiments fidelity --runs 3")]
     Fidelity(FidelityCommand),
-    /// Runs the flags of a report again and compares its deterministic files, byte for byte
+    /// Runs a study or the flags of a report again, and compares the data, byte for byte
     ///
-    /// If the trace is a relative path, run this command in the folder in which `compare` was run.
+    /// Figures that are only drawn differently are named, and do not count. If the trace is a relative path, run
+    /// this command in the folder in which the report was made.
     #[command(
-        after_help = "Example:\n  experiments verify out/demo\n\nExit codes: 0 all files are the same, \
-        1 some are not, 2 there is no manifest or the trace has changed"
+        after_help = "Example:\n  experiments verify out/demo\n\nExit codes: 0 all data is the same, \
+        1 some is not, 2 there is no manifest or the trace has changed"
     )]
     Verify(VerifyCommand),
 }
@@ -169,6 +199,9 @@ struct VerifyCommand {
     /// Folder of the report
     #[arg(value_name = "DIR")]
     folder: PathBuf,
+    /// Repeat only so many runs of a study, and check its files by their hashes
+    #[arg(long, value_name = "N")]
+    sample: Option<NonZeroUsize>,
     /// Number of threads for the trials; the results do not depend on it [default: one per core]
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
@@ -188,7 +221,7 @@ fn exit_code(is_yes: bool) -> ExitCode {
     ExitCode::from(u8::from(!is_yes))
 }
 
-/// Runs a command. Returns false if a report could not be reproduced.
+/// Runs a command. Returns false if runs are missing, or a report could not be reproduced.
 fn run(command: Command) -> anyhow::Result<bool> {
     match command {
         Command::Compare(CompareCommand { flags, report, gpu_report }) => {
@@ -197,13 +230,28 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Gpu(GpuCommand { flags, report, related }) => {
             gpu(flags, &report, related.as_deref())?;
         }
-        Command::Replay(ReplayCommand { flags, report }) => {
+        Command::Replay(command) => {
+            let ReplayCommand { flags, report } = *command;
             replay_with(flags.resolved()?, &report)?
         }
         Command::Gap(command) => gap::run(&command)?,
         Command::Ablation(command) => run_ablation(&command)?,
         Command::Fidelity(command) => run_fidelity(&command)?,
-        Command::Verify(VerifyCommand { folder, threads }) => return verify(&folder, threads),
+        Command::Verify(VerifyCommand { folder, sample: None, threads }) => {
+            return verify(&folder, threads);
+        }
+        Command::Verify(VerifyCommand { folder, sample, threads }) => {
+            anyhow::ensure!(
+                crate::study::is_study(&folder),
+                "--sample needs the folder of a study"
+            );
+            return study::verify(&folder, sample, threads);
+        }
+        Command::Run(arguments) => return study::run(&arguments),
+        Command::Paper(arguments) => return study::paper(&arguments),
+        Command::Gather(arguments) => return study::gather(&arguments),
+        Command::Schema => terminal::print(&crate::output::json(&crate::study::schema()))?,
+        Command::Work { bundle } => return study::work(&bundle),
     }
     Ok(true)
 }

@@ -22,7 +22,6 @@ use crate::manifest::{Experiment, Manifest, OutputEntry, OwnPolicies, Seeds, Tra
 use crate::output::{Output, PAGE};
 use crate::page::page;
 use crate::plan::{CompareFlags, Plan};
-use crate::plot::{arrivals, figures, over_time};
 use crate::replay::results::{ReplayResults, ReplayTrace};
 use crate::replay::{ReplayFlags, ReplayPlan, ReplaySettings};
 use crate::results::Results;
@@ -135,8 +134,7 @@ impl<'a> Comparison<'a> {
         let Self { plan, threads, out, began, started } = self;
         let run = compare::compare(plan, trace, threads, watch)?;
         let results = Results::of(&run);
-        let figures = figures(&results);
-        let mut outputs = output::deterministic(&results, &figures);
+        let (figures, mut outputs) = output::all(&results);
         outputs.push(output::timings(&run));
         let flags = &run.plan.flags;
         let seeds = Seeds { base: flags.seed, trials: (0..flags.trials).collect() };
@@ -168,8 +166,7 @@ pub(super) fn gpu(
     }
     let run = with_progress("inflations", |progress| gpu::run(&plan, &trace, *threads, progress))?;
     let results = GpuResults::of(&run);
-    let figures = arrivals::figures(&results);
-    let outputs = gpu::output::deterministic(&run, &results, &figures);
+    let (figures, outputs) = gpu::output::all(&run, &results);
     let (seeds, threads) = (plan.seeds(), thread_count(*threads));
     let manifest =
         Manifest::new(Experiment::Gpu, (&run.trace).into(), &run.flags, seeds, threads, started);
@@ -204,8 +201,7 @@ pub fn replay_with(settings: ReplaySettings, report: &ReportArgs) -> anyhow::Res
     }
     let run = with_progress("replays", |progress| replay::run(&plan, &work, *threads, progress))?;
     let results = ReplayResults::of(&run, &work.recording);
-    let figures = over_time::figures(&results);
-    let outputs = replay::output::deterministic(&run, &results, &figures);
+    let (figures, outputs) = replay::output::all(&run, &results);
     let (seeds, threads) = (plan.seeds(), thread_count(*threads));
     let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
     let trace = TraceEntry::new(source, sha256, doctor);

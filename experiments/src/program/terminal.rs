@@ -22,7 +22,6 @@ use crate::output::PAGE;
 use crate::plan::TableKind;
 use crate::plot::row_name;
 use crate::replay::results::ReplayResults;
-use crate::replay::table::{MAIN, tables};
 use crate::results::{self, Results};
 use crate::run::{Progress, RowDone, Run, TableRun};
 
@@ -48,6 +47,11 @@ impl Bar {
         // Keeps the elapsed time moving during a trial, which may take many seconds.
         bar.enable_steady_tick(Duration::from_secs(1));
         Self(Some(bar))
+    }
+
+    /// Makes a bar that never shows.
+    pub(crate) const fn hidden() -> Self {
+        Self(None)
     }
 
     /// Shows how far the work is.
@@ -177,19 +181,8 @@ pub(crate) fn replay_summary(
     seconds: f64,
 ) -> String {
     let mut parts = Vec::new();
-    for load in &results.loads {
-        parts.push(load.setting());
-        let is_main =
-            |row: &replay::metrics::Row<'_>| row.by == "all" && MAIN.contains(&row.metric.key);
-        for table in tables(&results.shown(load), &load.effects, is_main) {
-            let mut shown =
-                ::terminal::table(["policy".to_owned()].into_iter().chain(table.columns));
-            for (policy, entries) in table.rows {
-                shown.add_row([policy].into_iter().chain(entries.into_iter().map(|it| it.value)));
-            }
-            parts.push(shown.to_string());
-        }
-    }
+    parts.extend(results.loads.iter().map(|load| load.setting()));
+    parts.push(crate::replay::table::main(results).text());
     for conclusion in &results.conclusions {
         parts.push(conclusion.verdict.clone());
         parts.extend(conclusion.evidence.iter().map(|line| format!("  {line}")));

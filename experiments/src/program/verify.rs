@@ -12,12 +12,11 @@ use crate::gpu::{GpuFlags, GpuPlan};
 use crate::manifest::{COMMIT, Experiment, Manifest, experiment};
 use crate::output::Output;
 use crate::plan::Plan;
-use crate::plot::{Palette, arrivals, figures_in, over_time};
 use crate::replay::results::ReplayResults;
 use crate::replay::{ReplayPlan, ReplaySettings};
 use crate::results::Results;
 use crate::run::Watch;
-use crate::verify::{Finding, check_trace};
+use crate::verify::{Outcome, check_trace, outcomes};
 use crate::{compare, gpu, number, output, replay};
 
 /// Runs the flags of a report again, compares its deterministic files, and prints what came out, as
@@ -26,6 +25,9 @@ use crate::{compare, gpu, number, output, replay};
 /// # Errors
 /// If there is no manifest, the trace has changed, or a flag is not known any more.
 pub fn verify(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
+    if crate::study::is_study(folder) {
+        return super::study::verify(folder, None, threads);
+    }
     match experiment(folder)? {
         Experiment::Compare => verify_compare(folder, threads),
         Experiment::Gpu => verify_gpu(folder, threads),
@@ -38,7 +40,7 @@ fn verify_compare(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Resul
     let (plan, trace) = plan_again(&manifest)?;
     note_commit(&manifest);
     let outputs = with_progress("trials and packings", |progress| {
-        run_again(&manifest, plan, &trace, threads, Watch::progress(progress))
+        run_again(plan, &trace, threads, Watch::progress(progress))
     })?;
     judge(folder, &manifest, &outputs)
 }
@@ -53,7 +55,7 @@ pub fn compare_again(
     watch: Watch<'_>,
 ) -> anyhow::Result<Vec<Output>> {
     let (plan, trace) = plan_again(manifest)?;
-    run_again(manifest, plan, &trace, threads, watch)
+    run_again(plan, &trace, threads, watch)
 }
 
 fn plan_again(manifest: &Manifest) -> anyhow::Result<(Plan, Trace)> {
@@ -63,22 +65,13 @@ fn plan_again(manifest: &Manifest) -> anyhow::Result<(Plan, Trace)> {
     Ok((plan, trace))
 }
 
-fn palette<F>(manifest: &Manifest<F>, names: Vec<&str>) -> Palette {
-    if manifest.colours_by_name { Palette::by_name(names) } else { Palette::in_order(names) }
-}
-
 fn run_again(
-    manifest: &Manifest,
     plan: Plan,
     trace: &Trace,
     threads: Option<NonZeroUsize>,
     watch: Watch<'_>,
 ) -> anyhow::Result<Vec<Output>> {
-    let results = Results::of(&compare::compare(plan, trace, threads, watch)?);
-    Ok(output::deterministic(
-        &results,
-        &figures_in(&results, &palette(manifest, results.policies())),
-    ))
+    Ok(output::all(&Results::of(&compare::compare(plan, trace, threads, watch)?)).1)
 }
 
 fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
@@ -88,10 +81,7 @@ fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bo
     check_trace(&manifest, &trace.sha256)?;
     note_commit(&manifest);
     let run = with_progress("inflations", |progress| gpu::run(&plan, &trace, threads, progress))?;
-    let results = GpuResults::of(&run);
-    let palette = palette(&manifest, results.rows.iter().map(|row| row.policy.as_str()).collect());
-    let outputs =
-        gpu::output::deterministic(&run, &results, &arrivals::figures_in(&results, &palette));
+    let (_, outputs) = gpu::output::all(&run, &GpuResults::of(&run));
     judge(folder, &manifest, &outputs)
 }
 
@@ -107,8 +97,7 @@ fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result
         );
     }
     let run = with_progress("replays", |progress| replay::run(&plan, &work, threads, progress))?;
-    let results = ReplayResults::of(&run, &work.recording);
-    let outputs = replay::output::deterministic(&run, &results, &over_time::figures(&results));
+    let (_, outputs) = replay::output::all(&run, &ReplayResults::of(&run, &work.recording));
     judge(folder, &manifest, &outputs)
 }
 
@@ -118,19 +107,25 @@ fn note_commit<F>(manifest: &Manifest<F>) {
     }
 }
 
-/// Compares a report with the files of a new run, and prints a finding for each file.
 fn judge<F>(folder: &Path, manifest: &Manifest<F>, outputs: &[Output]) -> anyhow::Result<bool> {
-    let findings = crate::verify::verify(folder, manifest, outputs);
-    let mut text = String::new();
-    for file in &findings {
-        text.push_str(&format!("{:<26} {}\n", file.name, file.finding));
-    }
-    let failed = findings.iter().filter(|file| file.finding != Finding::Same).count();
-    let of = number::counted(findings.len(), "file");
-    let shown = folder.display();
-    text.push_str(&match failed {
-        0 => format!("{shown}: {of}, all the same\n"),
-        failed => format!("{shown}: {of}, {failed} not the same\n"),
+    tell(folder, &outcomes(folder, &manifest.outputs, outputs), "file")
+}
+
+/// Prints a line for each thing that was compared. Returns whether all hold the same data.
+pub(super) fn tell(
+    folder: &Path,
+    findings: &[(String, Outcome)],
+    noun: &str,
+) -> anyhow::Result<bool> {
+    let mut text: String =
+        findings.iter().map(|(name, found)| format!("{name:<26} {found}\n")).collect();
+    let failed = findings.iter().filter(|it| !it.1.holds()).count();
+    let redrawn = findings.iter().filter(|it| it.1 == Outcome::Redrawn).count();
+    let (of, shown) = (number::counted(findings.len(), noun), folder.display());
+    text.push_str(&match (failed, redrawn) {
+        (0, 0) => format!("{shown}: {of}, all the same\n"),
+        (0, _) => format!("{shown}: {of}, all with the same data, {redrawn} drawn differently\n"),
+        _ => format!("{shown}: {of}, {failed} not the same\n"),
     });
     print(text.as_bytes())?;
     Ok(failed == 0)

@@ -17,7 +17,6 @@ pub(crate) mod table;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use fauxmaster::args::{AccountingName, QueueName};
 use fauxmaster::replay::{FactorArg, ReplayArgs};
@@ -32,6 +31,7 @@ use traces::ReadOptions;
 use crate::manifest::Seeds;
 use crate::plan::Ratio;
 use crate::run::Progress;
+use crate::runner::{Pool, counter, pairs};
 
 /// Maximum number of draws. A limit of this program: beyond it an interval hardly narrows.
 pub const SEEDS_MAX: usize = 100;
@@ -39,8 +39,8 @@ pub const SEEDS_MAX: usize = 100;
 /// Flags that decide the results. `verify` reads them back from the manifest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
 pub struct ReplayFlags {
-    /// Trace to replay: google-2011-4h, which is bundled, google-2011:DIR, or another of `fauxmaster replay --help`
-    #[arg(long, value_name = "TRACE", default_value = "google-2011-4h")]
+    /// Trace to replay: a path, or FORMAT:PATH; --help lists the formats
+    #[arg(long, value_name = "TRACE", default_value = "google-2011-4h", long_help = traces::Format::help())]
     pub trace: String,
     /// Policies to compare; differences are to the first. The optimizer improves NAME+optimizer. For Google's
     /// trace, its own scheduler is always shown as `recorded`
@@ -74,6 +74,7 @@ pub struct ReplayFlags {
 
 /// All that decides the results. A manifest that lacks a setting means its default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
+#[command(mut_arg("queue", fauxmaster::scenario::DisciplineArg::extend))]
 #[non_exhaustive]
 pub struct ReplaySettings {
     /// How the replays begin and end.
@@ -103,6 +104,11 @@ impl ReplaySettings {
     /// As [`ScenarioArgs::resolve`].
     pub fn resolved(mut self) -> anyhow::Result<Self> {
         let ReplayFlags { trace, policies, replay, accounting, usage_ratio, .. } = &mut self.flags;
+        self.scenario.name_trace(
+            trace,
+            replay,
+            policies.iter().any(|it| it == Scenario::RECORDED),
+        )?;
         self.scenario.resolve(trace, policies, replay, (accounting, usage_ratio.get()))?;
         Ok(self)
     }
@@ -214,7 +220,7 @@ impl ReplayPlan {
             work.scenario.is_recorded = true;
             work.replay(&options, &mut (), false, None)
         };
-        traces::is_google_2011(&self.flags.trace).then(replay).transpose()
+        traces::traits(&self.flags.trace).has_decisions.then(replay).transpose()
     }
 
     /// Returns the workload of a resample at an offered load, and the options of each policy for it.
@@ -288,34 +294,31 @@ pub fn run(
     threads: Option<NonZeroUsize>,
     progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> Result<ReplayRun, ReplayError> {
-    let pool = rayon::ThreadPoolBuilder::new()
-        .num_threads(threads.map_or(0, NonZeroUsize::get)) // 0: one a core
-        .build()?;
     let mut loads: Vec<_> = plan.scenario.offered_load.iter().copied().map(Some).collect();
     loads.resize(loads.len().max(1), None);
-    let run_count = plan.flags.seeds + 1;
-    let (done, total) = (AtomicUsize::new(0), plan.options.len() * run_count * loads.len());
-    let of_draw = |load, draw: usize| -> Result<Vec<Report>, ReplayError> {
-        let (work, options) = plan.prepare(work, load, draw as u64)?;
+    let draws: Vec<u64> = (0..=plan.flags.seeds as u64).collect();
+    // All policies share the workload of a load and a draw.
+    let workloads = pairs(loads.iter().copied(), &draws);
+    let done = counter(workloads.len() * plan.options.len(), progress);
+    let replayed = Pool::new(threads)?.each(&workloads, |&(load, draw)| {
+        let (work, options) = plan.prepare(work, load, draw)?;
         let one = |options: &Options| {
-            let report = work.replay(options, &mut (), false, None)?;
-            let done = done.fetch_add(1, Ordering::Relaxed) + 1;
-            progress(Progress { done, total, row: &options.name() });
-            Ok(report)
+            Ok(work.replay(options, &mut (), false, None).inspect(|_| done(&options.name()))?)
         };
-        options.par_iter().map(one).collect()
-    };
-    let of_load = |load: Option<FactorArg>| -> Result<_, ReplayError> {
-        let by_draw = (0..run_count).into_par_iter().map(|draw| of_draw(load, draw));
-        let new = |options: &Options| ReplayRow { policy: options.name(), reports: Vec::new() };
-        let mut rows: Vec<ReplayRow> = plan.options.iter().map(new).collect();
-        for reports in by_draw.collect::<Result<Vec<_>, _>>()? {
-            rows.iter_mut().zip(reports).for_each(|(row, report)| row.reports.push(report));
-        }
-        Ok((load.map(|load| load.0.value()), rows))
-    };
-    let loads: Vec<_> =
-        pool.install(|| loads.into_par_iter().map(of_load).collect::<Result<_, _>>())?;
+        options.par_iter().map(one).collect::<Result<Vec<Report>, ReplayError>>()
+    });
+    let replayed = replayed.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let loads = loads.into_iter().zip(replayed.chunks(draws.len())).map(|(load, by_draw)| {
+        let row = |(index, options): (usize, &Options)| ReplayRow {
+            policy: options.name(),
+            reports: by_draw.iter().map(|reports| reports[index].clone()).collect(),
+        };
+        (
+            load.map(|load| load.0.value()),
+            plan.options.iter().enumerate().map(row).collect::<Vec<_>>(),
+        )
+    });
+    let loads: Vec<_> = loads.collect();
     Ok(ReplayRun {
         flags: plan.flags.clone(),
         rows: loads[loads.len() - 1].1.clone(),

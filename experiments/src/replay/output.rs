@@ -8,8 +8,8 @@ use serde::Serialize;
 use super::ReplayRun;
 use super::results::ReplayResults;
 use crate::number::rounded;
-use crate::output::{Output, RESULTS_CSV, RESULTS_JSON, csv, json};
-use crate::plot::Figure;
+use crate::output::{Output, RESULTS_CSV, RESULTS_JSON, csv, json, svgs};
+use crate::plot::{Figure, over_time};
 
 /// Row of `results.csv`: one band under one policy with one draw of the arrivals.
 #[derive(Debug, Serialize)]
@@ -80,15 +80,21 @@ fn metric_rows(run: &ReplayRun) -> Vec<(Run<'_>, metrics::CsvRow)> {
 /// Makes the results as JSON and CSV, and the figures.
 #[must_use]
 pub fn deterministic(run: &ReplayRun, results: &ReplayResults, figures: &[Figure]) -> Vec<Output> {
-    let output = |name: &str, bytes| Output { name: name.to_owned(), bytes, deterministic: true };
     let mut outputs = vec![
-        output(RESULTS_JSON, json(results)),
-        output(RESULTS_CSV, csv(&csv_rows(run))),
-        output(METRICS_CSV, csv(&metric_rows(run))),
+        Output::fixed(RESULTS_JSON, json(results)),
+        Output::fixed(RESULTS_CSV, csv(&csv_rows(run))),
+        Output::fixed(METRICS_CSV, csv(&metric_rows(run))),
     ];
+    outputs.extend(svgs(figures));
     outputs
-        .extend(figures.iter().map(|figure| output(&figure.name, figure.svg.clone().into_bytes())));
-    outputs
+}
+
+/// Makes the figures, and all files that are the same on every run.
+pub(crate) fn all(run: &ReplayRun, results: &ReplayResults) -> (Vec<Figure>, Vec<Output>) {
+    let charts = over_time::charts(results);
+    let figures = charts.figures();
+    let outputs = deterministic(run, results, &figures).into_iter().chain(charts.other_files());
+    (figures, outputs.chain([super::table::main(results).latex("replay")]).collect())
 }
 
 fn csv_rows(run: &ReplayRun) -> Vec<CsvRow<'_>> {

@@ -91,7 +91,7 @@ impl LoadResults {
             of(&|it| load(it).unwrap_or_default()),
             crate::number::counted(self.rows[0].samples[0].sample.machines_up.count, "machine"),
             self.rows[0].start,
-            of(&|it| it.queue.to_owned()),
+            of(&|it| format!("{}{}", it.queue, if it.oracle { " (oracle)" } else { "" })),
             of(&accounting)
         )
     }

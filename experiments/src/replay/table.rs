@@ -6,6 +6,8 @@ use replay::metrics::Row;
 use serde::Serialize;
 
 use super::effects::Effect;
+use super::results::ReplayResults;
+use crate::chart::table::Table;
 
 /// Some metrics of all policies at one offered load.
 #[derive(Debug, Serialize)]
@@ -27,6 +29,26 @@ const COLUMN_COUNT: usize = 4;
 
 /// The metrics that are shown first.
 pub(crate) const MAIN: [&str; 4] = ["cpu_waiting", "stranded_cpu", "preemptions", "spread"];
+
+/// Makes one table of these metrics at all offered loads.
+pub(crate) fn main(results: &ReplayResults) -> Table {
+    let mut all = Table::new(2, ["offered load", "policy"]);
+    for load in &results.loads {
+        let is_main = |row: &Row<'_>| row.by == "all" && MAIN.contains(&row.metric.key);
+        for MetricTable { columns, rows } in tables(&results.shown(load), &load.effects, is_main) {
+            all.columns = distinct(all.columns.iter().chain(&columns).cloned());
+            all.rows.extend(rows.into_iter().map(|(policy, entries)| {
+                let value = |name| {
+                    columns.iter().position(|it| it == name).map(|at| entries[at].value.clone())
+                };
+                let values = all.columns[2..].iter().map(|name| value(name).unwrap_or_default());
+                [load.name(), policy].into_iter().chain(values).collect()
+            }));
+        }
+    }
+    all.note = "With the recorded arrivals.".to_owned();
+    all
+}
 
 /// Makes tables of the wanted numbers.
 pub(crate) fn tables(

@@ -1,5 +1,10 @@
 //! Tests of the program `experiments`.
 
 mod commit;
+mod papers;
 mod program;
 mod released;
+mod site;
+mod slurm;
+mod study;
+mod study_errors;

@@ -311,7 +311,11 @@ fn a_gpu_report_is_whole_the_same_on_any_number_of_threads_and_verified() {
         let read = |report: &str| fs::read(folder.join(report).join(name)).unwrap();
         assert!(read("one") == read("two"), "{name} depends on the number of threads");
     }
-    assert_eq!(listing(&folder.join("one")).len(), 7, "five, the page and the manifest");
+    assert_eq!(
+        listing(&folder.join("one")).len(),
+        17,
+        "two, three figures in four files each, the table, the page and the manifest"
+    );
     let page = fs::read_to_string(folder.join("two/index.html")).unwrap();
     assert!(page.contains("experiments gpu --trace") && page.contains("one&#x2f;index.html"));
     assert!(page.ends_with("</html>\n"));
@@ -320,7 +324,7 @@ fn a_gpu_report_is_whole_the_same_on_any_number_of_threads_and_verified() {
     }
 
     let text = succeeds(&experiments(folder, &["verify", "one"]));
-    assert!(text.contains("5 files, all the same"), "{text}");
+    assert!(text.contains("15 files, all the same"), "{text}");
     fs::write(folder.join("one/results.csv"), "").unwrap();
     assert_eq!(experiments(folder, &["verify", "one"]).status.code(), Some(1));
     // A comparison shows a GPU report only if its files are unchanged.
@@ -338,7 +342,7 @@ fn a_gpu_report_is_whole_the_same_on_any_number_of_threads_and_verified() {
     refused(&compare("all/of", "x"), "`all/of` is not a report of the GPU experiment");
     // Another GPU report replaces this one, and leaves none of its files behind.
     succeeds(&gpu(folder, &["--policies", "fgd,nomad-spread", "--out", "one"]));
-    assert_eq!(listing(&folder.join("one")).len(), 7);
+    assert_eq!(listing(&folder.join("one")).len(), 17);
 }
 
 #[test]

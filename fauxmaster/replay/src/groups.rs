@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use traces::history::{Arrival, History, TaskNumber, What};
 
 /// Returns the group of each task, named by one of its tasks: all tasks of its job, of the jobs that
-/// a task of them submits, and of those that end with them.
+/// a task of them submits, and of those that end with them or follow them.
 pub(crate) fn groups(history: &History) -> Vec<TaskNumber> {
     let mut groups = Groups((0..small(history.lives.len())).collect());
     let mut of_key: BTreeMap<u64, TaskNumber> = BTreeMap::new();
@@ -18,6 +18,10 @@ pub(crate) fn groups(history: &History) -> Vec<TaskNumber> {
         if let Some(family) = life.parent_in {
             groups.join(number, *parent_of.entry(family).or_insert(number));
         }
+    }
+    for (job, before) in &history.dependencies {
+        let tasks = before.iter().filter_map(|other| of_key.get(job).zip(of_key.get(other)));
+        tasks.for_each(|(&a, &b)| groups.join(a, b));
     }
     for (family, parent) in parent_of {
         for &(_, child) in &history.families[family as usize].kills {

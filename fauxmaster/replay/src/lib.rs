@@ -7,6 +7,8 @@
 //!
 //! - `engine`: the events, in their order, and what follows from each for tasks and machines.
 //! - `engine::autoscale`: limits and numbers of tasks that the autoscaler sets.
+//! - `engine::shared_state`: Omega's schedulers, with stale snapshots and conflicts.
+//! - `engine::batch`: the batch queue and time limits. `pool`: the nodes of a job log.
 //! - `due`: events that follow from running, by their time.
 //! - `progress`: a task's way through its acts.
 //! - `tally`: counts and integrals by band.
@@ -32,6 +34,7 @@ mod groups;
 pub mod metrics;
 pub mod offered_load;
 mod options;
+mod pool;
 mod progress;
 pub mod records;
 mod report;
@@ -53,5 +56,5 @@ pub use engine::{
 pub use options::{AfterEviction, Away, BackOff, NeverRan, Options};
 pub use progress::Progress;
 pub use report::{Allocation, BandReport, Point, Quantiles, Report, TaskCounts, Unbalanced};
-pub use scenario::{DecisionTime, Scenario, Start};
+pub use scenario::{Commit, Conflicts, DecisionTime, Queueing, Scenario, Schedulers, Start};
 pub use waits::Waits;

@@ -64,13 +64,30 @@ pub fn of_job_log(
     let span_us = arrivals.next_back()?.time_us - history.begin_us;
     let tasks = history.cell.tasks().zip(&history.lives).zip(crate::groups::arriving(history));
     let work = tasks.filter_map(|(((.., task), life), arrives)| {
-        let is_offered = arrives && (life.has_run || never_ran == NeverRan::Offer);
+        let is_offered =
+            arrives && (life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran);
         let us = life.duration_us(&history.acts).filter(|_| is_offered)?;
-        Some(u128::from(us) * u128::from(accounting.charge(task).cpu.0))
+        let charge = accounting.charge(task);
+        Some(
+            [charge.cpu.0, charge.ram.0, charge.gpu.total().0]
+                .map(|it| u128::from(us) * u128::from(it)),
+        )
     });
-    let capacity: u64 = history.cell.machines.iter().map(|it| it.capacity.cpu.0).sum();
-    let value = work.sum::<u128>() as f64 / (capacity as f64 * span_us as f64);
-    (span_us > 0).then_some(OfferedLoad { value, resource: ACCOUNTS[0] })
+    let sum = |a: [u128; 3], b: [u128; 3]| [0, 1, 2].map(|at| a[at] + b[at]);
+    let sizes = history.cell.machines.iter().map(|it| &it.capacity);
+    let capacity = sizes
+        .map(|it| [it.cpu.0, it.ram.0, u64::from(it.gpu_count) * 1000].map(u128::from))
+        .fold([0; 3], sum);
+    let work = work.fold([0; 3], sum);
+    let load = |at: usize| OfferedLoad {
+        value: work[at] as f64 / (capacity[at] as f64 * span_us as f64),
+        resource: ACCOUNTS[at],
+    };
+    (0..3)
+        .rev()
+        .filter(|&at| capacity[at] > 0 && span_us > 0)
+        .map(load)
+        .max_by(|a, b| a.value.total_cmp(&b.value))
 }
 
 /// Multiplies the times between arrivals. A kill keeps its distance from its task's arrival, and the

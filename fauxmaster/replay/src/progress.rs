@@ -13,6 +13,9 @@ pub struct Progress {
     ran_us: u64,
     /// Running time in all runs.
     pub(crate) ran_in_all_us: u64,
+    /// Running time that preemptions have added to the present act.
+    #[serde(default)]
+    pub(crate) added_us: u64,
 }
 
 impl Progress {
@@ -26,8 +29,23 @@ impl Progress {
     /// something else ends it.
     #[must_use]
     pub fn left_us(&self, life: &Life, acts: &[Act]) -> Option<u64> {
-        let act = life.act(self.act)?;
-        Some(acts[act as usize].work_us.saturating_sub(self.ran_us))
+        self.left_within(life, acts, None)
+    }
+
+    /// Does the same if acts have a time limit.
+    pub(crate) fn left_within(
+        &self,
+        life: &Life,
+        acts: &[Act],
+        limit_us: Option<u64>,
+    ) -> Option<u64> {
+        let work_us = life.act(self.act).map(|act| acts[act as usize].work_us);
+        work_us.into_iter().chain(limit_us).min().map(|us| self.left_of(us))
+    }
+
+    /// Returns what is left of an amount of work in the present act.
+    pub(crate) fn left_of(&self, work_us: u64) -> u64 {
+        work_us.saturating_add(self.added_us).saturating_sub(self.ran_us)
     }
 
     /// Adds a run that was interrupted or is over.
@@ -49,7 +67,7 @@ impl Progress {
         let act = life.act(self.act).expect("the task has an act left");
         let act = acts[act as usize];
         self.act += 1;
-        self.ran_us = 0;
+        (self.ran_us, self.added_us) = (0, 0);
         act
     }
 }

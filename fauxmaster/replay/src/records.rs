@@ -23,12 +23,14 @@ pub enum FinalState {
     Waiting,
     /// It never ran in the trace, and was not offered to the policy.
     Held,
+    /// It was ended at its requested time.
+    Timeout,
 }
 
 impl FinalState {
     /// Whether the completion time is known. All others are right-censored.
     pub(crate) const fn is_complete(self) -> bool {
-        matches!(self, Self::Finished | Self::Failed)
+        matches!(self, Self::Finished | Self::Failed | Self::Timeout)
     }
 
     pub(crate) const fn has_ended(self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cell::{Band, Cell};
+use cell::{Band, Machine};
 use optimizer_search::objective::WORTH_OF_A_MACHINE;
 use scheduler::{Accounting, Snapshot};
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,7 @@ use crate::Autoscaled;
 use crate::metrics::{Metrics, Packing};
 use crate::offered_load::OfferedLoad;
 use crate::options::{AfterEviction, Options};
+use crate::pool::Pool;
 use crate::scenario::Scenario;
 use crate::tally::{Counts, Integral, Load, Tally};
 use crate::waits::Waits;
@@ -83,8 +84,10 @@ pub struct Report {
     pub usage_ratio: Option<Pair>,
     /// The initial state: `recorded` or `empty`.
     pub start: &'static str,
-    /// The queue order within a priority: `round-robin` or `fifo`.
+    /// The queue order within a priority: `round-robin`, `fifo`, or the name of a discipline.
     pub queue: &'static str,
+    /// Whether the discipline saw true run times.
+    pub oracle: bool,
     /// Whether the replay went on until its finite tasks had ended.
     pub drain: bool,
     /// How tight the cell is. That takes [a run of its own](crate::offered_load::measure), so the
@@ -117,6 +120,12 @@ pub struct Report {
     pub charged: [f64; 5],
     /// The [list of metrics](crate::metrics::METRICS).
     pub metrics: Metrics,
+    /// The bounded slowdown of each job, censored ones as observed.
+    #[serde(skip)]
+    pub job_slowdowns: Vec<f64>,
+    /// Submission, first start and end in seconds of the 60 consecutive jobs with the most work.
+    #[serde(skip)]
+    pub schedule: Vec<[f64; 3]>,
     /// Share of the running tasks' CPU requests, over time, that the policy itself placed.
     pub placed_by_policy: f64,
     /// The figures of each band that has tasks.
@@ -253,13 +262,14 @@ impl Quantiles {
 /// Describes the present state.
 pub(crate) fn point(
     time_us: u64,
-    cell: &Cell,
-    snapshot: &Snapshot<'_>,
+    history: &History,
+    (snapshot, pool): (&Snapshot<'_>, Option<&Pool>),
     is_up: &[bool],
     tallies: &ByBand<Tally>,
     events: EventCounts,
 ) -> Point {
-    let largest = cell.machines.iter().fold((0, 0), |(cpu, ram), machine| {
+    let cell = &history.cell;
+    let largest = nodes(history).iter().fold((0, 0), |(cpu, ram), machine| {
         (machine.capacity.cpu.0.max(cpu), machine.capacity.ram.0.max(ram))
     });
     let cpu_share = |amount: u64| share(amount, largest.0);
@@ -272,6 +282,11 @@ pub(crate) fn point(
         let has = (machine.capacity.cpu.0, machine.capacity.ram.0);
         capacity += Load { count: 1, milli_cpu: has.0, bytes: has.1, ..Load::default() };
         let (mut all, mut production) = ((0, 0), (0, 0));
+        if let Some(pool) = pool {
+            capacity.count = pool.used.len() as u64;
+            task_counts.extend(pool.used.iter().copied().map(u64::from));
+            continue;
+        }
         for &id in snapshot.tasks_on(row) {
             let limit = &cell.task(id).limit;
             all = (all.0 + limit.cpu.0, all.1 + limit.ram.0);
@@ -338,6 +353,11 @@ pub(crate) fn point(
     }
 }
 
+/// Returns the real machines.
+fn nodes(history: &History) -> &[Machine] {
+    if history.nodes.is_empty() { &history.cell.machines } else { &history.nodes }
+}
+
 /// The state at the end of a replay, apart from the bands.
 pub(crate) struct End {
     /// Name of what tasks were charged.
@@ -347,6 +367,7 @@ pub(crate) struct End {
     /// The capacity over time, after the warm-up.
     pub capacity_us: [u128; 3],
     pub queue: &'static str,
+    pub oracle: bool,
     pub scenario: Scenario,
     pub charged: [f64; 5],
     pub metrics: Metrics,
@@ -371,12 +392,13 @@ pub(crate) fn report(
         memory_shortages,
         samples,
         queue,
+        oracle,
         scenario,
         charged,
         metrics,
     } = end;
     let sum = |of: fn(&Tally) -> u128| tallies.0.iter().map(of).sum::<u128>();
-    let largest = history.cell.machines.iter().map(|machine| machine.capacity.cpu.0).max();
+    let largest = nodes(history).iter().map(|machine| machine.capacity.cpu.0).max();
     let bands = Band::ALL.into_iter().filter(|&band| tallies[band].has_tasks());
     let allocation = Pair {
         cpu: ratio(sum(|tally| tally.ran.milli_cpu_us), capacity_us[0]),
@@ -397,6 +419,7 @@ pub(crate) fn report(
         },
         start: scenario.start.name(),
         queue: or_recorded(queue),
+        oracle,
         drain: scenario.drains,
         offered_load: None,
         warnings: Vec::new(),
@@ -416,6 +439,8 @@ pub(crate) fn report(
         },
         charged,
         metrics,
+        job_slowdowns: Vec::new(),
+        schedule: Vec::new(),
         placed_by_policy: ratio(
             sum(|tally| tally.ran_placed.milli_cpu_us),
             sum(|tally| tally.ran.milli_cpu_us),

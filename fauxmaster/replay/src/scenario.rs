@@ -1,5 +1,7 @@
 //! The settings of a replay that say how it begins, how it ends and who decides when.
 
+use cell::queue::{QueueSettings, Rack};
+
 /// The state from which a replay begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -34,8 +36,61 @@ pub struct DecisionTime {
     pub task_us: u64,
 }
 
-/// Settings of a replay beside its [`Options`](crate::Options).
+/// What makes a claim on a machine a conflict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Conflicts {
+    /// The task no longer fits there.
+    #[default]
+    Fine,
+    /// Also any other task that has started there since the snapshot.
+    Coarse,
+}
+
+/// What a transaction with a conflict leaves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Commit {
+    /// Its other claims. Gangs are all or nothing anyway.
+    #[default]
+    Incremental,
+    /// Nothing.
+    AllOrNothing,
+}
+
+/// Schedulers that plan jobs on snapshots and commit them optimistically. They need a policy that is not
+/// Kubernetes', without the optimizer.
+///
+/// Source: Omega (EuroSys '13) §3.4.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Schedulers {
+    /// Number of batch schedulers beside one for services; with 0, that one is monolithic.
+    pub batch_count: u16,
+    /// Decision time for services, if it is not [`Scenario::decision_time`].
+    pub service_time: Option<DecisionTime>,
+    /// How conflicts are detected.
+    pub conflicts: Conflicts,
+    /// How transactions are committed.
+    pub commit: Commit,
+}
+
+/// The batch queue of a replay.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Queueing {
+    /// The discipline, which has to exist, and its settings. Under one, a job ends at its requested time.
+    pub settings: QueueSettings,
+    /// Whether the discipline sees true run times even where a time was requested.
+    pub is_oracle: bool,
+    /// Running time that a preemption adds to a task, under [`AfterEviction::Continue`](crate::AfterEviction).
+    pub preemption_us: u64,
+    /// The wish of all gangs for one rack.
+    pub rack: Option<Rack>,
+}
+
+/// Settings of a replay beside its [`Options`](crate::Options).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Scenario {
     /// The initial state.
@@ -48,6 +103,10 @@ pub struct Scenario {
     /// Whether the trace's own [decisions](traces::history::History::decisions) take the place of
     /// the policy.
     pub is_recorded: bool,
+    /// The schedulers of arriving jobs; by default, the policy's passes place them like all others.
+    pub schedulers: Option<Schedulers>,
+    /// The batch queue.
+    pub queueing: Queueing,
 }
 
 impl Scenario {

@@ -155,6 +155,7 @@ impl Steady {
         (history.lives, history.acts, history.outside, history.families, history.absent) =
             Default::default();
         (history.kinship, history.usage, history.gangs) = (Kinship::default(), None, false);
+        history.dependencies.clear();
         // Oddities of the recorded events are none of this history.
         history.doctor.findings.clear();
         history.cell.machines = self.machines(recording).into();

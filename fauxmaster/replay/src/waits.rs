@@ -30,6 +30,12 @@ impl Waits {
         self.bucket(us).1 += 1;
     }
 
+    /// Adds equal durations.
+    pub(crate) fn add_many(&mut self, us: u64, count: u64, is_over: bool) {
+        let (over, cut_off) = self.bucket(us);
+        *(if is_over { over } else { cut_off }) += count;
+    }
+
     fn bucket(&mut self, us: u64) -> &mut (u64, u64) {
         let at = bucket_of(us);
         if at >= self.buckets.len() {

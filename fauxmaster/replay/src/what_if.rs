@@ -145,6 +145,10 @@ fn add_copy(
             number_of.insert(task, next);
             next += 1;
             let mut life = history.lives[task as usize].clone();
+            if let Some(before) = history.dependencies.get(&life.key.job) {
+                let before = before.iter().map(|job| job + copy * JOB_IDS).collect();
+                history.dependencies.insert(life.key.job + copy * JOB_IDS, before);
+            }
             life.key = TaskKey { job: life.key.job + copy * JOB_IDS, ..life.key };
             history.lives.push(life);
         }

@@ -12,7 +12,7 @@ use borglet_agent::{Action, Input as AgentInput};
 use borgmaster_core::{Config, Input, Machines, ShardInput, ShardOutput, SingleReplica};
 use cell::MachineId;
 use cell::borglet::{MachineCapacity, ReportedState, TaskReport, Usage, WantedTask};
-use cell::live::{Event, Op, Outcome, Settings, State, Timestamp};
+use cell::live::{Event, Op, Outcome, RULES_NEWEST, Settings, State, Timestamp};
 use cell::spec::MachineSpec;
 
 /// Interval of the master's ticks, in milliseconds.
@@ -124,6 +124,12 @@ impl VirtualCell {
     /// Sends an operation to the master, in the name of the cell's user.
     pub fn ask(&mut self, op: Op) -> Outcome {
         self.master.ask(Timestamp(self.now_ms), op, &mut self.machines)
+    }
+
+    /// Adopts the newest rules, as a leader does once all replicas know them.
+    pub fn adopt_newest_rules(&mut self) {
+        let adopt = Input::Own(Op::Adopt { rules: RULES_NEWEST });
+        self.master.take(Timestamp(self.now_ms), adopt, &mut self.machines);
     }
 
     /// Partitions a machine from the master for good.

@@ -16,16 +16,20 @@ use traces::history::HistoryOptions;
 
 use super::NAME;
 use crate::cli::{complain, json, say};
+use crate::reading::WindowArgs;
 use crate::replay::TimeArg;
 use crate::work::Work;
 
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
-    /// Any trace that can be replayed: the bundled trace google-2011-4h, google-2011:DIR,
-    /// openb:NODES,PODS, swf:FILE, alibaba-2017:DIR, part:N:TRACE or synthetic:DAYS. Where a trace does
-    /// not say when its tasks ran, they run as soon as they come.
+    /// Any trace that can be replayed. Where it does not say when its tasks ran, they run as soon as they come.
     #[arg(value_name = "TRACE", default_value = "google-2011-4h")]
     trace: String,
+    /// The same as TRACE; --help lists the formats.
+    #[arg(long = "trace", value_name = "TRACE", conflicts_with = "trace", long_help = traces::Format::help())]
+    named: Option<String>,
+    #[command(flatten)]
+    reading: WindowArgs,
     /// Leave out what happens after this time on the trace's clock, such as 6h. Only traces of the
     /// same length have the same metrics.
     #[arg(long, value_name = "TIME")]
@@ -79,35 +83,36 @@ fn count_gpus(cell: &cell::Cell) -> Vec<GpuCount> {
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let options = ReadOptions { lenient: args.lenient };
     let until_us = args.until.map_or(u64::MAX, TimeArg::micros);
-    let mut recording = args.trace.clone();
+    let trace = &*args.reading.trace(args.named.as_ref().unwrap_or(&args.trace))?;
+    let mut recording = trace.to_owned();
     let mut gpus = Vec::new();
-    let (description, doctor) = match traces::has_rows(&args.trace) {
-        true => {
-            let mut observed = Observed::default();
-            let (kinship, doctor) =
-                traces::follow_with_kinship(&args.trace, options, until_us, &mut |event| {
-                    observed.apply(event);
-                })?;
-            (observed.describe(&kinship), doctor)
-        }
-        false => {
-            let of = HistoryOptions { until_us, ..HistoryOptions::default() };
-            let work = Work::read(&args.trace, options, of)?;
-            let any = Policy::by_name("best-fit")?;
-            let description = describe(work.stretches(false, None).as_mut(), any)?;
-            gpus = count_gpus(&work.recording.cell);
-            recording = work.recording.source;
-            (description, work.recording.doctor)
-        }
-    };
+    let (description, doctor) =
+        match traces::has_rows(trace) && !traces::traits(trace).has_workload_file {
+            true => {
+                let mut observed = Observed::default();
+                let (kinship, doctor) =
+                    traces::follow_with_kinship(trace, options, until_us, &mut |event| {
+                        observed.apply(event);
+                    })?;
+                (observed.describe(&kinship), doctor)
+            }
+            false => {
+                let of = HistoryOptions { until_us, ..HistoryOptions::default() };
+                let work = Work::read(trace, options, of)?;
+                let any = Policy::by_name("best-fit")?;
+                let description = describe(work.stretches(false, None).as_mut(), any)?;
+                gpus = count_gpus(&work.recording.cell);
+                recording = work.recording.source;
+                (description, work.recording.doctor)
+            }
+        };
     if !args.quiet && !traces::is_bundled(&recording) {
         for line in doctor.lines(|_| true) {
             complain(NAME, &anyhow::Error::msg(line));
         }
     }
     let description = description
-        .with_context(|| format!("{}: nothing happens after the trace's beginning", args.trace))?;
-    let trace = args.trace.as_str();
+        .with_context(|| format!("{trace}: nothing happens after the trace's beginning"))?;
     let limit_unit = (!crate::scenario::is_of_google(trace)).then_some(LIMIT_UNIT);
     let text = match args.json {
         true => json(&DescribeJson {

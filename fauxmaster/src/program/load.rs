@@ -10,10 +10,11 @@ use cell::live::view::{PhaseKind, Reason, Why};
 use clap::{Args, Subcommand, ValueEnum};
 use scheduler::{Accounting, Policy};
 use traces::Workload;
+use traces::export::{CellExport, Exported};
 
 use super::NAME;
 use crate::args::up_to;
-use crate::cli::{json, say};
+use crate::cli::{complain, json, say};
 use crate::kube::config::policy_by_name;
 use crate::live::{
     ForkOptions, as_trace, find_job, fits, fork, of_fits, of_fork, of_status, open, status, why,
@@ -108,6 +109,17 @@ enum Question {
         #[arg(long, value_name = "INDEX")]
         from: Option<u64>,
     },
+    /// Write machines, jobs and task events as Parquet, in the schema of Google's trace of 2019.
+    ///
+    /// Example: fauxmaster load examples/cell-file/small.cell export --out out/trace
+    Export {
+        /// New or empty folder for the files.
+        #[arg(long, value_name = "DIR")]
+        out: PathBuf,
+        /// Replace the names of users, jobs, machines and attributes by salted hashes, for publishing.
+        #[arg(long)]
+        hash_names: bool,
+    },
 }
 
 #[derive(Args, Debug)]
@@ -159,6 +171,21 @@ pub(crate) fn run(args: &LoadArgs) -> anyhow::Result<ExitCode> {
         let options = ForkOptions { policy: policy_by_name(policy)?, seed: *seed };
         return run_fork(args, &file, from, until, &options);
     }
+    if let Question::Export { out, hash_names } = &args.question {
+        let export = CellExport::create(out, &file, until, &super::export_options(*hash_names));
+        let exported = export
+            .and_then(|mut it| it.flush())
+            .with_context(|| format!("cannot export to {}", out.display()))?;
+        exported
+            .gaps
+            .iter()
+            .for_each(|&gap| complain(NAME, &anyhow::Error::msg(Exported::gap_line(gap))));
+        say(
+            NAME,
+            &if args.json { json(&exported)? } else { format!("{}: {exported}", out.display()) },
+        );
+        return Ok(ExitCode::SUCCESS);
+    }
     let state = file.state_at(until).with_context(name)?;
     drop(file);
     answer(args, &state)
@@ -205,7 +232,13 @@ fn answer(args: &LoadArgs, state: &State) -> anyhow::Result<ExitCode> {
             let mut options = CompactOptions::new(policy.policy(state)?, policy.seed);
             options.accounting = charge.accounting();
             options.trials = *trials;
-            return super::answer_compact(&trace, &options, *threads, args.json);
+            return super::answer_compact(
+                &trace,
+                &options,
+                crate::transform::Transform::None,
+                *threads,
+                args.json,
+            );
         }
         Question::Fits { job, policy } => {
             let (spec, kind) = find_job(state, job)?;
@@ -214,7 +247,7 @@ fn answer(args: &LoadArgs, state: &State) -> anyhow::Result<ExitCode> {
             say(NAME, &if args.json { json(&report)? } else { of_fits(&report) });
         }
         // A fork needs the log, not one state: `run` has already answered it.
-        Question::Fork { .. } => {}
+        Question::Fork { .. } | Question::Export { .. } => {}
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -17,7 +17,8 @@ use traces::Trace;
 
 use crate::args::{CompactShape, PackShape, up_to};
 use crate::cli::{self, complain, json, say};
-use crate::{CompactOptions, compact, kube, pack, table};
+use crate::transform::{Transform, TransformArgs, compact_transformed};
+use crate::{CompactOptions, kube, pack, table};
 
 /// Run the scheduler on a recorded workload or on a saved live cell.
 ///
@@ -97,6 +98,8 @@ struct PackArgs {
 struct CompactArgs {
     #[command(flatten)]
     shape: CompactShape,
+    #[command(flatten)]
+    transform: TransformArgs,
     /// Number of threads; without it, one per core. The result does not depend on it.
     #[arg(long, value_name = "N", value_parser = up_to::<256>)]
     threads: Option<usize>,
@@ -160,6 +163,13 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
     }
 }
 
+/// Returns the options of an export, with a new salt if names are to be hashed.
+fn export_options(hashes_names: bool) -> traces::export::ExportOptions {
+    let mut options = traces::export::ExportOptions::default();
+    options.salt = hashes_names.then(rand::random);
+    options
+}
+
 fn run_kube_check(args: &KubeArgs) -> anyhow::Result<ExitCode> {
     let report = kube::check::check_folder(&args.folder)?;
     say(NAME, &if args.json { json(&report)? } else { table::of_kube_check(&report) });
@@ -189,13 +199,14 @@ fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
 fn run_compact(args: &CompactArgs) -> anyhow::Result<ExitCode> {
     let options = args.shape.options()?;
     let trace = args.shape.load(NAME, &options)?;
-    answer_compact(&trace, &options, args.threads, args.json)
+    answer_compact(&trace, &options, args.transform.transform, args.threads, args.json)
 }
 
 /// Compacts the cell and prints the result.
 fn answer_compact(
     trace: &Trace,
     options: &CompactOptions,
+    transform: Transform,
     threads: Option<usize>,
     is_json: bool,
 ) -> anyhow::Result<ExitCode> {
@@ -206,17 +217,25 @@ fn answer_compact(
     );
     bar.set_style(ProgressStyle::with_template("{bar:40} {pos}/{len} trials, {elapsed}")?);
     let threads = rayon::ThreadPoolBuilder::new().num_threads(threads.unwrap_or(0)).build()?;
-    let result = threads.install(|| compact(trace, options, &|done| bar.set_position(done as u64)));
+    let result = threads.install(|| {
+        compact_transformed(trace, options, transform, &|done| bar.set_position(done as u64))
+    });
     bar.finish_and_clear();
-    let report = match result {
-        Ok(report) => report,
+    let compacted = match result {
+        Ok(compacted) => compacted,
         Err(error @ crate::CompactError::DoesNotFit { .. }) => {
             complain(NAME, &error.into());
             return Ok(ExitCode::from(1));
         }
         Err(error) => return Err(error.into()),
     };
-    say(NAME, &if is_json { json(&report)? } else { table::of_compact(&report) });
+    let text = match (transform, is_json) {
+        (Transform::None, true) => json(&compacted.report)?,
+        (Transform::None, false) => table::of_compact(&compacted.report),
+        (_, true) => json(&compacted)?,
+        (_, false) => table::of_transformed(&compacted),
+    };
+    say(NAME, &text);
     Ok(ExitCode::SUCCESS)
 }
 

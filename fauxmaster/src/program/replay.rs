@@ -12,56 +12,44 @@ use anyhow::{Context, anyhow};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use replay::records::{JobRecord, TaskRecord};
-use replay::{Options, Paused, Point, Report, Scenario, Watch};
+use replay::{NeverRan, Options, Paused, Point, Report, Scenario, Watch};
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
 use traces::events::{Happened, TableWriter};
+use traces::export::{ExportOptions, ReplayExport};
 use traces::history::History;
 use traces::recorded::Recorded;
 use traces::sample::Sample;
 use traces::{Doctor, ReadOptions};
 
 use super::NAME;
-use crate::args::PolicyArgs;
 use crate::autoscaling::caveats;
 use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
 use crate::kube;
 use crate::metrics::CsvRow;
 use crate::records::{CsvFile, defuse};
-use crate::replay::{ReplayArgs, of_point, of_replay};
-use crate::scenario::ScenarioArgs;
+use crate::replay::{of_point, of_replay};
+use crate::scenario::ReplayShape;
 use crate::work::Work;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    scenario: ScenarioArgs,
-    /// The bundled trace google-2011-4h; google-2011:DIR, a folder with the tables of
-    /// clusterdata-2011-2, from the first part on; openb:NODES,PODS, lists of nodes and pods;
-    /// swf:FILE, an HPC job log; alibaba-2017:DIR, a folder with Alibaba's tables;
-    /// part:N:TRACE, N machines of one of these with their share of the tasks;
-    /// steady:MACHINES[,fill=SHARE][,rate=N], a cell that stays so full by its limits; or
-    /// synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE], a workload like that of a trace.
-    #[arg(long, value_name = "TRACE", default_value = "google-2011-4h")]
-    trace: String,
-    /// Skip and count wrong rows instead of stopping at the first.
-    #[arg(long)]
-    lenient: bool,
+    shape: ReplayShape,
     /// Do not print warnings about the trace on stderr.
     #[arg(long)]
     quiet: bool,
-    #[command(flatten)]
-    policy: PolicyArgs,
-    #[command(flatten)]
-    replay: ReplayArgs,
-    /// Take the placements and evictions of the trace's own scheduler instead of a policy's.
-    #[arg(long, conflicts_with_all = ["policy", "preset"])]
-    recorded: bool,
     /// Write what happens to this folder, as tables that `--trace google-2011:DIR` reads.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["recorded", "scale", "auto_limits"])]
     events: Option<PathBuf>,
+    /// Write what happens to this folder as Parquet, in the schema of Google's trace of 2019.
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["checkpoint", "scale", "auto_limits"])]
+    export: Option<PathBuf>,
+    /// Replace the names in the export by salted hashes, for publishing.
+    #[arg(long, requires = "export")]
+    hash_names: bool,
     /// Save the state to this file about every minute, and go on from it if it is there. The file is
     /// removed at the end.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["recorded", "events", "scale", "auto_limits"])]
@@ -82,15 +70,36 @@ pub(crate) struct Arguments {
 
 /// Fills in the defaults that depend on the trace, and reads it.
 fn prepare(args: &mut Arguments) -> anyhow::Result<(Work, Options)> {
-    let Arguments { scenario, trace, policy, replay, recorded, .. } = args;
-    let accounting = (&mut policy.accounting, policy.usage_ratio.0);
-    scenario.resolve(trace, std::slice::from_ref(&policy.policy), replay, accounting)?;
-    if *recorded {
-        Scenario::RECORDED.clone_into(&mut policy.policy);
-    }
-    let options = scenario.options_of(trace, replay, policy)?;
-    let mut work = replay.read_unchecked(trace, ReadOptions { lenient: args.lenient })?;
-    let options = scenario.prepare_one(&mut work, replay, policy, options)?;
+    let shape = &mut args.shape;
+    shape.resolve()?;
+    shape.allow_pool();
+    anyhow::ensure!(
+        args.checkpoint.is_none() || shape.scenario.batch.discipline.0.is_none(),
+        "--checkpoint does not keep the reservations and the order of a --queue discipline"
+    );
+    let options = shape.options(None)?;
+    let (replay, scenario) = (&shape.replay, &shape.scenario);
+    let writes = args.events.is_some() || args.export.is_some() || args.checkpoint.is_some();
+    let changes = replay.load.is_some()
+        || replay.cells.is_some()
+        || replay.machines_fail.is_some()
+        || scenario.spread
+        || !scenario.band_ratio.is_empty()
+        || !scenario.offered_load.is_empty();
+    let needs_whole = writes
+        || shape.pools
+        || changes
+        || replay.autoscaling().is_some()
+        || shape.policy.policy == Scenario::RECORDED;
+    let mut work = match needs_whole {
+        true => shape.read()?,
+        false => Work::read_in_stretches(
+            &shape.trace,
+            ReadOptions { lenient: shape.lenient },
+            replay.history_options(),
+        )?,
+    };
+    let options = shape.prepare(&mut work, options)?;
     Ok((work, options))
 }
 
@@ -103,14 +112,19 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let args = &args;
     tell(args, &work.recording.source, &work.recording.doctor);
     if let Some(usage) = &work.recording.usage {
+        let table = if traces::is_google_2011(&args.shape.trace) {
+            "the table `task_usage`"
+        } else {
+            "the trace"
+        };
         let count = grouped(usage.task_count() as u64);
-        complain(NAME, &anyhow!("the table `task_usage` says what {count} tasks use"));
+        complain(NAME, &anyhow!("{table} says what {count} tasks use"));
     }
     let (begin_us, end_us) = work.window_us();
     let mut onlooker = Onlooker {
         jobs,
         tasks,
-        is_silent: args.json || args.recorded,
+        is_silent: args.json || args.shape.recorded,
         samples_a_line: {
             let sample_count = (end_us - begin_us) / replay_options.sample_every_us;
             sample_count / LINES_MAX + 1
@@ -120,6 +134,10 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         window_us: (begin_us, end_us),
         folder: args.events.as_deref(),
         tables: None,
+        export: args
+            .export
+            .as_deref()
+            .map(|folder| (folder, super::export_options(args.hash_names), None)),
         failure: None,
         is_interrupted: Arc::default(),
         checkpoint: checkpoint(args, &work, &replay_options)?,
@@ -140,27 +158,37 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let report = work.replay(&replay_options, &mut onlooker, args.checkpoint.is_some(), paused)?;
     onlooker.bar.finish_and_clear();
     let is_interrupted = onlooker.is_interrupted.load(Ordering::Relaxed);
-    let Onlooker { tables, failure, checkpoint, jobs, tasks, .. } = onlooker;
+    let Onlooker { tables, export, failure, checkpoint, jobs, tasks, .. } = onlooker;
     if let Some(failure) = failure {
         return Err(failure);
     }
-    if let Some((tables, folder)) = tables.zip(args.events.as_deref()) {
+    if let Some((mut tables, folder)) = tables.zip(args.events.as_deref()) {
+        if !is_interrupted {
+            tables.keep_workload(
+                &work.recording,
+                work.generator(),
+                replay_options.never_ran == NeverRan::Hold,
+            );
+        }
         tables.finish().with_context(|| in_folder(folder))?;
+    }
+    if let Some((folder, _, Some(export))) = export {
+        export.finish().with_context(|| in_folder(folder))?;
     }
     if let Some(file) = &mut metrics {
         report.metrics.rows().into_iter().try_for_each(|row| file.write(CsvRow::from(row)))?;
     }
     [jobs, tasks, metrics].into_iter().flatten().try_for_each(CsvFile::finish)?;
-    let changes = args.replay.changes() + &args.scenario.changes();
+    let changes = args.shape.replay.changes() + &args.shape.scenario.changes();
     let text = match args.json {
-        _ if args.recorded => of_recorded(args, &report)?,
+        _ if args.shape.recorded => of_recorded(args, &report)?,
         true => json(&report)?,
         false if changes.is_empty() => of_replay(&report),
         false => format!("changed by{changes}\n{}", of_replay(&report)),
     };
     say(NAME, &text);
     if !args.json {
-        caveats(&args.replay, report.accounting).into_iter().for_each(|line| say(NAME, line));
+        caveats(&args.shape.replay, report.accounting).into_iter().for_each(|line| say(NAME, line));
     }
     for warning in &report.warnings {
         complain(NAME, &anyhow!("warning: {warning}"));
@@ -184,21 +212,23 @@ fn checkpoint(
 ) -> anyhow::Result<Option<Checkpoint>> {
     let Some(path) = args.checkpoint.clone() else { return Ok(None) };
     let mut options = serde_json::json!({
-        "trace": args.trace,
+        "trace": args.shape.trace,
         "trace_sha256": work.recording.sha256,
-        "policy": args.policy.policy,
-        "policy_file": kube::config::text_of(&args.policy.policy)?,
+        "policy": args.shape.policy.policy,
+        "policy_file": kube::config::text_of(&args.shape.policy.policy)?,
         "accounting": format!("{:?}", options.accounting),
         "queue": format!("{:?}", options.queue),
         "seed": options.seed,
-        "sample": args.policy.sample,
-        "options": args.replay,
+        "sample": args.shape.policy.sample,
+        "options": args.shape.replay,
     });
-    for (name, value) in serde_json::to_value(&args.scenario)?.as_object().into_iter().flatten() {
+    for (name, value) in
+        serde_json::to_value(&args.shape.scenario)?.as_object().into_iter().flatten()
+    {
         options[name] = value.clone();
     }
-    if !args.scenario.band_ratio.is_empty() {
-        options["accounting"] = format!("{:?}", args.policy.accounting()).into();
+    if !args.shape.scenario.band_ratio.is_empty() {
+        options["accounting"] = format!("{:?}", args.shape.policy.accounting()).into();
     }
     Ok(Some(Checkpoint::new(path, options)))
 }
@@ -242,6 +272,7 @@ struct Onlooker<'a> {
     /// Beginning and end of the replay on the trace's clock.
     window_us: (u64, u64),
     tables: Option<TableWriter>,
+    export: Option<(&'a Path, ExportOptions, Option<ReplayExport>)>,
     jobs: Option<CsvFile>,
     tasks: Option<CsvFile>,
     /// The first error of a file, which ends the replay.
@@ -251,9 +282,9 @@ struct Onlooker<'a> {
 }
 
 impl Onlooker<'_> {
-    /// Notes the first error of the tables.
-    fn note(&mut self, done: io::Result<()>) {
-        if let (None, Err(error), Some(folder)) = (&self.failure, done, self.folder) {
+    /// Notes the first error of the tables in a folder.
+    fn note(&mut self, done: io::Result<()>, folder: Option<&Path>) {
+        if let (None, Err(error), Some(folder)) = (&self.failure, done, folder) {
             self.failure = Some(anyhow::Error::new(error).context(in_folder(folder)));
         }
     }
@@ -276,7 +307,18 @@ impl Watch for Onlooker<'_> {
             }
             (None, None) => Ok(()),
         };
-        self.note(done);
+        self.note(done, self.folder);
+        match &mut self.export {
+            Some((.., Some(export))) => export.go_on(history),
+            Some((folder, options, export)) => {
+                let (folder, done) = (
+                    *folder,
+                    ReplayExport::create(folder, history, options).map(|it| *export = Some(it)),
+                );
+                self.note(done, Some(folder));
+            }
+            None => {}
+        }
     }
 
     fn happened(&mut self, event: Happened, history: &History) {
@@ -284,7 +326,11 @@ impl Watch for Onlooker<'_> {
             && self.failure.is_none()
         {
             let done = tables.write(event, history);
-            self.note(done);
+            self.note(done, self.folder);
+        }
+        if let (Some((folder, _, Some(export))), None) = (&mut self.export, &self.failure) {
+            let (folder, done) = (*folder, export.write(event, history));
+            self.note(done, Some(folder));
         }
     }
 
@@ -330,8 +376,8 @@ impl Watch for Onlooker<'_> {
 fn of_recorded(args: &Arguments, report: &Report) -> anyhow::Result<String> {
     let mut all = serde_json::to_value(report)?;
     let mut samples = report.samples.iter().map(|point| point.sample.clone()).collect();
-    if traces::has_rows(&args.trace)
-        && args.replay.sample_every.micros() == Options::SAMPLE_EVERY_US
+    if traces::has_rows(&args.shape.trace)
+        && args.shape.replay.sample_every.micros() == Options::SAMPLE_EVERY_US
     {
         samples = hourly_samples(args)?;
         all["samples"] = serde_json::to_value(&samples)?;
@@ -343,11 +389,11 @@ fn of_recorded(args: &Arguments, report: &Report) -> anyhow::Result<String> {
 }
 
 fn hourly_samples(args: &Arguments) -> anyhow::Result<Vec<Sample>> {
-    let options = ReadOptions { lenient: args.lenient };
-    let until_us = args.replay.until_us();
+    let options = ReadOptions { lenient: args.shape.lenient };
+    let until_us = args.shape.replay.until_us();
     let mut is_cut = false;
     let mut recorded = Recorded::default();
-    traces::follow(&args.trace, options, &mut |event| {
+    traces::follow(&args.shape.trace, options, &mut |event| {
         if event.time() > until_us {
             is_cut = true;
             return ControlFlow::Break(());

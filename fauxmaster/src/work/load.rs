@@ -32,7 +32,7 @@ impl Work {
     }
 
     fn is_job_log(&self) -> bool {
-        self.recording.gangs && self.synthetic.is_none()
+        self.recording.gangs && self.synthetic.is_none() && self.spool.is_none()
     }
 
     fn load_of_job_log(&self, options: &Options) -> Option<OfferedLoad> {
@@ -43,11 +43,28 @@ impl Work {
     /// Measures the offered load for the reports of these policies. That of a synthetic trace is left
     /// until after the replay, because it takes minutes for a month.
     pub(crate) fn note_offered_load(&mut self, policies: &[Options]) -> Result<(), Unbalanced> {
-        for options in policies {
+        for options in policies.iter().filter(|_| self.measures_load) {
             if self.synthetic.is_none() && !self.loads.contains_key(&follows_usage(options)) {
                 self.loads.insert(follows_usage(options), self.offered_load(options)?);
             }
         }
+        Ok(())
+    }
+
+    /// Checks that the offered load can be set for replays with this start.
+    pub(crate) fn check_offered_load(&self, start: Start) -> anyhow::Result<()> {
+        if self.is_job_log() {
+            return Ok(());
+        }
+        ensure!(
+            !self.recording.gangs,
+            "gangs need their machines; `load=` scales a synthetic job log"
+        );
+        let has_initial = self.recording.lives.iter().any(|it| it.arrival == Arrival::AtBeginning);
+        ensure!(
+            start == Start::Empty || !has_initial,
+            "it removes or clones machines, so it needs --start empty"
+        );
         Ok(())
     }
 
@@ -65,15 +82,6 @@ impl Work {
             offered_load::scale_arrivals(&mut self.recording, load.value / wanted);
             return Ok(());
         }
-        ensure!(
-            !self.recording.gangs,
-            "gangs need their machines; `load=` scales a synthetic job log"
-        );
-        let has_initial = self.recording.lives.iter().any(|it| it.arrival == Arrival::AtBeginning);
-        ensure!(
-            self.scenario.start == Start::Empty || !has_initial,
-            "it removes or clones machines, so it needs --start empty"
-        );
         let whole = self.recording.clone();
         let mut tried = vec![(offered_load::machine_count(&whole), self.offered_load(options)?)];
         ensure!(tried[0].1.value > 0.0, "nothing runs in the trace");

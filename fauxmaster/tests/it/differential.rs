@@ -12,11 +12,13 @@ use cell::MachineId;
 use cell::borglet::{ExitCause, Usage, WantedTask};
 use cell::live::estimate::Estimator;
 use cell::live::{Op, Settings, TaskStep, What};
+use cell::queue::QueueSettings;
 use fauxmaster::live::virtual_cell::VirtualCell;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use replay::{AfterEviction, BandReport, Options, Report, Watch};
+use replay::{AfterEviction, BandReport, Options, Report, Scenario, Watch, Whole};
+use scheduler::queue::DISCIPLINES;
 use scheduler::{Accounting, Policy};
 use serde_json::{from_value, json};
 use traces::events::{Happened, TaskEventKind, priority};
@@ -35,6 +37,8 @@ struct Workload {
     rise_s: Option<u64>,
     /// Times at which the two are compared, unless something happens just then.
     checks_s: Vec<u64>,
+    /// Under a discipline all jobs are gangs, and ask for 50 s more than they need.
+    queue: QueueSettings,
 }
 
 /// Starts on a machine, and ends: the time in seconds, the job and the index.
@@ -96,7 +100,15 @@ impl Workload {
             ..Options::new(Policy::by_name(self.policy).unwrap(), Accounting::Recorded)
         };
         let mut moves = Moves::default();
-        let report = replay::replay(&history, &options, &mut moves).unwrap();
+        let mut scenario = Scenario::default();
+        scenario.queueing.settings = self.queue.clone();
+        history.gangs = self.queue.discipline.is_some();
+        let requested = (0..)
+            .zip(&self.jobs)
+            .filter_map(|(id, job)| Some((id, (job.runs_s? + 50) * 1_000_000)));
+        history.requested_us = requested.collect::<BTreeMap<_, _>>().into();
+        let whole = &mut Whole { history: &history, pause_every_us: None };
+        let report = replay::replay_scenario(whole, &options, scenario, &mut moves, None).unwrap();
         (moves, report)
     }
 
@@ -134,13 +146,17 @@ impl Workload {
 
     fn live(&self) -> Moves {
         let (mut cell, mut moves) = (self.cell(), Moves::default());
+        cell.adopt_newest_rules();
+        cell.ask(Op::ConfigureQueue(self.queue.clone())).unwrap();
+        let has_gangs = self.queue.discipline.is_some();
         let (begin_ms, mut seen) = (cell.now_ms(), 0);
         for now_s in 600..=self.end_s() {
             for (id, job) in self.jobs.iter().enumerate().filter(|(_, job)| job.at_s == now_s) {
                 let spec = json!({
                     "name": id.to_string(), "user": job.user, "priority": priority(job.priority).get(),
                     "count": job.count, "limit": { "cpu": job.cores, "ram": format!("{}GiB", job.gib) },
-                    "run": { "command": ["true"], "restart": "never" },
+                    "run": { "command": ["true"], "restart": "never", "gang": has_gangs,
+                        "time_limit_seconds": job.runs_s.map(|it| it + 50) },
                 });
                 cell.ask(Op::Submit { spec: from_value(spec).unwrap(), is_alloc_set: false })
                     .unwrap();
@@ -255,4 +271,58 @@ fn reclaimed_room_goes_to_the_same_tasks_and_is_taken_from_the_same() {
         ..Workload::default()
     });
     assert!(bands.iter().any(|it| it.out_of_room > 0));
+}
+
+#[test]
+fn disciplines_start_the_same_jobs() {
+    for (seed, discipline) in (0..30).zip(DISCIPLINES.iter().cycle()) {
+        // Its order is its own memory, from which a victim is absent during its grace period.
+        if discipline.name == "tiresias-nsdi" {
+            continue;
+        }
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        // The master hears of an end a moment late, so no job arrives, ends or changes its rank near another event.
+        let jobs = (0..9).map(|at| Job {
+            user: ["ann", "ben", "cid"][random.random_range(0..3)],
+            count: random.random_range(1..=3),
+            ..Job::new(
+                620 + 100 * at,
+                300 * random.random_range(1..5) + 13 + 7 * at,
+                random.random_range(1..=2).into(),
+            )
+        });
+        let mut queue = QueueSettings::default();
+        queue.discipline = Some(discipline.name.to_owned());
+        queue.thresholds_ms = vec![1_000_000];
+        let jobs = jobs.collect();
+        let workload = Workload {
+            policy: "best-fit",
+            machines: vec![(6.0, 64.0)],
+            jobs,
+            queue,
+            checks_s: vec![4000],
+            ..Workload::default()
+        };
+        let order = |moves: Moves| {
+            let mut starts: Vec<_> = moves
+                .0
+                .iter()
+                .filter(|it| it.1.1 == 0 && it.2.is_some())
+                .map(|it| (it.1.0, it.0))
+                .collect();
+            starts.sort_unstable();
+            starts
+        };
+        let (replayed, live) = (order(workload.replayed().0), order(workload.live()));
+        let is_same = |(a, b): (&(u64, u64), &(u64, u64))| a.0 == b.0 && a.1.abs_diff(b.1) <= 10;
+        let early = replayed.iter().filter(|it| it.1 < 3900);
+        assert!(
+            early.clone().count() > 3
+                && early.clone().count() == live.iter().filter(|it| it.1 < 3900).count()
+                && early.zip(live.iter().filter(|it| it.1 < 3900)).all(is_same),
+            "seed {seed}, {}: {:?}\n{replayed:?}\n{live:?}",
+            discipline.name,
+            workload.jobs
+        );
+    }
 }

@@ -97,6 +97,7 @@ fn every_example_is_tested() {
         "packages",
         "preemption",
         "spread",
+        "table",
         "tied",
     ];
     assert_eq!(names, tested);

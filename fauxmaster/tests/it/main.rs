@@ -5,7 +5,9 @@
 
 mod compaction;
 mod differential;
+mod disciplines;
 mod examples;
+mod formats;
 mod google;
 mod kube;
 mod openb;
@@ -16,5 +18,6 @@ mod regressions;
 mod released;
 mod replay;
 mod scenarios;
+mod schedulers;
 mod small;
 mod tables;

@@ -24,7 +24,8 @@ const OPTIONS: [(&str, &[&str]); 25] = [
     ("--sample-every 10m", &[]),
     ("--seed 2", &[]),
     ("--sample 1", &[]),
-    ("--budget 0", &[]),
+    // Equal tasks leave nothing to improve.
+    ("--budget 0", &["swf"]),
     ("--scale", &[]),
     ("--auto-limits", &[]),
     // All jobs are production, whose limits have to fit anyway.
@@ -44,7 +45,9 @@ const OPTIONS: [(&str, &[&str]); 25] = [
 /// Options that say what is read or written, that must not change the result, or that the tests of
 /// `replay` try on the traces that they need.
 const ELSEWHERE: &str = "--trace --lenient --quiet --policy --recorded --events --checkpoint --jobs \
-    --tasks --metrics --json --warm-up --no-equivalence --no-cache --no-index --never-ran --children --back-off";
+    --tasks --metrics --json --warm-up --no-equivalence --no-cache --no-index --never-ran --children --back-off \
+    --schedulers --service-decision-time --conflicts --commit --cluster --columns --from --for --export --hash-names \
+    --oracle --preemption-cost --weights --half-life --thresholds --gang-rack";
 
 fn sites() -> [Site; 4] {
     let mut random = ChaCha8Rng::seed_from_u64(1);
@@ -91,10 +94,7 @@ fn each_option_is_honoured_or_refused() {
     for site in sites() {
         let format = site.trace.split(':').next().unwrap();
         for policy in POLICIES {
-            let Some(plain) = outcome(&site, &format!("--policy {policy}")) else {
-                assert_eq!((format, policy), ("swf", "best-fit+optimizer"));
-                continue;
-            };
+            let plain = outcome(&site, &format!("--policy {policy}")).unwrap();
             for (option, same_in) in OPTIONS {
                 match outcome(&site, &format!("--policy {policy} {option}")) {
                     Some(changed) if changed != plain => honoured.push(option),

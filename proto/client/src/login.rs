@@ -33,34 +33,52 @@ pub fn folder() -> Option<PathBuf> {
 }
 
 /// Returns the cells that the user joined, with the files that say so.
-fn all() -> Vec<(PathBuf, Membership)> {
+fn all() -> Result<Vec<(PathBuf, Membership)>, Error> {
     let files = folder().and_then(|it| fs::read_dir(it.join("cells")).ok());
     let mut files: Vec<PathBuf> =
         files.into_iter().flatten().flatten().map(|file| file.path()).collect();
     files.sort();
     let json = files.into_iter().filter(|file| file.extension().is_some_and(|it| it == "json"));
-    json.filter_map(|file| Some((file.clone(), Membership::read(&file).ok()??))).collect()
+    let read = |file: PathBuf| match Membership::read(&file) {
+        Ok(membership) => membership.map(|it| Ok((file, it))),
+        Err(error) => Some(Err(damaged(&file, &error))),
+    };
+    json.filter_map(read).collect()
+}
+
+fn damaged(file: &Path, error: &io::Error) -> Error {
+    let advice =
+        "restore it, or move the folder `cell-manager` away and log in with a new join token";
+    Error::BadInput(format!("{}: your login is damaged ({error}); {advice}", file.display()))
 }
 
 /// Finds the login to a cell, and uses it from now on. `addresses` are those that the user named; without
 /// any, the only login counts. Returns the addresses of that cell.
-pub fn choose(addresses: Option<&[String]>) -> Option<Vec<String>> {
+///
+/// # Errors
+/// If a login is damaged: to go on would be to act as somebody else, the account on this machine.
+pub fn choose(addresses: Option<&[String]>) -> Result<Option<Vec<String>>, Error> {
     if let Some(login) = IN_USE.get() {
-        return Some(login.membership.masters.clone());
+        return Ok(Some(login.membership.masters.clone()));
     }
-    let mut all = all();
+    let mut all = all()?;
     match addresses {
         Some(named) => all.retain(|(_, it)| it.masters.iter().any(|master| named.contains(master))),
-        None if all.len() > 1 => return None,
+        None if all.len() > 1 => return Ok(None),
         None => {}
     }
-    let (note, membership) = all.into_iter().next()?;
-    let key = Key::open(&folder()?.join("key.pem")).ok()?;
-    let trust = Trust::new(&key, Security::Required).ok()?;
+    let Some(((note, membership), folder)) = all.into_iter().next().zip(folder()) else {
+        return Ok(None);
+    };
+    let path = folder.join("key.pem");
+    // `Key::open` would make a new key in the place of a lost one.
+    let key = fs::metadata(&path).and_then(|_| Key::open(&path));
+    let trust = key.and_then(|key| Trust::new(&key, Security::Required));
+    let trust = trust.map_err(|error| damaged(&path, &error))?;
     trust.learn(&Arc::new(membership.roster.clone()));
     let masters = membership.masters.clone();
     let _ = IN_USE.set(Login { membership, trust, note });
-    Some(masters)
+    Ok(Some(masters))
 }
 
 /// Returns what connects to the cell's programs: it proves who the user is, if there is a login.

@@ -877,6 +877,15 @@ pub(crate) fn machine_usage() -> BoxedStrategy<MachineUsage> {
         .boxed()
 }
 
+pub(crate) fn runs() -> BoxedStrategy<proto::node::Runs> {
+    let run = any::<(u64, u32, u64)>().prop_map(|(job, index, incarnation)| proto::node::Run {
+        job,
+        index,
+        incarnation,
+    });
+    vec(run, 0..4).prop_map(|runs| proto::node::Runs { runs }).boxed()
+}
+
 pub(crate) fn logs_query() -> BoxedStrategy<LogsQuery> {
     let incarnations = (option::of(incarnation()), option::of(incarnation()));
     let numbers = proptest::array::uniform4(option::of(any::<u64>()));

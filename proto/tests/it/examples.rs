@@ -260,6 +260,8 @@ fn nodes() -> Vec<Example> {
     examples! {
         "usage-query": UsageRequest = UsageQuery { user: text("ann") },
         "usage": UsageReply = usage,
+        "runs-query": RunsRequest = proto::node::RunsQuery { user: text("ann"), job: text("web") },
+        "runs": RunsReply = proto::node::Runs { runs: vec![proto::node::Run { job: 7, index: 1, incarnation: 9 }] },
         "logs-query": LogsRequest = logs,
         "logs-query-previous": LogsRequest = previous,
         "logs-stdout": LogsPiece = piece(LogStream::Stdout),

@@ -71,7 +71,7 @@ const REQUIRED: &str = "\
      WhyReply.why WhyRequest.consistency WhyRequest.task";
 
 /// Fields without which a message is refused that `bf1e54f` did not know.
-const REQUIRED_LATER: [&str; 66] = [
+const REQUIRED_LATER: [&str; 77] = [
     "Admit.member",
     "Assignment.choice",
     "Assignment.task",
@@ -109,6 +109,7 @@ const REQUIRED_LATER: [&str; 66] = [
     "NextPass.machine",
     "Op.admit",
     "Op.back_to",
+    "Op.configure_queue",
     "Op.invite",
     "Op.move",
     "Op.need_proof",
@@ -123,8 +124,18 @@ const REQUIRED_LATER: [&str; 66] = [
     "PlanRequest.user",
     "Port.name",
     "Promote.job",
+    "Queue.settings",
+    "QueueReply.queue",
+    "QueueReply.rejected",
+    "QueueReply.unserved",
+    "QueueRequest.consistency",
+    "QueuedJob.job",
+    "QueuedJob.reason",
+    "QueuedJob.user",
     "Restart.job",
     "Revoke.member",
+    "RunsRequest.job",
+    "RunsRequest.user",
     "Scale.job",
     "Service.job",
     "Service.name",

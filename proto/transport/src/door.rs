@@ -2,21 +2,11 @@
 
 use std::sync::Arc;
 
-use clap::ValueEnum;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 use crate::trust::Proof;
 use crate::{Audit, Caller, Refusals, Trust};
-
-/// Whether callers have to be known.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Security {
-    /// No authentication: believe the name that a caller states, unless the cell requires authentication (`borgcfg security`)
-    Warn,
-    /// Require authentication: members of the cell (mutual TLS), and programs of this machine
-    Required,
-}
 
 /// The check of all calls to a service, with `InterceptedService::new(service, door)`.
 #[derive(Clone, Debug)]
@@ -111,7 +101,7 @@ mod tests {
     use tonic::Code;
 
     use super::*;
-    use crate::Key;
+    use crate::{Key, Security};
 
     fn ask(mut door: Door, proof: Option<&Proof>) -> Result<Caller, Code> {
         let mut request = Request::new(());

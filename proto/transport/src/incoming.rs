@@ -6,11 +6,13 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use nix::unistd::Uid;
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
+use tokio::time::{Sleep, sleep};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
 
@@ -27,6 +29,9 @@ const STRANGER_COUNT_MAX: usize = 64;
 /// Maximum number of connections that share a sender's rounds, if there is a [crowd](Incoming::crowd) for the others.
 const SHARING_COUNT_MAX: usize = 128;
 
+/// Pause after an error of `accept`, which is also the time between two warnings.
+const PAUSE: Duration = Duration::from_secs(1);
+
 /// Incoming connections of a server.
 #[derive(Debug)]
 pub struct Incoming {
@@ -41,6 +46,7 @@ pub struct Incoming {
     crowd: Option<mpsc::UnboundedSender<Connection>>,
     to_greeted: mpsc::Sender<Connection>,
     greeted: mpsc::Receiver<Connection>,
+    pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Incoming {
@@ -68,6 +74,7 @@ impl Incoming {
             crowd: None,
             to_greeted,
             greeted,
+            pause: None,
         })
     }
 
@@ -92,6 +99,16 @@ impl Incoming {
             return None;
         }
         Some(connection.sharing(self.rounds.intake(sender)))
+    }
+
+    /// Pauses after an error of `accept`. Without a free file descriptor it fails again at once, and tonic would spin.
+    fn back_off(&mut self, error: &io::Error, context: &Context<'_>) {
+        if error.kind() != io::ErrorKind::ConnectionAborted {
+            tracing::warn!(%error, "cannot accept connections for now");
+            self.pause = Some(Box::pin(sleep(PAUSE)));
+            // The timer wakes the task only once it has been polled.
+            context.waker().wake_by_ref();
+        }
     }
 
     /// Finds out who comes over the network, without keeping others waiting.
@@ -119,12 +136,19 @@ impl Stream for Incoming {
     type Item = io::Result<Connection>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        while let Some(local) = &self.local
+        if self.pause.as_mut().is_some_and(|pause| pause.as_mut().poll(context).is_ready()) {
+            self.pause = None;
+        }
+        while self.pause.is_none()
+            && let Some(local) = &self.local
             && let Poll::Ready(accepted) = local.listener.poll_accept(context)
         {
             let (stream, _) = match accepted {
                 Ok(accepted) => accepted,
-                Err(error) => return Poll::Ready(Some(Err(error))),
+                Err(error) => {
+                    self.back_off(&error, context);
+                    continue;
+                }
             };
             let proof = Proof::Kernel(caller(&stream));
             let socket = Socket::Local(stream);
@@ -134,10 +158,12 @@ impl Stream for Incoming {
                 return Poll::Ready(Some(Ok(connection)));
             }
         }
-        while let Poll::Ready(accepted) = self.tcp.poll_accept(context) {
+        while self.pause.is_none()
+            && let Poll::Ready(accepted) = self.tcp.poll_accept(context)
+        {
             match accepted {
                 Ok((stream, from)) => self.greet(stream, from.ip()),
-                Err(error) => return Poll::Ready(Some(Err(error))),
+                Err(error) => self.back_off(&error, context),
             }
         }
         while let Some(connection) = ready!(self.greeted.poll_recv(context)) {

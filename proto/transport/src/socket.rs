@@ -6,10 +6,13 @@ use std::os::fd::AsFd as _;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream, lookup_host};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
@@ -81,7 +84,7 @@ impl Connector {
             return Ok(socket);
         }
         let open = async || {
-            let stream = TcpStream::connect(addresses.as_slice()).await?;
+            let stream = connect_to_any(&addresses).await?;
             stream.set_nodelay(true)?;
             io::Result::Ok(stream)
         };
@@ -111,6 +114,24 @@ impl Connector {
             }
         }
         Ok(None)
+    }
+}
+
+/// Time after which the next address of a name is tried too: Happy Eyeballs, RFC 8305 §5.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+
+/// Connects to whichever address answers first, so that a silent one does not use up the caller's timeout.
+async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+    let (mut attempts, mut untried) = (JoinSet::new(), addresses.iter().copied());
+    let mut last = io::Error::new(ErrorKind::InvalidInput, "the name has no address");
+    loop {
+        attempts.extend(untried.next().map(TcpStream::connect));
+        let Ok(ended) = timeout(ATTEMPT_DELAY, attempts.join_next()).await else { continue };
+        match ended.transpose()? {
+            Some(Ok(stream)) => return Ok(stream),
+            Some(Err(error)) => last = error,
+            None => return Err(last),
+        }
     }
 }
 
@@ -177,5 +198,31 @@ impl AsyncWrite for Socket {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         either!(self, poll_shutdown(context))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_address_does_not_hold_up_the_next() {
+        let bound = || {
+            let socket = TcpSocket::new_v4().unwrap();
+            socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            (socket.local_addr().unwrap(), socket)
+        };
+        let ((silent, full), (refusing, _closed)) = (bound(), bound());
+        // The kernel drops the SYNs to a listener whose backlog is full.
+        let _full = full.listen(0).unwrap();
+        let _waiting = TcpStream::connect(silent).await.unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let all = [silent, refusing, listener.local_addr().unwrap()];
+        let stream = timeout(Duration::from_secs(60), connect_to_any(&all)).await;
+        assert_eq!(stream.unwrap().unwrap().peer_addr().unwrap(), all[2]);
+        let error = connect_to_any(&[refusing]).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
     }
 }

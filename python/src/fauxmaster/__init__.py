@@ -26,6 +26,8 @@ from ._pack import Packing, pack
 from ._policy import PolicyLike, by_class, plan, policies
 from ._refused import Refused
 from ._replay import Replay, replay
+from ._study import Study, gather, study
+from ._traces import jobs
 
 __all__ = [
     "Cell",
@@ -39,15 +41,19 @@ __all__ = [
     "Queue",
     "Refused",
     "Replay",
+    "Study",
     "Task",
     "Verification",
     "by_class",
     "compact",
     "compare",
+    "gather",
+    "jobs",
     "load",
     "pack",
     "plan",
     "policies",
     "replay",
+    "study",
     "verify",
 ]

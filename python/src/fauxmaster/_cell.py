@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import warnings
 from functools import cached_property
+from typing import Any
 
 import pyarrow as pa
 
 from . import _native
 from ._options import named_in_python
+from ._traces import Cluster, Columns, named
 
 
 class Cell:
@@ -61,16 +63,26 @@ def as_cell(cell: Cell | str) -> Cell:
     return cell
 
 
-def load(source: str = "google-2011-t0", *, lenient: bool = False) -> Cell:
+def load(
+    source: Any = "google-2011-t0",
+    *,
+    lenient: bool = False,
+    at: str | None = None,
+    cluster: Cluster = None,
+    columns: Columns = None,
+) -> Cell:
     """Read a cell.
 
     `source` is a bundled trace, such as `google-2011-t0` or `google-2011-4h`, or `FORMAT:PATH`, such as
     `cell:my-cell/` for a folder of machines and jobs in YAML. With `lenient`, wrong rows are skipped
     and counted; without it the first one is an error that names file, line and field. What is odd about
     a trace comes as a warning.
+
+    `at` takes a moment of a trace over time: `"6h"`, `"begin+6h"` or `"peak"`. `source` may be a table
+    of jobs; see `help(fauxmaster.jobs)` for that, `cluster` and `columns`.
     """
     with named_in_python():
-        cell = Cell(_native.load(source, lenient))
+        cell = Cell(_native.load(named(source, cluster=cluster, columns=columns, at=at), lenient))
     if notes := cell._native.notes:
         warnings.warn("\n".join(notes), stacklevel=2)
     return cell

@@ -5,21 +5,18 @@ from __future__ import annotations
 import html
 import json
 import os
-import platform
-import re
 import warnings
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from importlib import metadata
 from pathlib import Path
 from typing import Any
 
 from . import _native
 from ._cell import Cell, as_cell
+from ._host import Host, describe, language, restored, version
 from ._options import named_in_python, written
-from ._policy import Policy, PolicyLike, asked, resolve
+from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
-from ._source import packages, run, script_of
 
 _MANY_TASKS = 10_000
 """With fewer, a comparison takes no time anyway."""
@@ -63,8 +60,10 @@ class Verification:
 
     @property
     def is_same(self) -> bool:
-        """Whether all files are the same, byte for byte."""
-        return all(found == "same" for found in self.files.values())
+        """Whether all data is the same, byte for byte. Figures may be drawn differently."""
+        return all(
+            found.startswith(("same", "drawn differently", "unchanged")) for found in self.files.values()
+        )
 
     def __bool__(self) -> bool:
         """Return whether all files are the same."""
@@ -117,9 +116,15 @@ def compare(
 
 
 def verify(
-    folder: str | os.PathLike[str], policies: Sequence[PolicyLike] = (), *, threads: int | None = None
+    folder: str | os.PathLike[str],
+    policies: Sequence[PolicyLike] = (),
+    *,
+    threads: int | None = None,
+    sample: int | None = None,
 ) -> Verification:
-    """Run a comparison again from its manifest, and compare the files byte for byte.
+    """Run a comparison or a study again from its manifest, and compare the data byte for byte.
+
+    `sample` repeats only so many runs of a study.
 
     Functions come from the manifest too: their source is run, so verify only reports that you trust.
     `policies` are functions to use instead of those with the same name. That is needed only where a function
@@ -128,14 +133,23 @@ def verify(
     If the trace is a relative path, run this in the folder in which `compare` was run.
     """
     given = {policy.name: policy for policy in map(resolve, policies)}
-    manifest = json.loads((Path(folder) / "manifest.json").read_text("utf-8"))
+    is_study = (Path(folder) / "plan.json").is_file()
+    if sample is not None and not is_study:
+        raise ValueError("sample needs the folder of a study")
+    manifest = json.loads((Path(folder) / ("plan.json" if is_study else "manifest.json")).read_text("utf-8"))
     own = manifest.get("own_policies") or {"policies": {}, "packages": {}, "language": ""}
-    if own["language"] not in ("", _language()):
-        warnings.warn(f"{own['language']} made the report, and this is {_language()}", stacklevel=2)
-    for name, version in own["packages"].items():
-        if version != (here := _version(name)):
-            warnings.warn(f"the report was made with {name} {version}, and {here} is here", stacklevel=2)
-    functions = [given.get(name) or _restored(name, of) for name, of in own["policies"].items()]
+    if own["language"] not in ("", language()):
+        warnings.warn(f"{own['language']} made the report, and this is {language()}", stacklevel=2)
+    for name, stored in own["packages"].items():
+        if stored != (here := version(name)):
+            warnings.warn(f"the report was made with {name} {stored}, and {here} is here", stacklevel=2)
+    functions = [given.get(name) or restored(name, of) for name, of in own["policies"].items()]
+    if is_study:
+        host = Host(manifest["own_policies"], list(given.values()))
+        threads = 1 if threads is None and host.shares_functions else threads
+        with named_in_python(), Bar("runs") as bar:
+            found = _native.study_verify(os.fspath(folder), sample, threads, host, bar.show)
+        return Verification(dict(json.loads(found)))
     with named_in_python(), Bar("trials and packings") as bar:
         files = _native.verify(os.fspath(folder), functions, _threads(threads, functions), bar.show)
     return Verification(dict(files))
@@ -146,34 +160,10 @@ def _threads(threads: int | None, functions: Sequence[Policy]) -> int | None:
     return threads if threads is not None or all(policy.by_class for policy in functions) else 1
 
 
-def _language() -> str:
-    return f"{platform.python_implementation()} {platform.python_version()}"
-
-
-def _version(package: str) -> str:
-    try:
-        return metadata.version(package)
-    except metadata.PackageNotFoundError:
-        return "none"
-
-
 def _own_policies(cell: Cell, functions: Sequence[Policy]) -> dict[str, Any]:
     """Describe functions for the manifest."""
-    modules: set[str] = set()
-    policies = {}
+    own = describe(functions, "the manifest lacks it: call verify(..., [{name}])")
     for policy in functions:
-        assert policy.function
-        if not re.fullmatch(r"[A-Za-z_]\w*", policy.name):
-            raise ValueError(f"{policy.place} needs a name for its row: define it with `def`")
-        script = script_of(policy.function, policy.name)
-        modules |= script.modules
-        if script.missing:
-            names = ", ".join(name for name in script.missing if name != policy.name)
-            what = f"{policy.name} uses {names}, which cannot be written down"
-            if policy.name in script.missing:
-                what = f"the source of {policy.name} is not in a file or a notebook"
-            text = f"{what}, so the manifest lacks it: call verify(..., [{policy.name}])"
-            warnings.warn(text, stacklevel=3)
         first, second = _pack(cell, policy), _pack(cell, policy)
         is_repeatable = first == second
         if is_repeatable and _could_be_by_class(cell, policy, first):
@@ -182,13 +172,8 @@ def _own_policies(cell: Cell, functions: Sequence[Policy]) -> dict[str, Any]:
         if not is_repeatable:
             text = f"{policy.name} gave different answers when the same cell was packed again"
             warnings.warn(text, stacklevel=3)
-        policies[policy.name] = {
-            "source": script.text(),
-            "missing": script.missing,
-            "asked": asked(policy),
-            "is_repeatable": is_repeatable,
-        }
-    return {"language": _language(), "packages": packages(modules), "policies": policies}
+        own["policies"][policy.name]["is_repeatable"] = is_repeatable
+    return own
 
 
 def _pack(cell: Cell, policy: Policy) -> str:
@@ -207,11 +192,3 @@ def _could_be_by_class(cell: Cell, policy: Policy, placed: str) -> bool:
     except Exception:
         # The function needs what only a task has.
         return False
-
-
-def _restored(name: str, of: dict[str, Any]) -> Policy:
-    """Make a policy of what the manifest has about it."""
-    if of.get("missing"):
-        names = ", ".join(of["missing"])
-        raise ValueError(f"the manifest does not have {names}, which {name} uses: verify(..., [{name}])")
-    return resolve(run(of["source"], name), of["asked"])

@@ -13,13 +13,13 @@ def written(**options: object) -> list[str]:
     """Write options as arguments: `usage_ratio=(0.27, 0.79)` as `--usage-ratio=cpu=0.27,ram=0.79`."""
     arguments = []
     for name, value in options.items():
-        flag = "--" + name.replace("_", "-")
+        flag = "--" + name.rstrip("_").replace("_", "-")
         if name == "usage_ratio" and not isinstance(value, str | None):
             cpu, ram = value if isinstance(value, Iterable) else (value, value)
             value = f"cpu={cpu},ram={ram}"
         if value is True:
             arguments.append(flag)
-        elif name == "band_ratio" and isinstance(value, list):
+        elif name in ("band_ratio", "cluster") and isinstance(value, list):
             arguments += [f"{flag}={item}" for item in value]
         elif value is not None and value is not False:
             arguments.append(f"{flag}={value}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
@@ -14,6 +15,7 @@ from ._options import named_in_python, written
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 from ._refused import Refused
+from ._traces import Cluster, Columns, named
 
 
 @dataclass(frozen=True, repr=False)
@@ -74,7 +76,7 @@ class Replay:
 
 
 def replay(
-    trace: str = "google-2011-4h",
+    trace: Any = "google-2011-4h",
     policy: PolicyLike = "borg-hybrid",
     *,
     until: str | None = None,
@@ -83,27 +85,28 @@ def replay(
     seed: int = 1,
     lenient: bool = False,
     records: bool = True,
+    cluster: Cluster = None,
+    columns: Columns = None,
     **options: str | float | bool | list[str],
 ) -> Replay:
     """Replay a trace in a discrete-event simulation: tasks arrive, run, end, are evicted and come back.
 
-    `trace` is one that says when its tasks came, such as `google-2011-4h` or `synthetic:7`. Times are written
+    `trace` is one that says when its tasks came, such as `google-2011-4h` or `synthetic:7`, a path, or a
+    table of jobs; see `help(fauxmaster.jobs)` for that, `cluster` and `columns`. Times are written
     as `"90m"` or `"2h"`; `until` is on the trace's clock. `accounting` and `usage_ratio` are as in `pack`,
     but `accounting` is `reclaimed` for Google's traces and wherever a ratio is given.
     `policy` may also be `NAME+optimizer`, or `recorded` for the trace's own scheduler.
     `records=False` saves the memory of `jobs`, `tasks` and `events`.
 
-    `options` are those of `fauxmaster replay --help`, with `_` for `-`: `start`, `drain`,
+    `options` are those of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`, `drain`,
     `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
     `never_ran`, `children`, `back_off`, `reclaim`, `load`, `cells`, `machines_fail`, `pass_every`,
     `master_away`, `warm_up` and `sample_every`; with a built-in policy also `scale` and `auto_limits`.
 
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """
-    if not isinstance(trace, str):
-        raise TypeError(f"a replay needs the name of a trace, such as 'google-2011-4h', not {trace!r}")
     arguments = written(
-        trace=trace,
+        trace=named(trace, cluster=cluster, columns=columns),
         until=until,
         accounting=accounting,
         usage_ratio=usage_ratio,
@@ -136,6 +139,8 @@ def _replayed(policy: PolicyLike, arguments: list[str], recording: _native.Recor
         arguments = [*arguments, *written(policy=policy)]
     with named_in_python(), Bar("minutes") as bar:
         replayed = _native.replay(wanted, arguments, bar.show, recording)
+    if replayed["notes"] and recording is None:
+        print(*replayed["notes"], sep="\n", file=sys.stderr)
     return Replay(
         report=json.loads(replayed["report"]),
         refused=Refused(replayed["refused_count"], replayed["refused"]),

@@ -129,7 +129,8 @@ def _used(
             around += definition.bases
         for part in around:
             outside |= {node.id for node in ast.walk(part) if isinstance(node, ast.Name)}
-        yield from ((name, known[name]) for name in sorted(outside) if name in known)
+        # pytest rewrites assertions to use names such as `@pytest_ar`, which the source does not have.
+        yield from ((name, known[name]) for name in sorted(outside) if name in known and name.isidentifier())
 
 
 def _methods(of: type) -> list[FunctionType]:

@@ -62,11 +62,14 @@ impl Scaler {
         proposals: &[Option<u32>],
     ) -> (u32, Verdict) {
         let Behaviour { bounds, window, up, down } = rules;
+        // As in Kubernetes, a missing metric voids only a proposal for fewer tasks.
+        let counts =
+            proposals.iter().flatten().any(|&it| it >= count) || !proposals.contains(&None);
         let proposed = match of_all(count, proposals) {
             _ if count == 0 => return (0, Verdict::Paused),
             _ if count > bounds.most => return (bounds.most, Verdict::Proposal(Held::Most)),
             _ if count < bounds.least => return (bounds.least, Verdict::Proposal(Held::Least)),
-            Some(proposed) if proposed > count || !proposals.contains(&None) => proposed,
+            Some(proposed) if counts => proposed,
             Some(_) | None => return (count, Verdict::Unmeasured),
         };
         let recent = |all: &mut Vec<(u64, u32)>, within_ms: u64| -> Vec<Aged> {
@@ -122,6 +125,15 @@ mod tests {
             scaler.decide(&up_to(30), 300_000, 20, &[Some(0)]),
             (1, Verdict::Proposal(Held::Least))
         );
+    }
+
+    #[test]
+    fn a_proposal_for_as_many_tasks_is_remembered_while_another_metric_is_missing() {
+        for (measured, after) in [(5, 5), (4, 1)] {
+            let mut scaler = Scaler::new(0, 5);
+            scaler.decide(&up_to(9), 600_000, 5, &[Some(measured), None]);
+            assert_eq!(scaler.decide(&up_to(9), 615_000, 5, &[Some(1), Some(1)]).0, after);
+        }
     }
 
     #[test]

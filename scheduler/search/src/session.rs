@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::ops::Deref;
 
 use cell::{Bytes, JobKind, MilliCpu, TaskId};
-use scheduler::{Assignment, Step};
+use scheduler::queue::Ticket;
+use scheduler::{Assignment, Placement, Step};
 
 use crate::budget::Budget;
 use crate::objective::Objective;
@@ -34,7 +35,7 @@ impl<'a, 'c> Deref for Session<'a, 'c> {
 
 impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Searches within a budget in each pass. Greedy's plans stand under a Kubernetes policy, and in a cell with
-    /// allocs. A session that places gangs needs [`Budget::ZERO`].
+    /// allocs. Beside a batch queue, the search only makes room for more of the tasks whose turn it is.
     #[must_use]
     pub fn new(greedy: scheduler::Session<'a, 'c>, budget: Budget) -> Self {
         let start = greedy.snapshot();
@@ -49,6 +50,16 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Does the same as [`scheduler::Session::submit`].
     pub fn submit(&mut self, task: TaskId, now_ms: u64) {
         self.greedy.submit(task, now_ms);
+    }
+
+    /// Does the same as [`scheduler::Session::enqueue`].
+    pub fn enqueue(&mut self, task: TaskId, ticket: Ticket, since_ms: u64) {
+        self.greedy.enqueue(task, ticket, since_ms);
+    }
+
+    /// Does the same as [`scheduler::Session::advance`].
+    pub fn advance(&mut self, now_ms: u64) {
+        self.greedy.advance(now_ms);
     }
 
     /// Does the same as [`scheduler::Session::withdraw`].
@@ -82,6 +93,16 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         }
     }
 
+    /// Does the same as [`scheduler::Session::plan`], without the search.
+    pub fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
+        self.greedy.plan(tasks)
+    }
+
+    /// Does the same as [`scheduler::Session::admits`].
+    pub fn admits(&mut self, task: TaskId, at: Placement) -> bool {
+        self.greedy.admits(task, at)
+    }
+
     fn follow(&mut self, task: TaskId) {
         if let Some(state) = &mut self.search {
             state.set(task, Held::of(self.greedy.snapshot(), task));
@@ -93,12 +114,54 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         let Some(state) = &mut self.search else { return self.greedy.pass(now_ms) };
         let elapsed_ms = now_ms.saturating_sub(*self.began_ms.get_or_insert(now_ms));
         state.objective.elapsed_ms = elapsed_ms;
-        let steps = Self::improved_pass(&mut self.greedy, state, self.budget, now_ms);
+        let steps = match self.greedy.job_queue() {
+            None => Self::improved_pass(&mut self.greedy, state, self.budget, now_ms),
+            Some(_) => Self::extended_pass(&mut self.greedy, state, self.budget, now_ms),
+        };
         for step in &steps {
             if let Step::Placed { task, .. } = step {
                 state.objective.started_ms.insert(*task, elapsed_ms);
             }
         }
+        steps
+    }
+
+    /// Takes a better plan only if it starts all that greedy's does, evicts nobody, and differs only where nothing is
+    /// reserved. So gangs stay whole, and the discipline keeps its order.
+    fn extended_pass(
+        greedy: &mut scheduler::Session<'a, 'c>,
+        state: &mut State<'c>,
+        budget: Budget,
+        now_ms: u64,
+    ) -> Vec<Step> {
+        let (mut meter, steps) = (budget.start(), greedy.pass(now_ms));
+        let evicts = steps.iter().any(|step| matches!(step, Step::Evicted { .. }));
+        let first = assignments(greedy, &steps);
+        let mut tasks: Vec<TaskId> = first.iter().map(|it| it.task).collect();
+        tasks.extend(greedy.waiting().into_iter().chain(greedy.refused()));
+        let better = (!evicts && may_gain(state.snapshot(), &tasks, &first))
+            .then(|| improve(state, &tasks, &first, |search| search.sweep(&mut meter)));
+        let is_allowed = |it: &Assignment| {
+            let row = greedy.snapshot().placement(it.task).map(|at| at.row);
+            it.victims.is_empty() && (row == Some(it.row) || greedy.leaves_open(it.task, it.row))
+        };
+        let starts_all = || first.iter().all(|it| state.snapshot().placement(it.task).is_some());
+        if let Some(better) =
+            better.flatten().filter(|it| it.iter().all(is_allowed) && starts_all())
+        {
+            state.commit();
+            let place =
+                |it: &Assignment| (it.task, Placement { row: it.row, gpu_devices: it.gpu_devices });
+            greedy.rearrange(&better.iter().map(place).collect::<Vec<_>>(), now_ms);
+            return better.iter().map(|it| Step::Placed { task: it.task, row: it.row }).collect();
+        }
+        state.rewind();
+        for step in &steps {
+            if let Step::Evicted { task, .. } = *step {
+                state.set(task, None);
+            }
+        }
+        first.iter().for_each(|it| state.set(it.task, Held::of(greedy.snapshot(), it.task)));
         steps
     }
 

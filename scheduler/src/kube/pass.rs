@@ -164,6 +164,8 @@ pub(super) struct World<'c> {
     node_of_row: Vec<NodeIndex>,
     /// Whether more pods of any template may come after the queue is empty.
     pub is_standing: bool,
+    /// Whether victims go back to the scheduler's queue.
+    pub requeues: bool,
 }
 
 impl<'c> World<'c> {
@@ -188,6 +190,7 @@ impl<'c> World<'c> {
         let mut world = Self {
             node_of_row,
             is_standing: false,
+            requeues: true,
             scheduler: Scheduler::new(profile.clone(), cluster, options.seed, options.speed),
             snapshot,
             translation,
@@ -237,12 +240,19 @@ impl<'c> World<'c> {
     pub(super) fn try_to_place(&mut self, pod: PodIndex, now_ms: u64) -> Tried {
         let outcome = self.scheduler.attempt(pod);
         self.scheduler.settle(pod, &outcome, now_ms);
+        if let Outcome::Bound(_) = outcome {
+            self.no_longer_waits(pod);
+        }
+        self.carry_out(pod, outcome, now_ms)
+    }
+
+    /// Follows the outcome of an attempt on the snapshot.
+    pub(super) fn carry_out(&mut self, pod: PodIndex, outcome: Outcome, now_ms: u64) -> Tried {
         match outcome {
             Outcome::Bound(node) => {
                 let row = self.scheduler.cluster().source(node);
                 self.started_count += 1;
                 self.scheduler.cluster_mut().set_start(pod, Some(self.started_count));
-                self.no_longer_waits(pod);
                 self.snapshot.place_recorded(self.task_of[pod], row, None);
                 Tried::Placed(row)
             }
@@ -255,7 +265,9 @@ impl<'c> World<'c> {
                             self.scheduler.evict(victim, now_ms);
                         }
                         victims.push(lost);
-                        self.enqueue(lost, now_ms);
+                        if self.requeues {
+                            self.enqueue(lost, now_ms);
+                        }
                     }
                 }
                 Tried::Preempted(victims)

@@ -130,6 +130,15 @@ impl Scheduler {
         self.queue.stay(self.profile.version != Version::V1_20);
     }
 
+    /// Lets nodes hold any number of pods.
+    pub(crate) fn lift_pod_limit(&mut self) {
+        for node in 0..self.cluster.node_count() {
+            let state = &mut self.cluster.nodes[node];
+            (state.node.pods, state.allocatable.pods) = (i32::MAX.into(), i32::MAX.into());
+            self.rows[node] = NodeRow::of(&self.cluster, node);
+        }
+    }
+
     /// Adds a pod to the queue.
     pub fn enqueue(&mut self, pod: PodIndex, now_ms: u64) {
         let template = self.cluster.pod(pod).template;
@@ -262,6 +271,14 @@ impl Scheduler {
         let mut cache = self.take_cache(template);
         let outcome = self.attempt_in(&mut cache, pod);
         self.put_cache_back(template, cache);
+        outcome
+    }
+
+    /// Does the same as [`Scheduler::attempt`] without preemption.
+    pub(crate) fn attempt_without_victims(&mut self, pod: PodIndex) -> Outcome {
+        let preemption = self.profile.preemption.take();
+        let outcome = self.attempt(pod);
+        self.profile.preemption = preemption;
         outcome
     }
 

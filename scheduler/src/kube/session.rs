@@ -1,8 +1,8 @@
 //! kube-scheduler as it runs beside a changing cluster, for [`crate::Session`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use cell::{JobId, TaskId};
+use cell::TaskId;
 
 use super::cluster::{NodeIndex, PodState, TemplateIndex};
 use super::pass::{Tried, World};
@@ -18,8 +18,6 @@ pub(crate) struct Standing<'c> {
     /// Nodes that pods have left since the last pass, with the pods' templates. The queue hears of
     /// them together, because it would release the same pods for each of them.
     gone: BTreeSet<(NodeIndex, TemplateIndex)>,
-    /// Waiting jobs, if all tasks of a job get places at once or none.
-    gangs: Option<Gangs>,
 }
 
 impl<'c> Standing<'c> {
@@ -31,11 +29,15 @@ impl<'c> Standing<'c> {
         let mut world = World::new(profile, snapshot, options);
         world.is_standing = true;
         world.scheduler.stay();
-        Self { world, gone: BTreeSet::new(), gangs: None }
+        Self { world, gone: BTreeSet::new() }
     }
 
-    pub(crate) fn place_gangs(&mut self) {
-        self.gangs = Some(Gangs::default());
+    pub(crate) fn keep_victims_out(&mut self) {
+        self.world.requeues = false;
+    }
+
+    pub(crate) fn lift_pod_limit(&mut self) {
+        self.world.scheduler.lift_pod_limit();
     }
 
     pub(crate) fn snapshot(&self) -> &Snapshot<'c> {
@@ -43,20 +45,10 @@ impl<'c> Standing<'c> {
     }
 
     pub(crate) fn submit(&mut self, task: TaskId, now_ms: u64) {
-        match &mut self.gangs {
-            Some(gangs) => gangs.add(task),
-            None => self.world.enqueue(task, now_ms),
-        }
+        self.world.enqueue(task, now_ms);
     }
 
     pub(crate) fn withdraw(&mut self, task: TaskId) {
-        match &mut self.gangs {
-            Some(gangs) => gangs.remove(task),
-            None => self.take_off_queue(task),
-        }
-    }
-
-    fn take_off_queue(&mut self, task: TaskId) {
         let pod = self.world.pod(task);
         self.world.scheduler.withdraw(pod);
         self.world.no_longer_waits(pod);
@@ -92,10 +84,6 @@ impl<'c> Standing<'c> {
     }
 
     pub(crate) fn pass(&mut self, now_ms: u64) -> Vec<Step> {
-        if let Some(gangs) = self.gangs.take() {
-            self.gone.clear();
-            return self.pass_by_gangs(gangs, now_ms);
-        }
         for (node, template) in std::mem::take(&mut self.gone) {
             self.world.scheduler.react(Event::PodDeleted, template, Some(node), now_ms);
         }
@@ -113,80 +101,26 @@ impl<'c> Standing<'c> {
         steps
     }
 
-    /// Tries one gang after the other, as the coscheduling plugin orders them: the pods of a gang
-    /// that does not fit leave their nodes and the queue again.
-    fn pass_by_gangs(&mut self, mut gangs: Gangs, now_ms: u64) -> Vec<Step> {
-        let mut steps = Vec::new();
-        // Pods with equal requests that fit at most, as an earlier gang found out.
-        let mut fit_at_most: BTreeMap<TemplateIndex, usize> = BTreeMap::new();
-        gangs.waiting.retain(|_, tasks| {
-            let pod = self.world.pod(tasks[0]);
-            let template = self.world.scheduler.cluster().pod(pod).template;
-            if fit_at_most.get(&template).is_some_and(|&most| tasks.len() > most) {
-                return true;
+    /// Places one pod past kube-scheduler's queue, as the coscheduling plugin and Kueue do, and returns its row.
+    pub(crate) fn place_one(
+        &mut self,
+        task: TaskId,
+        preempts: bool,
+        now_ms: u64,
+        victims: &mut Vec<TaskId>,
+    ) -> Option<usize> {
+        let (world, mut preempts) = (&mut self.world, preempts);
+        let pod = world.pod(task);
+        loop {
+            let outcome = match std::mem::take(&mut preempts) {
+                true => world.scheduler.attempt(pod),
+                false => world.scheduler.attempt_without_victims(pod),
+            };
+            match world.carry_out(pod, outcome, now_ms) {
+                Tried::Placed(row) => return Some(row),
+                Tried::Preempted(tasks) => victims.extend(tasks),
+                Tried::Rejected => return None,
             }
-            let placed = self.place_gang(tasks, now_ms);
-            let is_whole = placed.len() == tasks.len();
-            if is_whole {
-                steps.extend(placed.into_iter().map(|(task, row)| Step::Placed { task, row }));
-            } else {
-                fit_at_most.insert(template, placed.len());
-                for (task, _) in placed {
-                    self.remove(task);
-                }
-            }
-            !is_whole
-        });
-        gangs.turn_of.retain(|_, turn| gangs.waiting.contains_key(turn));
-        self.gangs = Some(gangs);
-        steps
-    }
-
-    /// Places the tasks of a gang until one of them does not fit, and returns those placed.
-    fn place_gang(&mut self, tasks: &[TaskId], now_ms: u64) -> Vec<(TaskId, usize)> {
-        let mut placed = Vec::with_capacity(tasks.len());
-        for &task in tasks {
-            self.world.enqueue(task, now_ms);
-            let pod = self.world.scheduler.pop(now_ms).expect("it was added");
-            match self.world.try_to_place(pod, now_ms) {
-                Tried::Placed(row) => placed.push((task, row)),
-                // All gangs have one priority, so that none can preempt another.
-                Tried::Preempted(_) | Tried::Rejected => {
-                    self.take_off_queue(task);
-                    break;
-                }
-            }
-        }
-        placed
-    }
-}
-
-/// Waiting jobs in the order in which they came.
-#[derive(Default)]
-struct Gangs {
-    /// Waiting tasks of each job; no list is empty.
-    waiting: BTreeMap<u64, Vec<TaskId>>,
-    /// Keys of `waiting`.
-    turn_of: BTreeMap<JobId, u64>,
-    turn_count: u64,
-}
-
-impl Gangs {
-    fn add(&mut self, task: TaskId) {
-        let turn = *self.turn_of.entry(task.job).or_insert_with(|| {
-            self.turn_count += 1;
-            self.turn_count
-        });
-        self.waiting.entry(turn).or_default().push(task);
-    }
-
-    fn remove(&mut self, task: TaskId) {
-        let turn = self.turn_of[&task.job];
-        let tasks = self.waiting.get_mut(&turn).expect("the task waits");
-        tasks.retain(|&other| other != task);
-        if tasks.is_empty() {
-            self.waiting.remove(&turn);
-            self.turn_of.remove(&task.job);
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The parts of a pass that a judge from outside needs: decisions about several tasks together, and
 //! which machines fit or have changed. [`crate::own`] asks the judge.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
-use cell::{JobId, TaskId};
+use cell::TaskId;
 
 use super::{Assignment, Decisions, Pass};
 use crate::equivalence::ClassIndex;
@@ -51,13 +51,6 @@ impl<S: RowScore> Pass<'_, '_, S> {
                 let placement = self.snapshot.placement(task);
                 let gpu_devices = placement.map_or(0, |placement| placement.gpu_devices);
                 assignments.push(Assignment { task, row, gpu_devices, victims: Vec::new() });
-            }
-            if self.has_gangs {
-                let failed: BTreeSet<JobId> =
-                    pending.iter().map(|task: &TaskId| task.job).collect();
-                for job in failed {
-                    pending.extend(self.take_back(job, &mut assignments));
-                }
             }
         }
         Decisions { assignments, evicted: Vec::new(), pending, is_complete: !self.is_stopped }

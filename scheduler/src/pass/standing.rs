@@ -4,11 +4,12 @@
 use cell::{Bytes, MilliCpu, TaskId};
 
 use super::backlog::has_local_rules;
-use super::{Decisions, Pass, Plan, Speed};
+use super::{Assignment, Decisions, Pass, Plan, Speed};
+use crate::feasible;
 use crate::own::Desk;
 use crate::policy::Examine;
 use crate::score::RowScore;
-use crate::snapshot::Snapshot;
+use crate::snapshot::{Placement, Snapshot};
 
 /// Maximum number of journal entries for each machine. Beyond it, a standing pass forgets its
 /// tables and begins its journals anew. Our choice: seldom enough to cost nothing.
@@ -25,6 +26,10 @@ pub(crate) trait AnyPass<'c> {
     fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool);
     /// Decides about a queue of tasks, or else the backlog, as a new pass would.
     fn decide_again(&mut self, tasks: Option<&[TaskId]>) -> Decisions;
+    /// Does the same as [`crate::Session::plan`].
+    fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment>;
+    /// Does the same as [`crate::Session::admits`].
+    fn admits(&mut self, task: TaskId, at: Placement) -> bool;
     fn snapshot(&self) -> &Snapshot<'c>;
     /// Places a task as [`crate::Occupancy::place_recorded`] does.
     fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>);
@@ -34,8 +39,17 @@ pub(crate) trait AnyPass<'c> {
     fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes);
     /// Opens or closes a machine to new tasks.
     fn set_open(&mut self, row: usize, is_open: bool);
-    /// Gives all waiting tasks of a job their places at once, or none.
-    fn place_gangs(&mut self);
+    /// Leaves victims to the caller.
+    fn keep_victims_out(&mut self);
+    /// Gives every job its full disruption budget again.
+    fn renew_budgets(&mut self);
+    /// Places one task that is not in the queue, and returns its row.
+    fn place_one(
+        &mut self,
+        task: TaskId,
+        preempts: bool,
+        victims: &mut Vec<TaskId>,
+    ) -> Option<usize>;
 }
 
 impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
@@ -50,7 +64,7 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
         let Speed { cache, equivalence, .. } = self.options.speed;
         self.has_local_rules = cache && equivalence && has_local_rules(self.snapshot.cell);
         let draws = matches!(self.options.policy.examine, Examine::Shuffled(_));
-        self.has_local_rules && !self.has_gangs && !S::IS_JUDGED && (restores_shuffle || !draws)
+        self.has_local_rules && self.requeues && !S::IS_JUDGED && (restores_shuffle || !draws)
     }
 
     fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool) {
@@ -58,15 +72,33 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
     }
 
     fn decide_again(&mut self, tasks: Option<&[TaskId]>) -> Decisions {
-        let has_new_limits = self.evictions.as_mut().is_some_and(|ledger| ledger.renew_limits());
-        self.news_count += u64::from(has_new_limits);
-        if self.journal.len() > self.snapshot.machine_count() * JOURNAL_PER_MACHINE_MAX {
-            self.forget_journals();
-        }
+        self.renew_budgets();
+        self.trim_journals();
         match tasks {
             Some(tasks) => self.decide(tasks),
             None => self.decide_backlog(),
         }
+    }
+
+    fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
+        self.preempts = false;
+        let assignments = self.decide_again(Some(tasks)).assignments;
+        self.preempts = true;
+        for assignment in assignments.iter().rev() {
+            self.remove(assignment.task);
+        }
+        // What was hopeless without victims may not be with them.
+        self.news_count += 1;
+        assignments
+    }
+
+    fn admits(&mut self, task: TaskId, Placement { row, gpu_devices }: Placement) -> bool {
+        let class = self.class_of(task);
+        self.follow_job(class, task);
+        let class = &self.classes.all[class];
+        self.obeys_rules(class, row)
+            && feasible::fits(&self.snapshot, &class.demand, row)
+            && self.snapshot.gpus(row).fits_on(gpu_devices, class.demand.gpu)
     }
 
     fn snapshot(&self) -> &Snapshot<'c> {
@@ -101,13 +133,40 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
         self.changed(row);
     }
 
-    fn place_gangs(&mut self) {
-        self.has_gangs = true;
+    fn keep_victims_out(&mut self) {
+        self.requeues = false;
+    }
+
+    fn renew_budgets(&mut self) {
+        let has_new_limits = self.evictions.as_mut().is_some_and(|ledger| ledger.renew_limits());
+        self.news_count += u64::from(has_new_limits);
+    }
+
+    fn place_one(
+        &mut self,
+        task: TaskId,
+        preempts: bool,
+        victims: &mut Vec<TaskId>,
+    ) -> Option<usize> {
+        self.trim_journals();
+        self.preempts = preempts;
+        let Decisions { assignments, evicted, .. } = self.decide(&[task]);
+        self.preempts = true;
+        if !preempts && assignments.is_empty() {
+            // What was hopeless without victims may not be with them.
+            let class = self.class_of(task);
+            self.hopeless[class] = None;
+        }
+        victims.extend(evicted.into_iter().map(|it| it.1));
+        assignments.first().map(|it| it.row)
     }
 }
 
 impl<S: RowScore> Pass<'_, '_, S> {
-    fn forget_journals(&mut self) {
+    fn trim_journals(&mut self) {
+        if self.journal.len() <= self.snapshot.machine_count() * JOURNAL_PER_MACHINE_MAX {
+            return;
+        }
         self.forget_scores();
         self.desk = Desk::default();
         self.journal.clear();

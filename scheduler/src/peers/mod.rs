@@ -7,12 +7,14 @@
 //!   with Fragmentation Gradient Descent" (USENIX ATC '23): [`fgd`], which uses their measure of
 //!   [`fragmentation`], and the policies with which they compare it: [`gpu_best_fit`],
 //!   [`dot_product`], [`gpu_packing`], [`gpu_clustering`], [`random_fit`].
+//! - Helios' placement of GPU jobs: [`consolidate`].
 //!
-//! Details that the paper leaves open are taken from its simulator
+//! Details that Weng's paper leaves open are taken from its simulator
 //! (`hkust-adsl/kubernetes-scheduler-simulator`). One of them is that ties go to the machine whose
 //! name comes first in alphabetical order (its `selectHost`). Preemption works as for every other
 //! policy of this crate.
 
+pub mod consolidate;
 pub mod dot_product;
 pub mod fgd;
 pub mod fragmentation;
@@ -50,6 +52,8 @@ pub enum Peer {
     GpuClustering,
     /// [`random_fit`].
     RandomFit,
+    /// [`consolidate`].
+    Consolidate,
 }
 
 /// Returns the policies of this module.
@@ -89,6 +93,11 @@ pub(crate) fn policies() -> Vec<Policy> {
             Peer::RandomFit,
             Examine::Shuffled(Limit::First),
         ),
+        gpu(
+            "consolidate",
+            "the node with the fewest free GPUs (Helios, SC '21)",
+            Peer::Consolidate,
+        ),
     ]
 }
 
@@ -105,6 +114,7 @@ pub(crate) fn begin<'a, 'c: 'a>(
             Box::new(Pass::new(fgd, snapshot, options))
         }
         Peer::GpuBestFit => Box::new(Pass::new(gpu_best_fit::GpuBestFit, snapshot, options)),
+        Peer::Consolidate => Box::new(Pass::new(consolidate::Consolidate, snapshot, options)),
         Peer::DotProduct => Box::new(Pass::new(dot_product::DotProduct, snapshot, options)),
         Peer::GpuPacking => Box::new(Pass::new(gpu_packing::GpuPacking, snapshot, options)),
         Peer::GpuClustering => {

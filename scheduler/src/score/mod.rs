@@ -139,6 +139,10 @@ pub trait RowScore: Sync {
     /// a hash breaks ties.
     const LEAST_NAME_WINS_TIES: bool = false;
 
+    /// Changes the class of a task that has fewer GPUs than the first of its job, if the score tells these apart.
+    #[doc(hidden)]
+    const FOR_REMAINDERS: Option<fn(Self::Class) -> Self::Class> = None;
+
     /// Extracts the values that the score reads of a host. Called whenever the host changes.
     fn columns(&self, host: &HostView) -> Self::Columns;
 

@@ -16,6 +16,7 @@ mod own;
 mod peers;
 mod preemption;
 mod properties;
+mod queue;
 mod regressions;
 mod scores;
 mod terms;

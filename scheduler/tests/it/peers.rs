@@ -235,7 +235,7 @@ fn nomad_fills_up_or_spreads_the_tasks_of_different_jobs() {
 #[test]
 fn peers_are_neither_borgs_nor_kubernetes() {
     let peers: Vec<Policy> = policies().into_iter().filter(Policy::is_peer).collect();
-    assert_eq!(peers.len(), 9);
+    assert_eq!(peers.len(), 10);
     assert!(peers.iter().all(|policy| !policy.is_kubernetes()));
 }
 

@@ -95,6 +95,12 @@ impl Invariant for Belonging {
         if self.keys != step.state.roster().keys {
             return Err("the cell knows other keys than those that were let in".to_owned());
         }
+        for (secret, invitation) in &step.state.roster().invitations {
+            let left = self.invitations.get(secret).map_or(0, |(.., left)| *left);
+            if invitation.uses > left {
+                return Err(format!("{secret} is good {} times, not {left}", invitation.uses));
+            }
+        }
         Ok(())
     }
 }

@@ -47,8 +47,13 @@ pub fn missing(
         .waiting()
         .filter(|key| state.is_eligible(*key, now.max(state.now())))
         .filter_map(|key| state.task_id(key))
+        .filter(|id| !state.is_queued(id.job))
         .collect();
     let policy = policies().swap_remove(0);
+    let queue = borgmaster_core::ask::queue(state, now, &policy, 0);
+    if let Some(row) = queue.jobs.iter().find(|row| row.reason == "starts") {
+        return Some(format!("{} is in the batch queue, but could start", row.job));
+    }
     let options = PassOptions {
         policy,
         queue: QueueOrder::RoundRobin,

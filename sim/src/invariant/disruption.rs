@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cell::Priority;
 use cell::borglet::TaskKey;
 use cell::live::{AfterStop, EvictCause, Phase, State, TaskStep, What};
 
@@ -19,6 +20,19 @@ fn is_dying(state: &State, task: TaskKey) -> bool {
     state.task_id(task).is_some_and(|id| {
         matches!(state.record(id).phase, Phase::Stopping { then: AfterStop::Die, .. })
     })
+}
+
+/// Returns whether the entry preempts a task, or the alloc around it, for one of a higher band, which from rules 3 on
+/// no budget holds up.
+fn yields(step: &Step<'_>, task: TaskKey) -> bool {
+    let band = |uid: u64| Priority::new(step.state.job_of(uid)?.spec.priority).map(Priority::band);
+    let set = step.state.job_of(task.job).and_then(|job| job.alloc_set);
+    let commands = step.entry.into_iter().flat_map(|entry| &entry.commands);
+    step.state.rules() >= 3
+        && commands.flat_map(|command| command.op.assignments()).any(|assignment| {
+            band(assignment.task.job) > band(task.job)
+                && assignment.victims.iter().any(|(it, _)| *it == task || Some(it.job) == set)
+        })
 }
 
 impl Invariant for Disruption {
@@ -55,7 +69,8 @@ impl Invariant for Disruption {
                     );
                     let max = step.state.job_of(task.job).and_then(|job| job.spec.max_disrupted);
                     let count = down.iter().filter(|task| !is_dying(step.state, **task)).count();
-                    if is_voluntary && max.is_some_and(|max| count > max as usize) {
+                    let yields = *cause == EvictCause::Preempted && yields(step, *task);
+                    if is_voluntary && !yields && max.is_some_and(|max| count > max as usize) {
                         return Err(format!(
                             "{job}/{} was told to stop ({}) as disrupted task {} of at most \
                              {max:?}: {:?}",

@@ -22,7 +22,8 @@ impl Invariant for NoTaskLost {
     }
 
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
-        // A machine that comes brings the tasks of jobs that have one on every machine.
+        // A machine that comes brings the tasks of jobs that have one on every machine, and an expiry the extra
+        // tasks of surge updates.
         let brings_back = |op: &Op| {
             matches!(
                 op,
@@ -32,9 +33,12 @@ impl Invariant for NoTaskLost {
                     | Op::AddMachines { .. }
                     | Op::Scale { .. }
                     | Op::Release { .. }
+                    | Op::Expire
             )
         };
-        if step.entry.is_some_and(|entry| entry.commands.iter().any(|it| brings_back(&it.op))) {
+        let may_come_back =
+            step.entry.is_some_and(|entry| entry.commands.iter().any(|it| brings_back(&it.op)));
+        if may_come_back {
             let is_dead = |task: &TaskKey| {
                 let id = step.state.task_id(*task);
                 id.is_none_or(|id| matches!(step.state.record(id).phase, Phase::Dead { .. }))
@@ -52,11 +56,15 @@ impl Invariant for NoTaskLost {
                     let dead = dead.filter(|(_, task)| matches!(task.phase, Phase::Dead { .. }));
                     self.dead.extend(dead.map(|(index, _)| TaskKey { job: job.uid, index }));
                 }
+                // Later events are those of gangs that it has broken, and the state has their outcome.
+                break;
             }
             let What::Task { job, task, step: what, .. } = &event.what else { continue };
             let is_dead = self.dead.contains(task);
             if matches!(what, TaskStep::Died(_)) {
-                if !self.dead.insert(*task) {
+                // A task that comes back to a gang that stays too small dies again in the same entry.
+                let is_gang = step.state.job_of(task.job).is_none_or(|it| it.spec.run.gang);
+                if !(self.dead.insert(*task) || may_come_back && is_gang) {
                     return Err(format!("{job}/{} died twice", task.index));
                 }
             } else if is_dead {

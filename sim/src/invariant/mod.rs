@@ -8,6 +8,7 @@ pub mod convergence;
 pub mod disruption;
 pub mod eviction_rate;
 pub mod fencing;
+pub mod gang;
 pub mod incarnation;
 pub mod life;
 pub mod preemption;
@@ -69,6 +70,7 @@ pub fn all(mutations: &Mutations) -> Vec<Box<dyn Invariant>> {
         Box::new(capacity::Capacity),
         Box::new(quota::Quota::default()),
         Box::new(preemption::Preemption),
+        Box::new(gang::WholeGangs),
         Box::new(disruption::Disruption::default()),
         Box::new(rollout::Rollout::default()),
         Box::new(eviction_rate::EvictionRate::default()),

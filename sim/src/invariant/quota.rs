@@ -63,7 +63,7 @@ impl Invariant for Quota {
             let Some(job) = step.state.job(name) else { continue };
             let spec = &job.spec;
             let Some((band, amounts)) = asks(job) else { continue };
-            if band == Band::Free {
+            if band == Band::Free || step.state.waits_for_quota(job.uid) {
                 continue;
             }
             // If a grant changes in the same entry, the grant at the time of admission is unknown.
@@ -75,7 +75,9 @@ impl Invariant for Quota {
             // an increase must fit.
             let before = self.before.get(&job.uid).filter(|(old, _)| *old == band);
             let before = before.map_or(Amounts::default(), |(_, amounts)| *amounts);
-            let of_user = step.state.jobs().filter(|(_, job)| job.spec.user == spec.user);
+            let of_user = step.state.jobs().filter(|(_, job)| {
+                job.spec.user == spec.user && !step.state.waits_for_quota(job.uid)
+            });
             let used = of_user
                 .filter_map(|(_, job)| asks(job))
                 .filter(|(other, _)| *other == band)

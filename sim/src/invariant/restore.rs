@@ -5,6 +5,7 @@
 //!   themselves stay as they are.
 //! - A task that still runs exactly where the saved state has it continues. Other tasks that had a
 //!   place are pending, and no earlier placement comes back.
+//! - The rest of a gang that has lost tasks in this way is stopped, which [`super::gang`] checks.
 //! - A restore is carried out if all its parts arrived in order and undamaged. Otherwise it changes
 //!   nothing.
 //!
@@ -157,7 +158,7 @@ fn compare(before: &State, saved: &State, step: &Step<'_>) -> Result<(), String>
     let slots = |state: &State| state.jobs().map(|(slot, job)| (slot, job.uid)).collect::<Vec<_>>();
     must(slots(after) == slots(saved), "the jobs are not the saved ones")?;
     let (mut kept, mut pending) = (0, 0);
-    let mut is_on_every_machine = false;
+    let (mut is_on_every_machine, mut has_broken_gang) = (false, false);
     for (_, job) in saved.jobs() {
         let now = after.job_of(job.uid).ok_or("a saved job is missing")?;
         // Jobs on every machine get a task for each that there is now. The state's own check finds those that
@@ -168,6 +169,14 @@ fn compare(before: &State, saved: &State, step: &Step<'_>) -> Result<(), String>
         }
         let is_same = fixed(job) == fixed(now) && job.tasks.len() == now.tasks.len();
         must(is_same, &format!("{} differs from the saved job", job.name()))?;
+        let is_about = |what: &What| matches!(what, What::Task { task, .. } if task.job == job.uid);
+        if job.spec.run.gang
+            && (step.applied.events.iter().any(|event| is_about(&event.what))
+                || now.tasks.iter().any(|task| matches!(task.phase, Phase::Stopping { .. })))
+        {
+            has_broken_gang = true;
+            continue;
+        }
         for (index, (then, now)) in (0..).zip(job.tasks.iter().zip(&now.tasks)) {
             let id = before.task_id(TaskKey { job: job.uid, index });
             let own = id.map(|id| (before.job_at(id.job), before.record(id)));
@@ -187,6 +196,10 @@ fn compare(before: &State, saved: &State, step: &Step<'_>) -> Result<(), String>
     let told =
         What::Restored { from_index: saved.index(), kept_count: kept, pending_count: pending };
     let events: Vec<&What> = step.applied.events.iter().map(|event| &event.what).collect();
+    if has_broken_gang {
+        let is_told = matches!(events.first(), Some(What::Restored { .. }));
+        return must(is_told, &format!("the events are {events:?}"));
+    }
     if is_on_every_machine {
         return must(events.len() == 1, &format!("the events are {events:?}"));
     }
@@ -212,6 +225,14 @@ fn is_settled(
     let (then_running, place) = match &then.phase {
         Phase::Waiting { .. } | Phase::Dead { .. } => {
             return (&then.phase, then.is_disrupted) == (&now.phase, now.is_disrupted);
+        }
+        // A task that is stopped at its time limit has not done its work.
+        Phase::Stopping { then: AfterStop::Die, place, deadline }
+            if matches!(now.phase, Phase::Waiting { .. }) =>
+        {
+            let limit_ms = job.spec.run.time_limit_seconds.map(|it| u64::from(it) * 1000);
+            return !job.is_killed
+                && limit_ms.is_some_and(|it| deadline.since_ms(place.since) >= it);
         }
         Phase::Stopping { then: AfterStop::Die, .. } => {
             return matches!(now.phase, Phase::Dead { cause: DeathCause::Killed, .. })

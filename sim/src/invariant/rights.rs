@@ -58,6 +58,7 @@ fn is_allowed(state: &State, user: &str, op: &Op) -> Option<bool> {
             Some(has(Capability::Machines))
         }
         Op::Configure(_)
+        | Op::ConfigureQueue(_)
         | Op::Members(_)
         | Op::Propose(_)
         | Op::RestorePart { .. }

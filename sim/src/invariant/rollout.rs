@@ -50,7 +50,13 @@ fn allowed(state: &State, slot: JobId, now: Timestamp) -> Allowed {
             | Phase::Stopping { .. } => down += usize::from(!is_away(index)),
         }
     }
-    Allowed { outdated, count: (job.spec.run.update_max_down as usize).saturating_sub(down) }
+    // In a surge update, each task that is down has an extra one that runs well in its place.
+    let extra = job.tasks.iter().skip(job.spec.count as usize).filter(|it| job.does_well(it, now));
+    let most = match job.spec.run.max_surge {
+        Some(_) => extra.count(),
+        None => job.spec.run.update_max_down as usize,
+    };
+    Allowed { outdated, count: most.saturating_sub(down) }
 }
 
 impl Invariant for Rollout {

@@ -20,7 +20,10 @@ pub(super) enum Phase {
 #[derive(Debug)]
 pub(super) struct Audit {
     machines: HashSet<u64>,
+    /// Tasks that wait or run.
     phases: HashMap<TaskKey, Phase>,
+    /// A bit for each task that had an event, by job and block of 64 indexes.
+    seen: HashMap<(u64, u32), u64>,
 }
 
 impl Audit {
@@ -32,12 +35,17 @@ impl Audit {
             check_machine(event, &mut machines, last_time, examiner);
             last_time = event.time;
         }
-        Self { machines: HashSet::new(), phases: HashMap::new() }
+        Self { machines: HashSet::new(), phases: HashMap::new(), seen: HashMap::new() }
     }
 
     /// Returns a task's phase after the events so far; `None` before its first event.
     pub(super) fn phase(&self, task: TaskKey) -> Option<Phase> {
-        self.phases.get(&task).copied()
+        let is_seen = || {
+            self.seen
+                .get(&(task.job, task.index / 64))
+                .is_some_and(|it| it >> (task.index % 64) & 1 == 1)
+        };
+        self.phases.get(&task).copied().or_else(|| is_seen().then_some(Phase::Dead))
     }
 
     /// Checks the next task event.
@@ -53,7 +61,14 @@ impl Audit {
             });
         }
         event.request.note_clipped(place, &format_args!("task {job}/{index}"), examiner);
-        let before = self.phases.insert(event.task, after(event.kind));
+        let before = match after(event.kind) {
+            Phase::Dead => self.phases.remove(&event.task),
+            phase @ (Phase::Pending | Phase::Running) => self.phases.insert(event.task, phase),
+        };
+        let before = before.or_else(|| {
+            let (block, bit) = (self.seen.entry((job, index / 64)).or_default(), 1 << (index % 64));
+            (std::mem::replace(block, *block | bit) & bit != 0).then_some(Phase::Dead)
+        });
         match before {
             None if event.kind != TaskEventKind::Submit => {
                 examiner.note(FindingKind::OrphanTask, place, || {

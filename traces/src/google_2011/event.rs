@@ -6,11 +6,13 @@
 
 use std::marker::PhantomData;
 
-use super::scale::{Amounts, check_scheduling_class, read_flag, read_priority};
+use cell::Priority;
+
+use super::scale::{self, Amounts, check_scheduling_class, read_flag, read_priority};
 use crate::doctor::Examiner;
 use crate::error::TraceError;
 use crate::input::{InputFile, Place};
-use crate::table::{Header, Row, Table};
+use crate::table::{Row, Table};
 
 /// Time in microseconds; 0 means "before the trace", and 2^63 − 1 "after its end".
 pub type TimeUs = u64;
@@ -97,6 +99,38 @@ pub struct TaskEvent {
     pub request: Amounts,
     /// Whether the tasks of the job have to be on different machines.
     pub different_machines: Option<bool>,
+    /// The priority of a later trace, which has our scale.
+    pub(crate) exact_priority: Option<Priority>,
+}
+
+impl TaskEvent {
+    pub(crate) fn of_2019(
+        time: TimeUs,
+        task: TaskKey,
+        machine: Option<u64>,
+        kind: TaskEventKind,
+        user: Option<String>,
+        priority: Priority,
+        request: Amounts,
+    ) -> Self {
+        Self {
+            place: Place::default(),
+            time,
+            is_imputed: false,
+            task,
+            machine,
+            kind,
+            user,
+            priority: scale::priority_in_trace(priority),
+            request,
+            different_machines: None,
+            exact_priority: Some(priority),
+        }
+    }
+
+    pub(super) fn our_priority(&self) -> Priority {
+        self.exact_priority.unwrap_or_else(|| scale::priority(self.priority))
+    }
 }
 
 /// A row of `job_events`.
@@ -108,6 +142,7 @@ pub(super) struct JobEvent {
     pub(super) user: Option<String>,
     /// The job's name, without the parts that differ between runs of the same program.
     pub(super) name: Option<String>,
+    pub(super) class: Option<u8>,
 }
 
 /// Reads the events of one part of `machine_events`.
@@ -117,24 +152,38 @@ pub(super) fn machine_events(file: &InputFile) -> Result<Events<'_, MachineEvent
     Events::open(file, COLUMNS)
 }
 
+const TASK_COLUMNS: &[&str] = &[
+    "time",
+    "missing_info",
+    "job_id",
+    "task_index",
+    "machine_id",
+    "event_type",
+    "user",
+    "scheduling_class",
+    "priority",
+    "cpu_request",
+    "memory_request",
+    "disk_request",
+    "different_machines",
+];
+
 /// Reads the events of one part of `task_events`.
 pub(super) fn task_events(file: &InputFile) -> Result<Events<'_, TaskEvent>, TraceError> {
-    const COLUMNS: &[&str] = &[
-        "time",
-        "missing_info",
-        "job_id",
-        "task_index",
-        "machine_id",
-        "event_type",
-        "user",
-        "scheduling_class",
-        "priority",
-        "cpu_request",
-        "memory_request",
-        "disk_request",
-        "different_machines",
-    ];
-    Events::open(file, COLUMNS)
+    Events::open(file, TASK_COLUMNS)
+}
+
+/// Reads only their times.
+pub(super) fn task_times(file: &InputFile) -> Result<Events<'_, Time>, TraceError> {
+    Events::open(file, TASK_COLUMNS)
+}
+
+pub(super) struct Time(pub(super) TimeUs);
+
+impl Event for Time {
+    fn read(row: &Row<'_>) -> Result<Self, TraceError> {
+        row.integer(0).map(Self)
+    }
 }
 
 /// Reads the events of one part of `job_events`.
@@ -169,7 +218,16 @@ impl<'a, E> Events<'a, E> {
         file: &'a InputFile,
         columns: &'static [&'static str],
     ) -> Result<Self, TraceError> {
-        let table = Table::open(file, Header::None, columns, columns.len())?;
+        Self::open_with(file, columns, columns.len())
+    }
+
+    /// Opens a table that may lack the columns after the first `required` ones.
+    pub(super) fn open_with(
+        file: &'a InputFile,
+        columns: &'static [&'static str],
+        required: usize,
+    ) -> Result<Self, TraceError> {
+        let table = Table::open_in_pieces(file, columns, required)?;
         Ok(Self { table, event: PhantomData })
     }
 
@@ -224,6 +282,7 @@ impl Event for TaskEvent {
             priority: read_priority(row, 8)?,
             request: Amounts::read(row, 9, 10, Some(11))?,
             different_machines: read_flag(row, 12)?,
+            exact_priority: None,
         })
     }
 }
@@ -236,21 +295,13 @@ impl Event for JobEvent {
             kind: task_event_kind(row, 3)?,
             user: row.optional(4)?.map(str::to_owned),
             name: row.optional(7)?.map(str::to_owned),
+            class: row.optional(5)?.and_then(|text| row.whole(text)).filter(|&class| class <= 3),
         })
     }
 }
 
 fn task_event_kind(row: &Row<'_>, column: usize) -> Result<TaskEventKind, TraceError> {
-    row.code(column, "a task event type, 0 to 8", |code| match code {
-        0 => Some(TaskEventKind::Submit),
-        1 => Some(TaskEventKind::Schedule),
-        2 => Some(TaskEventKind::Evict),
-        3 => Some(TaskEventKind::Fail),
-        4 => Some(TaskEventKind::Finish),
-        5 => Some(TaskEventKind::Kill),
-        6 => Some(TaskEventKind::Lost),
-        7 => Some(TaskEventKind::UpdatePending),
-        8 => Some(TaskEventKind::UpdateRunning),
-        _ => None,
+    row.code(column, "a task event type, 0 to 8", |code| {
+        super::write::KINDS.get(usize::from(code)).copied()
     })
 }

@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use cell::{Band, Cell, Host, Job, JobKind, MachineId, Task, TaskState, UserId};
+use cell::{Band, Cell, Host, Job, JobKind, MachineId, Priority, Task, TaskState, UserId};
 
 use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
 use super::kinship::Kinship;
@@ -36,7 +36,7 @@ const REMOVED_BEFORE_US_MAX: TimeUs = 30 * 60 * 1_000_000;
 type Version = usize;
 
 /// The events so far. The maps are only used for lookups, never iterated.
-pub(super) struct Builder {
+pub(crate) struct Builder {
     kinship: Kinship,
     cell: Cell,
     /// The present record of each machine, and whether the machine is in the cell.
@@ -62,7 +62,7 @@ struct TaskVersion {
     earlier_count: u32,
     life: usize,
     user: UserId,
-    priority: u8,
+    priority: Priority,
     request: Amounts,
     different_machines: bool,
     arrival: Arrival,
@@ -92,7 +92,7 @@ enum Phase {
 }
 
 impl Builder {
-    pub(super) fn new(kinship: Kinship) -> Self {
+    pub(crate) fn new(kinship: Kinship) -> Self {
         Self {
             kinship,
             cell: Cell::default(),
@@ -110,7 +110,7 @@ impl Builder {
         }
     }
 
-    pub(super) fn machine(&mut self, event: MachineEvent) {
+    pub(crate) fn machine(&mut self, event: MachineEvent) {
         let MachineEvent { time, machine, kind, platform, capacity, .. } = event;
         let known = self.machines.get(&machine).copied();
         let was_up = known.is_some_and(|(_, is_up)| is_up);
@@ -170,7 +170,7 @@ impl Builder {
         }
     }
 
-    pub(super) fn task(&mut self, event: &TaskEvent) {
+    pub(crate) fn task(&mut self, event: &TaskEvent) {
         let Some(&newest) = self.newest.get(&event.task) else {
             self.begin_life(event, None);
             return;
@@ -247,7 +247,7 @@ impl Builder {
         let on = machine.filter(|(_, is_up)| *is_up).map(|(id, _)| Host::Machine(*id));
         let version = &mut self.versions[version];
         version.request = event.request.or(version.request);
-        version.priority = event.priority;
+        version.priority = event.our_priority();
         if let Some(flag) = event.different_machines {
             version.different_machines = flag;
         }
@@ -373,7 +373,7 @@ impl Builder {
             earlier_count: earlier.map_or(0, |earlier| earlier.earlier_count + 1),
             life,
             user,
-            priority: event.priority,
+            priority: event.our_priority(),
             request: earlier.map_or(event.request, |earlier| event.request.or(earlier.request)),
             different_machines: event.different_machines == Some(true),
             arrival,
@@ -387,14 +387,19 @@ impl Builder {
     fn update(&mut self, event: &TaskEvent, newest: Version) {
         let version = &self.versions[newest];
         let request = event.request.or(version.request);
-        let is_same = (request.cpu, request.ram, request.disk)
-            == (version.request.cpu, version.request.ram, version.request.disk);
-        if is_same && event.priority == version.priority {
+        let is_same = (request.cpu, request.ram, request.disk, request.gpu)
+            == (
+                version.request.cpu,
+                version.request.ram,
+                version.request.disk,
+                version.request.gpu,
+            );
+        if is_same && event.our_priority() == version.priority {
             return;
         }
         if event.time == 0 {
             let version = &mut self.versions[newest];
-            (version.request, version.priority) = (request, event.priority);
+            (version.request, version.priority) = (request, event.our_priority());
             return;
         }
         let life = version.life;
@@ -403,7 +408,7 @@ impl Builder {
     }
 
     /// Builds everything but the report and the hash.
-    pub(super) fn finish(mut self, source: &str, end_us: TimeUs) -> History {
+    pub(crate) fn finish(mut self, source: &str, end_us: TimeUs) -> History {
         let kills = self.last_kills();
         self.imagine_acts();
         let mut cell = std::mem::take(&mut self.cell);
@@ -434,6 +439,9 @@ impl Builder {
         History {
             decisions: self.decisions.into(),
             requested_us: Default::default(),
+            dependencies: Default::default(),
+            holds_never_ran: false,
+            generator: None,
             source: source.to_owned(),
             first_numbers: History::count(&cell),
             cell,
@@ -445,6 +453,7 @@ impl Builder {
             families,
             absent: self.absent,
             gangs: false,
+            nodes: Default::default(),
             kinship: self.kinship,
             usage: None,
             doctor: crate::Doctor::default(),
@@ -490,7 +499,7 @@ impl Builder {
         let mut of_band: [Vec<u64>; Band::ALL.len()] = Default::default();
         let first = |life: &LifeSoFar| {
             let TaskVersion { key, priority, .. } = &self.versions[life.first];
-            (self.kinship.name_of(key.job), scale::priority(*priority).band())
+            (self.kinship.name_of(key.job), priority.band())
         };
         for (life, act) in self.acts.iter().filter(|(_, act)| act.end == ActEnd::Finish) {
             let (name, band) = first(&self.lives[*life as usize]);
@@ -577,14 +586,14 @@ impl Builder {
                 },
                 kind: JobKind::Job,
                 user,
-                priority: scale::priority(priority),
+                priority,
                 constraints: Vec::new(),
                 different_machines,
                 spread: Vec::new(),
                 packages: BTreeSet::new(),
                 ports: Vec::new(),
                 alloc_set: None,
-                tied_to_machines: priority == scale::PRIORITY_MONITORING,
+                tied_to_machines: priority == scale::priority(scale::PRIORITY_MONITORING),
                 max_disrupted: None,
                 tasks: tasks.into(),
             });

@@ -23,6 +23,8 @@ pub struct Kinship {
     parents: HashSet<u64>,
     /// The number of each job's name. Jobs that run the same program mostly have the same name.
     names: HashMap<u64, usize>,
+    /// Scheduling classes, which are only written back.
+    pub(super) classes: HashMap<u64, u8>,
 }
 
 impl Kinship {
@@ -36,7 +38,7 @@ impl Kinship {
         let mut ends: HashMap<Option<String>, Vec<(TimeUs, u64)>> = HashMap::new();
         let mut kills = Vec::new();
         let mut number_of: HashMap<String, usize> = HashMap::new();
-        let mut names = HashMap::new();
+        let (mut names, mut classes) = (HashMap::new(), HashMap::new());
         for part in parts {
             let file = part.read(hash)?;
             examiner.open(&file.label);
@@ -46,6 +48,7 @@ impl Kinship {
                 if event.time > until {
                     break;
                 }
+                classes.extend(event.class.map(|class| (event.job, class)));
                 if let Some(name) = event.name.clone() {
                     let next = number_of.len();
                     names.insert(event.job, *number_of.entry(name).or_insert(next));
@@ -66,7 +69,7 @@ impl Kinship {
             events.report(examiner);
         }
         ends.values_mut().for_each(|ends| ends.sort_unstable());
-        let mut kinship = Self { names, ..Self::default() };
+        let mut kinship = Self { names, classes, ..Self::default() };
         for kill in kills {
             let Some(ends) = ends.get(&kill.user) else { continue };
             let before = ends.partition_point(|&(time, _)| time <= kill.time);

@@ -49,8 +49,7 @@ fn is_part(name: &str) -> bool {
     name.starts_with("part-") && name.ends_with(".csv")
 }
 
-const OF_2019: &str = "this is Google's trace of 2019 (clusterdata-2019), which is not supported; `google-2011` \
-    reads the tables of clusterdata-2011-2";
+const OF_2019: &str = "this is Google's trace of 2019 (clusterdata-2019): write `google-2019:DIR`";
 
 /// Returns the error for a folder that does not contain this table's folder.
 fn missing(folder: &Path, table: &str) -> TraceError {

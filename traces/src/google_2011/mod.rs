@@ -18,6 +18,7 @@ mod layout;
 mod moment;
 mod scale;
 mod snapshot;
+mod spool;
 mod stream;
 pub(crate) mod t0;
 mod tables;
@@ -32,16 +33,19 @@ use cell::Cell;
 
 pub use self::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
 pub use self::history::BEGIN_US;
-use self::history::Builder;
+pub(crate) use self::history::Builder;
 pub use self::kinship::Kinship;
-pub(crate) use self::scale::SHARES_OF_ONE;
 pub use self::scale::{Amounts, priority};
+pub(crate) use self::scale::{SHARES_OF_ONE, Scale};
+pub use self::spool::Spool;
 use self::stream::Each;
 pub use self::stream::Event;
 pub(crate) use self::tables::Tables;
 use self::tables::{JOB_EVENTS, TASK_EVENTS};
 use self::time_zero::TimeZero;
 pub use self::usage::Usage;
+pub(crate) use self::usage::WINDOW_US as USAGE_WINDOW_US;
+pub(crate) use self::write::tables_hash;
 pub use self::write::{Happened, TableWriter, machine_events};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
@@ -80,7 +84,12 @@ pub(crate) fn follow(
     each: &mut Each<'_>,
 ) -> Result<(), TraceError> {
     let mut has_beginning = false;
-    let last_time = stream::follow(tables, examiner, hash, &mut |event, examiner| {
+    let last_time = stream::follow(tables, examiner, hash, &mut |mut event, examiner| {
+        match (&tables.header, &mut event) {
+            (Some(header), Event::Machine(event)) => header.scale.apply(&mut event.capacity),
+            (Some(header), Event::Task(event)) => header.scale.apply(&mut event.request),
+            (None, _) => {}
+        }
         has_beginning |= matches!(&event, Event::Task(event) if event.time == 0);
         each(event, examiner)
     })?;
@@ -144,7 +153,8 @@ pub(crate) fn history(
         Some(parts) if options.reads_usage => Some(Usage::read(parts, until, examiner, hash)?),
         Some(_) | None => None,
     };
-    Ok(History { usage: usage.map(Arc::new), ..builder.finish(source, end) })
+    let gangs = tables.header.as_ref().is_some_and(|it| it.gangs && !it.is_mixed);
+    Ok(History { usage: usage.map(Arc::new), gangs, ..builder.finish(source, end) })
 }
 
 #[cfg(test)]

@@ -4,7 +4,8 @@
 //! the largest machine has 32 cores, 128 GiB of RAM and 128 GiB of disk, and round up. The
 //! arithmetic is decimal: as a float, 0.1 · 32000 would become a limit of 3201.
 
-use cell::{Bytes, MilliCpu, Priority, Resources, Unstated};
+use cell::{Bytes, GpuRequest, Machine, MilliCpu, Priority, Resources, Unstated};
+use serde::{Deserialize, Serialize};
 
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::{TraceError, one_line};
@@ -36,6 +37,8 @@ pub struct Amounts {
     pub ram: Option<Bytes>,
     /// Disk.
     pub disk: Option<Bytes>,
+    /// GPUs, which only our own tables have.
+    pub(crate) gpu: GpuRequest,
     /// CPU and RAM as the row states them, in [`SHARES_OF_ONE`]ths of the largest machine.
     pub(crate) shares: [u64; 2],
     /// Number of amounts that were above 1, the share of the largest machine, and were reduced to
@@ -45,7 +48,52 @@ pub struct Amounts {
     pub(super) largest: u64,
 }
 
+/// What the normalised value 1 stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scale {
+    pub(crate) milli_cpu: u64,
+    pub(crate) bytes: u64,
+}
+
+impl Scale {
+    pub(crate) const USUAL: Self = Self { milli_cpu: CPU_OF_ONE, bytes: BYTES_OF_ONE };
+
+    pub(crate) fn of_largest<'a>(machines: impl Iterator<Item = &'a Machine>) -> Option<Self> {
+        let sizes = machines.map(|it| (it.capacity.cpu.0.max(1), it.capacity.ram.0.max(1)));
+        let (milli_cpu, bytes) = sizes.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1)))?;
+        Some(Self { milli_cpu, bytes })
+    }
+
+    pub(crate) fn is_valid(self) -> bool {
+        self.milli_cpu.max(self.bytes) < 1 << 53
+    }
+
+    /// Converts amounts that were read by the usual scale. A share has ten decimals, so RAM is right to a KiB.
+    pub(super) fn apply(self, amounts: &mut Amounts) {
+        let of = |at: usize, of_one: u64, step: u64| {
+            let steps = (u128::from(amounts.shares[at]) * u128::from(of_one / step) * 2)
+                .div_euclid(SHARES_OF_ONE.into());
+            u64::try_from(steps.div_ceil(2)).expect("a share is at most 1") * step
+        };
+        let (cpu, ram) = (of(0, self.milli_cpu, 1), of(1, self.bytes, 1024));
+        amounts.cpu = amounts
+            .cpu
+            .map(|usual| if self.milli_cpu == CPU_OF_ONE { usual } else { MilliCpu(cpu) });
+        amounts.ram =
+            amounts.ram.map(|usual| if self.bytes == BYTES_OF_ONE { usual } else { Bytes(ram) });
+    }
+}
+
 impl Amounts {
+    pub(crate) fn exact(
+        cpu: Option<MilliCpu>,
+        ram: Option<Bytes>,
+        disk: Option<Bytes>,
+        gpu: GpuRequest,
+    ) -> Self {
+        Self { cpu, ram, disk, gpu, ..Self::default() }
+    }
+
     /// Reads the fields in these columns.
     pub(super) fn read(
         row: &Row<'_>,
@@ -144,8 +192,8 @@ impl Amounts {
             cpu: self.cpu.unwrap_or_default(),
             ram: self.ram.unwrap_or_default(),
             disk: self.disk.unwrap_or_default(),
+            gpu: self.gpu,
             unstated: Unstated { cpu: self.cpu.is_none(), ram: self.ram.is_none() },
-            ..Resources::default()
         }
     }
 }

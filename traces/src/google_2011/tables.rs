@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use super::layout;
+use super::{event, layout};
 use crate::doctor::Examiner;
 use crate::error::TraceError;
 use crate::input::{InputFile, InputHash, label};
+use crate::source::Source;
+use crate::workload_file::Header;
 
 /// Names of the tables, each a folder of parts.
 pub(super) const MACHINE_EVENTS: &str = "machine_events";
@@ -23,6 +25,8 @@ pub(crate) struct Tables {
     pub(super) job_events: Option<Vec<Part>>,
     /// `None` if the table is missing, as usual: it is 40 times as large as the others.
     pub(super) task_usage: Option<Vec<Part>>,
+    /// What the file beside the events of a replay says about them.
+    pub(super) header: Option<Header>,
 }
 
 /// A part of a table, with the name under which it is hashed.
@@ -37,6 +41,17 @@ enum Origin {
 }
 
 impl Tables {
+    /// Returns the tables of a source.
+    pub(crate) fn of(source: &Source<'_>, examiner: &mut Examiner) -> Result<Self, TraceError> {
+        match (source.format, source.path) {
+            ("google-2011-4h", None) => Ok(Self::bundled()),
+            ("google-2011-4h", Some(_)) => {
+                Err(TraceError::UnknownFormat { given: source.given.to_owned() })
+            }
+            _ => Self::find(&source.folder()?, examiner),
+        }
+    }
+
     /// Finds the tables in the folder that contains theirs.
     pub(crate) fn find(folder: &Path, examiner: &mut Examiner) -> Result<Self, TraceError> {
         let mut parts = |table| -> Result<Vec<Part>, TraceError> {
@@ -52,7 +67,18 @@ impl Tables {
             task_events: parts(TASK_EVENTS)?,
             job_events,
             task_usage,
+            header: Header::of(folder)?,
         })
+    }
+
+    /// Returns the latest time in the last part of `task_events`; 0 if that cannot be read.
+    pub(super) fn last_us(&self) -> u64 {
+        let last_us = |part: &Part| {
+            let file = part.read(&mut InputHash::default()).ok()?;
+            let times = event::task_times(&file).ok()?.flatten().map(|it| it.0);
+            times.filter(|&time| time < i64::MAX.unsigned_abs()).max()
+        };
+        self.task_events.last().and_then(last_us).unwrap_or(0)
     }
 
     /// Returns the bundled tables: the first four hours of Google's cell.
@@ -75,6 +101,7 @@ impl Tables {
                 include_bytes!("../../data/google-2011-4h/job_events/part-0.csv.gz"),
             )),
             task_usage: None,
+            header: None,
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::input::{InputFile, InputHash};
 use crate::table::Row;
 
 /// Duration of the windows in which the trace measures usage.
-const WINDOW_US: TimeUs = 300_000_000;
+pub(crate) const WINDOW_US: TimeUs = 300_000_000;
 
 /// Parts of the largest machine in which usage is kept. Readings have fewer digits.
 const PARTS_OF_ONE: u64 = 1_000_000_000;
@@ -81,19 +81,49 @@ impl Usage {
         examiner: &mut Examiner,
         hash: &mut InputHash,
     ) -> Result<Self, TraceError> {
-        let mut usage = Self::default();
+        let mut all = Vec::new();
         for part in parts {
+            let mut has_late = false;
             let file = part.read(hash)?;
             examiner.open(&file.label);
             let mut rows = measured(&file)?;
             for row in &mut rows {
                 let Some(Measured { window, task, used }) = examiner.admit(row)? else { continue };
-                if window * WINDOW_US <= until {
-                    usage.windows.entry(window).or_default().push((task, used));
-                }
+                has_late = window * WINDOW_US > until;
+                all.extend((window * WINDOW_US <= until).then_some((window, task, used)));
             }
             rows.report(examiner);
+            // The parts are in the order of time, and this one ends too late.
+            if has_late {
+                break;
+            }
         }
+        Ok(Self::of_parts(all.into_iter()))
+    }
+
+    /// Takes the milli-CPU and bytes that tasks used, by the numbers of the windows.
+    pub(crate) fn of_windows(rows: impl Iterator<Item = (u64, TaskKey, [u64; 2])>) -> Self {
+        let parts = |amount: u64, of_one: u64| {
+            let parts = (u128::from(amount) * u128::from(PARTS_OF_ONE)).div_ceil(of_one.into());
+            u32::try_from(parts).unwrap_or(u32::MAX)
+        };
+        Self::of_parts(rows.map(|(window, task, [cpu, ram])| {
+            (window, task, [parts(cpu, scale::CPU_OF_ONE), parts(ram, scale::BYTES_OF_ONE)])
+        }))
+    }
+
+    /// Returns what [`Usage::of_parts`] takes.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = (u64, TaskKey, [u32; 2])> {
+        self.windows
+            .iter()
+            .flat_map(|(&window, tasks)| tasks.iter().map(move |it| (window, it.0, it.1)))
+    }
+
+    pub(crate) fn of_parts(rows: impl Iterator<Item = (u64, TaskKey, [u32; 2])>) -> Self {
+        let mut usage = Self::default();
+        rows.for_each(|(window, task, used)| {
+            usage.windows.entry(window).or_default().push((task, used))
+        });
         let mut sums: BTreeMap<TaskKey, (u64, [u64; 2])> = BTreeMap::new();
         for tasks in usage.windows.values_mut() {
             // A task that began again has several rows. Its reservation has to cover the largest.
@@ -116,7 +146,7 @@ impl Usage {
             (task, mean)
         };
         usage.means = sums.into_iter().map(mean).collect();
-        Ok(usage)
+        usage
     }
 
     /// Returns the number of tasks in the table.
@@ -143,5 +173,6 @@ impl Usage {
 }
 
 fn measured(file: &InputFile) -> Result<Events<'_, Measured>, TraceError> {
-    Events::open(file, COLUMNS)
+    // The trace's first version lacks the last column.
+    Events::open_with(file, COLUMNS, COLUMNS.len() - 1)
 }

@@ -4,7 +4,8 @@
 //! `task_events` and `job_events`, each a folder with one part. The parts have other names until
 //! they are complete, so that nobody reads half a table.
 //!
-//! Amounts are written with as many decimals as reading them back exactly takes.
+//! Amounts are shares of the largest machine, or of Google's if that is larger. What the tables cannot hold is in the
+//! [workload file](crate::workload_file) beside them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -18,10 +19,12 @@ use flate2::write::GzEncoder;
 
 use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
 use super::history::BEGIN_US;
-use super::scale::{self, Amounts};
+use super::scale::{self, Amounts, Scale};
 use super::tables::{JOB_EVENTS, MACHINE_EVENTS, TASK_EVENTS};
-use crate::history::{History, TaskNumber, What};
-use crate::input::Place;
+use crate::error::TraceError;
+use crate::history::{Arrival, History, TaskNumber, What};
+use crate::input::{InputFile, InputHash, Place, listed};
+use crate::workload_file::{self, Header};
 
 const PART: &str = "part-00000-of-00001.csv.gz";
 const UNFINISHED: &str = "unfinished.gz";
@@ -35,6 +38,8 @@ pub struct TableWriter {
     /// Added to all times, because these tables begin ten minutes after time 0.
     shift_us: TimeUs,
     jobs: BTreeMap<u64, JobSoFar>,
+    header: Header,
+    workload: Option<History>,
     /// The present row, kept for its memory.
     row: String,
 }
@@ -72,7 +77,14 @@ impl Happened {
             priority: scale::priority_in_trace(job.priority),
             request: Amounts::of(limit),
             different_machines: Some(job.different_machines),
+            exact_priority: None,
         }
+    }
+
+    /// Whether this is part of the state at the beginning. A history may also begin at time 0, with an arrival.
+    pub(crate) fn is_initial(&self, history: &History) -> bool {
+        let is_there = history.lives[self.task as usize].arrival == Arrival::AtBeginning;
+        self.time_us == 0 && (history.begin_us > 0 || is_there)
     }
 }
 
@@ -112,7 +124,9 @@ pub fn machine_events(history: &History) -> Vec<MachineEvent> {
 #[derive(Debug)]
 struct JobSoFar {
     user: String,
+    class: String,
     begin_us: TimeUs,
+    scheduled_us: Option<TimeUs>,
     /// Number of tasks that wait or run.
     alive_count: u32,
     /// Time and kind of the last end of a task.
@@ -138,7 +152,14 @@ impl TableWriter {
                 return Err(io::Error::new(io::ErrorKind::AlreadyExists, problem));
             }
         }
+        let largest = Scale::of_largest(history.cell.machines.iter()).unwrap_or(Scale::USUAL);
+        let scale = Scale {
+            milli_cpu: largest.milli_cpu.max(Scale::USUAL.milli_cpu),
+            bytes: largest.bytes.max(Scale::USUAL.bytes),
+        };
         let mut tables = Self {
+            header: Header::new(scale, history),
+            workload: None,
             folder: folder.to_owned(),
             machines: begin(folder, MACHINE_EVENTS)?,
             tasks: begin(folder, TASK_EVENTS)?,
@@ -148,6 +169,21 @@ impl TableWriter {
         };
         tables.write_machines(history, |_| true)?;
         Ok(tables)
+    }
+
+    /// Keeps the whole workload beside the tables, so that reading them gives the same replay again. `generator` names
+    /// the synthetic trace that was drawn from it, if the events are of one.
+    pub fn keep_workload(
+        &mut self,
+        workload: &History,
+        generator: Option<String>,
+        holds_never_ran: bool,
+    ) {
+        let traits = crate::traits(&workload.source);
+        (self.header.is_google_2011, self.header.is_job_table) =
+            (traits.is_google_2011, traits.is_job_table && generator.is_none());
+        self.header.holds_never_ran = holds_never_ran || workload.holds_never_ran;
+        (self.header.generator, self.workload) = (generator, Some(workload.clone()));
     }
 
     /// Writes what happens to machines in the next stretch of a long history.
@@ -176,8 +212,8 @@ impl TableWriter {
             let _ = write!(text, "{time},{machine},{kind},");
             write_text(text, platform);
             for (amount, of_one) in [
-                (capacity.cpu.unwrap_or_default().0, scale::CPU_OF_ONE),
-                (capacity.ram.unwrap_or_default().0, scale::BYTES_OF_ONE),
+                (capacity.cpu.unwrap_or_default().0, self.header.scale.milli_cpu),
+                (capacity.ram.unwrap_or_default().0, self.header.scale.bytes),
             ] {
                 text.push(',');
                 write_share(text, amount, of_one);
@@ -194,7 +230,7 @@ impl TableWriter {
     /// If the table cannot be written.
     pub fn write(&mut self, event: Happened, history: &History) -> io::Result<()> {
         let Happened { time_us, task, id, kind, machine } = event;
-        let time_us = if time_us == 0 { 0 } else { time_us + self.shift_us };
+        let time_us = if event.is_initial(history) { 0 } else { time_us + self.shift_us };
         let cell = &history.cell;
         let (job, limit) = (cell.job(id.job), &cell.task(id).limit);
         let TaskKey { job: job_id, index } = history.lives[task as usize].key;
@@ -207,8 +243,9 @@ impl TableWriter {
         }
         let _ = write!(text, ",{},", code(kind));
         write_text(text, user);
-        let _ = write!(text, ",,{},", scale::priority_in_trace(job.priority));
-        let largest = [scale::CPU_OF_ONE, scale::BYTES_OF_ONE, scale::BYTES_OF_ONE];
+        let class = history.kinship.classes.get(&job_id).map(u8::to_string).unwrap_or_default();
+        let _ = write!(text, ",{class},{},", scale::priority_in_trace(job.priority));
+        let largest = [self.header.scale.milli_cpu, self.header.scale.bytes, scale::BYTES_OF_ONE];
         let is_unstated = [limit.unstated.cpu, limit.unstated.ram, false];
         for (at, amount) in [limit.cpu.0, limit.ram.0, limit.disk.0].into_iter().enumerate() {
             if !is_unstated[at] {
@@ -220,7 +257,9 @@ impl TableWriter {
         self.tasks.write_all(text.as_bytes())?;
         let so_far = self.jobs.entry(job_id).or_insert_with(|| JobSoFar {
             user: user.clone(),
+            class,
             begin_us: time_us,
+            scheduled_us: None,
             alive_count: 0,
             end: (time_us, kind),
         });
@@ -234,9 +273,8 @@ impl TableWriter {
                 so_far.alive_count = so_far.alive_count.saturating_sub(1);
                 so_far.end = (time_us, kind);
             }
-            TaskEventKind::Schedule
-            | TaskEventKind::UpdatePending
-            | TaskEventKind::UpdateRunning => {}
+            TaskEventKind::Schedule => _ = so_far.scheduled_us.get_or_insert(time_us),
+            TaskEventKind::UpdatePending | TaskEventKind::UpdateRunning => {}
         }
         Ok(())
     }
@@ -250,6 +288,8 @@ impl TableWriter {
         let mut events: Vec<(TimeUs, u64, TaskEventKind)> = Vec::new();
         for (&job, so_far) in &self.jobs {
             events.push((so_far.begin_us, job, TaskEventKind::Submit));
+            events
+                .extend(so_far.scheduled_us.map(|time_us| (time_us, job, TaskEventKind::Schedule)));
             if so_far.alive_count == 0 {
                 events.push((so_far.end.0, job, so_far.end.1));
             }
@@ -259,11 +299,27 @@ impl TableWriter {
         for (time_us, job, kind) in events {
             let mut user = String::new();
             write_text(&mut user, &self.jobs[&job].user);
-            writeln!(table, "{time_us},,{job},{},{user},,,", code(kind))?;
+            writeln!(table, "{time_us},,{job},{},{user},{},,", code(kind), self.jobs[&job].class)?;
         }
         end(table, &self.folder, JOB_EVENTS)?;
-        end(self.tasks, &self.folder, TASK_EVENTS)
+        end(self.tasks, &self.folder, TASK_EVENTS)?;
+        let header = Header {
+            tables_sha256: tables_hash(&self.folder).map_err(io::Error::other)?,
+            ..self.header
+        };
+        workload_file::write(&self.folder, &header, self.workload.as_ref())
     }
+}
+
+/// Returns a hash of all files in the folders of the three tables.
+pub(crate) fn tables_hash(folder: &Path) -> Result<String, TraceError> {
+    let mut hash = InputHash::default();
+    for table in [MACHINE_EVENTS, TASK_EVENTS, JOB_EVENTS] {
+        for (name, path) in listed(&folder.join(table))? {
+            hash.add(&name, &InputFile::read(&path)?);
+        }
+    }
+    Ok(hash.finish())
 }
 
 fn begin(folder: &Path, table: &str) -> io::Result<Table> {
@@ -303,7 +359,20 @@ fn write_share(row: &mut String, amount: u64, of_one: u64) {
     }
 }
 
-fn code(kind: TaskEventKind) -> u8 {
+/// The kinds by their codes.
+pub(super) const KINDS: [TaskEventKind; 9] = [
+    TaskEventKind::Submit,
+    TaskEventKind::Schedule,
+    TaskEventKind::Evict,
+    TaskEventKind::Fail,
+    TaskEventKind::Finish,
+    TaskEventKind::Kill,
+    TaskEventKind::Lost,
+    TaskEventKind::UpdatePending,
+    TaskEventKind::UpdateRunning,
+];
+
+pub(super) fn code(kind: TaskEventKind) -> u8 {
     match kind {
         TaskEventKind::Submit => 0,
         TaskEventKind::Schedule => 1,

@@ -23,6 +23,12 @@ const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// gigabyte. A small packed file can hold any number of zeros.
 const BYTES_MAX: u64 = 2 << 30;
 
+/// Most bytes that are unpacked before the length of the whole is known.
+const UNMEASURED_BYTES_MAX: u64 = 128 << 20;
+
+/// Length of the pieces in which a long table is unpacked.
+pub(crate) const PIECE_BYTES: u64 = 4 << 20;
+
 /// Name of standard input in messages.
 const STANDARD_INPUT: &str = "standard input";
 
@@ -64,8 +70,11 @@ impl InputFile {
         }
         let mut bytes = Vec::new();
         let read = File::open(path).and_then(|file| {
-            let length = file.metadata()?.len().min(BYTES_MAX);
-            bytes.reserve_exact(usize::try_from(length).unwrap_or_default() + 1);
+            let length = file.metadata()?.len();
+            if length >= BYTES_MAX {
+                return Err(too_long(BYTES_MAX));
+            }
+            bytes.try_reserve_exact(usize::try_from(length).unwrap_or_default() + 1)?;
             read_to_end(file, BYTES_MAX, &mut bytes)
         });
         read.map_err(|error| unreadable(path, &error))?;
@@ -95,10 +104,13 @@ impl InputFile {
                 return Err(self.is("packed twice: unpack it once (`gzip -d`)"));
             }
         }
-        if let Some(error) =
-            broken_off.as_ref().filter(|it| it.kind() == io::ErrorKind::FileTooLarge)
-        {
-            return Err(self.is(&error.to_string()));
+        if let Some(error) = &broken_off {
+            if error.kind() == io::ErrorKind::FileTooLarge {
+                return Err(self.is(&error.to_string()));
+            }
+            if error.kind() == io::ErrorKind::OutOfMemory {
+                return Err(self.is("too long for the memory that is left"));
+            }
         }
         let broken_off = broken_off.map(|error| one_line(&error.to_string()));
         Ok(Text { bytes: in_utf_8(bytes), broken_off })
@@ -137,6 +149,46 @@ impl InputFile {
         TraceError::Unreadable { file: self.label.to_string(), problem: format!("this is {what}") }
     }
 
+    /// Returns the bytes of a Parquet file, even from inside gzip; `None` if it is none.
+    pub(crate) fn parquet(&self) -> Result<Option<Vec<u8>>, TraceError> {
+        let mut start = [0; 4];
+        let is_inside =
+            MultiGzDecoder::new(&*self.bytes).read_exact(&mut start).is_ok() && &start == b"PAR1";
+        match (is_inside || self.bytes.starts_with(b"PAR1")).then(|| self.unpacked()) {
+            Some((_, Some(error))) => Err(self.is(&format!("damaged: {error}"))),
+            unpacked => Ok(unpacked.map(|(bytes, _)| bytes.into_owned())),
+        }
+    }
+
+    /// Returns the first piece of a long packed text in plain ASCII or UTF-8, and a reader of the rest.
+    pub(crate) fn first_piece(&self) -> Option<(Vec<u8>, impl Read)> {
+        let (mut rest, mut piece) = (MultiGzDecoder::new(&*self.bytes), Vec::new());
+        let length = rest.by_ref().take(PIECE_BYTES).read_to_end(&mut piece).ok()?;
+        let is_plain =
+            || self.refuse_foreign(&piece).is_ok() && piece[..4].iter().all(u8::is_ascii_graphic);
+        (length as u64 == PIECE_BYTES && is_plain()).then_some((piece, rest))
+    }
+
+    /// Unpacks gzip. A long text is measured first, so that too long a one takes no memory.
+    fn unpack(&self, text: &mut Vec<u8>) -> io::Result<()> {
+        let unpacker = || MultiGzDecoder::new(&*self.bytes);
+        let mut first = unpacker();
+        first.by_ref().take(UNMEASURED_BYTES_MAX).read_to_end(text)?;
+        if (text.len() as u64) < UNMEASURED_BYTES_MAX {
+            return Ok(());
+        }
+        let mut counted = unpacker().take(BYTES_MAX);
+        // The second reading meets the same damage.
+        let _ = io::copy(&mut counted, &mut io::sink());
+        if counted.limit() == 0 {
+            return Err(too_long(BYTES_MAX));
+        }
+        text.try_reserve_exact(
+            usize::try_from(BYTES_MAX - counted.limit()).unwrap_or_default() + 1 - text.len(),
+        )?;
+        first.read_to_end(text).map(drop)
+    }
+
     /// Returns the bytes, unpacked as far as possible if gzip packed them, and the error that
     /// stopped the unpacking.
     fn unpacked(&self) -> (Cow<'_, [u8]>, Option<io::Error>) {
@@ -146,7 +198,7 @@ impl InputFile {
             // has at least a header, so this file was cut off, and `GzDecoder` says so.
             read_to_end(GzDecoder::new(&*self.bytes), BYTES_MAX, &mut text)
         } else if self.bytes.starts_with(&GZIP_MAGIC) {
-            read_to_end(MultiGzDecoder::new(&*self.bytes), BYTES_MAX, &mut text)
+            self.unpack(&mut text)
         } else {
             return (Cow::Borrowed(&self.bytes), None);
         };
@@ -160,7 +212,11 @@ fn read_to_end(input: impl Read, most: u64, into: &mut Vec<u8>) -> io::Result<()
     if (into.len() as u64) < most {
         return Ok(());
     }
-    Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("longer than {} MiB", most >> 20)))
+    Err(too_long(most))
+}
+
+fn too_long(most: u64) -> io::Error {
+    io::Error::new(io::ErrorKind::FileTooLarge, format!("longer than {} MiB", most >> 20))
 }
 
 /// Returns the line, from 1, that contains the byte at offset `at`.

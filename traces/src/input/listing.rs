@@ -94,6 +94,16 @@ pub(crate) fn listed(folder: &Path) -> Result<Vec<(String, PathBuf)>, TraceError
     Ok(entries)
 }
 
+/// Returns the file of a folder that has a table's name, with any ending.
+pub(crate) fn find_table(folder: &Path, table: &str) -> Result<Option<PathBuf>, TraceError> {
+    let is_it = |name: &str| {
+        let name = name.to_lowercase();
+        let ending = name.trim_end_matches(".gz").strip_prefix(table);
+        ending.is_some_and(|it| [".csv", ".tsv", ".json", ".jsonl", ".parquet"].contains(&it))
+    };
+    Ok(listed(folder)?.into_iter().find(|(name, _)| is_it(name)).map(|(_, path)| path))
+}
+
 /// Removes the packed copy of each file that exists packed and unpacked, as `gunzip -k` leaves it.
 /// A copy whose content differs is reported as not read.
 fn remove_packed_copies(

@@ -13,9 +13,9 @@ use std::sync::Arc;
 
 use crate::error::{TraceError, one_line};
 
-pub(crate) use file::{InputFile, Text};
+pub(crate) use file::{InputFile, PIECE_BYTES, Text};
 pub(crate) use hash::InputHash;
-pub(crate) use listing::{Reach, documents, files_in, listed};
+pub(crate) use listing::{Reach, documents, files_in, find_table, listed};
 
 /// A line of a file. The default is no line of any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

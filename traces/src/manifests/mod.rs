@@ -58,6 +58,7 @@ use crate::finding::FindingKind;
 use crate::input::{self, InputFile, InputHash, Place, Reach};
 use pile::Pile;
 use take::Taker;
+pub use tree::{Spot, Tree};
 
 /// Reads all files of a folder and of the folders below it, or one file.
 pub(crate) fn read(
@@ -70,6 +71,41 @@ pub(crate) fn read(
         add_file(&name, &InputFile::read(&path)?, &mut pile, examiner, hash)?;
     }
     assemble::assemble(pile, examiner)
+}
+
+/// Returns the documents of a file, or of all files in and below a folder, each with the name of its file.
+///
+/// # Errors
+/// If a file cannot be read, is not YAML, or has a key twice in one map.
+pub fn documents(path: &Path) -> Result<Vec<(String, Spot)>, TraceError> {
+    let mut all = Vec::new();
+    let examiner = &mut Examiner::new(crate::ReadOptions::default());
+    for (_, path) in input::documents(path, Reach::Recursive, examiner)? {
+        let file = InputFile::read(&path)?;
+        for document in parse(&file)? {
+            if let Some((line, key)) = document.repeated_keys.first() {
+                return Err(row(&file, *line, &format!("{} is there twice", quoted(key))));
+            }
+            all.push((file.label.to_string(), document.spot));
+        }
+    }
+    Ok(all)
+}
+
+/// Reads a quantity of CPU, such as `250m`, in milli-cores.
+///
+/// # Errors
+/// The problem, if the text is no quantity.
+pub fn milli_quantity(text: &str) -> Result<u64, String> {
+    quantity::milli(text).map(i64::unsigned_abs).map_err(|fault| fault.problem)
+}
+
+/// Reads a quantity of bytes or devices, such as `64Mi`.
+///
+/// # Errors
+/// The problem, if the text is no quantity.
+pub fn whole_quantity(text: &str) -> Result<u64, String> {
+    quantity::whole(text).map(i64::unsigned_abs).map_err(|fault| fault.problem)
 }
 
 /// Reads one file.

@@ -10,16 +10,16 @@ use super::fault::{Fault, Step};
 
 /// A value and its line.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Spot {
+pub struct Spot {
     /// The line, from 1.
-    pub(super) line: u64,
+    pub line: u64,
     /// The value.
-    pub(super) tree: Tree,
+    pub tree: Tree,
 }
 
 /// A value.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Tree {
+pub enum Tree {
     /// `null`.
     Null,
     /// True or false.

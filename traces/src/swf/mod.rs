@@ -1,9 +1,10 @@
 //! Logs of parallel computers in the Standard Workload Format (SWF) of the Parallel Workloads Archive.
 //!
 //! In: a log, one job a line with 18 fields, and the size of the computer in the comments above. Out:
-//! a [`History`] of machines that have processors and nothing else, and of jobs with a task for each
+//! a [`History`] of machines, and of jobs with a task for each
 //! processor. A job gets all its processors at once or none, for as long as it ran. How long it
-//! waited for them was a decision of the recorded scheduler, and is not used.
+//! waited for them was a decision of the recorded scheduler, and is not used. As a
+//! [pool](crate::pooled_history), it has one machine, and one task for each job.
 //!
 //! All jobs have one priority, that of production: nobody shares or takes away a processor.
 //!
@@ -13,28 +14,31 @@
 //!   close to it; some logs state neither.
 //! - Times are mostly rounded to seconds, so that a run time of 0 is a short one.
 //! - A job that was cancelled before it began has no run time.
-//! - A job that was suspended has a line for the whole, and one for each part with status 2 to 4.
+//! - A job that was suspended has a line for each part with status 2 to 4, and mostly one for the whole.
 //! - A job may follow another one after a "think time". [`Arrival::FromParent`] can express that only
 //!   if the think time is 0.
 //! - Some logs have more fields than the format.
 //!
 //! Source: <https://www.cs.huji.ac.il/labs/parallel/workload/swf.html>, version 2.2.
 
+mod asked;
 mod header;
 #[cfg(test)]
 mod tests;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use cell::{Capacity, Machine, MilliCpu, Priority, Resources, Unstated, UserId};
+use cell::{Capacity, Job, Machine, MilliCpu, Priority, Resources, Unstated, UserId};
 
+use self::asked::Asked;
 use self::header::Size;
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
-use crate::history::{ActEnd, Arrival, History, HistoryOptions, TaskNumber};
-use crate::input::{InputFile, InputHash, Place, Text};
+use crate::format::Reader;
+use crate::history::{ActEnd, Arrival, History, TaskNumber};
+use crate::input::{InputFile, Place, Text};
+use crate::jobs::machines::{self, Partitions, Room};
 use crate::submissions::{Run, Submission, Submissions, job_of_alike};
 use crate::table::{Header, Row, Table};
 
@@ -66,8 +70,10 @@ const ALLOCATED: usize = 4;
 const CPU_TIME: usize = 5;
 const REQUESTED: usize = 7;
 const REQUESTED_TIME: usize = 8;
+const MEMORY: usize = 9;
 const STATUS: usize = 10;
 const USER: usize = 11;
+const PARTITION: usize = 15;
 const PRECEDING: usize = 16;
 const THOUGHT: usize = 17;
 
@@ -87,6 +93,8 @@ struct Line {
     cpu_us: Option<u64>,
     requested_us: Option<u64>,
     processor_count: Option<u32>,
+    memory: Option<f64>,
+    partition: Option<String>,
     status: Status,
     user: String,
     /// The preceding job, and the time between its end and this job's submission.
@@ -98,56 +106,242 @@ enum Status {
     Ended(ActEnd),
     Cancelled,
     /// The line is about a part of a job that was suspended.
-    Part,
+    Part(ActEnd),
+    /// Some logs have the job's exit code.
+    ExitCode,
 }
 
 /// Reads a log.
-pub(crate) fn history(
-    source: &str,
-    path: &Path,
-    options: HistoryOptions,
-    examiner: &mut Examiner,
-    hash: &mut InputHash,
-) -> Result<History, TraceError> {
-    let file = InputFile::read(path)?;
-    hash.add(file.name(), &file);
+pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
+    let source = reader.source;
+    let file = reader.read(&source.path("FILE")?)?;
     let text = file.text()?;
-    let size = Size::read(&text.bytes);
-    let Some(processor_count) = size.processors() else {
-        if text.bytes.trim_ascii().is_empty() {
-            return Err(TraceError::Empty { given: source.to_owned(), what: "job" });
-        }
-        let problem = "no comment says how many processors there are: add a line such as \
-            `; MaxProcs: 128` at the top";
-        return Err(TraceError::Unreadable {
-            file: file.label.to_string(),
-            problem: problem.to_owned(),
-        });
+    if text.bytes.trim_ascii().is_empty() && text.broken_off.is_none() {
+        return Err(TraceError::Empty { given: source.given.to_owned(), what: "job" });
+    }
+    let asked = Asked::of(source)?;
+    let mut machines = match machines::of_cluster(source)? {
+        Some(machines) => machines,
+        None => machines_of_header(&file, &text, &asked)?,
     };
+    asked.check(source, &machines)?;
+    let declares_partitions = Size::read(&text.bytes).is_ok_and(|size| size.partitions.len() > 1);
+    let lines = read_lines(&file, text, &asked, &mut reader.examiner)?;
+    asked.tell_unused(&file, (&lines, declares_partitions), &mut reader.examiner);
+    let is_plain =
+        |it: &Machine| it.capacity.gpu_count == 0 && it.capacity.cpu.0.is_multiple_of(1000);
+    let pools = source.reading.pools && asked.is_nothing() && machines.iter().all(is_plain);
+    let nodes = if pools { std::mem::take(&mut machines) } else { Vec::new() };
+    machines.extend(pools.then(|| pool_of(&nodes)));
     let mut log = Log {
-        submissions: Submissions::new(options),
-        follows_parents: options.follows_parents,
-        processor_count,
+        pools,
+        submissions: Submissions::new(reader.options),
+        follows_parents: reader.options.follows_parents,
+        processor_count: machines.iter().map(|it| it.capacity.cpu.0 / 1000).sum(),
         users: HashMap::new(),
         jobs: HashMap::new(),
         requested_us: BTreeMap::new(),
     };
-    for (node, processors) in (0..).zip(size.nodes()) {
-        log.submissions.add_machine(machine(node, processors), 0);
+    // All tasks are counted before any is made.
+    let mut task_count = 0;
+    for line in lines.iter().filter(|line| line.submitted_us <= reader.options.until_us) {
+        task_count += u64::from(line.processor_count.filter(|_| !pools).unwrap_or(1));
+        log.submissions
+            .check_room(task_count)
+            .map_err(|it| line.place.field(COLUMNS[ALLOCATED], it))?;
     }
-    log.read(&file, text, examiner)?;
-    let history = log.submissions.finish(source)?;
-    Ok(History { gangs: true, requested_us: log.requested_us.into(), ..history })
+    log.submissions.reserve(task_count).map_err(|problem| source.error(problem))?;
+    let partitions = Partitions::of(&machines);
+    let mut rooms = BTreeMap::new();
+    for line in lines {
+        let partition =
+            line.partition.clone().filter(|_| asked.partition.is_some()).unwrap_or_default();
+        match rooms.entry(partition).or_insert_with_key(|name| partitions.room(name)) {
+            Some(room) => log.add(line, (room, &asked), &mut reader.examiner),
+            None => {
+                let jobs = "jobs of partitions without machines, left out";
+                reader.examiner.remark(FindingKind::OrphanConstraint, jobs, &line.place, || {
+                    format!("job {}", line.number)
+                });
+            }
+        }
+    }
+    machines.into_iter().for_each(|machine| log.submissions.add_machine(machine, 0));
+    let history = log.submissions.finish(source.given)?;
+    Ok(History {
+        gangs: true,
+        nodes: nodes.into(),
+        requested_us: log.requested_us.into(),
+        ..history
+    })
 }
 
-fn machine(node: u64, processor_count: u64) -> Machine {
-    let capacity = Capacity { cpu: MilliCpu(processor_count * 1000), ..Capacity::default() };
-    Machine { name: format!("node-{node}"), capacity, ..Machine::default() }
+fn pool_of(nodes: &[Machine]) -> Machine {
+    let sum = |of: fn(&Capacity) -> u64| {
+        nodes.iter().map(|it| of(&it.capacity)).fold(0, u64::saturating_add)
+    };
+    let (cpu, ram) = (MilliCpu(sum(|it| it.cpu.0)), cell::Bytes(sum(|it| it.ram.0)));
+    Machine {
+        name: "pool".to_owned(),
+        capacity: Capacity { cpu, ram, ..Capacity::default() },
+        ..Machine::default()
+    }
+}
+
+fn machines_of_header(
+    file: &InputFile,
+    text: &Text<'_>,
+    asked: &Asked,
+) -> Result<Vec<Machine>, TraceError> {
+    let label = || file.label.to_string();
+    let size = Size::read(&text.bytes).map_err(|(line, problem)| TraceError::Row {
+        file: label(),
+        line,
+        problem,
+    })?;
+    if size.processors().is_none() {
+        let problem = "no comment says how many processors there are: add a line such as \
+            `; MaxProcs: 128` at the top, or --cluster 16:cpu=8";
+        return Err(TraceError::Unreadable { file: label(), problem: problem.to_owned() });
+    }
+    let partitions =
+        (1_u64..).zip(&size.partitions).flat_map(|(name, &count)| (0..count).map(move |_| name));
+    let mut partitions = partitions.filter(|_| asked.partition.is_some());
+    let machine = |(node, processor_count): (u64, u64)| {
+        let capacity = Capacity { cpu: MilliCpu(processor_count * 1000), ..Capacity::default() };
+        let mut machine = Machine { name: format!("node-{node}"), capacity, ..Machine::default() };
+        partitions
+            .next()
+            .into_iter()
+            .for_each(|name| machines::join_partition(&mut machine, &name.to_string()));
+        machine
+    };
+    Ok((0..).zip(size.nodes()).map(machine).collect())
+}
+
+/// Reads the jobs. One that has parts and no line for the whole is the sum of its parts.
+fn read_lines(
+    file: &InputFile,
+    text: Text<'_>,
+    asked: &Asked,
+    examiner: &mut Examiner,
+) -> Result<Vec<Line>, TraceError> {
+    let (table, too_long) = as_table(&text.bytes, asked);
+    let text = Text { bytes: Cow::Owned(table), broken_off: text.broken_off };
+    let mut table = Table::of_text(file, text, Header::None, COLUMNS, COLUMNS.len())?;
+    examiner.open(&file.label);
+    let (mut lines, mut parts, mut numbers, mut last_us) =
+        (Vec::new(), Vec::new(), BTreeSet::new(), 0);
+    while let Some(row) = table.next_row() {
+        let line = row.and_then(|row| read_line(&row, &numbers));
+        let Some(line) = examiner.admit(line)? else { continue };
+        if let Status::Part(_) = line.status {
+            parts.push(line);
+            continue;
+        }
+        if line.submitted_us < last_us {
+            examiner.note(FindingKind::TimeReversal, &line.place, || {
+                format!("job {} was submitted before the one above", line.number)
+            });
+        }
+        if line.status == Status::ExitCode {
+            let jobs = "jobs whose status is outside of the standard, replayed as failed";
+            examiner.remark(FindingKind::ClippedValue, jobs, &line.place, || {
+                format!("job {}", line.number)
+            });
+        }
+        last_us = line.submitted_us;
+        numbers.insert(line.number);
+        lines.push(line);
+    }
+    let mut sums: BTreeMap<u32, Line> = BTreeMap::new();
+    for part in parts {
+        if numbers.contains(&part.number) {
+            examiner.note(FindingKind::PartOfRun, &part.place, || {
+                format!("job {} was suspended", part.number)
+            });
+        } else if let Some(sum) = sums.get_mut(&part.number) {
+            sum.ran_us =
+                [sum.ran_us, part.ran_us].into_iter().flatten().reduce(|a, b| (a + b).min(1 << 53));
+            (sum.processor_count, sum.status) =
+                (sum.processor_count.max(part.processor_count), part.status);
+        } else {
+            let jobs = "jobs that have parts and no line for the whole, replayed as the sum of their parts";
+            examiner.remark(FindingKind::PartOfRun, jobs, &part.place, || {
+                format!("job {}", part.number)
+            });
+            sums.insert(part.number, part);
+        }
+    }
+    lines.extend(sums.into_values());
+    lines.sort_by_key(|line| line.place.line);
+    table.report(examiner);
+    for line in too_long {
+        let place = Place { file: file.label.clone(), line };
+        examiner.note(FindingKind::ExtraField, &place, || {
+            format!("more than {} fields", COLUMNS.len())
+        });
+    }
+    Ok(lines)
+}
+
+fn read_line(row: &Row<'_>, numbers: &BTreeSet<u32>) -> Result<Line, TraceError> {
+    let number = row.integer(NUMBER)?;
+    let status = match known::<u32>(row, STATUS)? {
+        None | Some(1) => Status::Ended(ActEnd::Finish),
+        Some(0) => Status::Ended(ActEnd::Fail),
+        Some(3) => Status::Part(ActEnd::Finish),
+        Some(2 | 4) => Status::Part(ActEnd::Fail),
+        Some(5) => Status::Cancelled,
+        Some(_) => Status::ExitCode,
+    };
+    // The parts of a job have neither a number nor a time of their own.
+    let is_part = matches!(status, Status::Part(_));
+    if !is_part && numbers.contains(&number) {
+        return Err(row.error(NUMBER, format!("{number} is there twice")));
+    }
+    let submitted_us = known_time(row, SUBMITTED)?.or(is_part.then_some(0));
+    let allocated = known::<u32>(row, ALLOCATED)?.filter(|&count| count > 0);
+    let requested = known::<u32>(row, REQUESTED)?.filter(|&count| count > 0);
+    let processor_count = allocated.or(requested);
+    if processor_count.is_some_and(|count| count > PROCESSOR_COUNT_MAX) {
+        let column = if allocated.is_some() { ALLOCATED } else { REQUESTED };
+        return Err(row.error(column, format!("more than {PROCESSOR_COUNT_MAX}")));
+    }
+    let preceding = known::<u32>(row, PRECEDING)?.filter(|&job| job > 0);
+    let thought_us = known_time(row, THOUGHT)?.unwrap_or_default();
+    Ok(Line {
+        place: row.place().clone(),
+        number,
+        submitted_us: submitted_us.ok_or_else(|| row.error(SUBMITTED, "is unknown"))?,
+        waited_us: known_time(row, WAITED)?,
+        ran_us: known_time(row, RAN)?,
+        cpu_us: known_time(row, CPU_TIME)?.filter(|&us| us > 0),
+        // Logs with a wrong one of these three are still read.
+        requested_us: known_time(row, REQUESTED_TIME).ok().flatten(),
+        memory: row
+            .number(MEMORY)
+            .ok()
+            .flatten()
+            .and_then(|it| it.parse().ok())
+            .filter(|it| (1e-9..1e18).contains(it)),
+        partition: row
+            .optional(PARTITION)
+            .ok()
+            .flatten()
+            .filter(|it| !it.starts_with('-'))
+            .map(|it| it.trim_end_matches(".0").to_owned()),
+        processor_count,
+        status,
+        user: known::<u32>(row, USER)?.map_or("unknown".to_owned(), |user| user.to_string()),
+        follows: preceding.map(|job| (job, thought_us)),
+    })
 }
 
 /// The jobs so far. The maps are only used for lookups, never iterated.
 struct Log {
     submissions: Submissions,
+    pools: bool,
     follows_parents: bool,
     requested_us: BTreeMap<u64, u64>,
     processor_count: u64,
@@ -157,89 +351,11 @@ struct Log {
 }
 
 impl Log {
-    fn read(
-        &mut self,
-        file: &InputFile,
-        text: Text<'_>,
-        examiner: &mut Examiner,
-    ) -> Result<(), TraceError> {
-        let (table, too_long) = as_table(&text.bytes);
-        let text = Text { bytes: Cow::Owned(table), broken_off: text.broken_off };
-        let mut table = Table::of_text(file, text, Header::None, COLUMNS, COLUMNS.len())?;
-        examiner.open(&file.label);
-        let mut last_us = 0;
-        while let Some(row) = table.next_row() {
-            let line = row.and_then(|row| self.read_line(&row));
-            let Some(line) = examiner.admit(line)? else { continue };
-            if line.status == Status::Part {
-                examiner.note(FindingKind::PartOfRun, &line.place, || {
-                    format!("job {} was suspended", line.number)
-                });
-                continue;
-            }
-            if line.submitted_us < last_us {
-                examiner.note(FindingKind::TimeReversal, &line.place, || {
-                    format!("job {} was submitted before the one above", line.number)
-                });
-            }
-            last_us = line.submitted_us;
-            self.add(line, examiner)?;
-        }
-        table.report(examiner);
-        for line in too_long {
-            let place = Place { file: file.label.clone(), line };
-            examiner.note(FindingKind::ExtraField, &place, || {
-                format!("more than {} fields", COLUMNS.len())
-            });
-        }
-        Ok(())
-    }
-
-    fn read_line(&self, row: &Row<'_>) -> Result<Line, TraceError> {
-        let number = row.integer(NUMBER)?;
-        let status = match known::<u8>(row, STATUS)? {
-            None | Some(1) => Status::Ended(ActEnd::Finish),
-            Some(0) => Status::Ended(ActEnd::Fail),
-            Some(2..=4) => Status::Part,
-            Some(5) => Status::Cancelled,
-            Some(_) => return Err(row.error(STATUS, "is not a status from -1 to 5")),
-        };
-        // The parts of a job have neither a number nor a time of their own.
-        let is_part = status == Status::Part;
-        if !is_part && self.jobs.contains_key(&number) {
-            return Err(row.error(NUMBER, format!("{number} is there twice")));
-        }
-        let submitted_us = known_time(row, SUBMITTED)?.or(is_part.then_some(0));
-        let allocated = known::<u32>(row, ALLOCATED)?.filter(|&count| count > 0);
-        let requested = known::<u32>(row, REQUESTED)?.filter(|&count| count > 0);
-        let processor_count = allocated.or(requested);
-        if processor_count.is_some_and(|count| count > PROCESSOR_COUNT_MAX) {
-            let column = if allocated.is_some() { ALLOCATED } else { REQUESTED };
-            return Err(row.error(column, format!("more than {PROCESSOR_COUNT_MAX}")));
-        }
-        let preceding = known::<u32>(row, PRECEDING)?.filter(|&job| job > 0);
-        let thought_us = known_time(row, THOUGHT)?.unwrap_or_default();
-        Ok(Line {
-            place: row.place().clone(),
-            number,
-            submitted_us: submitted_us.ok_or_else(|| row.error(SUBMITTED, "is unknown"))?,
-            waited_us: known_time(row, WAITED)?,
-            ran_us: known_time(row, RAN)?,
-            cpu_us: known_time(row, CPU_TIME)?.filter(|&us| us > 0),
-            // No decision depends on it, so a log with a wrong one is still read.
-            requested_us: known_time(row, REQUESTED_TIME).ok().flatten(),
-            processor_count,
-            status,
-            user: known::<u32>(row, USER)?.map_or("unknown".to_owned(), |user| user.to_string()),
-            follows: preceding.map(|job| (job, thought_us)),
-        })
-    }
-
-    fn add(&mut self, line: Line, examiner: &mut Examiner) -> Result<(), TraceError> {
+    fn add(&mut self, line: Line, (room, asked): (&Room, &Asked), examiner: &mut Examiner) {
         let Line { number, submitted_us, .. } = line;
         self.jobs.insert(number, None);
         if !self.submissions.is_in_time(submitted_us) {
-            return Ok(());
+            return;
         }
         let mut note = |kind, problem: &str| {
             examiner.note(kind, &line.place, || format!("job {number}: {problem}"));
@@ -259,17 +375,25 @@ impl Log {
             note(FindingKind::RecordedArrival, "it followed another job after a think time");
             Arrival::FromOutside
         });
-        let room = self.submissions.check_room(task_count.into());
-        room.map_err(|problem| line.place.field(COLUMNS[ALLOCATED], problem))?;
         let waited_us = line.waited_us.unwrap_or_default();
         let ran_us = line.ran_us.unwrap_or_default();
         self.requested_us.extend(line.requested_us.map(|us| (number.into(), us)));
         let user = self.user(line.user);
-        let unstated = Unstated { cpu: false, ram: true };
-        let limit = Resources { cpu: MilliCpu(1000), unstated, ..Resources::default() };
+        let ram = asked.ram_of_a_task(line.memory, task_count);
+        let unstated = Unstated { cpu: false, ram: ram.is_none() };
+        let (task_count, cores) = if self.pools { (1, task_count) } else { (task_count, 1) };
+        let limit = Resources {
+            cpu: MilliCpu(u64::from(cores) * 1000),
+            ram: ram.unwrap_or_default(),
+            unstated,
+            ..Resources::default()
+        };
         let priority = Priority::new(PRIORITY).expect("a valid priority");
         let first = self.submissions.add(
-            job_of_alike(number.to_string(), user, priority, task_count, limit),
+            Job {
+                constraints: room.constraints.clone(),
+                ..job_of_alike(number.to_string(), user, priority, task_count, limit)
+            },
             Submission {
                 number: number.into(),
                 at_us: submitted_us,
@@ -283,7 +407,6 @@ impl Log {
         if let Run::Ends { work_us, .. } = run {
             self.jobs.insert(number, Some((first, work_us)));
         }
-        Ok(())
     }
 
     /// Returns what brings a job; `None` if that was another job, in a way that cannot be replayed.
@@ -309,8 +432,8 @@ impl Line {
         let work_us = self.ran_us.or(self.cpu_us);
         let end = match self.status {
             Status::Cancelled if work_us.unwrap_or_default() == 0 => return Run::Never,
-            Status::Cancelled | Status::Part => ActEnd::Fail,
-            Status::Ended(end) => end,
+            Status::Cancelled | Status::ExitCode => ActEnd::Fail,
+            Status::Ended(end) | Status::Part(end) => end,
         };
         let Some(work_us) = work_us else {
             note(FindingKind::ImputedValue, "no run time: taken to run as long as others");
@@ -352,7 +475,7 @@ fn comment(line: &[u8]) -> Option<&[u8]> {
 /// Rewrites a log as a table with tabs between the fields and a blank line for each comment, so that
 /// lines keep their numbers. Returns it with the numbers of the lines that have too many fields, the
 /// last of which are left out.
-fn as_table(log: &[u8]) -> (Vec<u8>, Vec<u64>) {
+fn as_table(log: &[u8], asked: &Asked) -> (Vec<u8>, Vec<u64>) {
     let line_end = if log.contains(&b'\n') || !log.contains(&b'\r') { b'\n' } else { b'\r' };
     let (mut table, mut too_long) = (Vec::with_capacity(log.len()), Vec::new());
     for (number, line) in (1..).zip(log.split(|byte| *byte == line_end)) {
@@ -362,25 +485,32 @@ fn as_table(log: &[u8]) -> (Vec<u8>, Vec<u64>) {
         if comment(line).is_some() {
             continue;
         }
-        if is_separated(line) {
+        let separator = separator(line);
+        if separator.is_some() && !asked.moves_fields() {
             table.extend(line);
             continue;
         }
-        let mut fields = line.split(u8::is_ascii_whitespace).filter(|field| !field.is_empty());
-        let wanted: Vec<&[u8]> = fields.by_ref().take(COLUMNS.len()).collect();
-        table.extend(wanted.join(&b'\t'));
-        if fields.next().is_some() {
+        let mut fields: Vec<&[u8]> = match separator {
+            Some(separator) => line.split(|byte| *byte == separator).collect(),
+            None => line.split(u8::is_ascii_whitespace).filter(|field| !field.is_empty()).collect(),
+        };
+        asked.move_fields(&mut fields);
+        if fields.len() > COLUMNS.len() {
             too_long.push(number);
         }
+        table.extend(fields[..fields.len().min(COLUMNS.len())].join(&b'\t'));
     }
     (table, too_long)
 }
 
-/// Returns whether separators and not blanks divide the line into fields, as after a spreadsheet
-/// saved it. Only then can a field be empty.
-fn is_separated(line: &[u8]) -> bool {
-    let field_count = |separator| 1 + line.iter().filter(|byte| **byte == separator).count();
-    field_count(b',') >= COLUMNS.len()
-        || field_count(b';') >= COLUMNS.len()
-        || field_count(b'\t') == COLUMNS.len()
+/// Returns the separator of a line's fields, as after a spreadsheet saved it; `None` if blanks divide them, and so
+/// none is empty. A field after the format's own may be a list.
+fn separator(line: &[u8]) -> Option<u8> {
+    let words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+    let is_plain = |word: &&[u8]| !word.contains(&b',') && !word.contains(&b';');
+    let is_by_blanks = words.take(COLUMNS.len()).filter(is_plain).count() == COLUMNS.len();
+    let field_count = |separator: u8| 1 + line.iter().filter(|byte| **byte == separator).count();
+    let sign =
+        [b',', b';'].into_iter().find(|&it| field_count(it) >= COLUMNS.len() && !is_by_blanks);
+    sign.or((field_count(b'\t') == COLUMNS.len()).then_some(b'\t'))
 }

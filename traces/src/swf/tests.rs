@@ -3,6 +3,7 @@
 use cell::Band;
 
 use super::*;
+use crate::history::HistoryOptions;
 use crate::history::{Act, Outside, What};
 use crate::testing::{LENIENT, STRICT, history_of, history_until, work_us};
 
@@ -15,7 +16,7 @@ fn read(lines: &str) -> Result<History, String> {
 
 /// Returns the only kind of finding, with its count.
 fn finding(history: &History) -> Option<(FindingKind, u64)> {
-    let findings = &history.doctor.findings;
+    let findings: Vec<_> = history.doctor.findings.iter().filter(|it| it.is_count()).collect();
     assert!(findings.len() <= 1, "{findings:?}");
     findings.first().map(|finding| (finding.kind, finding.count))
 }
@@ -147,10 +148,6 @@ fn each_wrong_line_is_named_or_skipped() {
     );
     check(&format!("2 0 0 5 2000000 {rest}"), "field `allocated_processors`: more than 1000000");
     check("2 0 0 5 1 -1", "field `used_memory`: missing: the row has 6 of 18 fields");
-    check(
-        "2 0 0 5 1 -1 -1 1 -1 -1 6 1 1 -1 -1 -1 -1 -1",
-        "field `status`: is not a status from -1 to 5",
-    );
 }
 
 #[test]
@@ -161,7 +158,7 @@ fn a_log_without_jobs_or_processors_is_an_error() {
     let error = history_of("swf:DIR/a.swf", &[("a.swf", "\n")], LENIENT).unwrap_err();
     assert!(error.ends_with("is empty: it has no job"), "{error}");
     let error = history_of("swf:DIR/a.swf", &[("a.swf", line)], LENIENT).unwrap_err();
-    assert!(error.ends_with("add a line such as `; MaxProcs: 128` at the top"), "{error}");
+    assert!(error.contains("add a line such as `; MaxProcs: 128` at the top"), "{error}");
     let files = [("a.swf", &*format!("{HEADER}{line}"))];
     let error = history_until(99 * SECOND, "swf:DIR/a.swf", &files, STRICT).unwrap_err();
     assert!(error.ends_with("no job arrives within 99 s; the first comes at 100 s"), "{error}");

@@ -8,18 +8,22 @@
 //! header, and headers among the rows are skipped. [`Table::report`] tells the doctor about skipped
 //! titles and headers.
 
+mod any;
 mod header;
 mod record;
 mod value;
 
 use std::borrow::Cow;
+use std::io::Read;
 use std::str::{self, FromStr};
 
 use crate::doctor::Examiner;
 use crate::error::{TraceError, quoted};
 use crate::finding::FindingKind;
-use crate::input::{InputFile, Place, Text};
+use crate::input::{InputFile, PIECE_BYTES, Place, Text};
+pub(crate) use any::AnyTable;
 use record::{DELIMITERS, OpenQuote, Record};
+pub(crate) use value::is_missing;
 
 /// Maximum number of lines searched for the header, blank ones not counted. Our guess at how much
 /// people write above a table.
@@ -30,8 +34,8 @@ const HEADER_LINE_MAX: usize = 20;
 pub(crate) enum Header {
     /// Above the rows. The columns may be in any order and among others.
     FirstLine,
-    /// Nowhere: the file has exactly the wanted columns, in their order. If it has a header
-    /// nevertheless, the header is skipped.
+    /// Nowhere: the file has the wanted columns, in their order. If it has a header nevertheless, that
+    /// decides the order if it has their names, and is skipped otherwise.
     None,
 }
 
@@ -40,6 +44,8 @@ pub(crate) enum Header {
 pub(crate) struct Table<'a> {
     file: &'a InputFile,
     text: Cow<'a, [u8]>,
+    /// What follows the text, if that is only a piece.
+    rest: Option<Box<dyn Read + 'a>>,
     broken_off: Option<String>,
     /// The byte that ends a line.
     line_end: u8,
@@ -73,6 +79,37 @@ impl<'a> Table<'a> {
         Self::of_text(file, file.text()?, header, names, required)
     }
 
+    /// Opens a table without a header. If it is packed, it is unpacked piece by piece, and may have any length.
+    pub(crate) fn open_in_pieces(
+        file: &'a InputFile,
+        names: &'static [&'static str],
+        required: usize,
+    ) -> Result<Self, TraceError> {
+        let Some((piece, rest)) = file.first_piece() else {
+            return Self::open(file, Header::None, names, required);
+        };
+        let text = Text { bytes: Cow::Owned(piece), broken_off: None };
+        Ok(Self {
+            rest: Some(Box::new(rest)),
+            ..Self::of_text(file, text, Header::None, names, required)?
+        })
+    }
+
+    /// Replaces the lines that were read by the next piece.
+    fn next_piece(&mut self) {
+        let Some(mut rest) = self.rest.take() else { return };
+        let text = self.text.to_mut();
+        text.drain(..std::mem::take(&mut self.next).min(text.len()));
+        let read = match text.len() as u64 > PIECE_BYTES {
+            true => Err(std::io::Error::other("a line is longer than 4 MiB")),
+            false => rest.by_ref().take(PIECE_BYTES).read_to_end(text),
+        };
+        match read {
+            Ok(length) => self.rest = (length > 0).then_some(rest),
+            Err(error) => self.broken_off = Some(crate::error::one_line(&error.to_string())),
+        }
+    }
+
     /// Opens a table whose text was changed after it was read from the file. Lines keep their
     /// numbers.
     pub(crate) fn of_text(
@@ -88,6 +125,7 @@ impl<'a> Table<'a> {
         let mut table = Self {
             file,
             text,
+            rest: None,
             broken_off,
             line_end,
             next: 0,
@@ -95,7 +133,7 @@ impl<'a> Table<'a> {
             names,
             required,
             positions: (0..names.len()).map(Some).collect(),
-            width: names.len(),
+            width: if header == Header::None { required } else { names.len() },
             record: Record::new(b','),
             line: 0,
             ended: false,
@@ -234,7 +272,18 @@ impl<'a> Table<'a> {
                 }
                 is_header
             }
-            Header::None => header::names_columns(&self.record, &self.text),
+            // Many rows begin with the time 0, and matching names is slow.
+            Header::None if field(0) == b"0" => header::names_columns(&self.record, &self.text),
+            Header::None => {
+                // A header that has all the names decides their order.
+                let header = header::Header::read(self.names, &self.record, &self.text);
+                let is_complete =
+                    header.found(self.required) == self.required && header.repeated.is_none();
+                if is_complete {
+                    (self.positions, self.width) = (header.positions, header.width);
+                }
+                is_complete || header::names_columns(&self.record, &self.text)
+            }
         };
         if is_header {
             let said: Vec<_> =
@@ -249,8 +298,15 @@ impl<'a> Table<'a> {
     /// file, which may be incomplete.
     fn next_line(&mut self) -> Option<std::ops::Range<usize>> {
         loop {
-            let rest = self.text.get(self.next..).filter(|rest| !rest.is_empty())?;
-            let end = rest.iter().position(|byte| *byte == self.line_end);
+            let rest = self.text.get(self.next..).unwrap_or_default();
+            let end = memchr::memchr(self.line_end, rest);
+            if end.is_none() && self.rest.is_some() {
+                self.next_piece();
+                continue;
+            }
+            if rest.is_empty() {
+                return None;
+            }
             self.line += 1;
             if end.is_none() && self.broken_off.is_some() {
                 return None;
@@ -288,8 +344,10 @@ impl<'a> Table<'a> {
         }
         // Spreadsheets add blank columns at the end.
         let is_blank = |at| self.record.field(&self.text, at).is_some_and(<[u8]>::is_empty);
-        if count < self.width || !(self.width..count).all(is_blank) {
-            let problem = format!("the row has {count} fields instead of {}", self.width);
+        let width_max =
+            if self.header == Header::None { self.names.len().max(self.width) } else { self.width };
+        if count < self.width || !(width_max..count).all(is_blank) {
+            let problem = format!("the row has {count} fields instead of {width_max}");
             return Err(self.wrong_row(problem));
         }
         Ok(row)
@@ -400,16 +458,31 @@ impl Row<'_> {
         })
     }
 
-    /// Returns a time in whole seconds, which may be negative, in microseconds; `None` if it is
-    /// missing. A fraction is refused: `6.457` may be 6457 with a point between thousands.
+    /// Returns a time in seconds, which may be negative, in microseconds; `None` if it is missing. It is
+    /// whole, or has a fraction that cannot be thousands: `6.457` may be 6457.
     pub(crate) fn whole_seconds(&self, column: usize) -> Result<Option<i64>, TraceError> {
         if self.optional(column)?.is_none() {
             return Ok(None);
         }
-        let seconds = |text: &str| self.whole::<i64>(text)?.checked_mul(1_000_000);
-        let in_range = |us: &i64| us.unsigned_abs() < 1 << 53;
-        let expected = "a whole number of seconds";
-        self.parsed(column, expected, |text| seconds(text).filter(in_range)).map(Some)
+        let with_fraction = |text: &str| {
+            let text = value::with_point(text, self.table.record.delimiter());
+            let (whole, fraction) = text.split_once('.')?;
+            let may_be_thousands = whole.len() <= 3 && whole != "0" && fraction.len() == 3;
+            let seconds = text
+                .parse::<f64>()
+                .ok()
+                .filter(|_| !may_be_thousands && !text.contains(['e', 'E']));
+            seconds.map(|seconds| crate::records::rounded(seconds * 1e6))
+        };
+        let whole = |text: &str| self.whole::<i64>(text).map(|it| it.saturating_mul(1_000_000));
+        let us = self.parsed(column, "a whole number of seconds", |it| {
+            whole(it).or_else(|| with_fraction(it))
+        })?;
+        if us.unsigned_abs() >= 1 << 53 {
+            let text = quoted(self.required(column)?);
+            return Err(self.error(column, format!("{text} is too large for seconds")));
+        }
+        Ok(Some(us))
     }
 
     /// Returns a time in seconds, which may be negative and have a fraction, in microseconds; `None`
@@ -450,7 +523,9 @@ mod tests {
     /// cannot be opened.
     fn read(text: &'static str, header: Header) -> Result<Vec<String>, String> {
         let file = InputFile::embedded("f.csv", text.as_bytes());
-        let mut table = Table::open(&file, header, NAMES, 2).map_err(|error| error.to_string())?;
+        let mut table =
+            Table::open(&file, header, NAMES, if header == Header::None { 3 } else { 2 })
+                .map_err(|error| error.to_string())?;
         let mut rows = Vec::new();
         while let Some(row) = table.next_row() {
             let text = row.and_then(|row| {

@@ -76,12 +76,14 @@ impl Record {
     }
 
     /// Returns the number of fields.
+    #[inline]
     pub(super) fn len(&self) -> usize {
         self.fields.len()
     }
 
     /// Returns a field without surrounding white space and quotes. `text` is the one that the line
     /// was split from.
+    #[inline]
     pub(super) fn field<'a>(&'a self, text: &'a [u8], at: usize) -> Option<&'a [u8]> {
         let source = if self.is_unquoted { &self.unquoted } else { text };
         let field = source[self.fields.get(at)?.clone()].trim_ascii();

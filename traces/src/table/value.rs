@@ -14,8 +14,10 @@ const MISSING: &[&[u8]] = &[
 const LONGEST_MISSING: usize = 7;
 
 /// Returns whether a field, given without surrounding white space, stands for a missing value.
-pub(super) fn is_missing(field: &[u8]) -> bool {
+#[inline]
+pub(crate) fn is_missing(field: &[u8]) -> bool {
     field.len() <= LONGEST_MISSING
+        && !field.first().is_some_and(u8::is_ascii_digit)
         && MISSING.iter().any(|missing| missing.eq_ignore_ascii_case(field))
 }
 

@@ -47,6 +47,9 @@ pub(super) fn translate(draft: &mut Draft<'_>) -> Result<(), Error> {
 
 fn from_files(draft: &mut Draft<'_>) -> Result<Variables, Error> {
     let mut variables = Variables::new();
+    let stated = draft.node.entries("environment")?.into_iter();
+    let stated = stated.filter_map(|(name, it)| Some((name.to_owned(), it.as_text()?.to_owned())));
+    let stated: Variables = stated.collect();
     for item in draft.node.list("env_file")? {
         let path = item.main("path")?.path()?;
         let is_raw = match item.detail_text("format")? {
@@ -58,7 +61,7 @@ fn from_files(draft: &mut Draft<'_>) -> Result<Variables, Error> {
             draft.say(Noted, item, "left out: the file is not there, and not required");
             continue;
         }
-        let file = EnvFile { path: &path, named_by: Some(item), is_raw };
+        let file = EnvFile { path: &path, named_by: Some(item), is_raw, stated: &stated };
         file.read(draft.project.budget, &item.source.scope, &mut variables, &mut draft.findings)?;
         draft.becomes(item, "container.env");
     }
@@ -95,7 +98,7 @@ fn secrets(draft: &mut Draft<'_>) -> Result<BTreeMap<String, String>, Error> {
 }
 
 /// Guesses whether a variable holds a password: by its name, or as a part of a URL.
-fn looks_secret(name: &str, value: &str) -> bool {
+pub(crate) fn looks_secret(name: &str, value: &str) -> bool {
     const ENDS: [&str; 8] =
         ["PASSWORD", "PASSWD", "PASS", "PASSPHRASE", "SECRET", "TOKEN", "KEY", "CREDENTIALS"];
     let name = name.to_ascii_uppercase();

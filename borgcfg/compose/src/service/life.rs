@@ -99,3 +99,16 @@ fn dependencies(draft: &mut Draft<'_>) -> Result<(), Error> {
     }
     Ok(())
 }
+
+/// Translates the order of an update, which depends on the job's volumes.
+pub(super) fn order(draft: &mut Draft<'_>) -> Result<(), Error> {
+    let Some(node) = draft.node.get("deploy.update_config.order")? else { return Ok(()) };
+    match node.text()? {
+        "stop-first" => draft.say(Kept, node, "a cell does so anyway"),
+        "start-first" => {
+            draft.surge(node, draft.job["run"]["update_max_down"].as_u64().unwrap_or(1).min(1000));
+        }
+        _ => return Err(node.error("expected `stop-first` or `start-first`")),
+    }
+    Ok(())
+}

@@ -8,9 +8,6 @@ use crate::Level::{Changed, Impossible, Noted};
 use crate::tree::Node;
 use crate::{Error, units};
 
-/// RAM limit of a job for which nobody states a limit, so that a lenient import has one. Our guess.
-const RAM_BYTES_GUESS: u64 = 512 << 20;
-
 pub(super) fn translate(draft: &mut Draft<'_>) -> Result<(), Error> {
     cpu_and_ram(draft)?;
     gpus(draft)?;
@@ -39,27 +36,8 @@ fn cpu_and_ram(draft: &mut Draft<'_>) -> Result<(), Error> {
     let cpu = amount(draft, "cpu", cpu, options.cpu.map(|it| it.0), CPU_MILLI_MIN);
     let ram = draft.either(["deploy.resources.limits.memory", "mem_limit"])?;
     let ram = ram.zip(ram.map(units::bytes).transpose()?);
-    let mut ram = amount(draft, "ram", ram, options.ram.map(|it| it.0), RAM_BYTES_MIN);
-    match (cpu, ram) {
-        (None, None) => {
-            let text = "states no limits, by which a cell places tasks: add `cpus` and \
-                        `mem_limit`, or give `--cpu` and `--ram`; until then its RAM is a guess";
-            draft.say(Impossible, draft.node, text);
-            ram = Some(RAM_BYTES_GUESS);
-        }
-        (None, _) => {
-            draft.say(Noted, draft.node, "states no CPU limit: add `cpus`, or give `--cpu`")
-        }
-        (_, None) => {
-            draft.say(Noted, draft.node, "states no RAM limit: add `mem_limit`, or give `--ram`");
-        }
-        _ => {}
-    }
-    *draft.field("limit.cpu") = match cpu {
-        Some(milli) if milli % 1000 == 0 => (milli / 1000).into(),
-        _ => cpu.map(|milli| format!("{milli}m")).into(),
-    };
-    *draft.field("limit.ram") = ram.map(units::size).into();
+    let ram = amount(draft, "ram", ram, options.ram.map(|it| it.0), RAM_BYTES_MIN);
+    draft.limit(draft.node, cpu, ram);
     Ok(())
 }
 
@@ -73,7 +51,7 @@ fn amount(
 ) -> Option<u64> {
     let path = format!("limit.{name}");
     match stated {
-        Some((node, 0)) => draft.say(Noted, node, "0 states no limit"),
+        Some((node, 0)) => draft.say(Noted, node, "states no limit"),
         Some((node, value)) => return Some(draft.fit(node, &path, value, least..=u64::MAX)),
         None => {}
     }

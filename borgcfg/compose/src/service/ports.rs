@@ -10,15 +10,10 @@ use std::ops::RangeInclusive;
 use cell::container::PARTS_COUNT_MAX;
 
 use super::Draft;
-use crate::Level::{Changed, Impossible, Kept, Noted};
+use crate::Level::{Changed, Kept, Noted};
+use crate::draft::PUBLIC_MIN;
 use crate::tree::Node;
 use crate::{Error, Level};
-
-/// Time in which proxies learn that a task goes: as long as an answer of the cell's DNS lives.
-const DRAIN_SECONDS: u32 = 5;
-
-/// Lowest port that `service.public` allows.
-const PUBLIC_MIN: u16 = 1024;
 
 /// One item of `ports` or `expose`: a port, or a range of them.
 pub(crate) struct Ports<'a> {
@@ -30,6 +25,8 @@ pub(crate) struct Ports<'a> {
     pub(crate) published: Option<RangeInclusive<u16>>,
     pub(crate) target: RangeInclusive<u16>,
     pub(crate) protocol: String,
+    /// Reason to assume a port that the service does not declare.
+    guessed_from: Option<String>,
 }
 
 impl<'a> Ports<'a> {
@@ -72,7 +69,28 @@ impl<'a> Ports<'a> {
         let host_ip = host_ip.map(|it| it.trim_matches(['[', ']']).parse::<IpAddr>()).transpose();
         let host_ip = host_ip.map_err(|_| node.error("the host's address is no IP address"))?;
         let host_ip = host_ip.filter(|ip| !ip.is_unspecified());
-        Ok(Self { node, is_internal: false, host_ip, published, target, protocol })
+        Ok(Self {
+            node,
+            is_internal: false,
+            host_ip,
+            published,
+            target,
+            protocol,
+            guessed_from: None,
+        })
+    }
+
+    /// Returns a port for other services that `node` suggests.
+    pub(super) fn guessed(node: &'a Node, port: u16, from: String) -> Self {
+        Self {
+            node,
+            is_internal: true,
+            host_ip: None,
+            published: None,
+            target: port..=port,
+            protocol: "tcp".to_owned(),
+            guessed_from: Some(from),
+        }
     }
 
     pub(crate) fn is_tcp(&self) -> bool {
@@ -103,7 +121,12 @@ pub(super) fn translate(draft: &mut Draft<'_>) {
     for ports in &service.ports {
         if !ports.is_tcp() {
             let protocol = ports.protocol.to_ascii_uppercase();
-            draft.say(Impossible, ports.node, format!("the proxy carries TCP, and no {protocol}"));
+            let text = format!(
+                "{protocol} reaches the task only at port {} of its own machine: the proxy, and so \
+                 the service's name, carries TCP alone",
+                ports.target.start()
+            );
+            draft.say(Changed, ports.node, text);
             continue;
         }
         for (target, published) in ports.pairs() {
@@ -119,9 +142,11 @@ pub(super) fn translate(draft: &mut Draft<'_>) {
         }
     }
     if service.is_reachable() {
-        *draft.field("run.drain_seconds") = DRAIN_SECONDS.into();
+        draft.drain();
     } else {
-        draft.say(Noted, draft.node, super::names::unreachable(service.name));
+        let is_named = project.services.iter().any(|it| it.mentions(service).next().is_some());
+        let level = if is_named { Changed } else { Noted };
+        draft.say(level, draft.node, super::names::unreachable(service.name));
     }
 }
 
@@ -136,6 +161,13 @@ fn publish(
     target: u16,
     published: Option<u16>,
 ) -> (Level, String) {
+    if let Some(from) = &ports.guessed_from {
+        let text = format!(
+            "declares no port, so others reach it by name only at port {target}, {from}: add any \
+             other to its `expose`"
+        );
+        return (Noted, text);
+    }
     if ports.is_internal {
         return (Kept, format!("becomes `container.ports.{}`", name(target)));
     }

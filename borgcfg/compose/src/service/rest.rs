@@ -1,14 +1,10 @@
 //! The fields that become nothing: each gets a finding that says what the task does without.
-//!
-//! A field that is in no table is impossible, since nobody can tell whether the program needs it.
 
-use std::collections::BTreeSet;
+use crate::Level::{self, Changed, Impossible, Noted};
+use crate::unread::Tables;
 
-use super::Draft;
-use crate::Level::{self, Changed, Impossible, Kept, Noted};
-use crate::tree::{Node, Value, below};
+pub(super) const TABLES: Tables = Tables { left_out: LEFT_OUT, usual: USUAL };
 
-/// Fields by their paths without indexes, with what to say about them.
 const LEFT_OUT: &[(&str, Level, &str)] = &[
     (
         "privileged cap_add",
@@ -20,7 +16,7 @@ const LEFT_OUT: &[(&str, Level, &str)] = &[
     ("pid ipc uts cgroup userns_mode", Impossible, "the task cannot choose or share namespaces"),
     ("sysctls", Impossible, "the task has to do with the kernel settings of its machine"),
     ("use_api_socket", Impossible, "the task has to do without the Docker socket"),
-    ("configs", Impossible, "a job mounts no files: put them into the image or a package"),
+    ("configs.uid configs.gid configs.mode", Changed, "every user of the task can read the file"),
     ("post_start pre_stop", Impossible, "a cell runs no hooks: put them into the entry point"),
     ("provider models credential_spec", Impossible, "a cell has nothing that provides this"),
     (
@@ -35,7 +31,7 @@ const LEFT_OUT: &[(&str, Level, &str)] = &[
     ("runtime isolation", Changed, "the machine chooses the runtime"),
     ("init", Changed, "a job cannot ask for an init process"),
     ("platform", Changed, "add a constraint if the cell's machines differ"),
-    ("shm_size", Changed, "/dev/shm has the runtime's usual size"),
+    ("shm_size", Noted, "/dev/shm may grow up to the RAM limit, in which it counts"),
     ("dns dns_opt dns_search domainname", Changed, "a job cannot set up its resolver"),
     ("extra_hosts", Changed, "`container.hosts` names services, and no addresses"),
     ("external_links", Changed, "add the other project's jobs to `container.hosts`"),
@@ -59,7 +55,6 @@ const LEFT_OUT: &[(&str, Level, &str)] = &[
     ),
     ("deploy.resources.reservations.cpus", Noted, "the master works reservations out from usage"),
     ("stop_signal", Noted, "a job cannot choose the signal that stops it"),
-    ("deploy.update_config.order", Noted, "an update stops a task before it starts the new one"),
     ("deploy.update_config.delay", Noted, "`run.healthy_seconds` sets the pace of an update"),
     (
         "deploy.update_config.failure_action deploy.update_config.max_failure_ratio \
@@ -81,55 +76,11 @@ const LEFT_OUT: &[(&str, Level, &str)] = &[
     ("develop attach", Noted, "only Compose's own commands use it"),
 ];
 
-/// Fields, with values that ask for what a cell does anyway.
 const USUAL: &[(&str, &[&str])] = &[
     ("privileged read_only init tty stdin_open oom_kill_disable use_api_socket", &["false", "no"]),
     ("stop_signal", &["SIGTERM", "TERM", "15"]),
     ("network_mode", &["host"]),
     ("ipc cgroup", &["private"]),
-    ("deploy.update_config.order", &["stop-first"]),
     ("deploy.endpoint_mode", &["vip"]),
     ("ports.mode", &["ingress"]),
 ];
-
-pub(super) fn report(draft: &mut Draft<'_>) {
-    let reported = draft.findings.iter().map(|finding| finding.field.clone()).collect();
-    walk(draft, &reported, draft.node, "");
-}
-
-fn walk(draft: &mut Draft<'_>, reported: &BTreeSet<String>, node: &Node, path: &str) {
-    let Value::Map(map) = &node.value else {
-        return node.children().into_iter().for_each(|item| walk(draft, reported, item, path));
-    };
-    for (key, child) in map {
-        let path = below(path, key);
-        if !child.is_read.get() {
-            let (level, text) = outcome(key, &path, child);
-            draft.say(level, child, text);
-        } else if child.is_empty() && !reported.contains(&child.field) {
-            draft.say(Kept, child, "is empty");
-        } else {
-            walk(draft, reported, child, &path);
-        }
-    }
-}
-
-fn outcome(key: &str, path: &str, node: &Node) -> (Level, String) {
-    let is_in = |paths: &str| {
-        let is_below = |it: &str| it.strip_suffix('*').is_some_and(|top| path.starts_with(top));
-        paths.split(' ').any(|it| it == path || is_below(it))
-    };
-    let is_value = |value: &&str| node.as_text().is_some_and(|it| it.eq_ignore_ascii_case(value));
-    if key.starts_with("x-") {
-        return (Noted, "left out: an extension for other programs".to_owned());
-    }
-    if USUAL.iter().any(|(paths, values)| is_in(paths) && values.iter().any(is_value)) {
-        return (Kept, "a cell does so anyway".to_owned());
-    }
-    match LEFT_OUT.iter().find(|(paths, ..)| is_in(paths)) {
-        Some(_) if node.is_empty() => (Kept, "is empty".to_owned()),
-        Some((_, Impossible, why)) => (Impossible, (*why).to_owned()),
-        Some((_, level, why)) => (*level, format!("left out: {why}")),
-        None => (Impossible, "unknown field: check its spelling and indentation".to_owned()),
-    }
-}

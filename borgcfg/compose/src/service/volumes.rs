@@ -1,15 +1,12 @@
-//! Mounts: `volumes` and `tmpfs`.
-//!
-//! A named volume becomes a kept directory. A folder of the host never becomes an empty directory
-//! in silence: the program would start, and then miss its files or lose its data.
+//! Mounts: `volumes` and `tmpfs`. A named volume becomes a local persistent volume.
 
-use super::Draft;
+use std::collections::BTreeMap;
+
+use super::{Draft, binds};
 use crate::Level::{Changed, Impossible, Noted};
+use crate::draft::VOLUME_SIZE_DEFAULT;
 use crate::tree::Node;
 use crate::{Error, units};
-
-/// Size of a kept directory, since Compose states none. Our guess; it limits nothing.
-const KEPT_SIZE: &str = "1GiB";
 
 /// One item of `volumes`.
 pub(crate) struct Mount<'a> {
@@ -18,7 +15,7 @@ pub(crate) struct Mount<'a> {
     pub(crate) source: Option<&'a str>,
     /// Absolute path in the container, without `.`, `..` and spare slashes.
     pub(crate) target: String,
-    is_read_only: bool,
+    pub(crate) is_read_only: bool,
 }
 
 impl<'a> Mount<'a> {
@@ -56,7 +53,7 @@ impl<'a> Mount<'a> {
     }
 }
 
-fn absolute(node: &Node, path: &str) -> Result<String, Error> {
+pub(crate) fn absolute(node: &Node, path: &str) -> Result<String, Error> {
     let mut parts = Vec::new();
     for part in path.split('/').filter(|part| !matches!(*part, "" | ".")) {
         if part == ".." {
@@ -72,22 +69,25 @@ fn absolute(node: &Node, path: &str) -> Result<String, Error> {
 }
 
 pub(super) fn translate(draft: &mut Draft<'_>) -> Result<(), Error> {
-    let mut targets = std::collections::BTreeSet::new();
-    for item in draft.node.list("volumes")? {
-        let mount = Mount::read(item)?;
-        if !targets.insert(mount.target.clone()) {
-            return Err(item.error("another volume has the same target"));
+    let items = draft.node.list("volumes")?;
+    let mounts = items.iter().map(Mount::read).collect::<Result<Vec<_>, _>>()?;
+    let last: BTreeMap<&str, usize> = mounts.iter().map(|it| it.target.as_str()).zip(0..).collect();
+    for (index, (item, mount)) in items.iter().zip(&mounts).enumerate() {
+        if last[mount.target.as_str()] != index {
+            item.cover();
+            draft.say(Noted, item, "left out, as in Compose: a later volume has the same target");
+            continue;
         }
         match (mount.kind, mount.source) {
             ("volume", Some(volume)) => {
-                named(draft, item, volume, &mount)?;
+                named(draft, item, volume, mount)?;
                 continue;
             }
             ("volume", None) => {
                 draft.say(Changed, item, "its data ends with the task: name the volume to keep it");
             }
             ("tmpfs", _) => tmpfs(draft, item, &mount.target),
-            ("bind", source) => bind(draft, item, source.unwrap_or_default(), &mount),
+            ("bind", source) => binds::bind(draft, item, source.unwrap_or_default(), mount),
             _ => lacks(draft, item, "a cell has no mounts of this type"),
         }
         item.cover();
@@ -99,11 +99,11 @@ pub(super) fn translate(draft: &mut Draft<'_>) -> Result<(), Error> {
     for item in draft.node.list("volumes_from")? {
         lacks(draft, item, "jobs cannot share a volume");
     }
-    Ok(())
+    binds::configs(draft)
 }
 
 /// Reports a mount that the job has to do without.
-fn lacks(draft: &mut Draft<'_>, item: &Node, why: &str) {
+pub(super) fn lacks(draft: &mut Draft<'_>, item: &Node, why: &str) {
     item.cover();
     if draft.project.options.drops_volumes {
         draft.say(Changed, item, format!("left out by `--drop-volumes`: {why}"));
@@ -120,22 +120,6 @@ fn tmpfs(draft: &mut Draft<'_>, item: &Node, target: &str) {
     }
 }
 
-fn bind(draft: &mut Draft<'_>, item: &Node, source: &str, mount: &Mount<'_>) {
-    if source.ends_with("docker.sock") || mount.target.ends_with("docker.sock") {
-        let text = "a task gets no Docker socket: it can neither see nor start other containers";
-        draft.say(Impossible, item, text);
-    } else if matches!(source, "/etc/localtime" | "/etc/timezone") {
-        draft.say(Changed, item, "left out: set the variable TZ for a time zone");
-    } else if mount.is_read_only {
-        let why = "a task sees no files of the host: put them into the image or a package";
-        lacks(draft, item, why);
-    } else {
-        let why = "data in a folder of the host would be lost with each move: use a named volume, \
-                   or put the files into the image";
-        lacks(draft, item, why);
-    }
-}
-
 fn named(draft: &mut Draft<'_>, item: &Node, volume: &str, mount: &Mount<'_>) -> Result<(), Error> {
     let project = draft.project;
     let declared = project.declared("volumes", volume, item)?;
@@ -147,13 +131,11 @@ fn named(draft: &mut Draft<'_>, item: &Node, volume: &str, mount: &Mount<'_>) ->
         lacks(draft, item, &format!("`{other}` has the volume too, and jobs cannot share one"));
     } else if has_driver {
         lacks(draft, item, "a cell has no volume drivers, only directories of its machines");
-    } else if !draft.job["container"]["kept"][&name].is_null() {
-        lacks(draft, item, &format!("the kept directory `{name}` has another path already"));
+    } else if !draft.add_volume(&name, VOLUME_SIZE_DEFAULT.into(), &mount.target) {
+        lacks(draft, item, &format!("the volume `{name}` has another path already"));
     } else {
-        draft.field("container.kept")[&name] = KEPT_SIZE.into();
-        draft.field("container.kept_at")[&name] = mount.target.as_str().into();
         let text = format!(
-            "becomes `container.kept.{name}`, which begins empty, counts as {KEPT_SIZE} of disk, \
+            "becomes `container.kept.{name}`, which begins empty, counts as {VOLUME_SIZE_DEFAULT} of disk, \
              and ties the task to its machine"
         );
         draft.say(Noted, item, text);

@@ -2,6 +2,7 @@
 //!
 //! `COMPOSE_DAMAGE_ROUNDS` sets the number of rounds. Each round's number is its seed.
 
+use crate::kubernetes::{EXAMPLE, manifests};
 use crate::{SAMPLES, folder, sample};
 
 /// Pieces that mean something to YAML or to Compose, with `|` between them.
@@ -68,4 +69,18 @@ fn damaged_files_end_in_jobs_or_in_one_line() {
         }
     }
     assert!((1..rounds).contains(&imported_count), "{imported_count} of {rounds} were imported");
+}
+
+#[test]
+fn damaged_manifests_end_in_jobs_or_in_one_line() {
+    for seed in 0..300 {
+        let mut bytes = EXAMPLE.as_bytes().to_vec();
+        damage(&mut Dice(seed), &mut bytes);
+        if let Err(line) = manifests(bytes) {
+            assert!(
+                line.contains("app.yaml") && !line.contains(char::is_control),
+                "seed {seed}: {line}"
+            );
+        }
+    }
 }

@@ -13,7 +13,7 @@ fn ports_stay_fixed_and_are_public_where_they_can_be() {
     let ports = json!({"tcp-8080": 8080, "tcp-8081": 8081, "tcp-80": 80, "tcp-22": 22});
     assert_eq!(a["container"]["ports"], ports);
     assert_eq!(a["service"]["public"], json!({"tcp-8080": 9090, "tcp-8081": 9091}));
-    says(&imported, Impossible, "a.ports[1]", "UDP");
+    says(&imported, Changed, "a.ports[1]", "UDP");
     says(&imported, Noted, "a.ports[2]", "port 80 of its own machine");
     says(&imported, Noted, "a.ports[3]", "port 22 of its own machine");
 }
@@ -61,11 +61,38 @@ fn findings_say_what_a_field_loses() {
 }
 
 #[test]
-fn a_service_needs_an_image_and_limits() {
+fn a_service_needs_an_image_and_gets_default_limits() {
     let files = [("compose.yaml", "services: {a: {build: {context: .}}}")];
     let imported = folder(&files, |it| (it.cpu, it.ram) = (None, None)).unwrap();
     says(&imported, Impossible, "a.build", "push");
-    says(&imported, Impossible, "a", "`--cpu` and `--ram`");
+    says(&imported, Noted, "a", "`--cpu` and `--ram`");
+    let limit = &job(&imported, "a")["limit"];
+    assert_eq!(json!([limit["cpu"], limit["ram"]]), json!(["250m", 512 << 20]));
+}
+
+#[test]
+fn a_service_without_ports_is_reached_where_others_call_it_or_is_named_as_unreachable() {
+    let text = service("environment: {A: 'http://u:queue@api:81/', B: worker}")
+        + "  api: {image: i}\n  db: {image: 'postgres:17'}\n  worker: {image: i}\n  queue: {image: i}";
+    let imported = file(&text).unwrap();
+    assert_eq!(job(&imported, "a")["container"]["hosts"], json!({"api": "p-api", "db": "p-db"}));
+    assert_eq!(job(&imported, "api")["container"]["ports"], json!({"tcp-81": 81}));
+    says(&imported, Noted, "db", "port 5432, the usual one");
+    says(&imported, Changed, "worker", "no job can reach it");
+    says(&imported, Noted, "queue", "no job can reach it");
+}
+
+#[test]
+fn values_that_compose_takes_are_taken() {
+    let fields = "command: printf \"a\\nb\"\nmem_limit: -1\nhealthcheck: {test: x, interval: 1d}\n\
+                  volumes: [/d, /d]\nrestart: always\ndeploy: {update_config: {order: start-first}}";
+    let imported = file(&service(fields)).unwrap();
+    let a = job(&imported, "a");
+    assert_eq!(a["container"]["arguments"], json!(["printf", "a\nb"]));
+    assert_eq!(a["run"]["max_surge"], 1);
+    says(&imported, Noted, "a.mem_limit", "no limit");
+    says(&imported, Changed, "a.healthcheck.interval", "nearest");
+    says(&imported, Noted, "a.volumes[0]", "same target");
 }
 
 #[test]

@@ -123,9 +123,60 @@ fn extends_and_include_read_paths_from_their_own_folder() {
 }
 
 #[test]
-fn an_included_service_of_the_same_name_is_an_error_with_both_files() {
-    let files = [("compose.yaml", service("") + "include: [b.yaml]"), ("b.yaml", service(""))];
-    fails(folder(&files, |_| {}), "compose.yaml:2: services.a: b.yaml:2 has a service");
+fn a_file_adds_fields_to_an_included_service_but_two_included_ones_conflict() {
+    let with = |main: &str| {
+        let included = service("environment: {A: b, B: b}");
+        folder(&[("compose.yaml", main), ("b.yaml", &included), ("c.yaml", &included)], |_| {})
+    };
+    let imported = with("include: [b.yaml]\nservices: {a: {environment: {A: top}}}").unwrap();
+    assert_eq!(
+        job(&imported, "a")["container"],
+        json!({"image": "i", "env": {"A": "top", "B": "b"}})
+    );
+    fails(with("include: [b.yaml, c.yaml]"), "b.yaml:2: services.a: c.yaml:2 has a service");
+}
+
+#[test]
+fn compose_file_chooses_the_files_and_yml_comes_first() {
+    let image = |name: &str| format!("services: {{a: {{image: {name}}}}}");
+    let with = |env: &str| {
+        let files = [
+            ("docker-compose.yaml", image("yaml")),
+            ("docker-compose.yml", image("yml")),
+            ("deploy/prod.yaml", image("'prod:$TAG'")),
+            (".env", env.to_owned()),
+        ];
+        job(&folder(&files, |_| {}).unwrap(), "a")["container"]["image"].clone()
+    };
+    assert_eq!(with(""), "yml");
+    assert_eq!(with("COMPOSE_FILE=docker-compose.yaml:deploy/prod.yaml\nTAG=1"), "prod:1");
+    assert_eq!(with("COMPOSE_FILE=deploy/prod.yaml\nTAG=2"), "prod:2");
+}
+
+#[test]
+fn an_override_repeats_no_item_and_an_empty_field_changes_nothing() {
+    let gpu = "deploy: {resources: {reservations: {devices: [{driver: nvidia, count: 1}]}}}";
+    let files = [
+        ("compose.yaml", service(&format!("restart: always\nenv_file: [x, y]\n{gpu}"))),
+        ("compose.override.yaml", service(&format!("restart:\nenv_file: [x]\n{gpu}"))),
+        ("x", "V=x".into()),
+        ("y", "V=y".into()),
+    ];
+    let a = job(&folder(&files, |_| {}).unwrap(), "a");
+    let values =
+        json!([a["run"]["restart"], a["limit"]["gpu"]["count"], a["container"]["env"]["V"]]);
+    assert_eq!(values, json!(["always", 1, "y"]));
+}
+
+#[test]
+fn an_environment_file_sees_the_environment_and_may_be_in_the_home_folder() {
+    let text = service("environment: {H: db}\nenv_file: [~/e, {path: raw, format: raw}]");
+    let files = [("compose.yaml", &*text), ("home/e", "URL=http://${H}/"), ("raw", "A:B=c")];
+    let imported = folder(&files, |it| {
+        it.environment.insert("HOME".into(), it.files[0].join("home").display().to_string());
+    });
+    let expected = json!({"H": "db", "URL": "http://db/", "A:B": "c"});
+    assert_eq!(job(&imported.unwrap(), "a")["container"]["env"], expected);
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! Tests of the importer through its public interface, and their helpers.
 #![cfg(test)]
 
+mod binds;
 mod damage;
 mod fields;
+mod kubernetes;
 mod loading;
 mod projects;
 

@@ -33,6 +33,7 @@ container:
   ports:
     tcp-5432: 5432
   hosts:
+    cache: p-cache
     db: p-db
     web: p-web
   kept:
@@ -54,7 +55,7 @@ container:
     assert_eq!(web["service"]["public"], json!({"tcp-8000": 8080}));
     says(&shop, Noted, "web.deploy.replicas", "2 replicas need 2 machines");
     says(&shop, Changed, "web.depends_on.db", "try again");
-    says(&shop, Changed, "web.depends_on.cache", "declares no TCP port");
+    says(&shop, Noted, "cache", "port 6379");
     says(&shop, Noted, "web.environment.DATABASE_URL", "password");
     assert!(!serde_json::to_string(&shop.findings).unwrap().contains("swordfish"));
 }
@@ -117,7 +118,7 @@ fn dropping_volumes_does_not_excuse_the_docker_socket() {
         let imported = import(&Options { drops_volumes, ..options(sample("socket")) }).unwrap();
         says(&imported, Impossible, "router.volumes[0]", "Docker socket");
         says(&imported, Impossible, "router.privileged", "privileges");
-        says(&imported, level, "router.volumes[1]", "lost");
+        says(&imported, level, "router.volumes[1]", "no files of the host");
     }
 }
 

@@ -125,7 +125,11 @@ pub(super) fn print(
     write(stream, &[task.as_bytes(), b": ", line].concat())
 }
 
-async fn print_all(mut output: Output, task: &str, is_json: bool) -> Result<(), Failure> {
+pub(super) async fn print_all(
+    mut output: Output,
+    task: &str,
+    is_json: bool,
+) -> Result<(), Failure> {
     let mut lines = Lines::default();
     while let Some(piece) = output.next().await? {
         let stream = piece.stream;

@@ -76,18 +76,7 @@ impl Places {
             true => past(client, job.uid, 0).await?.0,
             false => BTreeMap::new(),
         };
-        let since_ms = args.since.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
-        let query = LogsQuery {
-            user: options.user()?.to_owned(),
-            task: String::new(),
-            incarnation: args.incarnation.map(Incarnation),
-            follow: args.follow,
-            tail_bytes: args.tail_bytes,
-            tail_lines: args.tail,
-            since_ms,
-            before: None,
-            job: Some(job.uid),
-        };
+        let query = query(args, options, job.uid)?;
         let machines = node::machines(client).await?;
         Ok(Self { query, is_previous: args.previous, uid: job.uid, machines, past })
     }
@@ -146,6 +135,22 @@ impl Places {
             ),
         })
     }
+}
+
+/// Returns the request for output of a job, without a task.
+pub(super) fn query(args: &LogsArgs, options: &Options, job: u64) -> Result<LogsQuery, Failure> {
+    let since_ms = args.since.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+    Ok(LogsQuery {
+        user: options.user()?.to_owned(),
+        task: String::new(),
+        incarnation: args.incarnation.map(Incarnation),
+        follow: args.follow,
+        tail_bytes: args.tail_bytes,
+        tail_lines: args.tail,
+        since_ms,
+        before: None,
+        job: Some(job),
+    })
 }
 
 impl Place {

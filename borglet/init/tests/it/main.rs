@@ -31,7 +31,7 @@ fn launch(folder: &Path, program: &str) -> Launch {
         env: vec![("WORD".to_owned(), "from the launch".to_owned())],
         log_bytes_max: 1 << 20,
         log_file_count: 1,
-        container: Container::Oci { pid_file },
+        container: Container::Oci { pid_file, pinned: Vec::new() },
     }
 }
 

@@ -5,6 +5,7 @@ use hickory_server::proto::rr::RecordType::{self, A, AAAA, PTR, SOA, SRV};
 use hickory_server::proto::rr::{Name, Record};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::udp::reply_by_udp;
 use super::*;
 use crate::testing::{directory, service};
 
@@ -102,6 +103,17 @@ async fn the_server_fails_before_the_first_directory_and_sends_long_answers_by_t
     let mut whole = vec![0; stream.read_u16().await.unwrap().into()];
     stream.read_exact(&mut whole).await.unwrap();
     assert_eq!(Message::from_vec(&whole).unwrap().answers.len(), 100);
+}
+
+#[test]
+fn additional_records_that_do_not_fit_truncate_nothing() {
+    let (_sender, newest) = watch::channel(Some(Arc::new(zone(8))));
+    let bytes = reply_by_udp(&newest, &question(SRV, "_http._tcp.web.ann.cc")).unwrap();
+    let reply = Message::from_vec(&bytes).unwrap();
+    assert!(
+        !reply.metadata.truncation && reply.answers.len() == 8 && reply.additionals.is_empty(),
+        "{reply:?}"
+    );
 }
 
 #[tokio::test]

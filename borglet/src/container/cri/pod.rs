@@ -77,10 +77,21 @@ pub(super) fn container(
     });
     let hosts = task.hosts.iter().map(|file| (file.path.clone(), "/etc/hosts".to_owned(), true));
     let secrets = task.secrets.iter().map(|from| (from.clone(), "/secrets".to_owned(), true));
+    let shared = task.shared_memory.iter().map(|from| (from.clone(), "/dev/shm".to_owned(), false));
+    let files = crate::files::mounts(task).into_iter().map(|(from, to)| (from, to, true));
     let mounts = std::iter::once(tmp).chain(packages).chain(kept).chain(secrets).chain(hosts);
+    let mounts = mounts.chain(shared).chain(files);
+    let devices = task.devices.allowed.iter().map(|device| {
+        let path = text(device)?;
+        Ok(wire::Device {
+            container_path: path.clone(),
+            host_path: path,
+            permissions: "rw".to_owned(),
+        })
+    });
     let mounts = mounts.map(|(from, to, readonly)| {
         // Everybody in the container can read the secrets, and older kernels cannot map ids in memory.
-        let users = users.filter(|_| to != "/secrets");
+        let users = users.filter(|_| to != "/secrets" && to != "/dev/shm");
         Ok(wire::Mount {
             container_path: to,
             host_path: text(&from)?,
@@ -98,11 +109,12 @@ pub(super) fn container(
         args: wanted.container.as_ref().map(|it| it.arguments.clone()).unwrap_or_default(),
         envs,
         mounts: mounts.collect::<Result<_, String>>()?,
+        devices: devices.collect::<Result<_, String>>()?,
         labels: labels(machine, task),
         log_path: logs::LOG_FILE.to_owned(),
         linux: Some(wire::LinuxContainerConfig {
             resources: Some(wire::LinuxContainerResources {
-                oom_score_adj: oom_score_adj(wanted.priority).into(),
+                oom_score_adj: oom_score_adj(wanted).into(),
             }),
             security_context: Some(wire::LinuxContainerSecurityContext {
                 capabilities: Some(wire::Capability {

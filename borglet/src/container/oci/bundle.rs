@@ -4,25 +4,20 @@
 //! that cannot be allowed. This file decides what a bundle may keep, and what is refused.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io::{self, Read};
-use std::ops::RangeInclusive;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use cell::borglet::WantedTask;
 use cell::container::FILES_DEFAULT;
 use oci_spec::runtime::{
-    Capabilities, Capability, Linux, LinuxCapabilities, LinuxDeviceCgroup, LinuxNamespace,
-    LinuxNamespaceType, LinuxResources, Mount, PosixRlimit, PosixRlimitBuilder, PosixRlimitType,
-    Process, Root, Spec, get_default_maskedpaths, get_default_mounts, get_default_readonly_paths,
+    Capabilities, Capability, Linux, LinuxCapabilities, LinuxDevice, LinuxDeviceCgroup,
+    LinuxDeviceType, LinuxNamespace, LinuxNamespaceType, LinuxResources, Mount, PosixRlimit,
+    PosixRlimitBuilder, PosixRlimitType, Process, Root, Spec, User, get_default_maskedpaths,
+    get_default_mounts, get_default_readonly_paths,
 };
 
 use crate::container::command::filled;
 use crate::container::shim::oom_score_adj;
-
-/// Largest size of `config.json`, in bytes. Our guess: that of `runc spec` has 2 600.
-const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
 /// Capabilities that programs of bundles and images may have: Docker's defaults (its documentation,
 /// "Runtime privilege and Linux capabilities") except NET_RAW, because the network is the machine's.
@@ -64,79 +59,6 @@ const OWN_SYSCTLS: [&str; 14] = [
 /// Variables that every task has, but whose values in the bundle are better.
 const LEFT_TO_BUNDLE: [&str; 4] = ["PATH", "HOME", "TMPDIR", "USER"];
 
-/// Reads the configuration of a bundle and makes the task's own from it. `uids` are the users of tasks.
-///
-/// # Errors
-/// What is wrong with the bundle.
-pub(super) fn read(
-    bundle: &Path,
-    uids: Option<&RangeInclusive<u32>>,
-    additions: &Additions<'_>,
-) -> Result<Spec, String> {
-    let bundle = &bundle.canonicalize().map_err(|error| {
-        let is_missing = error.kind() == io::ErrorKind::NotFound;
-        if is_missing { "the folder does not exist".to_owned() } else { error.to_string() }
-    })?;
-    let find = |path: &Path| find(bundle, path).and_then(|it| check_place(&it, uids).map(|()| it));
-    let config = find(Path::new("config.json"))?;
-    let failed = |error: io::Error| format!("config.json: {error}");
-    if !fs::metadata(&config).map_err(failed)?.is_file() {
-        return Err("config.json is not a file".to_owned());
-    }
-    let mut text = Vec::new();
-    let file = fs::File::open(&config).map_err(failed)?;
-    file.take(CONFIG_BYTES_MAX + 1).read_to_end(&mut text).map_err(failed)?;
-    if text.len() as u64 > CONFIG_BYTES_MAX {
-        return Err(format!("config.json is longer than {CONFIG_BYTES_MAX} bytes"));
-    }
-    let given = serde_json::from_slice(&text).map_err(|error| format!("config.json: {error}"))?;
-    let spec = translate(&given, additions, &find)?;
-    match spec.root() {
-        Some(root) if !root.path().is_dir() => {
-            Err(format!("root.path: {} is not a folder", root.path().display()))
-        }
-        Some(_) | None => Ok(spec),
-    }
-}
-
-/// Checks that no task can replace a part of a bundle. The runtime follows its path again, as root, and by then a task
-/// could have put a link to the machine's files there.
-fn check_place(part: &Path, uids: Option<&RangeInclusive<u32>>) -> Result<(), String> {
-    for folder in part.ancestors() {
-        let about = fs::symlink_metadata(folder).map_err(|error| error.to_string())?;
-        // Programs of bundles and images write there as any user.
-        let is_of_borglet = ["tasks", "kept"].iter().any(|name| folder.ends_with(name))
-            && folder.with_file_name("journal").exists();
-        // With the sticky bit, users can replace only their own entries.
-        let is_open = folder != part && about.mode() & 0o1002 == 0o002;
-        if is_of_borglet
-            || is_open
-            || about.is_symlink()
-            || uids.is_some_and(|it| it.contains(&about.uid()))
-        {
-            return Err(format!(
-                "tasks can write to {}: put the bundle elsewhere",
-                folder.display()
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Resolves a path inside a bundle. It must not lead out of the bundle, because a job may not read
-/// the machine's other files.
-fn find(bundle: &Path, path: &Path) -> Result<PathBuf, String> {
-    let found = bundle.join(path).canonicalize().map_err(|error| {
-        let path = path.display();
-        let is_missing = error.kind() == io::ErrorKind::NotFound;
-        if is_missing { format!("{path} does not exist") } else { format!("{path}: {error}") }
-    })?;
-    if !found.starts_with(bundle) {
-        return Err(format!("{} is not in the bundle", path.display()));
-    }
-    Ok(found)
-}
-
 /// Settings of the task that its bundle does not contain.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Additions<'a> {
@@ -144,6 +66,10 @@ pub(super) struct Additions<'a> {
     pub env: &'a [(String, String)],
     pub packages: &'a [(String, PathBuf)],
     pub kept: &'a [(String, PathBuf)],
+    pub files: &'a [(PathBuf, String)],
+    pub devices: &'a [PathBuf],
+    /// User and group ids that the program gets, without capabilities; `None`: the bundle's.
+    pub user: Option<(u32, u32)>,
     pub secrets: Option<&'a Path>,
     pub hosts: Option<&'a Path>,
     /// The folder that becomes the container's `/tmp`.
@@ -156,7 +82,7 @@ pub(super) struct Additions<'a> {
 ///
 /// # Errors
 /// The path of a field in `config.json`, and what is wrong with it.
-fn translate(
+pub(super) fn translate(
     given: &Spec,
     additions: &Additions<'_>,
     find: &dyn Fn(&Path) -> Result<PathBuf, String>,
@@ -199,16 +125,22 @@ fn own_process(given: &Process, additions: &Additions<'_>) -> Result<Process, St
     };
     let mut process = Process::default();
     process.set_terminal(Some(false));
-    process.set_user(given.user().clone());
+    process.set_user(additions.user.map_or(given.user().clone(), |(uid, gid)| {
+        let mut user = User::default();
+        user.set_uid(uid).set_gid(gid);
+        user
+    }));
     process.set_args(Some(args));
     process.set_env(Some(env));
     process.set_cwd(given.cwd().clone());
-    process.set_capabilities(Some(capabilities(given.capabilities().as_ref())));
+    process.set_capabilities(Some(capabilities(
+        given.capabilities().as_ref().filter(|_| additions.user.is_none()),
+    )));
     process.set_rlimits(Some(rlimits(given.rlimits().as_deref().unwrap_or(&[]), task)?));
     process.set_no_new_privileges(Some(true));
     process.set_apparmor_profile(given.apparmor_profile().clone());
     process.set_selinux_label(given.selinux_label().clone());
-    process.set_oom_score_adj(Some(oom_score_adj(task.priority)));
+    process.set_oom_score_adj(Some(oom_score_adj(task)));
     Ok(process)
 }
 
@@ -284,6 +216,19 @@ fn own_mounts(
     for (i, mount) in given.iter().enumerate() {
         mounts.push(own_mount(mount, find).map_err(|problem| format!("mounts[{i}]{problem}"))?);
     }
+    let limit = &additions.task.limit;
+    let size = if limit.unstated.ram { "50%".to_owned() } else { limit.ram.0.to_string() };
+    if !is_given("/dev/shm") {
+        mounts.extend(get_default_mounts().into_iter().filter(|it| it.destination() == "/dev/shm"));
+    }
+    let is_shared_memory =
+        |it: &&mut Mount| it.destination() == "/dev/shm" && it.typ().as_deref() == Some("tmpfs");
+    for mount in mounts.iter_mut().filter(is_shared_memory) {
+        // Its pages count against the RAM limit.
+        let others = mount.options().iter().flatten().filter(|it| !it.starts_with("size="));
+        let options = others.cloned().chain([format!("size={size}")]).collect();
+        mount.set_options(Some(options));
+    }
     if !is_given("/tmp") {
         mounts.push(bind(additions.tmp.to_owned(), "/tmp".into(), &["rw"]));
     }
@@ -300,6 +245,7 @@ fn own_mounts(
     if let Some(from) = additions.secrets {
         mounts.push(bind(from.to_owned(), "/secrets".into(), &["ro", "noexec"]));
     }
+    mounts.extend(additions.files.iter().map(|(from, to)| bind(from.clone(), to.into(), &["ro"])));
     Ok(mounts)
 }
 
@@ -364,12 +310,26 @@ fn own_linux(given: Option<&Linux>, additions: &Additions<'_>) -> Result<Linux, 
     own.set_cgroups_path(Some(additions.cgroup.to_owned()));
     own.set_namespaces(Some(namespaces(given.and_then(|it| it.namespaces().as_deref()))?));
     // The limits are those of the task's control group. Allow no devices except the standard ones
-    // that runtimes add.
+    // that runtimes add, and the task's GPUs.
     let mut all = LinuxDeviceCgroup::default();
     all.set_allow(false);
     all.set_access(Some("rwm".to_owned()));
+    let (mut rules, mut devices) = (vec![all], Vec::new());
+    for path in additions.devices {
+        let number =
+            path.metadata().map_err(|error| format!("{}: {error}", path.display()))?.rdev();
+        let [major, minor] = [rustix::fs::major(number), rustix::fs::minor(number)].map(i64::from);
+        let mut device = LinuxDevice::default();
+        device.set_path(path.clone()).set_typ(LinuxDeviceType::C).set_file_mode(Some(0o666));
+        device.set_major(major).set_minor(minor);
+        let mut rule = LinuxDeviceCgroup::from(&device);
+        rule.set_access(Some("rw".to_owned()));
+        rules.push(rule);
+        devices.push(device);
+    }
+    own.set_devices(Some(devices).filter(|it| !it.is_empty()));
     let mut resources = LinuxResources::default();
-    resources.set_devices(Some(vec![all]));
+    resources.set_devices(Some(rules));
     own.set_resources(Some(resources));
     // Always hide these paths: root can change the machine's settings in there without any
     // capability.
@@ -434,7 +394,6 @@ fn namespaces(given: Option<&[LinuxNamespace]>) -> Result<Vec<LinuxNamespace>, S
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::symlink;
     use std::sync::Arc;
 
     use cell::Resources;
@@ -480,6 +439,26 @@ mod tests {
         made(given, task)
     }
 
+    fn additions<'a>(
+        task: &'a WantedTask,
+        env: &'a [(String, String)],
+        tmp: &'a Path,
+    ) -> Additions<'a> {
+        Additions {
+            task,
+            env,
+            packages: &[],
+            kept: &[],
+            files: &[],
+            devices: &[],
+            user: None,
+            secrets: None,
+            hosts: None,
+            tmp,
+            cgroup: Path::new("/cell-manager/m/7/box"),
+        }
+    }
+
     fn made(given: Value, task: &WantedTask) -> Result<Value, String> {
         let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let mut env: Vec<(String, String)> =
@@ -489,14 +468,9 @@ mod tests {
                 .collect();
         env.extend(task.container.as_ref().unwrap().env.clone());
         let additions = Additions {
-            task,
-            env: &env,
             packages: &[("data".to_owned(), "/cell/packages/12".into())],
             kept: &[("db".to_owned(), "/cell/kept/ann.user/web.0/db".into())],
-            secrets: None,
-            hosts: None,
-            tmp: Path::new("/cell/tasks/7/home/tmp"),
-            cgroup: Path::new("/cell-manager/m/7/box"),
+            ..additions(task, &env, Path::new("/cell/tasks/7/home/tmp"))
         };
         let inside = |path: &Path| match path.strip_prefix("/") {
             Ok(_) => Err(format!("{} is not in the bundle", path.display())),
@@ -525,7 +499,8 @@ mod tests {
         assert_eq!(spec["linux"]["cgroupsPath"], json!("/cell-manager/m/7/box"));
         let denied = json!({"devices": [{"allow": false, "access": "rwm"}]});
         assert_eq!(spec["linux"]["resources"], denied);
-        let mounts = spec["mounts"].as_array().unwrap();
+        let mut mounts = spec["mounts"].as_array().unwrap().clone();
+        assert_eq!(mounts.remove(1)["destination"], "/dev/shm");
         let at: Vec<_> = mounts.iter().map(|it| it["destination"].as_str().unwrap()).collect();
         assert_eq!(at, ["/dev", "/tmp", "/packages/data", "/kept/db"]);
         assert_eq!(mounts[1]["source"], json!("/cell/tasks/7/home/tmp"));
@@ -641,9 +616,9 @@ mod tests {
         ]);
         let spec = with("mounts", given, &plain()).unwrap();
         let mounts = spec["mounts"].as_array().unwrap();
-        // Nothing is added for /dev and /tmp, which the bundle has. The other two are the package and the
-        // directory that stays.
-        assert_eq!(mounts.len(), 7);
+        // Nothing is added for /dev and /tmp, which the bundle has. The others are /dev/shm, the package
+        // and the volume.
+        assert_eq!(mounts.len(), 8);
         assert_eq!(mounts[0]["options"], json!(["nosuid", "noexec", "nodev"]));
         assert_eq!(mounts[1]["options"], json!(["nosuid", "noexec", "nodev", "ro"]));
         assert_eq!(mounts[2]["options"], json!(["nosuid", "mode=755"]));
@@ -692,66 +667,15 @@ mod tests {
     }
 
     #[test]
-    fn a_bundle_that_a_task_can_change_is_refused() {
-        let data = tempfile::tempdir().unwrap();
-        let bundle = data.path().canonicalize().unwrap().join("tasks/7/home/bundle");
-        fs::create_dir_all(&bundle).unwrap();
-        let owner = fs::metadata(&bundle).unwrap().uid();
-        check_place(&bundle, Some(&(owner + 1..=owner + 9))).unwrap();
-        check_place(&bundle, Some(&(owner..=owner + 9))).unwrap_err();
-        for (mode, is_safe) in [(0o777, false), (0o1777, true)] {
-            let mode = std::os::unix::fs::PermissionsExt::from_mode(mode);
-            fs::set_permissions(bundle.parent().unwrap(), mode).unwrap();
-            assert_eq!(check_place(&bundle, None).is_ok(), is_safe);
-        }
-        fs::write(data.path().join("journal"), "").unwrap();
-        assert!(check_place(&bundle, None).unwrap_err().contains("tasks can write to"));
-    }
-
-    #[test]
-    fn an_incomplete_bundle_is_refused_with_the_reason() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = folder.path().canonicalize().unwrap();
-        let read_it = |bundle: &Path| {
-            let (task, nowhere) = (plain(), Path::new("/nowhere"));
-            let additions = Additions {
-                task: &task,
-                env: &[],
-                packages: &[],
-                kept: &[],
-                secrets: None,
-                hosts: None,
-                tmp: nowhere,
-                cgroup: nowhere,
-            };
-            read(bundle, None, &additions).map(|spec| spec.root().clone().unwrap().path().clone())
-        };
-        let check = |expected: &str| {
-            let error = read_it(&place).unwrap_err();
-            assert!(error.starts_with(expected), "{error}");
-        };
-        assert_eq!(read_it(&place.join("none")).unwrap_err(), "the folder does not exist");
-        check("config.json does not exist");
-        fs::create_dir(place.join("config.json")).unwrap();
-        check("config.json is not a file");
-        fs::remove_dir(place.join("config.json")).unwrap();
-        symlink("/etc/passwd", place.join("config.json")).unwrap();
-        check("config.json is not in the bundle");
-        fs::remove_file(place.join("config.json")).unwrap();
-        fs::write(place.join("config.json"), "{\"root\": 1").unwrap();
-        check("config.json: ");
-        fs::write(place.join("config.json"), vec![b' '; 1 << 21]).unwrap();
-        check("config.json is longer than 1048576 bytes");
-        fs::write(place.join("config.json"), bundle().to_string()).unwrap();
-        check("root.path: rootfs does not exist");
-        symlink("/etc", place.join("rootfs")).unwrap();
-        check("root.path: rootfs is not in the bundle");
-        fs::remove_file(place.join("rootfs")).unwrap();
-        fs::write(place.join("rootfs"), "").unwrap();
-        check("root.path: ");
-        fs::remove_file(place.join("rootfs")).unwrap();
-        fs::create_dir(place.join("real")).unwrap();
-        symlink("real", place.join("rootfs")).unwrap();
-        assert_eq!(read_it(&place), Ok(place.join("real")));
+    fn a_users_bundle_runs_as_the_task_without_capabilities() {
+        let (task, nowhere) = (plain(), Path::new("/nowhere"));
+        let additions = Additions { user: Some((7, 8)), ..additions(&task, &[], nowhere) };
+        let mut given = bundle()["process"].clone();
+        given["capabilities"] = json!({ "ambient": ["CAP_DAC_OVERRIDE"] });
+        given["user"]["additionalGids"] = json!([0]);
+        let process = own_process(&serde_json::from_value(given).unwrap(), &additions).unwrap();
+        let process = serde_json::to_value(process).unwrap();
+        assert_eq!(process["user"], json!({ "uid": 7, "gid": 8 }));
+        assert_eq!(process["capabilities"]["ambient"], json!([]));
     }
 }

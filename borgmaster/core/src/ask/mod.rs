@@ -1,11 +1,12 @@
 //! Answers questions about a cell: its status, why a task is where it is, how many more tasks
-//! of a job would fit, and what job files would change.
+//! of a job would fit, who waits in the batch queue, and what job files would change.
 //!
 //! In: a [`State`], of a running cell or from its file, and the policy to plan by. Out: answers of
 //! [`cell::live::view`]. The same state gives the same answer, wherever it is asked.
 
 mod fits;
 mod plan;
+mod queue;
 mod status;
 mod why;
 
@@ -15,6 +16,7 @@ use scheduler::{PassOptions, Policy, Snapshot, Speed};
 
 pub use fits::fits;
 pub use plan::{Files, plan};
+pub use queue::queue;
 pub use why::{why, why_at};
 
 use crate::occupancy::present_occupancy;

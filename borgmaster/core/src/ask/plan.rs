@@ -9,9 +9,10 @@ use cell::live::view::{Action, JobPlan, Plan, differences};
 use cell::live::{Capability, JobEnd, Op, State, TryOut};
 use cell::spec::JobSpec;
 use cell::{JobId, TaskId};
-use scheduler::{Policy, Snapshot, pass_on};
+use scheduler::Policy;
 
 use super::{count, pass_options};
+use crate::LivePass;
 use crate::occupancy::present_occupancy;
 
 /// Jobs of files, and who would apply them how.
@@ -92,7 +93,8 @@ fn change(copy: &mut TryOut, user: &str, mut spec: Box<JobSpec>, is_alloc_set: b
             plan.fields = if may_read { differences(&job.spec, &wanted) } else { Vec::new() };
         }
     }
-    plan.at_once_count = spec.run.update_max_down.min(spec.max_disrupted.unwrap_or(u32::MAX));
+    let at_once = spec.run.max_surge.unwrap_or(spec.run.update_max_down);
+    plan.at_once_count = at_once.min(spec.max_disrupted.unwrap_or(u32::MAX));
     let schedule = crate::check_schedule(&spec, state.now()).err();
     let op = if plan.change == Action::New {
         Op::Submit { spec, is_alloc_set }
@@ -119,14 +121,16 @@ fn place(state: &State, jobs: &mut [JobPlan], policy: &Policy, seed: u64) {
     if tasks.is_empty() {
         return;
     }
-    let snapshot = Snapshot::resume(state.cell(), present_occupancy(state));
-    let pass = pass_on(snapshot, &tasks, &pass_options(policy, seed));
-    for task in tasks.into_iter().filter(|&task| pass.end.placement(task).is_none()) {
-        changed.entry(task.job).and_modify(|job| job.no_room_count += 1);
-    }
-    for found in &pass.assignments {
+    let (occupancy, options) = (present_occupancy(state), pass_options(policy, seed));
+    let mut without_room: BTreeSet<TaskId> = tasks.iter().copied().collect();
+    for found in LivePass::new(state, &tasks).run(state.cell(), occupancy, &tasks, &options) {
+        without_room.remove(&found.task);
+        without_room.extend(found.victims.iter().filter(|it| tasks.contains(it)));
         changed
             .entry(found.task.job)
             .and_modify(|job| job.victim_count += count(found.victims.len()));
+    }
+    for task in without_room {
+        changed.entry(task.job).and_modify(|job| job.no_room_count += 1);
     }
 }

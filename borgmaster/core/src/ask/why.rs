@@ -4,12 +4,13 @@
 //! reasons rule hosts out, and what a scheduling pass would do.
 
 use cell::TaskId;
-use cell::live::view::{NextPass, PhaseKind, TaskStatus, Why};
+use cell::live::view::{NextPass, PhaseKind, QueuedJob, TaskStatus, Why};
 use cell::live::{JobEnd, JobRecord, Rejected, State, Timestamp, UNSET};
 use scheduler::why::{explain, in_kubernetes_words};
-use scheduler::{Policy, Snapshot, pass};
+use scheduler::{Occupancy, Policy, Snapshot};
 
 use super::{count, pass_options, reasons, with_snapshot};
+use crate::LivePass;
 
 /// Explains the task `JOB/INDEX`. What a pass would do is worked out under `policy`.
 ///
@@ -51,10 +52,18 @@ pub fn why_at(
         Some(machine) => format!("{} is {} on machine {machine}", why.task, why.phase.name()),
         None => format!("{} is {}", why.task, why.phase.name()),
     }];
+    let mut may_start = true;
+    if why.phase == PhaseKind::Pending && state.is_queued(id.job) {
+        let notes;
+        (may_start, notes) = in_queue(state, now.max(state.now()), id, policy, seed);
+        why.notes.extend(notes);
+    }
     lines.extend(why.notes.iter().cloned());
     if why.phase == PhaseKind::Pending {
         with_snapshot(state, |snapshot| ask_hosts(&mut why, state, snapshot, id, policy, seed));
+        why.next_pass.take_if(|_| !may_start);
         lines.extend(describe_hosts(&why, state.job_at(id.job).alloc_set.is_some()));
+        lines.extend(budgets_in_the_way(state, id).filter(|_| why.next_pass.is_none()));
     }
     why.text = lines.join("\n");
     Ok(why)
@@ -113,11 +122,76 @@ fn notes(state: &State, now: Timestamp, id: TaskId, task: &TaskStatus) -> Vec<St
             .take(3),
     );
     notes.extend(held(state, job));
+    if state.waits_for_quota(job.uid) {
+        notes.push(format!("it waits until other jobs of {} leave enough quota", job.spec.user));
+    }
     let set = job.alloc_set.and_then(|uid| state.job_of(uid));
     if let Some(set) = set.filter(|set| set.ended.is_some()) {
         notes.push(format!("its alloc set {} has ended", set.name()));
     }
     notes
+}
+
+/// Returns whether the batch queue would start a task now, and what it says about it.
+fn in_queue(
+    state: &State,
+    now: Timestamp,
+    id: TaskId,
+    policy: &Policy,
+    seed: u64,
+) -> (bool, Vec<String>) {
+    let (rows, run) =
+        (super::queue::rows(state, now, policy, seed), &state.job_at(id.job).spec.run);
+    let Some(at) = rows.iter().position(|it| it.0.contains(&id)) else {
+        let note = run.gang.then(|| "it waits until the minimum of its gang runs".to_owned());
+        return (false, note.into_iter().collect());
+    };
+    let (tasks, row) = &rows[at];
+    let until = |at: Option<Timestamp>| span(at.unwrap_or(now).since_ms(now));
+    let mut notes = Vec::from_iter(match &*row.reason {
+        "resources" if run.gang => {
+            Some(format!("its gang needs room for {} tasks at once", tasks.len()))
+        }
+        "too-large" if run.gang => {
+            Some("even empty, the open machines would not hold its gang".to_owned())
+        }
+        "order" => {
+            Some("it fits, but the batch queue lets it overtake no job before it".to_owned())
+        }
+        "reservation" => {
+            let others = rows
+                .iter()
+                .map(|it| &it.1)
+                .filter(|it| !it.reserved.is_empty() && it.job != row.job);
+            let of = |it: &QueuedJob| {
+                format!(
+                    " {} has {} in {}",
+                    it.job,
+                    it.reserved.join(", "),
+                    until(it.expected_start)
+                )
+            };
+            let hint = if run.time_limit_seconds.is_some() { "a shorter" } else { "a" };
+            let held: Vec<String> = others.take(3).map(of).collect();
+            Some(format!(
+                "it fits, but would delay a reservation:{}; with {hint} `run.time_limit_seconds` it may be backfilled",
+                held.join(";")
+            ))
+        }
+        _ => None,
+    });
+    if row.expected_start.is_some() && row.reason != "starts" {
+        notes.push(format!(
+            "it is number {} in the batch queue, and expected to start in {}",
+            at + 1,
+            until(row.expected_start)
+        ));
+    }
+    notes.extend(
+        (!row.reserved.is_empty())
+            .then(|| format!("it has a reservation on {}", row.reserved.join(", "))),
+    );
+    (row.reason == "starts" || !state.is_eligible(state.key(id), now) && !run.gang, notes)
 }
 
 /// Says which machine a task waits for, if it may run on one alone.
@@ -174,8 +248,7 @@ fn held(state: &State, job: &JobRecord) -> Vec<String> {
     }));
     if notes.len() > 1 {
         notes.push(format!(
-            "so {0} never starts: kill it (`borgcfg kill {0}`), and submit it again without that in its \
-             `start_after`",
+            "so {0} never starts, unless that runs again (`borgcfg restart`); `borgcfg kill {0}` gives it up",
             job.name()
         ));
     }
@@ -200,10 +273,11 @@ fn ask_hosts(
     // A task that backs off is planned all the same: its place is worth knowing, and the notes say when it
     // may go there.
     if state.is_eligible(state.key(id), Timestamp(UNSET.0 - 1)) {
-        let plan = pass(snapshot, &[id], &pass_options(policy, seed));
-        let found = plan.assignments.iter().find(|found| found.task == id);
+        let (occupancy, options) = (Occupancy::clone(snapshot), pass_options(policy, seed));
+        let plan = LivePass::new(state, &[id]).run(state.cell(), occupancy, &[id], &options);
+        let found = plan.iter().find(|found| found.task == id);
         why.next_pass = found.map(|found| NextPass {
-            machine: state.cell().machine(plan.end.slot(found.row).machine).name.clone(),
+            machine: state.cell().machine(found.machine).name.clone(),
             victims: found.victims.iter().map(|&victim| state.task_name(victim)).collect(),
         });
     }
@@ -211,6 +285,23 @@ fn ask_hosts(
         // Nothing needs to change, whoever has to make room.
         why.changes.clear();
     }
+}
+
+/// Names the first few jobs of lower priority whose disruption budget keeps a task from preempting them.
+fn budgets_in_the_way(state: &State, id: TaskId) -> impl Iterator<Item = String> {
+    let priority = state.cell().job(id.job).priority;
+    let holding = state.jobs().filter(move |(slot, job)| {
+        let own = state.cell().job(*slot).priority;
+        let binds = state.rules() < 3 || own.band() == priority.band();
+        own < priority
+            && binds
+            && !own.band().is_prod()
+            && state.disruptions_left(*slot) == Some(0)
+            && job.tasks.iter().any(|task| task.phase.place().is_some())
+    });
+    holding.take(3).map(|(_, job)| {
+        format!("`max_disrupted` of {} lets no more of its tasks be preempted", job.name())
+    })
 }
 
 /// Puts what [`ask_hosts`] found into words, line by line.

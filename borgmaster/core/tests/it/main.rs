@@ -1,9 +1,13 @@
 //! Tests of the master's core with fake borglets, and a log that commits at once.
+#![cfg(test)]
 
+mod batch;
 mod life;
 mod local;
 mod moves;
 mod outside;
+mod queue;
 mod releases;
 mod scaling;
 mod services;
+mod sharing;

@@ -134,3 +134,54 @@ fn tasks_that_crash_or_are_added_keep_the_good_version_until_the_promotion() {
     local.run_ms(60_000);
     assert_eq!(programs(&local)[1], 7);
 }
+
+fn surging(command: &str, count: u32) -> Value {
+    let run =
+        json!({ "command": [command], "restart": "always", "max_surge": 1, "healthy_seconds": 1 });
+    json!({ "count": count, "limit": { "cpu": 2 }, "run": run })
+}
+
+#[test]
+fn a_surge_update_never_has_fewer_tasks_running_than_the_job() {
+    for count in [1, 3] {
+        let mut local = Local::newest();
+        local.apply("web", surging("one", count)).unwrap();
+        local.run_ms(5_000);
+        local.apply("web", surging("two", count)).unwrap();
+        let mut seen = std::collections::BTreeSet::new();
+        for _ in 0..400 {
+            local.run_ms(100);
+            seen.insert(u32::try_from(local.count("web", "running")).unwrap());
+        }
+        assert_eq!(Vec::from_iter(seen), [count, count + 1]);
+        let job = local.job("web");
+        assert!(job.present_tasks().map(|(_, task)| task.version).eq(vec![2; count as usize]));
+    }
+}
+
+#[test]
+fn a_bad_extra_task_stops_no_old_one_and_needs_quota() {
+    let mut local = Local::newest();
+    local.apply("web", surging("one", 1)).unwrap();
+    local.apply("rest", surging("one", 7)).unwrap();
+    local.run_ms(5_000);
+    assert!(local.apply("web", surging("sick", 1)).unwrap_err().to_string().contains("quota"));
+    local.apply("rest", surging("one", 6)).unwrap();
+    local.apply("web", surging("sick", 1)).unwrap();
+    local.run_ms(30_000);
+    assert_eq!(starts(&local), [1, 1]);
+    assert!(local.apply("rest", surging("one", 7)).unwrap_err().to_string().contains("quota"));
+    local.ask(Op::Undo { job: "web".to_owned() }).unwrap();
+    local.run_ms(10_000);
+    assert_eq!((starts(&local)[0], local.job("web").alive()), (1, 1));
+}
+
+#[test]
+fn a_job_with_surge_updates_can_be_restarted_before_any_update() {
+    let mut local = Local::newest();
+    local.apply("web", surging("one", 1)).unwrap();
+    local.run_ms(5_000);
+    local.ask(Op::Restart { job: "web".to_owned(), indexes: None, leaves_data: false }).unwrap();
+    local.run_ms(40_000);
+    assert_eq!((local.job("web").tasks[0].version, local.count("web", "running")), (2, 1));
+}

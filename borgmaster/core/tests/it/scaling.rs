@@ -80,11 +80,18 @@ fn limits_fall_in_place_and_rise_when_memory_runs_out() {
 
 #[test]
 fn tasks_that_outgrow_their_machines_move() {
+    outgrow(&json!({}));
+    outgrow(&json!({ "max_surge": 1, "restart": "always" }));
+}
+
+fn outgrow(run: &serde_json::Value) {
     let mut local = Local::newest();
     let rules = json!({ "every_seconds": 5, "min": { "cpu": 3 }, "max": { "cpu": 3 } });
     let other = |op: fn(String) -> cell::live::Op| (1..4).map(move |it| op(format!("m{it}")));
     other(|machine| cell::live::Op::Drain { machine }).for_each(|op| _ = local.ask(op));
-    local.apply("web", json!({ "count": 3, "auto": "cpu", "auto_rules": rules })).unwrap();
+    local
+        .apply("web", json!({ "count": 3, "auto": "cpu", "auto_rules": rules, "run": run }))
+        .unwrap();
     local.run_ms(3_000);
     other(|machine| cell::live::Op::Repair { machine }).for_each(|op| _ = local.ask(op));
     for _ in 0..60 {
@@ -92,6 +99,6 @@ fn tasks_that_outgrow_their_machines_move() {
         assert!(local.count("web", "running") >= 2);
     }
     let tasks: Vec<_> =
-        local.job("web").tasks.iter().map(|it| (it.limit.cpu.0, it.placed_count)).collect();
+        local.job("web").tasks.iter().take(3).map(|it| (it.limit.cpu.0, it.placed_count)).collect();
     assert_eq!(tasks, [(3_000, 1), (3_000, 2), (3_000, 2)]);
 }

@@ -37,23 +37,41 @@ impl State {
         assignments: impl Iterator<Item = (&'a Assignment, Option<Choice>)>,
     ) -> Outcome {
         let mut tally = Tally::default();
-        for (assignment, choice) in assignments {
-            match self.check_assignment(assignment) {
-                Ok((id, on, victims)) => {
-                    for victim in victims {
-                        let then = AfterStop::Requeue(EvictCause::Preempted);
-                        self.stop(context, victim, then);
+        let all: Vec<_> = assignments.collect();
+        for of_job in all.chunk_by(|a, b| a.0.task.job == b.0.task.job) {
+            let slot = self.slots.get(&of_job[0].0.task.job).copied();
+            let gang = slot.filter(|&slot| self.job_at(slot).spec.run.gang);
+            for unit in of_job.chunks(if gang.is_some() { of_job.len() } else { 1 }) {
+                let (first, choice) = unit[0];
+                let done = match gang {
+                    // Schedulers outside of the master know neither the order of the batch queue nor its reservations.
+                    _ if choice.is_some() && slot.is_some_and(|it| self.is_queued(it)) => {
+                        Err(Refusal::NotYet)
                     }
-                    self.place(context, id, on, assignment.gpu_devices, choice);
-                    tally.count(true);
-                }
-                Err(refusal) => {
-                    context.applied.refused.push((assignment.task, refusal));
-                    tally.count(false);
+                    Some(slot) => self.assign_gang(context, slot, unit),
+                    None => self.assign_one(context, first, choice),
+                };
+                for (assignment, _) in unit {
+                    context.applied.refused.extend(done.err().map(|why| (assignment.task, why)));
+                    tally.count(done.is_ok());
                 }
             }
         }
         tally.outcome()
+    }
+
+    pub(super) fn assign_one(
+        &mut self,
+        context: &mut Context,
+        assignment: &Assignment,
+        choice: Option<Choice>,
+    ) -> Result<(), Refusal> {
+        let (id, on, victims) = self.check_assignment(assignment)?;
+        for victim in victims {
+            self.stop(context, victim, AfterStop::Requeue(EvictCause::Preempted));
+        }
+        self.place(context, id, on, assignment.gpu_devices, choice);
+        Ok(())
     }
 
     /// Checks whether an assignment can be carried out now, and returns the task, the host and the
@@ -105,7 +123,7 @@ impl State {
             return Err(Refusal::Victim);
         }
         self.check_own_rules(id.job, machine)?;
-        if self.lacks_port(id, machine, When::Later) {
+        if self.lacks_port(id, machine, When::Later, &victims) {
             return Err(Refusal::Port);
         }
         self.check_room(id, host, *gpu_devices, &victims)?;
@@ -136,7 +154,7 @@ impl State {
 
     /// Checks that each victim has a place on the machine, is of lower priority than the task and
     /// below production, and that the victims' jobs can bear the disruption. The tasks in a victim
-    /// that is an alloc are checked too.
+    /// that is an alloc are checked too. [`State::yields_ports`] names further victims.
     fn check_victims(
         &self,
         id: TaskId,
@@ -157,7 +175,11 @@ impl State {
                 let victims_priority = self.cell.job(id.job).priority;
                 victims_priority < priority && !victims_priority.band().is_prod()
             });
-            if place.incarnation != incarnation || place.machine != machine || !is_fair {
+            let holds_ports = self.yields_ports(victim.job, id.job)
+                && self.cell.port_host(place.machine) == self.cell.port_host(machine);
+            if place.incarnation != incarnation
+                || !(holds_ports || (place.machine == machine && is_fair))
+            {
                 return Err(Refusal::Victim);
             }
             if ids.contains(&victim) {
@@ -165,7 +187,12 @@ impl State {
             }
             ids.push(victim);
         }
-        if !self.can_disrupt(&ids) {
+        let band = priority.band();
+        let yields = |job: JobId| {
+            self.has_rules_3()
+                && (self.cell.job(job).priority.band() < band || self.yields_ports(job, id.job))
+        };
+        if !self.can_disrupt_but(&ids, yields) {
             return Err(Refusal::DisruptionBudget);
         }
         Ok(ids)
@@ -174,12 +201,17 @@ impl State {
     /// Returns whether all these tasks may be disrupted, together with the tasks in those that are
     /// allocs.
     pub(super) fn can_disrupt(&self, tasks: &[TaskId]) -> bool {
+        self.can_disrupt_but(tasks, |_| false)
+    }
+
+    /// Does the same as [`State::can_disrupt`] without the budgets of the jobs that `yields` names.
+    fn can_disrupt_but(&self, tasks: &[TaskId], yields: impl Fn(JobId) -> bool) -> bool {
         #[cfg(debug_assertions)]
         if self.is_mutated(crate::live::Mutation::ForgetDisruption) {
             return true;
         }
         let mut left = crate::live::DisruptionsLeft::new(self);
-        tasks.iter().all(|&task| left.take(task))
+        tasks.iter().all(|&task| left.take_but(task, &yields))
     }
 
     fn check_own_rules(&self, slot: JobId, machine: MachineId) -> Result<(), Refusal> {

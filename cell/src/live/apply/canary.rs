@@ -61,7 +61,8 @@ impl State {
     /// Gives the last of these waiting tasks the good version, as far as the job has too many of the new one.
     pub(super) fn hold_back(&mut self, slot: JobId, tasks: &[TaskId]) {
         let Some((version, good)) = self.good_version(slot) else { return };
-        let allowed = self.job_at(slot).spec.run.canary.unwrap_or(u32::MAX);
+        let canary = self.job_at(slot).spec.run.canary;
+        let allowed = if self.update_waits(slot) { 0 } else { canary.unwrap_or(u32::MAX) };
         let too_many = self.canary_count(slot).saturating_sub(allowed);
         // Quota is charged by the newest spec, so a task that never ran must not get more than that.
         let is_paid = |id: &TaskId| {
@@ -73,7 +74,9 @@ impl State {
             };
             task.placed_count > 0 || task_limit(&good, id.position).is_ok_and(is_within)
         };
-        let tasks: Vec<TaskId> = tasks.iter().copied().filter(is_paid).collect();
+        let is_regular = |id: &TaskId| id.position < self.job_at(slot).spec.count;
+        let tasks = tasks.iter().copied().filter(|id| !self.has_rules_3() || is_regular(id));
+        let tasks: Vec<TaskId> = tasks.filter(is_paid).collect();
         for &id in tasks.iter().rev().take(too_many as usize) {
             self.give_version(id, version, &good);
         }

@@ -16,7 +16,7 @@ use crate::job::{Job, JobKind, TaskState};
 use crate::live::home::with_format;
 use crate::live::outcome::{Change, Done, Outcome, Rejected, What};
 use crate::live::quota::Amounts;
-use crate::live::record::{AfterStop, DeathCause, JobEnd, JobRecord, Phase, TaskRecord};
+use crate::live::record::{AfterStop, DeathCause, JobRecord, Phase, TaskRecord};
 use crate::live::{QueuePlace, State, Timestamp, hash};
 use crate::resources::Resources;
 use crate::spec::{JobSpec, SpecError, check_count, read_job};
@@ -39,15 +39,16 @@ impl State {
         let spec = &*self.in_effect(spec);
         let job =
             self.read(spec, kind, job.filter(|job| job.tasks.len() == spec.count as usize))?;
-        let (waits_for, asked) = self.check_submit(user, spec, &job)?;
+        let (waits_for, asked, is_held) = self.check_submit(user, spec, &job)?;
         let job = Job { user: self.user_id(&spec.user), ..job };
         let band = band_of(spec);
 
         // A job replaces an ended job of the same name.
+        let uid = self.next_uid;
         if let Some(slot) = self.job_names.get(&spec.name).copied() {
+            self.hand_over_dependents(context, self.job_at(slot).uid, uid);
             self.drop_job(context, slot);
         }
-        let uid = self.next_uid;
         self.next_uid += 1;
         let first = self.first_time(spec);
         let is_there =
@@ -83,62 +84,64 @@ impl State {
             on_machine: BTreeMap::new(),
             spec_hash: 0,
         };
-        self.use_quota(&spec.user, band, asked);
+        match is_held {
+            true => _ = Arc::make_mut(&mut self.queue).held.insert(uid),
+            false => self.use_quota(&spec.user, band, asked),
+        }
         self.enter(slot, record, job);
         self.show_homes(slot, 0);
         context.change(Change::Job(slot));
         context.event(self.now, What::Submitted { job: Arc::from(spec.name.as_str()), uid });
+        self.take_public_ports(context, spec);
         Ok(Done::Job { uid, version: 1 })
     }
 
-    /// Checks whether a job can be submitted, and returns the jobs that it waits for and the quota
-    /// that it needs.
+    /// Kills the jobs whose fixed ports go to the public ports of a job.
+    pub(super) fn take_public_ports(&mut self, context: &mut Context, spec: &JobSpec) {
+        if spec.service.as_ref().is_none_or(|it| it.public.is_empty()) {
+            return;
+        }
+        let living = self.jobs().filter(|(_, job)| job.ended.is_none() && !job.is_killed);
+        let losers = living.filter(|(_, job)| self.loses_port(&job.spec, spec));
+        for name in losers.map(|(_, job)| Arc::clone(&job.name)).collect::<Vec<_>>() {
+            // A job may have ended with the one before it, which held its allocs.
+            let _ = self.kill(context, None, &name, None);
+        }
+    }
+
+    /// Checks whether a job can be submitted, and returns the jobs that it waits for, the quota
+    /// that it needs, and whether it has to wait for that.
     fn check_submit(
         &self,
         user: Option<&str>,
         spec: &JobSpec,
         job: &Job,
-    ) -> Result<(BTreeSet<u64>, Amounts), Rejected> {
-        if let Some(taken) = self.job(&spec.name)
-            && (taken.ended.is_none() || self.dependents.contains_key(&taken.uid))
-        {
-            return Err(Rejected::NameTaken(spec.name.clone()));
-        }
+    ) -> Result<(BTreeSet<u64>, Amounts, bool), Rejected> {
+        self.check_name_is_free(spec)?;
         self.may_change(user, &spec.user)?;
         self.may_use_band(user, spec)?;
         self.check_service(user, spec)?;
-        let mut waits_for = BTreeSet::new();
-        for (i, name) in spec.run.start_after.iter().enumerate() {
-            // An ended job of the same name is no exception: this job replaces it.
-            if *name == spec.name {
-                let problem = "a job cannot start after itself";
-                return Err(SpecError::new(format!("run.start_after[{i}]"), problem).into());
-            }
-            let Some(before) = self.job(name) else {
-                let problem = format!("no job is called {name:?}");
-                return Err(SpecError::new(format!("run.start_after[{i}]"), problem).into());
-            };
-            if before.ended.is_none_or(|(_, end)| end != JobEnd::Finished) {
-                waits_for.insert(before.uid);
-            }
+        // The room in an alloc is what its owner's quota pays for.
+        if let Some(set) = job.alloc_set.filter(|_| self.has_rules_3()) {
+            self.may_change(user, &self.job_at(set).spec.user)?;
         }
+        let waits_for = self.predecessors(spec)?;
         let tasks = job
             .tasks
             .iter()
             .filter(|task| !spec.run.every_machine || self.is_taken(&job.constraints, task.index));
         self.may_have_more_tasks(&spec.user, tasks.clone().count())?;
         let asked = tasks.fold(Amounts::default(), |sum, task| sum.plus(Amounts::of(&task.limit)));
-        let band = band_of(spec);
-        self.is_within_quota(&spec.user, band, asked)?;
+        let is_held = self.check_admission(spec, asked)?;
         if self.has_rules_2()
-            && let Some(port) = self.port_taken_everywhere(&job.ports)
+            && let Some(port) = self.port_taken_everywhere(&job.ports, self.band_paid_by(spec))
         {
             let problem = format!(
                 "port {port} is taken on every machine of the cell; 0 asks for a free port instead"
             );
             return Err(SpecError::new("container.ports", problem).into());
         }
-        Ok((waits_for, asked))
+        Ok((waits_for, asked, is_held))
     }
 
     /// Puts a job into a free slot.
@@ -266,7 +269,7 @@ impl State {
     }
 
     /// Checks that a user may change the jobs of an owner.
-    fn may_change(&self, user: Option<&str>, owner: &str) -> Result<(), Rejected> {
+    pub(super) fn may_change(&self, user: Option<&str>, owner: &str) -> Result<(), Rejected> {
         #[cfg(debug_assertions)]
         let user = user.filter(|_| !self.is_mutated(crate::live::Mutation::SkipOwnerCheck));
         match user {
@@ -295,6 +298,13 @@ impl State {
     pub(super) fn check_change(&self, user: Option<&str>, name: &str) -> Result<JobId, Rejected> {
         let slot = self.living(name)?;
         self.may_change(user, &self.job_at(slot).spec.user)?;
+        if self.waits_for_quota(self.job_at(slot).uid) {
+            return Err(SpecError::new(
+                "run.wait_for_quota",
+                "the job waits for quota: kill it, and submit it anew",
+            )
+            .into());
+        }
         Ok(slot)
     }
 
@@ -340,7 +350,8 @@ impl State {
         name: &str,
         indexes: Option<&BTreeSet<u32>>,
     ) -> Outcome {
-        let slot = self.check_change(user, name)?;
+        let slot = self.living(name)?;
+        self.may_change(user, &self.job_at(slot).spec.user)?;
         let count = self.job_at(slot).tasks.len();
         let count = u32::try_from(count).expect("a job has fewer than 2^32 tasks");
         self.check_indexes(slot, indexes, count)?;

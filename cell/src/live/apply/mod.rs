@@ -1,7 +1,10 @@
 //! Applies entries of the log: one command after the other, each checked against the current state.
 
+mod admission;
 mod assign;
 mod canary;
+mod dependencies;
+mod gang;
 mod job;
 mod limits;
 mod machine;
@@ -12,7 +15,9 @@ mod release;
 mod restart;
 mod restore;
 mod scale;
+mod surge;
 mod task;
+mod time_limit;
 mod try_out;
 mod update;
 mod user;
@@ -56,10 +61,30 @@ impl State {
         self.now = self.now.max(entry.at);
         let mut context = Context { applied: Applied::default(), index };
         for Command { request, op } in &entry.commands {
+            let first = (context.applied.changes.len(), context.applied.events.len());
             let outcome = match request {
                 Some(request) => self.request(&mut context, request, op),
                 None => self.operate(&mut context, None, op),
             };
+            if self.has_rules_3() {
+                self.settle_gangs(&mut context, first);
+                // These come all the time, and free quota only by the end of a task.
+                let is_frequent = matches!(
+                    op,
+                    Op::Assign { .. }
+                        | Op::Observe { .. }
+                        | Op::Reserve { .. }
+                        | Op::Submit { .. }
+                        | Op::OpenSession
+                );
+                if !is_frequent
+                    || context.applied.events[first.1..]
+                        .iter()
+                        .any(|it| gang::died_in(&it.what).is_some())
+                {
+                    self.admit_held_jobs(&mut context);
+                }
+            }
             context.applied.answers.push((request.clone(), outcome));
         }
         context.applied
@@ -90,11 +115,12 @@ impl State {
     /// Checks that the operation exists under the present rules. If it does not, some replicas could not
     /// read it in the log.
     fn check_rules(&self, op: &Op) -> Result<(), Rejected> {
-        if self.has_rules_2() {
-            return Ok(());
-        }
         let new = if let Op::Submit { spec, .. } | Op::Update { spec } = op {
-            new_field(spec)
+            new_field(spec, self.rules)
+        } else if let Op::ConfigureQueue(_) = op {
+            (!self.has_rules_3()).then_some("queue")
+        } else if self.has_rules_2() {
+            None
         } else if let Op::SetCapabilities { capabilities, .. } = op {
             (!capabilities.iter().all(|it| it.is_old())).then_some("capabilities")
         } else if let Op::Scale { .. } | Op::SetLimits { .. } = op {
@@ -191,6 +217,10 @@ impl State {
                     return Err(SpecError::new("settings.cell_name", problem).into());
                 }
                 self.settings = settings.clone();
+                Ok(Done::Done)
+            }
+            Op::ConfigureQueue(settings) => {
+                std::sync::Arc::make_mut(&mut self.queue).settings = settings.clone();
                 Ok(Done::Done)
             }
             Op::Assign { assignments } => {
@@ -308,6 +338,14 @@ impl State {
         }
         self.drop_dead_jobs(context);
         self.forgive_stuck_tasks(context);
+        self.stop_overdue_tasks(context);
+        self.settle_surges(context);
+    }
+
+    /// Returns whether [`Op::Expire`] would stop or start a task at this time, so that it should not wait for its turn.
+    #[must_use]
+    pub fn is_expiry_urgent(&self, now: Timestamp) -> bool {
+        self.overdue_tasks(now).next().is_some() || self.is_surge_due(now)
     }
 
     /// Records that a machine should run something else than before, because of this task, which
@@ -354,6 +392,10 @@ fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
             check_name("machine", machine)?;
         }
         Op::Configure(settings) => settings.check()?,
+        Op::ConfigureQueue(settings) => {
+            settings.check()?;
+            settings.weights.keys().try_for_each(|user| check_name("weights", user))?;
+        }
         Op::Members(change) => change.check()?,
         Op::RestorePart { offset, data, .. } => check_part(*offset, data)?,
         Op::Propose(proposal) => assign::check_proposal(proposal)?,
@@ -372,21 +414,27 @@ fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
     Ok(None)
 }
 
-/// Returns the first field of a spec that version 1 of the rules does not know.
-fn new_field(spec: &JobSpec) -> Option<&'static str> {
+/// Returns the first field of a spec that this version of the rules does not know.
+fn new_field(spec: &JobSpec, rules: u32) -> Option<&'static str> {
     let fields = [
-        ("run.schedule", spec.run.schedule.is_some()),
-        ("run.every_machine", spec.run.every_machine),
-        ("run.drain_seconds", spec.run.drain_seconds.is_some()),
-        ("run.canary", spec.run.canary.is_some()),
-        ("run.give_up_seconds", spec.run.give_up_seconds.is_some()),
-        ("service", spec.service.is_some()),
-        ("scale", spec.scale.is_some()),
-        ("auto", spec.auto.is_some()),
-        ("group", spec.group.is_some()),
+        ("run.schedule", 2, spec.run.schedule.is_some()),
+        ("run.every_machine", 2, spec.run.every_machine),
+        ("run.drain_seconds", 2, spec.run.drain_seconds.is_some()),
+        ("run.canary", 2, spec.run.canary.is_some()),
+        ("run.give_up_seconds", 2, spec.run.give_up_seconds.is_some()),
+        ("service", 2, spec.service.is_some()),
+        ("scale", 2, spec.scale.is_some()),
+        ("auto", 2, spec.auto.is_some()),
+        ("group", 2, spec.group.is_some()),
+        ("run.time_limit_seconds", 3, spec.run.time_limit_seconds.is_some()),
+        ("run.gang", 3, spec.run.gang),
+        ("run.wait_for_quota", 3, spec.run.wait_for_quota),
+        ("run.max_surge", 3, spec.run.max_surge.is_some()),
+        ("container.files", 3, spec.container.as_ref().is_some_and(|it| !it.files.is_empty())),
     ];
-    let field = fields.into_iter().find_map(|(field, is_there)| is_there.then_some(field));
-    field.or_else(|| spec.container.as_ref()?.new_field())
+    let is_new = |(field, since, is_there)| (is_there && since > rules).then_some(field);
+    let field = fields.into_iter().find_map(is_new);
+    field.or_else(|| spec.container.as_ref().filter(|_| rules < 2)?.new_field())
 }
 
 fn forbidden(user: &str, capability: &str) -> Rejected {
@@ -418,6 +466,9 @@ const fn is_voluntary(cause: EvictCause) -> bool {
         | EvictCause::MachineDrained
         | EvictCause::Updated
         | EvictCause::Moved => true,
-        EvictCause::MachineLost | EvictCause::OutOfResources | EvictCause::AllocEnded => false,
+        EvictCause::MachineLost
+        | EvictCause::OutOfResources
+        | EvictCause::AllocEnded
+        | EvictCause::GangBroken => false,
     }
 }

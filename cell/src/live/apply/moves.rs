@@ -86,6 +86,8 @@ impl State {
         let Phase::Running { place, .. } = task.phase else { return Some("the task does not run") };
         if !self.is_task(id) || job.alloc_set.is_some() {
             Some("allocs and the tasks in them stay where they are")
+        } else if job.spec.run.gang {
+            Some("the tasks of a gang stay where they are")
         } else if self.machine_at(place.machine).is_down() {
             Some("the task's machine is silent")
         } else {

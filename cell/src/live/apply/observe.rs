@@ -144,7 +144,13 @@ impl State {
         }
     }
 
-    fn exit_event(&self, context: &mut Context, id: TaskId, place: Place, cause: &ExitCause) {
+    pub(super) fn exit_event(
+        &self,
+        context: &mut Context,
+        id: TaskId,
+        place: Place,
+        cause: &ExitCause,
+    ) {
         let what = crate::live::What::Task {
             job: self.job_at(id.job).name.clone(),
             task: self.key(id),
@@ -250,8 +256,8 @@ impl State {
                 let left = *rollouts.entry(id.job).or_insert_with(left);
                 self.job_at(id.job).is_outdated(self.record(id)) && left > 0
             }
-            // A move needs a destination.
-            EvictCause::Moved => false,
+            // A move needs a destination, and the state itself sees whether a gang is broken.
+            EvictCause::Moved | EvictCause::GangBroken => false,
             EvictCause::Preempted | EvictCause::OutOfResources | EvictCause::AllocEnded => true,
         };
         if !is_due || (is_voluntary(cause) && !self.can_disrupt(&[id])) {

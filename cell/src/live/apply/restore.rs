@@ -16,6 +16,8 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 
+use std::sync::Arc;
+
 use super::Context;
 use crate::borglet::TaskKey;
 use crate::cow::CowChunks;
@@ -135,6 +137,10 @@ impl State {
         for (slot, history) in saved.histories {
             state.put_history(slot, Some(history));
         }
+        let mut queue = Arc::unwrap_or_clone(saved.queue);
+        queue.held.retain(|&uid| state.job_of(uid).is_some_and(|job| job.ended.is_none()));
+        // Replicas under older rules know no batch queue.
+        state.queue = Arc::new(if state.has_rules_3() { queue } else { Default::default() });
         state.share_ports(|_| true);
         state.enter_places()?;
         state.settle_on_machines(index);
@@ -227,6 +233,9 @@ impl State {
             let kept = self.still_running(job, index, machine_of, kept_allocs);
             let version = job.version;
             let limit = crate::spec::task_limit(&job.spec, index);
+            // A task that was stopped at its time limit has not done its work, and runs again.
+            let is_overdue = matches!(job.tasks[position].phase, Phase::Stopping { place, deadline, .. }
+                if job.is_overdue(index, place.since, deadline));
             let task = &mut job.tasks[position];
             task.failed_on = std::mem::take(&mut task.failed_on)
                 .into_iter()
@@ -237,7 +246,7 @@ impl State {
             let was_running = matches!(task.phase, Phase::Running { .. });
             match &task.phase {
                 Phase::Waiting { .. } | Phase::Dead { .. } => {}
-                Phase::Stopping { then: AfterStop::Die, .. } => {
+                Phase::Stopping { then: AfterStop::Die, .. } if !is_overdue => {
                     task.phase = Phase::Dead { at: self.now, cause: DeathCause::Killed };
                     task.is_disrupted = false;
                 }

@@ -135,7 +135,7 @@ impl State {
         }
         // A task whose data stays could go nowhere else.
         if let Some(id) = cramped.filter(|&id| self.home(id).is_none())
-            && self.rollout_left(slot, self.now) > 0
+            && (self.rollout_left(slot, self.now) > 0 || self.is_whole_without_surge(slot))
             && self.can_disrupt(&[id])
         {
             self.stop(context, id, AfterStop::Requeue(EvictCause::Updated));

@@ -1,6 +1,7 @@
 //! The steps of a task's life, each of which keeps accounts, queues and hashes up to date.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::Context;
 use super::user::{band_of, charge_of};
@@ -11,7 +12,7 @@ use crate::live::op::EvictCause;
 use crate::live::outcome::{Change, TaskStep, What};
 use crate::live::ports::When;
 use crate::live::record::{AfterStop, DeathCause, JobEnd, Left, Phase, Place, TaskRecord};
-use crate::live::{Choice, Envelope, State, has_own_rules};
+use crate::live::{Choice, Envelope, GRACE_MS_MAX_IN_THE_WAY, State, has_own_rules};
 
 impl State {
     pub(super) fn task_event(&self, context: &mut Context, id: TaskId, step: TaskStep) {
@@ -75,6 +76,24 @@ impl State {
         self.put_choice(id, choice);
         self.task_event(context, id, choice.map_or(TaskStep::Scheduled, TaskStep::Chosen));
         self.promote(context, id);
+        if self.has_rules_3() && matches!(self.record(id).phase, Phase::Assigned(_)) {
+            self.hurry(context, machine);
+        }
+    }
+
+    /// Shortens the grace period of the tasks that keep one of a higher band waiting for its place.
+    fn hurry(&mut self, context: &mut Context, machine: MachineId) {
+        let latest = self.now.plus_ms(GRACE_MS_MAX_IN_THE_WAY);
+        for id in self.tasks_at_ports_of(machine).collect::<Vec<_>>() {
+            if let Phase::Stopping { place, deadline, then } = self.record(id).phase
+                && deadline > latest
+                && self.is_in_the_way(id)
+            {
+                let phase = Phase::Stopping { place, deadline: latest, then };
+                self.change_task(id, |record| record.phase = phase);
+                self.touch(context, id, &place);
+            }
+        }
     }
 
     /// Starts a task whose place is chosen, if there is room for it by now.
@@ -91,7 +110,7 @@ impl State {
         let lacks = present.lacks(&need, &size);
         #[cfg(debug_assertions)]
         let lacks = lacks.filter(|_| !self.is_mutated(crate::live::Mutation::SkipRoomCheck));
-        if lacks.is_some() || self.lacks_port(id, place.machine, When::Now) {
+        if lacks.is_some() || self.lacks_port(id, place.machine, When::Now, &[]) {
             return;
         }
         self.accounts_mut(place.on).0.add(&need);
@@ -238,7 +257,9 @@ impl State {
         then: AfterStop,
         has_run: bool,
     ) {
+        let is_overdue = || self.job_at(id.job).is_overdue(id.position, place.since, self.now);
         match then {
+            AfterStop::Die if has_run && is_overdue() => self.time_out(context, id, place),
             AfterStop::Die => self.die_at(context, id, Some(place), DeathCause::Killed),
             AfterStop::Requeue(cause) if has_run => {
                 // `stop` has recorded whether the task is disrupted. If its job shrank and grew
@@ -291,6 +312,11 @@ impl State {
             && let Some(envelope) = self.envelopes.get_mut(&alloc)
         {
             envelope.tasks.remove(&id);
+        }
+        if self.queue.settings.discipline.is_some() && self.is_queued(id.job) {
+            let mut usage = std::mem::take(&mut Arc::make_mut(&mut self.queue).usage);
+            self.add_run(&mut usage, id, self.now);
+            Arc::make_mut(&mut self.queue).usage = usage;
         }
         self.envelopes.remove(&id);
         self.put_choice(id, None);
@@ -368,7 +394,9 @@ impl State {
         let spec = &self.job_at(id.job).spec;
         let (user, band) = (spec.user.clone(), band_of(spec));
         let charge = charge_of(spec, id.position);
-        self.free_quota(&user, band, charge);
+        if !self.waits_for_quota(self.job_at(id.job).uid) {
+            self.free_quota(&user, band, charge);
+        }
         self.task_event_at(context, id, place, TaskStep::Died(cause));
         self.count_living(id.job, -1);
         if self.job_at(id.job).is_over() {
@@ -383,6 +411,9 @@ impl State {
         let (uid, name) = (job.uid, job.name.clone());
         self.change_job(slot, |job| job.ended = Some((at, end)));
         self.dead.insert((at, uid));
+        if self.waits_for_quota(uid) {
+            Arc::make_mut(&mut self.queue).held.remove(&uid);
+        }
         context.event(at, What::Ended { job: name, end });
         if end == JobEnd::Finished {
             let mut inside = BTreeSet::new();

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::Context;
 use super::release::Way;
+use super::surge::charge_of_surge;
 use super::user::{band_of, charge_of, charge_of_living};
 use crate::borglet::TaskKey;
 use crate::id::{JobId, TaskId};
@@ -15,7 +16,7 @@ use crate::live::outcome::{Change, Done, Outcome, Rejected, What};
 use crate::live::quota::Amounts;
 use crate::live::record::{AfterStop, DeathCause, Phase, Place, TaskRecord};
 use crate::live::{EvictCause, QueuePlace, State, Timestamp, hash};
-use crate::spec::{JobSpec, SpecError, task_limit};
+use crate::spec::{JobSpec, RestartPolicy, SpecError, task_limit};
 
 impl State {
     pub(super) fn update(
@@ -58,11 +59,24 @@ impl State {
             ("run.start_after", spec.run.start_after == old.run.start_after),
             ("different_machines", spec.different_machines == old.different_machines),
             ("spread", spec.spread == old.spread),
+            ("run.gang", spec.run.gang == old.run.gang),
             ("run.every_machine", spec.run.every_machine == old.run.every_machine),
         ];
         if let Some((field, _)) = fixed.iter().find(|(_, is_same)| !is_same) {
             let problem = "an update cannot change it: submit another job";
             return Err(SpecError::new(*field, problem).into());
+        }
+        // Reservations and the order of the batch queue rest on the time for which a task was let in.
+        let lasts = |it: &JobSpec| {
+            let limit =
+                it.run.time_limit_seconds.filter(|_| it.run.restart != RestartPolicy::Always);
+            limit.map_or(u64::MAX, |limit| u64::from(limit) + u64::from(it.run.grace_seconds))
+        };
+        let has_places = || self.job_at(slot).tasks.iter().any(|task| task.phase.place().is_some());
+        let is_planned = self.queue.settings.discipline.is_some() && self.is_queued(slot);
+        if is_planned && lasts(spec) > lasts(old) && has_places() {
+            let problem = "under a queue discipline, running tasks get no more time";
+            return Err(SpecError::new("run.time_limit_seconds", problem).into());
         }
         let (band, old_band) = (band_of(spec), band_of(old));
         if band.is_prod() != old_band.is_prod() {
@@ -77,6 +91,10 @@ impl State {
         self.check_service(user, spec)?;
         let before = charge_of_living(self.job_at(slot));
         let after = self.charge_after(slot, spec);
+        // A surge update that could not start its extra tasks would never go on.
+        let extra = spec.run.max_surge.filter(|_| needs_restart(old, spec)).unwrap_or(0);
+        let after = after.plus(charge_of_surge(spec, extra.min(spec.count) as usize));
+        let before = before.plus(self.job_at(slot).surge_charge());
         let more = if band == old_band { after.minus(before) } else { after };
         let tasks = self.living_after(slot, spec).count();
         let more_tasks = tasks.saturating_sub(self.job_at(slot).alive as usize);
@@ -144,7 +162,9 @@ impl State {
         for position in old.count..spec.count {
             self.renew(TaskId { job: slot, position }, version);
         }
-        for position in 0..spec.count.min(old.count) {
+        // A job that grows takes over the extra tasks of a surge update.
+        let known = old.count + old.run.max_surge.unwrap_or(0);
+        for position in 0..spec.count.min(known) {
             let id = TaskId { job: slot, position };
             let record = self.record(id);
             let is_waiting = matches!(record.phase, Phase::Waiting { .. });
@@ -188,6 +208,7 @@ impl State {
             self.touch(context, task, &place);
         }
         let uid = self.job_at(slot).uid;
+        self.take_public_ports(context, spec);
         Ok(Done::Job { uid, version })
     }
 

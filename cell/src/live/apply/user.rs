@@ -60,11 +60,8 @@ impl State {
         if band == Band::Free || !self.settings.needs_quota || more == Amounts::default() {
             return Ok(());
         }
-        let used = self.quota_used(user, band);
-        let quota = self.quotas.get(&(user.to_owned(), band));
-        let granted = quota
-            .filter(|quota| quota.until.is_none_or(|until| self.now < until))
-            .map_or(Amounts::default(), |quota| quota.amounts);
+        let used = self.quota_used(user, band).plus(self.surge_quota(user, band));
+        let granted = self.granted(user, band);
         // Only resources of which more is asked for are checked: a grant may have shrunk below what
         // is in use.
         let checked = Amounts {
@@ -84,6 +81,12 @@ impl State {
                 used: amount(&used, resource),
             }),
         }
+    }
+
+    pub(super) fn granted(&self, user: &str, band: Band) -> Amounts {
+        let quota = self.quotas.get(&(user.to_owned(), band));
+        let valid = quota.filter(|quota| quota.until.is_none_or(|until| self.now < until));
+        valid.map_or(Amounts::default(), |quota| quota.amounts)
     }
 
     pub(super) fn use_quota(&mut self, user: &str, band: Band, more: Amounts) {
@@ -107,7 +110,7 @@ impl State {
     pub(in crate::live) fn quota_used_afresh(&self) -> BTreeMap<(String, Band), Amounts> {
         let mut used: BTreeMap<(String, Band), Amounts> = BTreeMap::new();
         for (_, job) in self.jobs() {
-            if job.ended.is_some() {
+            if job.ended.is_some() || self.waits_for_quota(job.uid) {
                 continue;
             }
             let sum = charge_of_living(job);

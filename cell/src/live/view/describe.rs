@@ -80,7 +80,7 @@ pub fn describe_exit(cause: &ExitCause) -> String {
         ExitCause::Signal { signal } => format!("signal {signal}"),
         ExitCause::OutOfMemory => "out of memory".to_owned(),
         ExitCause::Unhealthy => "failed its health check".to_owned(),
-        ExitCause::Stopped => "stopped as told".to_owned(),
+        ExitCause::Stopped => "stopped at its time limit".to_owned(),
         ExitCause::Disconnected => "its machine heard from no master for too long".to_owned(),
         ExitCause::StartFailed { reason } => format!("could not be started: {reason}"),
         ExitCause::Lost => "unknown cause: no borglet was watching".to_owned(),

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use super::{
-    CellStatus, Filter, JobStatus, MachineStatus, Page, Paging, PhaseCounts, PhaseKind,
-    QuotaStatus, Rollout, Room, TaskStatus, describe_death, describe_left,
+    CellStatus, Filter, JobStatus, MACHINE_IS_DRAINED, MachineStatus, Page, Paging, PhaseCounts,
+    PhaseKind, QuotaStatus, Rollout, Room, TaskStatus, describe_death, describe_exit,
+    describe_left,
 };
 use crate::band::Band;
-use crate::borglet::ExitCause;
+use crate::borglet::{ExitCause, OUT_OF_DISK};
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind};
 use crate::live::account::Account;
@@ -130,7 +131,7 @@ impl State {
                 user: key.0.clone(),
                 band: key.1,
                 granted: quota.map(|quota| quota.amounts),
-                used: self.quota_used.get(key).copied().unwrap_or_default(),
+                used: self.quota_used(&key.0, key.1).plus(self.surge_quota(&key.0, key.1)),
                 until: quota.and_then(|quota| quota.until),
             }
         })
@@ -245,7 +246,7 @@ impl State {
             rollout: rollout(job).map(|rollout| Rollout {
                 failed_task: self.update_failure(slot),
                 is_held: self.disruptions_left(slot) == Some(0),
-                needs_promotion: self.canaries_left(slot) == Some(0),
+                needs_promotion: self.canaries_left(slot) == Some(0) && job.waits_for.is_empty(),
                 ..rollout
             }),
             waits_for: waits_for.map(|job| job.name().to_owned()).collect(),
@@ -272,6 +273,11 @@ impl State {
                 let is_unhealthy = *after == Some(Left::Exited(ExitCause::Unhealthy));
                 let left = after.as_ref().map(describe_left);
                 last_cause = left.map(|it| self.with_failed_check(id, it, is_unhealthy));
+                if self.job_at(id.job).is_on_every_machine()
+                    && self.home(id).is_some_and(|home| self.machine_at(home).is_drained)
+                {
+                    last_cause = Some(MACHINE_IS_DRAINED.to_owned());
+                }
                 *since
             }
             Phase::Assigned(place) => place.since,
@@ -327,6 +333,9 @@ impl State {
     fn with_failed_check(&self, id: TaskId, cause: String, is_unhealthy: bool) -> String {
         let details = self.details(id).filter(|_| is_unhealthy);
         match details.and_then(|details| details.failed_check.as_ref()) {
+            Some(check) if check.starts_with(OUT_OF_DISK) => {
+                cause.replace(&describe_exit(&ExitCause::Unhealthy), check)
+            }
             Some(check) => format!("{cause} ({check})"),
             None => cause,
         }

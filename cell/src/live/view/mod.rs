@@ -14,11 +14,13 @@ mod describe;
 mod json;
 mod list;
 mod plan;
+mod queue;
 mod scaling;
 
 pub use ask::{Answer, Question};
 pub use describe::{describe, describe_death, describe_exit, describe_left};
 pub use plan::{Action, Difference, JobPlan, Plan, Version, Versions, differences};
+pub use queue::{Queue, QueuedJob};
 pub use scaling::{Measure, WhyScale};
 
 use std::collections::BTreeMap;
@@ -194,6 +196,9 @@ pub struct Rollout {
     /// Whether the update has restarted its canaries, and goes on only once it is promoted.
     pub needs_promotion: bool,
 }
+
+/// [`TaskStatus::last_cause`] of a pending task of a job on every machine, while its own machine is drained.
+pub const MACHINE_IS_DRAINED: &str = "its machine is drained";
 
 /// Status of a task or an alloc.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

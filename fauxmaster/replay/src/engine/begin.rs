@@ -18,6 +18,7 @@ use crate::due::Queue;
 use crate::metrics::jobs::Jobs;
 use crate::metrics::packing::{Gauge, large_task};
 use crate::options::Options;
+use crate::pool::{self, Pool};
 use crate::progress::Progress;
 use crate::scenario::{Scenario, Start};
 use crate::tally::{Load, Tally};
@@ -26,7 +27,7 @@ impl<'a, 'w> Engine<'a, 'w> {
     /// Begins with the initial tasks.
     pub(super) fn new(
         stretch: Stretch<'a>,
-        (options, scenario): (&'a Options, Scenario),
+        (options, scenario): (&'a Options, &Scenario),
         pass_options: &'a PassOptions<'a>,
         watch: &'w mut dyn Watch,
     ) -> Self {
@@ -51,8 +52,14 @@ impl<'a, 'w> Engine<'a, 'w> {
             charged_us: [0; 6],
             packing_us: [0; 5],
             large_task: (!options.is_unlimited).then(|| large_task(&snapshot)),
-            jobs: Jobs::default(),
+            jobs: Jobs {
+                timeout_count: scenario.queueing.settings.discipline.as_ref().map(|_| 0),
+                ..Jobs::default()
+            },
             start_count: 0,
+            scheduler_work: Default::default(),
+            is_oracle: false,
+            usages: Vec::new(),
         };
         let mut engine = Self::assemble(
             stretch,
@@ -64,6 +71,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         );
         engine.count_parents();
         engine.index_jobs();
+        engine.index_dependencies();
         engine.place_recorded();
         if scenario.is_recorded {
             engine.pass_at = history.decisions.first().map(|first| first.time_us);
@@ -75,13 +83,14 @@ impl<'a, 'w> Engine<'a, 'w> {
     /// over: the queue keeps its order, but pauses of Kubernetes' policies are forgotten.
     pub(super) fn resume(
         stretch: Stretch<'a>,
-        (options, scenario): (&'a Options, Scenario),
+        (options, scenario): (&'a Options, &Scenario),
         pass_options: &'a PassOptions<'a>,
         watch: &'w mut dyn Watch,
         paused: Paused,
     ) -> Self {
-        let Paused { now_us, tasks, devices, due, pass_at, is_up, record, deciding, groups: _ } =
-            paused;
+        let Paused {
+            now_us, tasks, devices, due, pass_at, is_up, record, deciding, shared, ..
+        } = paused;
         let cell = &stretch.history.cell;
         let snapshot = Snapshot::empty(cell, &Slot::all(cell), options.accounting);
         let mut engine = Self::assemble(
@@ -94,6 +103,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         );
         engine.has_begun = true;
         engine.now_us = now_us;
+        engine.session.advance(now_us / 1000);
         engine.pass_at = pass_at;
         engine.outside_count =
             stretch.history.outside.partition_point(|outside| outside.time_us <= now_us);
@@ -116,19 +126,22 @@ impl<'a, 'w> Engine<'a, 'w> {
         for (since, number, on) in running {
             let id = engine.id(number);
             engine.session.put(id, on.index(), devices.get(&number).copied(), since / 1000);
+            engine.adopt(number, since);
             engine.charge(number, 1);
             if options.reclaim.is_some() && engine.session.reclaims() {
                 engine.reserve(number, engine.tasks[number as usize].reserved);
             }
         }
         (engine.decider.next_at, engine.decider.current) = deciding;
+        engine.shared = shared;
         let current: BTreeSet<&TaskNumber> = engine.decider.current.iter().collect();
         waiting.retain(|(_, number)| !current.contains(number));
         waiting.sort_unstable();
         for (since, number) in waiting {
             match engine.tasks[number as usize].is_undecided {
+                true if scenario.schedulers.is_some() => {}
                 true => engine.offer(number),
-                false => engine.session.submit(engine.id(number), since / 1000),
+                false => engine.hand_over(number, since),
             }
         }
         for (&parent, children) in &mut engine.children {
@@ -139,13 +152,14 @@ impl<'a, 'w> Engine<'a, 'w> {
         }
         engine.count_parents();
         engine.index_jobs();
+        engine.index_dependencies();
         engine
     }
 
     /// Makes an engine in which no task has arrived.
     fn assemble(
         Stretch { history, until_us }: Stretch<'a>,
-        (options, scenario): (&'a Options, Scenario),
+        (options, scenario): (&'a Options, &Scenario),
         (mut snapshot, pass_options): (Snapshot<'a>, &'a PassOptions<'a>),
         watch: &'w mut dyn Watch,
         is_up: Vec<bool>,
@@ -155,6 +169,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         let mut children: BTreeMap<TaskNumber, Children> = BTreeMap::new();
         let mut tasks = Vec::with_capacity(history.lives.len());
         let objective = Objective::of(&history.cell, options.accounting);
+        let pooled_worth = pool::worth_of_a_processor(history);
         for ((id, job, task), (number, life)) in history.cell.tasks().zip((0..).zip(&history.lives))
         {
             let home = match task.state {
@@ -166,6 +181,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             if let Arrival::FromParent { parent, after_us } = life.arrival {
                 children.entry(parent).or_default().sorted.push((after_us, number));
             }
+            let count = pooled_worth.map_or(1, |_| pool::processors(task.limit.cpu).into());
             tasks.push(Task {
                 phase: Phase::Absent,
                 version: number,
@@ -175,10 +191,10 @@ impl<'a, 'w> Engine<'a, 'w> {
                 is_placed: false,
                 band: job.priority.band(),
                 load: Load {
-                    count: 1,
+                    count,
                     milli_cpu: task.limit.cpu.0,
                     bytes: task.limit.ram.0,
-                    worth: objective.worth(id),
+                    worth: pooled_worth.map_or_else(|| objective.worth(id), |it| it * count),
                     milli_gpu: task.limit.gpu.total().0,
                 },
                 arrived_us: record.began_us,
@@ -188,6 +204,7 @@ impl<'a, 'w> Engine<'a, 'w> {
                 reserved: [0; 2],
                 start_index: 0,
                 is_undecided: false,
+                is_blocked: false,
                 log: Default::default(),
             });
         }
@@ -200,16 +217,16 @@ impl<'a, 'w> Engine<'a, 'w> {
         if scenario.start == Start::Empty {
             session.shuffle_independently();
         }
-        if history.gangs {
-            session.place_gangs();
-        }
-        // The search knows no gangs.
-        let steps = options.search_steps.filter(|_| !history.gangs);
-        let session =
-            optimizer_search::session::Session::new(session, Budget::Steps(steps.unwrap_or(0)));
+        super::batch::set_up(&mut session, history, scenario, &record.usages);
+        session.advance(history.begin_us / 1000);
+        let budget = Budget::Steps(options.search_steps.unwrap_or(0));
+        let session = optimizer_search::session::Session::new(session, budget);
         let mut engine = Self {
-            scenario,
+            scenario: scenario.clone(),
+            discipline: super::batch::named(scenario),
+            pool: Pool::of(&history.nodes),
             decider: Default::default(),
+            shared: Default::default(),
             decision_count: 0,
             knows_machines: !scenario.is_recorded || super::recorded::knows_machines(history),
             keeps_ledger: record.large_task.is_some(),
@@ -217,6 +234,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             gauge: Gauge::new(is_up.len(), record.large_task.unwrap_or_default()),
             charged: [0; 6],
             drain: Default::default(),
+            dependencies: Default::default(),
             history,
             end_us: until_us,
             options,
@@ -279,7 +297,7 @@ impl<'a, 'w> Engine<'a, 'w> {
                 self.submit(number);
                 continue;
             };
-            self.record.begun_count += 1;
+            self.record.begun_count += self.weight(number);
             self.log_arrival(number);
             self.count(number, TaskEventKind::Submit, None);
             self.count(number, TaskEventKind::Schedule, Some(on));

@@ -2,7 +2,7 @@
 //!
 //! It takes the new tasks of one job at a time, by priority and then in the order of arrival, and
 //! hands them to the policy when their decision time is over. Further attempts at a task that found
-//! no room or was preempted take no time.
+//! no room or was preempted take no time. With several schedulers, `shared_state` takes its place.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,8 +28,17 @@ impl Engine<'_, '_> {
     /// Offers a waiting task to the policy, at once or after its decision time.
     pub(super) fn offer(&mut self, number: TaskNumber) {
         let id = self.id(number);
-        if self.scenario.decision_time == DecisionTime::default() || !self.has_begun {
-            self.session.submit(id, self.now_ms());
+        let log = self.tasks[number as usize].log;
+        if let Some(schedulers) = self.scenario.schedulers
+            && !log.is_initial
+            && log.started_us.is_none()
+        {
+            return self.enqueue(number, schedulers);
+        }
+        let takes_time = self.scenario.decision_time != DecisionTime::default()
+            && self.scenario.schedulers.is_none();
+        if !takes_time || !self.has_begun {
+            self.hand_over(number, self.now_us);
             return self.want_pass();
         }
         self.tasks[number as usize].is_undecided = true;
@@ -46,10 +55,13 @@ impl Engine<'_, '_> {
 
     /// Ends the current decision, and begins the next.
     pub(super) fn decide(&mut self) {
+        if let Some(schedulers) = self.scenario.schedulers {
+            return self.run_schedulers(schedulers);
+        }
         for number in std::mem::take(&mut self.decider.current) {
             // A task may have been killed meanwhile.
             if std::mem::take(&mut self.tasks[number as usize].is_undecided) {
-                self.session.submit(self.id(number), self.now_ms());
+                self.hand_over(number, self.now_us);
                 self.want_pass();
             }
         }

@@ -1,11 +1,12 @@
 //! The end of a replay: when a drain is over, and the report.
 
 use scheduler::{Accounting, Base, QueueOrder};
-use traces::history::{TaskNumber, What};
+use traces::history::What;
 
 use super::Engine;
 use super::tasks::Phase;
 use crate::due::{Due, DueKind};
+use crate::metrics::schedulers::Activity;
 use crate::metrics::{Metrics, Packing, Source};
 use crate::report::{self, End, Report, TaskCounts, Unbalanced, ratio};
 use crate::scenario::Start;
@@ -61,10 +62,6 @@ impl Engine<'_, '_> {
         }
     }
 
-    fn is_finite(&self, number: TaskNumber) -> bool {
-        self.history.lives[number as usize].duration_us(&self.history.acts).is_some()
-    }
-
     /// Checks that no task was lost, and makes the report.
     pub(super) fn finish(mut self) -> Result<Report, Unbalanced> {
         if self.record.points.last().is_none_or(|point| point.time_us < self.now_us) {
@@ -72,9 +69,11 @@ impl Engine<'_, '_> {
         }
         let tasks = self.count_tasks()?;
         self.close_all();
+        self.close_schedulers();
         let [cpu, memory] = self.record.capacity_us;
         let capacity_us = [cpu, memory, self.record.gpu_capacity_us];
         let is_fifo = self.history.gangs
+            || self.scenario.queueing.settings.discipline.is_some()
             || self.options.queue == QueueOrder::Fifo
             || matches!(self.options.policy.base, Base::Kube(_));
         let end = End {
@@ -88,8 +87,9 @@ impl Engine<'_, '_> {
                 Some(_) => Accounting::Limits.name(),
                 None => self.options.accounting.name(),
             },
-            queue: if is_fifo { "fifo" } else { "round-robin" },
-            scenario: self.scenario,
+            queue: if is_fifo { self.discipline.name } else { "round-robin" },
+            oracle: self.record.is_oracle,
+            scenario: self.scenario.clone(),
             charged: [(0, 0), (1, 1), (3, 2), (4, 0), (5, 1)].map(|(account, resource)| {
                 ratio(self.record.charged_us[account], capacity_us[resource])
             }),
@@ -97,7 +97,14 @@ impl Engine<'_, '_> {
             samples: std::mem::take(&mut self.record.points),
         };
         let report = report::report(self.history, self.options, &self.record.tallies, end);
-        Ok(Report { warnings: self.warnings(&report), ..report })
+        let jobs = &self.record.jobs;
+        let job_slowdowns = jobs.outcomes.iter().map(|job| job.slowdown()).collect();
+        Ok(Report {
+            warnings: self.warnings(&report),
+            job_slowdowns,
+            schedule: jobs.schedule(),
+            ..report
+        })
     }
 
     fn count_tasks(&self) -> Result<TaskCounts, Unbalanced> {
@@ -106,9 +113,9 @@ impl Engine<'_, '_> {
         for task in &self.tasks {
             match task.phase {
                 Phase::Absent | Phase::Between | Phase::Gone => {}
-                Phase::Held | Phase::Stranded { .. } => found.held += 1,
-                Phase::Waiting { .. } => found.waiting += 1,
-                Phase::Running { .. } => found.running += 1,
+                Phase::Held | Phase::Stranded { .. } => found.held += task.load.count,
+                Phase::Waiting { .. } => found.waiting += task.load.count,
+                Phase::Running { .. } => found.running += task.load.count,
             }
         }
         let is_balanced = begun == ended + found.running + found.waiting + found.held;
@@ -125,16 +132,32 @@ impl Engine<'_, '_> {
             capacity_us,
             packing: (self.keeps_ledger && self.knows_machines && us > 0).then_some(packing),
             starts_empty: self.scenario.start == Start::Empty,
+            schedulers: self.scenario.schedulers.map(|schedulers| Activity {
+                work: self.record.scheduler_work,
+                batch_count: schedulers.batch_count,
+                window_us: self.now_us.saturating_sub(self.warm_us()),
+            }),
         })
     }
 
     fn warnings(&self, report: &Report) -> Vec<String> {
         let mut warnings = Vec::new();
-        if self.now_us <= self.warm_us() {
+        if self.now_us <= self.warm_us() && self.options.warm_up_us > 0 {
             warnings.push(
                 "the replay ended within the warm-up, so nothing counts: shorten --warm-up"
                     .to_owned(),
             );
+        }
+        if report.oracle {
+            let jobs = if self.scenario.queueing.is_oracle {
+                ""
+            } else {
+                " of jobs without a requested time"
+            };
+            warnings.push(format!(
+                "{} is an oracle here: it saw the true run times{jobs}",
+                report.queue
+            ));
         }
         if report.placed_by_policy < 0.5
             && report.allocation.cpu > 0.0
@@ -155,6 +178,22 @@ impl Engine<'_, '_> {
                 "a queue of {waiting} was left at the end, with censored waits{hint}"
             ));
         }
+        let blocked: u64 = self
+            .tasks
+            .iter()
+            .filter(|it| it.is_blocked && it.phase == Phase::Absent)
+            .map(|it| it.load.count)
+            .sum();
+        if blocked > 0 {
+            warnings.push(format!(
+                "{} never arrived, because jobs before them have not ended",
+                tasks(blocked)
+            ));
+        }
+        let is_offered = self.options.never_ran == crate::NeverRan::Offer;
+        if is_offered && self.history.holds_never_ran && report.tasks.held > 0 {
+            warnings.push("tasks that the first replay held back are not among its events, and cannot be offered".to_owned());
+        }
         if let (count @ 1.., names) = &self.record.jobs.unplaceable {
             let what = if self.history.gangs {
                 "the cell is too small for the gangs of"
@@ -163,6 +202,12 @@ impl Engine<'_, '_> {
             };
             let more = if *count > names.len() as u64 { " and others" } else { "" };
             warnings.push(format!("{what} {}: {}{more}", tasks(*count), names.join(", ")));
+        }
+        let abandoned: u64 = self.record.scheduler_work.iter().map(|it| it.abandoned_count).sum();
+        if abandoned > 0 {
+            warnings.push(format!(
+                "the schedulers abandoned {abandoned} of the jobs, whose tasks wait on"
+            ));
         }
         if !self.keeps_ledger && !self.options.is_unlimited {
             warnings.push(

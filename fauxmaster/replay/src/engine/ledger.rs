@@ -20,7 +20,7 @@ const NAMED_MAX: usize = 10;
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct TaskLog {
     pub(super) is_initial: bool,
-    started_us: Option<u64>,
+    pub(super) started_us: Option<u64>,
     machine: Option<MachineId>,
     waited_us: u64,
     pub(super) lost_us: u64,
@@ -111,12 +111,10 @@ impl Engine<'_, '_> {
         task.log.waited_us += now_us - since;
         let tally = &mut self.record.tallies[task.band];
         if is_initial {
-            tally.counts.initial_left += u64::from(now_us > since || !is_over);
-            tally.initial_waiting -= 1;
-        } else if since >= warm_us && is_over {
-            tally.waits.add(now_us - since);
+            tally.counts.initial_left += u64::from(now_us > since || !is_over) * task.load.count;
+            tally.initial_waiting -= task.load.count;
         } else if since >= warm_us {
-            tally.waits.add_cut_off(now_us - since);
+            tally.waits.add_many(now_us - since, task.load.count, is_over);
         }
     }
 
@@ -130,17 +128,27 @@ impl Engine<'_, '_> {
             return;
         }
         self.gauge.changed(on.index());
-        let there = self.index.add(self.history.lives[number as usize].key.job, on);
+        let (key, width) = (self.history.lives[number as usize].key.job, self.width(number));
         let wants_records = self.watch.wants_records();
-        let job = self.job_log(number);
+        self.job_log(number);
+        let job = self.record.jobs.open.get_mut(&key).expect("it was opened");
         job.started_us.get_or_insert(now_us);
-        job.running_count += 1;
+        job.running_count += width;
         job.running_max = job.running_max.max(job.running_count);
-        let Some(MachineId(machine)) = known else { return };
-        job.on_one_machine_max = job.on_one_machine_max.max(there);
-        if wants_records && let Err(at) = job.machines.binary_search(&machine) {
-            job.machines.insert(at, machine);
+        let nodes = match &mut self.pool {
+            Some(pool) => pool.take(number, width),
+            None => &[(on.0, self.index.add(key, on))],
+        };
+        for &(machine, there) in nodes.iter().filter(|_| known.is_some()) {
+            job.on_one_machine_max = job.on_one_machine_max.max(there);
+            if wants_records && let Err(at) = job.machines.binary_search(&machine) {
+                job.machines.insert(at, machine);
+            }
         }
+    }
+
+    fn width(&self, number: TaskNumber) -> u32 {
+        u32::try_from(self.weight(number)).unwrap_or(u32::MAX)
     }
 
     pub(super) fn log_stop(&mut self, number: TaskNumber, on: MachineId) {
@@ -153,7 +161,8 @@ impl Engine<'_, '_> {
             *count -= u32::from(*job == key);
             *count > 0
         });
-        self.job_log(number).running_count -= 1;
+        self.pool.iter_mut().for_each(|pool| pool.give_back(number));
+        self.job_log(number).running_count -= self.width(number);
     }
 
     /// Closes a task that ends for good, or is censored by the end of the replay.
@@ -191,30 +200,32 @@ impl Engine<'_, '_> {
         if !counts || state == FinalState::Held || !life.finishes(acts) {
             return;
         }
-        let needed_us = life.duration_us(acts).unwrap_or(0).max(SLOWDOWN_BOUND_US);
+        let needed_us = self.duration_us(number).unwrap_or(0).max(SLOWDOWN_BOUND_US);
         let slowdown = ((self.now_us - task.arrived_us).saturating_mul(1000) / needed_us).max(1000);
         let slowdowns = &mut self.record.tallies[task.band].slowdowns;
-        if state.is_complete() { slowdowns.add(slowdown) } else { slowdowns.add_cut_off(slowdown) }
+        slowdowns.add_many(slowdown, task.load.count, state.is_complete());
     }
 
     fn add_to_job(&mut self, number: TaskNumber, state: FinalState) {
         let (now_us, task) = (self.now_us, self.tasks[number as usize]);
-        let needed_us = self.history.lives[number as usize].duration_us(&self.history.acts);
+        let needed_us = self.duration_us(number);
+        let width = self.width(number);
         let job = self.job_log(number);
         job.requested += task.load;
         if state == FinalState::Held {
             return;
         }
-        job.preemptions += task.log.preemptions;
-        job.evictions += task.log.evictions;
-        job.lost_us += task.log.lost_us;
+        job.preemptions += task.log.preemptions.saturating_mul(width);
+        job.evictions += task.log.evictions.saturating_mul(width);
+        job.lost_us += task.log.lost_us.saturating_mul(width.into());
         job.last_us = now_us;
         // Nobody knows what an endless task needs, so that is taken to be the work that it got done.
-        let undelayed_us = now_us - task.log.waited_us - task.log.lost_us;
+        let undelayed_us = (now_us - task.log.waited_us).saturating_sub(task.log.lost_us);
         job.ideal_end_us =
             job.ideal_end_us.max(needed_us.map_or(undelayed_us, |us| task.arrived_us + us));
         job.has_failed |= state == FinalState::Failed;
-        if job.state != Some(FinalState::Running) {
+        let is_settled = job.state == Some(FinalState::Timeout) && state.is_complete();
+        if job.state != Some(FinalState::Running) && !is_settled {
             job.state = Some(state);
         }
         let jobs = &mut self.record.jobs;
@@ -233,7 +244,9 @@ impl Engine<'_, '_> {
         let Some(job) = jobs.open.remove(&key) else { return };
         let counts = !job.is_initial && job.submitted_us >= warm_us;
         if counts && job.state.is_some() {
-            jobs.outcomes.push(job.outcome());
+            jobs.outcomes.push(job.outcome(key));
+            let is_timeout = job.state == Some(FinalState::Timeout);
+            jobs.timeout_count.iter_mut().for_each(|count| *count += u64::from(is_timeout));
         }
         let is_placed = self.scenario.start == Start::Empty && job.last_us >= warm_us;
         if let Some(spread) = job.spread().filter(|_| counts || is_placed) {
@@ -275,7 +288,8 @@ impl Engine<'_, '_> {
         if !is_waiting || state == FinalState::Held || self.scenario.is_recorded {
             return;
         }
-        let (id, snapshot) = (self.id(number), self.session.snapshot());
+        let (id, snapshot, weight) =
+            (self.id(number), self.session.snapshot(), self.weight(number));
         let (cell, charged) = (&self.history.cell, snapshot.charged(id));
         let job = cell.job(id.job);
         let (count, names) = &mut self.record.jobs.unplaceable;
@@ -299,8 +313,8 @@ impl Engine<'_, '_> {
             }
             is_placeable
         };
-        *count +=
-            u64::from(!*self.index.is_placeable.entry((id.job, charged)).or_insert_with(check));
+        *count += weight
+            * u64::from(!*self.index.is_placeable.entry((id.job, charged)).or_insert_with(check));
     }
 
     fn task_record(&mut self, number: TaskNumber, final_state: FinalState) -> TaskRecord {

@@ -51,8 +51,9 @@ impl Engine<'_, '_> {
             self.charge(number, -1);
             let task = &mut self.tasks[number as usize];
             task.reserved = [task.load.milli_cpu, task.load.bytes];
-            if let Phase::Running { on, .. } = &mut task.phase {
-                *on = to;
+            if let Phase::Running { since, .. } = task.phase {
+                task.phase = Phase::Running { since, on: to };
+                self.adopt(number, since);
             }
             self.charge(number, 1);
         }

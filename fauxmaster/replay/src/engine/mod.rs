@@ -5,14 +5,17 @@
 //! instant never overlap.
 
 pub(crate) mod autoscale;
+mod batch;
 mod begin;
 mod deciding;
+mod dependencies;
 mod finish;
 mod ledger;
 mod machines;
 mod passes;
 mod reclaim;
 mod recorded;
+mod shared_state;
 mod stretches;
 mod tasks;
 
@@ -29,11 +32,13 @@ use traces::sample::{ByBand, EventCounts};
 pub use self::stretches::{
     Paused, Stretch, Stretches, Whole, replay, replay_in_stretches, replay_scenario,
 };
-use self::tasks::{Children, Phase, Task};
+use self::tasks::{Children, Task};
 use crate::due::{self, Due, DueKind, Queue, Rank};
 use crate::metrics::jobs::Jobs;
 use crate::metrics::packing::{Gauge, Packing};
+use crate::metrics::schedulers::Work;
 use crate::options::Options;
+use crate::pool::Pool;
 use crate::records::{JobRecord, TaskRecord};
 use crate::report::{self, Point};
 use crate::scenario::Scenario;
@@ -106,7 +111,10 @@ struct Engine<'a, 'w> {
     capacity: Load,
     record: Record,
     scenario: Scenario,
+    discipline: &'static scheduler::queue::Named,
+    pool: Option<Pool>,
     decider: deciding::Decider,
+    shared: shared_state::SharedState,
     /// Number of the trace's own decisions that were carried out.
     decision_count: usize,
     /// Whether tasks are on the machines that were chosen for them.
@@ -119,6 +127,7 @@ struct Engine<'a, 'w> {
     /// What the running tasks are charged, as in [`scheduler::Snapshot::charged`].
     charged: [i64; 6],
     drain: finish::Drain,
+    dependencies: dependencies::Dependencies,
 }
 
 /// The figures of a replay so far.
@@ -152,6 +161,14 @@ struct Record {
     /// Number of starts so far.
     #[serde(default)]
     start_count: u64,
+    #[serde(default)]
+    scheduler_work: [Work; 2],
+    /// Whether the discipline has seen a true run time.
+    #[serde(default)]
+    is_oracle: bool,
+    /// Past usage by user, at the end of the last stretch.
+    #[serde(default)]
+    usages: Vec<(u32, cell::queue::PastUsage)>,
 }
 
 impl<'a> Engine<'a, '_> {
@@ -168,7 +185,7 @@ impl<'a> Engine<'a, '_> {
             let next = self.next_event();
             let event_at = next.map_or(u64::MAX, |(at, _)| at);
             let pass_at = self.pass_at.unwrap_or(u64::MAX);
-            let decide_at = self.decider.next_at.unwrap_or(u64::MAX);
+            let decide_at = self.decider.next_at.or(self.shared.next_at).unwrap_or(u64::MAX);
             let timer_at = pass_at.min(sample_at).min(review_at);
             let goes_on = drains && !self.is_drained(pass_at.min(decide_at));
             // Endless tasks run at least to the end of the history.
@@ -182,6 +199,9 @@ impl<'a> Engine<'a, '_> {
             if decide_at < event_at && decide_at <= timer_at {
                 self.advance(decide_at);
                 self.decide();
+                if self.scenario.schedulers.is_some() && self.watch.is_over() {
+                    return true;
+                }
             } else if review_at < event_at && review_at <= pass_at.min(sample_at) {
                 self.advance(review_at);
                 self.review();
@@ -249,11 +269,27 @@ impl<'a> Engine<'a, '_> {
                 .zip(self.charged.map(i64::unsigned_abs))
                 .for_each(add);
             if self.keeps_ledger {
-                let packing = self.gauge.read(self.session.snapshot());
+                let packing = self.packing();
                 self.record.packing_us.iter_mut().zip(packing).for_each(add);
             }
         }
         self.now_us = to_us;
+        self.session.advance(to_us / 1000);
+    }
+
+    fn packing(&mut self) -> [u64; 5] {
+        let of_machines = self.gauge.read(self.session.snapshot());
+        self.pool.as_ref().map_or(of_machines, Pool::packing)
+    }
+
+    /// Returns for how many tasks one counts: in a pool for its processors, and else for itself.
+    fn weight(&self, task: TaskNumber) -> u64 {
+        self.tasks[task as usize].load.count
+    }
+
+    /// Returns the same after the warm-up, and else 0.
+    fn warm_weight(&self, task: TaskNumber) -> u64 {
+        self.weight(task) * u64::from(self.is_warm())
     }
 
     /// Returns the time at which the warm-up ends.
@@ -276,11 +312,7 @@ impl<'a> Engine<'a, '_> {
             What::Join(machine) => self.join(machine),
             What::Resize(from, to) => self.resize(from, to),
             What::Update(from, to) => self.update(self.first_of[from as usize], to),
-            What::Submit(task) if self.tasks[task as usize].phase == Phase::Absent => {
-                self.submit(task);
-            }
-            // A task that was killed before it came stays away.
-            What::Submit(_) => {}
+            What::Submit(task) => self.arrive(task),
         }
     }
 
@@ -307,15 +339,16 @@ impl<'a> Engine<'a, '_> {
 
     /// Counts an event of a task, and tells the observer.
     fn count(&mut self, task: TaskNumber, kind: TaskEventKind, machine: Option<MachineId>) {
-        self.record.events.add(kind);
-        self.record.ended_count += u64::from(matches!(
-            kind,
-            TaskEventKind::Evict
-                | TaskEventKind::Fail
-                | TaskEventKind::Finish
-                | TaskEventKind::Kill
-                | TaskEventKind::Lost
-        ));
+        self.record.events.add_many(kind, self.weight(task));
+        self.record.ended_count += self.weight(task)
+            * u64::from(matches!(
+                kind,
+                TaskEventKind::Evict
+                    | TaskEventKind::Fail
+                    | TaskEventKind::Finish
+                    | TaskEventKind::Kill
+                    | TaskEventKind::Lost
+            ));
         let time_us = if self.has_begun { self.now_us } else { 0 };
         if self.is_held(task) && !self.options.is_unlimited {
             return;
@@ -328,13 +361,13 @@ impl<'a> Engine<'a, '_> {
     fn sample(&mut self) -> ControlFlow<()> {
         let mut point = report::point(
             self.now_us,
-            &self.history.cell,
-            self.session.snapshot(),
+            self.history,
+            (self.session.snapshot(), self.pool.as_ref()),
             &self.is_up,
             &self.record.tallies,
             self.record.events,
         );
-        let packing = self.gauge.read(self.session.snapshot()).map(|share| share as f64);
+        let packing = self.packing().map(|share| share as f64);
         point.packing = (self.keeps_ledger && self.knows_machines).then(|| Packing::of(packing));
         let flow = self.watch.sampled(&point);
         self.record.points.push(point);

@@ -44,9 +44,8 @@ impl Engine<'_, '_> {
                 }
                 Step::Placed { task, row } => {
                     let number = self.number(task);
-                    let is_move = victims.contains(&task) && self.is_warm();
-                    self.record.tallies[self.tasks[number as usize].band].counts.moved +=
-                        u64::from(is_move);
+                    let moved = if victims.contains(&task) { self.warm_weight(number) } else { 0 };
+                    self.record.tallies[self.tasks[number as usize].band].counts.moved += moved;
                     self.placed(number, row);
                 }
             }
@@ -60,18 +59,18 @@ impl Engine<'_, '_> {
 
     /// Lets a preempted task wait. The scheduler has it in its queue already.
     pub(super) fn waits_again(&mut self, number: TaskNumber) {
-        self.record.begun_count += 1;
+        self.record.begun_count += self.weight(number);
         self.count(number, TaskEventKind::Submit, None);
-        let is_warm = self.is_warm();
+        let weight = self.warm_weight(number);
         let task = &mut self.tasks[number as usize];
         task.phase = Phase::Waiting { since: self.now_us };
         let tally = &mut self.record.tallies[task.band];
         tally.waiting += task.load;
-        tally.counts.submitted += u64::from(is_warm);
+        tally.counts.submitted += weight;
     }
 
     pub(super) fn placed(&mut self, number: TaskNumber, row: usize) {
-        let is_warm = self.is_warm();
+        let weight = self.warm_weight(number);
         let task = &mut self.tasks[number as usize];
         let Phase::Waiting { since } = task.phase else {
             unreachable!("the scheduler places what waits");
@@ -79,7 +78,7 @@ impl Engine<'_, '_> {
         task.is_placed = true;
         let tally = &mut self.record.tallies[task.band];
         tally.waiting -= task.load;
-        tally.counts.placed += u64::from(is_warm);
+        tally.counts.placed += weight;
         self.log_wait(number, since, true);
         let on = MachineId::from_index(row);
         self.count(number, TaskEventKind::Schedule, Some(on));

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use traces::history::{History, TaskNumber};
 
+use super::shared_state::SharedState;
 use super::tasks::{Phase, Task};
 use super::{Engine, Record, Watch};
 use crate::due::{Due, DueKind};
@@ -72,6 +73,8 @@ pub struct Paused {
     /// The end of the decision in progress, and its tasks.
     #[serde(default)]
     pub(super) deciding: (Option<u64>, Vec<TaskNumber>),
+    #[serde(default)]
+    pub(super) shared: SharedState,
     pub(super) is_up: Vec<bool>,
     pub(super) record: Record,
     /// [`Stretches::groups`] at the end of the stretch.
@@ -103,6 +106,7 @@ impl Paused {
         let devices = std::mem::take(&mut self.devices).into_iter();
         self.devices = devices.filter_map(|(task, devices)| Some((new(task)?, devices))).collect();
         self.deciding.1 = self.deciding.1.iter().filter_map(|&task| new(task)).collect();
+        self.shared.renumber(&new);
         self.due.retain_mut(|due| {
             let number = new(due.task);
             due.task = number.unwrap_or(due.task);
@@ -160,9 +164,9 @@ pub fn replay_scenario(
         let is_last = stretch.until_us >= stretch.history.end_us;
         watch.begins(stretch.history);
         let mut engine = match paused.take() {
-            None => Engine::new(stretch, (options, scenario), &pass_options, watch),
+            None => Engine::new(stretch, (options, &scenario), &pass_options, watch),
             Some(paused) => {
-                Engine::resume(stretch, (options, scenario), &pass_options, watch, paused)
+                Engine::resume(stretch, (options, &scenario), &pass_options, watch, paused)
             }
         };
         let is_over = engine.run();
@@ -177,7 +181,9 @@ pub fn replay_scenario(
 }
 
 impl Engine<'_, '_> {
-    pub(super) fn pause(self) -> Paused {
+    pub(super) fn pause(mut self) -> Paused {
+        let usages = self.session.job_queue().into_iter().flat_map(|queue| queue.usages());
+        self.record.usages = usages.map(|(user, past)| (user.0, past)).collect();
         let is_running = |number: &TaskNumber| {
             matches!(self.tasks[*number as usize].phase, Phase::Running { .. })
         };
@@ -190,11 +196,23 @@ impl Engine<'_, '_> {
             |due: &Due| due.what == DueKind::Kill || tasks[due.task as usize].stamp == due.stamp;
         let mut due: Vec<Due> = self.due.into_events().filter(is_valid).collect();
         due.sort_unstable();
-        let is_new =
-            |number: TaskNumber, task: &Task| task.phase == Phase::Absent && task.version == number;
+        let is_new = |number: TaskNumber, task: &Task| {
+            task.phase == Phase::Absent && task.version == number && !task.is_blocked
+        };
         let tasks = (0..).zip(tasks).filter(|(number, task)| !is_new(*number, task)).collect();
-        let Self { now_us, pass_at, is_up, record, .. } = self;
+        let Self { now_us, pass_at, is_up, record, shared, .. } = self;
         let deciding = (self.decider.next_at, self.decider.current);
-        Paused { deciding, now_us, tasks, devices, due, pass_at, is_up, record, groups: Vec::new() }
+        Paused {
+            deciding,
+            shared,
+            now_us,
+            tasks,
+            devices,
+            due,
+            pass_at,
+            is_up,
+            record,
+            groups: Vec::new(),
+        }
     }
 }

@@ -68,6 +68,9 @@ pub(super) struct Task {
     /// Whether it waits for its decision time, and so is not yet in the policy's queue.
     #[serde(default)]
     pub(super) is_undecided: bool,
+    /// Whether it has not arrived only because jobs before it have not ended.
+    #[serde(default)]
+    pub(super) is_blocked: bool,
     #[serde(default)]
     pub(super) log: TaskLog,
 }
@@ -104,12 +107,12 @@ pub(super) enum Stop {
 impl Engine<'_, '_> {
     /// Lets a task wait for a place.
     pub(super) fn submit(&mut self, number: TaskNumber) {
-        self.record.begun_count += 1;
+        self.record.begun_count += self.weight(number);
         self.count(number, TaskEventKind::Submit, None);
         if std::mem::take(&mut self.tasks[number as usize].is_changed) {
             self.count(number, TaskEventKind::UpdatePending, None);
         }
-        let is_warm = self.is_warm();
+        let weight = self.warm_weight(number);
         let is_held = self.is_held(number);
         let is_initial = !self.has_begun && self.scenario.start == Start::Empty;
         if self.tasks[number as usize].phase == Phase::Absent {
@@ -134,8 +137,8 @@ impl Engine<'_, '_> {
         }
         task.phase = Phase::Waiting { since: self.now_us };
         tally.waiting += task.load;
-        tally.initial_waiting += u64::from(is_initial);
-        tally.counts.submitted += u64::from(is_warm);
+        tally.initial_waiting += u64::from(is_initial) * task.load.count;
+        tally.counts.submitted += weight;
         self.offer(number);
     }
 
@@ -158,7 +161,7 @@ impl Engine<'_, '_> {
 
     /// Returns whether a task is not offered to the policy.
     pub(super) fn is_held(&self, number: TaskNumber) -> bool {
-        self.options.never_ran == NeverRan::Hold
+        (self.options.never_ran == NeverRan::Hold || self.history.holds_never_ran)
             && !self.history.lives[number as usize].has_run
             && self.tasks[number as usize].home.is_none()
     }
@@ -182,7 +185,10 @@ impl Engine<'_, '_> {
     /// Lets a task run that has a place.
     pub(super) fn runs(&mut self, number: TaskNumber, on: MachineId) {
         self.log_start(number, on);
+        self.adopt(number, self.now_us);
+        let limit_us = self.limit_us(number);
         self.record.start_count += 1;
+        self.shared.note_start(on.index(), self.record.start_count);
         let life = &self.history.lives[number as usize];
         let task = &mut self.tasks[number as usize];
         task.start_index = self.record.start_count;
@@ -193,7 +199,7 @@ impl Engine<'_, '_> {
         if task.is_placed {
             tally.placed += task.load;
         }
-        if let Some(left_us) = task.progress.left_us(life, &self.history.acts) {
+        if let Some(left_us) = task.progress.left_within(life, &self.history.acts, limit_us) {
             let time_us = self.now_us + left_us;
             self.due.push(Due { time_us, what: DueKind::End, task: number, stamp: task.stamp });
         }
@@ -219,10 +225,7 @@ impl Engine<'_, '_> {
             && after_us <= ran_us
         {
             children.submitted_count += 1;
-            // A task may be killed before it comes.
-            if self.tasks[child as usize].phase == Phase::Absent {
-                self.submit(child);
-            }
+            self.arrive(child);
         }
     }
 
@@ -248,22 +251,24 @@ impl Engine<'_, '_> {
         );
         task.log.evictions += u32::from(is_evicted);
         task.log.preemptions += u32::from(why == Stop::Preempted);
+        let mut lost_us = 0;
         if is_evicted && self.options.after_eviction == AfterEviction::Restart {
-            let lost_us = task.progress.lose();
-            task.log.lost_us += lost_us;
-            if is_warm {
-                tally.counts.wasted_milli_cpu_us +=
-                    u128::from(lost_us) * u128::from(task.load.milli_cpu);
-            }
+            lost_us = task.progress.lose();
+        } else if why == Stop::Preempted {
+            lost_us = self.scenario.queueing.preemption_us;
+            task.progress.added_us += lost_us;
         }
+        task.log.lost_us += lost_us;
         if is_warm {
+            tally.counts.wasted_milli_cpu_us +=
+                u128::from(lost_us) * u128::from(task.load.milli_cpu);
             match why {
                 Stop::Ended => {}
-                Stop::Killed => tally.counts.killed_running += 1,
-                Stop::Preempted => tally.counts.preempted += 1,
-                Stop::MachineLeft => tally.counts.machine_left += 1,
-                Stop::OutOfRoom => tally.counts.out_of_room += 1,
-                Stop::OutOfMemory => tally.counts.failed += 1,
+                Stop::Killed => tally.counts.killed_running += task.load.count,
+                Stop::Preempted => tally.counts.preempted += task.load.count,
+                Stop::MachineLeft => tally.counts.machine_left += task.load.count,
+                Stop::OutOfRoom => tally.counts.out_of_room += task.load.count,
+                Stop::OutOfMemory => tally.counts.failed += task.load.count,
             }
         }
         let ran_us = task.progress.ran_in_all_us;
@@ -273,6 +278,19 @@ impl Engine<'_, '_> {
     }
 
     pub(super) fn end_act(&mut self, number: TaskNumber) {
+        let (progress, life) =
+            (self.tasks[number as usize].progress, &self.history.lives[number as usize]);
+        let left_us = |limit_us| progress.left_within(life, &self.history.acts, limit_us);
+        if let Some(limit_us) =
+            self.limit_us(number).filter(|&it| left_us(Some(it)) != left_us(None))
+        {
+            let Task { band, load, .. } = self.tasks[number as usize];
+            let work =
+                u128::from(limit_us) * u128::from(load.milli_cpu) * u128::from(self.is_warm());
+            self.record.tallies[band].counts.ended_milli_cpu_us += work;
+            self.take_away(number);
+            return self.is_gone(number, FinalState::Timeout);
+        }
         let on = self.stop(number, Stop::Ended);
         self.session.remove(self.id(number));
         self.frees_room();
@@ -286,7 +304,7 @@ impl Engine<'_, '_> {
                 ActEnd::Fail => &mut counts.failed,
                 ActEnd::Restart => &mut counts.restarted,
                 ActEnd::Lost => &mut counts.lost,
-            } += 1;
+            } += task.load.count;
             let work = u128::from(act.work_us) * u128::from(task.load.milli_cpu);
             counts.ended_milli_cpu_us += work;
             if act.end == ActEnd::Finish {
@@ -333,6 +351,7 @@ impl Engine<'_, '_> {
         let task = &mut self.tasks[number as usize];
         task.phase = Phase::Gone;
         task.stamp += 1;
+        self.release_dependents(number);
         let Some(family) = self.history.lives[number as usize].parent_in else { return };
         let left = &mut self.parents_left[family as usize];
         *left = left.saturating_sub(1);
@@ -354,7 +373,7 @@ impl Engine<'_, '_> {
     /// Ends a task's run or wait as a kill does. The caller gives it its next phase.
     pub(super) fn take_away(&mut self, number: TaskNumber) {
         let id = self.id(number);
-        let is_warm = self.is_warm();
+        let weight = self.warm_weight(number);
         let task = self.tasks[number as usize];
         let tally = &mut self.record.tallies[task.band];
         let mut machine = None;
@@ -369,7 +388,7 @@ impl Engine<'_, '_> {
             }
             Phase::Waiting { since } => {
                 tally.waiting -= task.load;
-                tally.counts.killed_waiting += u64::from(is_warm);
+                tally.counts.killed_waiting += weight;
                 self.log_wait(number, since, false);
                 if !std::mem::take(&mut self.tasks[number as usize].is_undecided) {
                     self.session.withdraw(id);
@@ -415,12 +434,12 @@ impl Engine<'_, '_> {
                 self.record.tallies[band].waiting += load;
                 if !was.is_undecided {
                     self.session.withdraw(old);
-                    self.session.submit(new, self.now_ms());
+                    self.hand_over(number, self.now_us);
                     self.want_pass();
                 }
                 TaskEventKind::UpdatePending
             }
-            Phase::Running { on, .. } => {
+            Phase::Running { on, since } => {
                 self.record.tallies[was.band].running -= was.load;
                 self.record.tallies[band].running += load;
                 if was.is_placed {
@@ -430,6 +449,7 @@ impl Engine<'_, '_> {
                 let devices = self.devices_of(old);
                 self.session.remove(old);
                 self.session.put(new, on.index(), devices, self.now_ms());
+                self.adopt(number, since);
                 self.tasks[number as usize].reserved = [load.milli_cpu, load.bytes];
                 self.charge(number, 1);
                 self.gauge.changed(on.index());

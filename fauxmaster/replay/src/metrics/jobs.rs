@@ -26,6 +26,9 @@ pub(crate) struct Jobs {
     pub span_us: Option<(u64, u64)>,
     /// Number of finite tasks that had not ended with the replay.
     pub unfinished_count: u64,
+    /// Number of counted jobs that were ended at their requested time; `None` if there are no time limits.
+    #[serde(default)]
+    pub timeout_count: Option<u64>,
     /// Number of tasks that no machine could hold, and the first few by name.
     pub unplaceable: (u64, Vec<String>),
 }
@@ -71,6 +74,32 @@ pub(crate) struct Outcome {
     pub completion_us: u64,
     /// The completion time if no task had waited or lost work.
     pub ideal_us: u64,
+    /// The submission, and the trace's id for ties.
+    #[serde(default)]
+    pub submitted: (u64, u64),
+}
+
+/// Number of jobs in a Gantt chart: as many rows as a column of a paper shows.
+const CHARTED_COUNT: usize = 60;
+
+impl Jobs {
+    /// Returns submission, start and end in seconds of the consecutive jobs with the most work. No scheduler changes
+    /// which these are, unless it leaves some unfinished.
+    pub(crate) fn schedule(&self) -> Vec<[f64; 3]> {
+        let mut jobs: Vec<&Outcome> = self.outcomes.iter().collect();
+        jobs.sort_unstable_by_key(|job| job.submitted);
+        let work = |job: &Outcome| u128::from(job.ideal_us) * u128::from(job.task_count);
+        let (mut sum, mut best) = (0, (0, 0));
+        for (at, job) in jobs.iter().enumerate() {
+            sum =
+                sum + work(job) - at.checked_sub(CHARTED_COUNT).map_or(0, |gone| work(jobs[gone]));
+            best = best.max((sum, at + 1));
+        }
+        let times = |job: &&Outcome| {
+            [0, job.wait_us, job.completion_us].map(|us| seconds(job.submitted.0 + us))
+        };
+        jobs[best.1.saturating_sub(CHARTED_COUNT)..best.1].iter().map(times).collect()
+    }
 }
 
 impl Outcome {
@@ -80,7 +109,7 @@ impl Outcome {
 }
 
 impl JobLog {
-    pub(crate) fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self, key: u64) -> Outcome {
         let since = |time_us: u64| time_us.saturating_sub(self.submitted_us);
         Outcome {
             user: self.user,
@@ -91,6 +120,7 @@ impl JobLog {
             wait_us: since(self.started_us.unwrap_or(self.last_us)),
             completion_us: since(self.last_us),
             ideal_us: since(self.ideal_end_us),
+            submitted: (self.submitted_us, key),
         }
     }
 
@@ -101,7 +131,7 @@ impl JobLog {
     }
 
     pub(crate) fn record(self, key: u64, history: &History) -> JobRecord {
-        let outcome = self.outcome();
+        let outcome = self.outcome(key);
         let final_state = match self.state {
             Some(FinalState::Finished) if self.has_failed => FinalState::Failed,
             state => state.unwrap_or(FinalState::Held),

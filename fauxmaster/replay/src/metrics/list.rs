@@ -1,7 +1,8 @@
 //! The list of metrics.
 //!
 //! Sources: Feitelson and Rudolph (JSSPP '98) for bounded slowdown; Borg (EuroSys '15) §3.2 for
-//! stranded resources and figure 3 for evictions per task-week.
+//! stranded resources and figure 3 for evictions per task-week; Omega (EuroSys '13) §4 for those of
+//! schedulers.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use cell::{Band, Cell};
 use traces::sample::ByBand;
 
 use super::jobs::{Jobs, Outcome};
-use super::{Metric, Packing, Summary, Unit, Value};
+use super::schedulers::{Activity, JobClass, Work};
+use super::{Metric, Packing, Scope, Summary, Unit, Value};
 use crate::records::seconds;
 use crate::tally::Tally;
 
@@ -23,6 +25,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Seconds,
         negligible: 2.0,
         definition: "first start of any of its tasks − submission",
+        scope: Scope::Jobs,
         compute: |of| of.jobs(|job| (seconds(job.wait_us), !job.has_started)),
     },
     Metric {
@@ -31,6 +34,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Seconds,
         negligible: 10.0,
         definition: "end of its last task − submission",
+        scope: Scope::Jobs,
         compute: |of| of.jobs(|job| (seconds(job.completion_us), !job.is_complete)),
     },
     Metric {
@@ -40,6 +44,7 @@ pub const METRICS: &[Metric] = &[
         negligible: 0.05,
         definition: "max(1, completion time / max(T, 10 s)), where T is the completion time if no \
             task waited or lost work",
+        scope: Scope::Jobs,
         compute: |of| of.jobs(|job| (job.slowdown(), !job.is_complete)),
     },
     Metric {
@@ -48,7 +53,17 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Share,
         negligible: 0.01,
         definition: "jobs that were killed or had not ended / jobs",
+        scope: Scope::Cell,
         compute: |of| cell(of.censored()),
+    },
+    Metric {
+        key: "timeouts",
+        label: "jobs ended at their time limit",
+        unit: Unit::Number,
+        negligible: 1.0,
+        definition: "under a queue discipline: jobs that overran their requested time",
+        scope: Scope::Cell,
+        compute: |of| cell(of.jobs.timeout_count.map(|count| count as f64)),
     },
     Metric {
         key: "makespan_s",
@@ -57,6 +72,7 @@ pub const METRICS: &[Metric] = &[
         negligible: 10.0,
         definition: "last end − first submission, the warm-up included; a lower bound while \
             finite tasks are left",
+        scope: Scope::Cell,
         compute: |of| Value::Cell {
             value: of.jobs.span_us.map(|(first, last)| seconds(last.saturating_sub(first))),
             lower_bound: of.jobs.unfinished_count > 0,
@@ -70,6 +86,7 @@ pub const METRICS: &[Metric] = &[
         definition: "Jain's index (Σ x)² / (n Σ x²) of the users' mean bounded slowdowns, \
             censored ones as observed: 1 if \
             all are equal",
+        scope: Scope::Cell,
         compute: |of| cell(of.fairness()),
     },
     Metric {
@@ -79,6 +96,7 @@ pub const METRICS: &[Metric] = &[
         negligible: 1.0,
         definition: "∫ number of waiting tasks dt, without the first waits of initial tasks after \
             an empty start",
+        scope: Scope::Bands,
         compute: |of| of.bands(HOUR_US, |it| it.waited.count_us - it.counts.initial_waited_us),
     },
     Metric {
@@ -87,6 +105,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Number,
         negligible: 1.0,
         definition: "the same for those first waits alone",
+        scope: Scope::Bands,
         compute: |of| of.initial(HOUR_US, |it| it.counts.initial_waited_us),
     },
     Metric {
@@ -95,6 +114,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Number,
         negligible: 1.0,
         definition: "initial tasks that the first pass of an empty start does not place",
+        scope: Scope::Bands,
         compute: |of| of.initial(1.0, |it| it.counts.initial_left.into()),
     },
     Metric {
@@ -104,6 +124,7 @@ pub const METRICS: &[Metric] = &[
         negligible: 0.001,
         definition: "∫ CPU limits of waiting tasks dt / ∫ CPU limits of waiting and running tasks \
             dt, initial ones included",
+        scope: Scope::Bands,
         compute: |of| {
             of.ratio(1.0, |it, _| {
                 (it.waited.milli_cpu_us, it.waited.milli_cpu_us + it.ran.milli_cpu_us)
@@ -117,6 +138,7 @@ pub const METRICS: &[Metric] = &[
         negligible: 0.005,
         definition: "∫ CPU limits of running tasks dt / ∫ capacity dt; above 1 where resources \
             are reclaimed",
+        scope: Scope::Bands,
         compute: |of| of.bands(of.capacity_us[0] as f64, |it| it.ran.milli_cpu_us),
     },
     Metric {
@@ -125,6 +147,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Share,
         negligible: 0.005,
         definition: "the same for memory",
+        scope: Scope::Bands,
         compute: |of| of.bands(of.capacity_us[1] as f64, |it| it.ran.byte_us),
     },
     Metric {
@@ -133,6 +156,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Share,
         negligible: 0.005,
         definition: "the same for GPUs",
+        scope: Scope::Bands,
         compute: |of| of.bands(of.capacity_us[2] as f64, |it| it.ran.milli_gpu_us),
     },
     Metric {
@@ -142,6 +166,7 @@ pub const METRICS: &[Metric] = &[
         negligible: 0.005,
         definition: "time average of Σ (free share of CPU − free share of the machine's scarcest \
             resource) × its CPU / capacity, by what tasks are charged",
+        scope: Scope::Cell,
         compute: |of| cell(of.packing.map(|it| it.stranded_cpu)),
     },
     Metric {
@@ -150,6 +175,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Share,
         negligible: 0.005,
         definition: "the same for memory",
+        scope: Scope::Cell,
         compute: |of| cell(of.packing.map(|it| it.stranded_memory)),
     },
     Metric {
@@ -158,6 +184,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Share,
         negligible: 0.005,
         definition: "the same for GPUs",
+        scope: Scope::Cell,
         compute: |of| cell(of.packing.filter(|_| of.capacity_us[2] > 0).map(|it| it.stranded_gpu)),
     },
     Metric {
@@ -168,6 +195,7 @@ pub const METRICS: &[Metric] = &[
         definition: "time average of 1 − large tasks that fit on the machines / those that would \
             fit if all free resources were on one; a large task is charged the 90th \
             percentile of each resource",
+        scope: Scope::Cell,
         compute: |of| cell(of.packing.map(|it| it.fragmentation)),
     },
     Metric {
@@ -176,6 +204,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Share,
         negligible: 0.005,
         definition: "time average of machines without a task, pinned ones aside / machines",
+        scope: Scope::Cell,
         compute: |of| cell(of.packing.map(|it| it.empty_machines)),
     },
     Metric {
@@ -183,7 +212,8 @@ pub const METRICS: &[Metric] = &[
         label: "preemptions",
         unit: Unit::Number,
         negligible: 10.0,
-        definition: "evictions for a task of higher priority",
+        definition: "evictions for a task of higher priority, by the queue discipline, or with the rest of a gang",
+        scope: Scope::Bands,
         compute: |of| of.bands(1.0, |it| it.counts.preempted.into()),
     },
     Metric {
@@ -192,6 +222,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Number,
         negligible: 0.1,
         definition: "evictions for any cause / ∫ number of running tasks dt, in weeks",
+        scope: Scope::Bands,
         compute: |of| {
             of.ratio(168.0 * HOUR_US, |it, _| (it.counts.evicted().into(), it.ran.count_us))
         },
@@ -202,6 +233,7 @@ pub const METRICS: &[Metric] = &[
         unit: Unit::Number,
         negligible: 1.0,
         definition: "Σ CPU limit × running time that evictions threw away",
+        scope: Scope::Bands,
         compute: |of| of.bands(1e3 * HOUR_US, |it| it.counts.wasted_milli_cpu_us),
     },
     Metric {
@@ -211,6 +243,7 @@ pub const METRICS: &[Metric] = &[
         negligible: 0.005,
         definition: "CPU time of attempts that finished / (that of all attempts that ended + lost \
             work)",
+        scope: Scope::Bands,
         compute: |of| {
             of.ratio(1.0, |it, _| (it.counts.finished_milli_cpu_us, it.counts.spent_milli_cpu_us()))
         },
@@ -223,11 +256,80 @@ pub const METRICS: &[Metric] = &[
         definition: "mean of most tasks on one machine / most tasks running at once, over jobs \
             that the policy placed and that ran two or more at once: what one machine's \
             failure can take",
+        scope: Scope::Bands,
         compute: |of| {
             of.ratio(1e-6, |_, band| {
                 let (sum, count) = of.jobs.spreads[band as usize];
                 (sum.into(), count.into())
             })
+        },
+    },
+    Metric {
+        key: "scheduler_wait_s",
+        label: "wait for the first attempt",
+        unit: Unit::Seconds,
+        negligible: 0.1,
+        definition: "with --schedulers: mean of the beginning of a job's first attempt − submission",
+        scope: Scope::Classes,
+        compute: |of| {
+            of.classes(
+                |it| it.unattempted_count > 0,
+                |it, classes| {
+                    (
+                        sum(it, classes, |it| it.wait_us),
+                        sum(it, classes, |it| it.job_count) * 1_000_000,
+                    )
+                },
+            )
+        },
+    },
+    Metric {
+        key: "scheduler_busyness",
+        label: "scheduler busyness",
+        unit: Unit::Share,
+        negligible: 0.01,
+        definition: "with --schedulers: time spent deciding / time, as a mean over the schedulers of \
+            the class",
+        scope: Scope::Classes,
+        compute: |of| {
+            of.classes(
+                |_| false,
+                |it, classes| (sum(it, classes, |it| it.busy_us), it.available_us(classes)),
+            )
+        },
+    },
+    Metric {
+        key: "conflict_fraction",
+        label: "conflict fraction",
+        unit: Unit::Number,
+        negligible: 0.01,
+        definition: "with --schedulers: transactions with a conflict / transactions without one",
+        scope: Scope::Classes,
+        compute: |of| {
+            of.classes(
+                |_| false,
+                |it, classes| {
+                    (
+                        sum(it, classes, |it| it.conflict_count),
+                        sum(it, classes, |it| it.success_count),
+                    )
+                },
+            )
+        },
+    },
+    Metric {
+        key: "unscheduled_jobs",
+        label: "unscheduled jobs",
+        unit: Unit::Share,
+        negligible: 0.01,
+        definition: "with --schedulers: jobs that had no attempt or were abandoned / jobs",
+        scope: Scope::Classes,
+        compute: |of| {
+            let left = |it: &Work| it.unattempted_count + it.abandoned_count;
+            of.classes(
+                |_| false,
+                |it, classes| (sum(it, classes, left), sum(it, classes, |it| it.job_count)),
+            )
         },
     },
 ];
@@ -242,20 +344,22 @@ pub(crate) struct Source<'a> {
     /// Time averages, if the machines of tasks are known.
     pub packing: Option<Packing>,
     pub starts_empty: bool,
+    pub schedulers: Option<Activity>,
+}
+
+fn sum(activity: &Activity, classes: &[JobClass], of: fn(&Work) -> u64) -> u64 {
+    classes.iter().map(|&class| of(&activity.work[class as usize])).sum()
 }
 
 const fn cell(value: Option<f64>) -> Value {
     Value::Cell { value, lower_bound: false }
 }
 
-const fn size_class(task_count: u32) -> &'static str {
-    match task_count {
-        ..=1 => "1",
-        2..=9 => "2-9",
-        10..=99 => "10-99",
-        100..=999 => "100-999",
-        1000.. => "1000+",
-    }
+/// Classes of jobs by their number of tasks.
+pub const SIZES: [&str; 5] = ["1", "2-9", "10-99", "100-999", "1000+"];
+
+fn size_class(task_count: u32) -> &'static str {
+    SIZES[if task_count <= 1 { 0 } else { (task_count.ilog10() as usize + 1).min(4) }]
 }
 
 /// Returns a job's value, and whether it is censored.
@@ -295,6 +399,31 @@ impl Source<'_> {
         let means = || users.values().filter_map(|user| user.mean);
         let (sum, squares) = (means().sum::<f64>(), means().map(|it| it * it).sum::<f64>());
         (!users.is_empty()).then(|| sum * sum / (users.len() as f64 * squares))
+    }
+
+    /// Computes a quotient for both classes of jobs together and for each.
+    fn classes(
+        &self,
+        is_censored: fn(&Work) -> bool,
+        terms: impl Fn(&Activity, &[JobClass]) -> (u64, u64),
+    ) -> Value {
+        let Some(activity) = &self.schedulers else { return cell(None) };
+        let groups: [(_, &[_]); 3] = [
+            ("all", &[JobClass::Batch, JobClass::Service]),
+            ("batch", &[JobClass::Batch]),
+            ("service", &[JobClass::Service]),
+        ];
+        let [(_, value), classes @ ..] = groups.map(|(name, classes)| {
+            let (part, whole) = terms(activity, classes);
+            (name, (whole > 0).then(|| part as f64 / whole as f64))
+        });
+        let is_bound = |class: &JobClass| is_censored(&activity.work[*class as usize]);
+        let bounds = groups.into_iter().filter(|(_, classes)| classes.iter().any(is_bound));
+        Value::Classes {
+            value,
+            by_class: classes.into(),
+            lower_bounds: bounds.map(|(name, _)| name).collect(),
+        }
     }
 
     /// Computes a value for all bands together and for each.

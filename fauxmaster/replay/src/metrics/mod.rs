@@ -3,12 +3,13 @@
 //! In: what the engine has counted. Out: [`Metrics`]. A new metric is an entry of [`METRICS`].
 //!
 //! - `list`: the metrics, with their formulas.
-//! - `jobs` and `packing`: what is kept for them about jobs and machines.
+//! - `jobs`, `packing` and `schedulers`: what is kept for them about jobs, machines and decisions.
 //! - `summary`: statistics of censored values.
 
 pub(crate) mod jobs;
 mod list;
 pub(crate) mod packing;
+pub(crate) mod schedulers;
 mod summary;
 
 use std::collections::BTreeMap;
@@ -16,8 +17,8 @@ use std::collections::BTreeMap;
 use cell::Band;
 use serde::{Serialize, Serializer};
 
-pub use self::list::METRICS;
 pub(crate) use self::list::Source;
+pub use self::list::{METRICS, SIZES};
 pub use self::packing::Packing;
 pub use self::summary::Summary;
 
@@ -34,7 +35,35 @@ pub struct Metric {
     pub negligible: f64,
     /// Its formula.
     pub definition: &'static str,
+    scope: Scope,
     compute: fn(&Source<'_>) -> Value,
+}
+
+/// The variant of [`Value`] that a metric has where it applies.
+#[derive(Clone, Copy, Debug)]
+enum Scope {
+    Cell,
+    Bands,
+    Classes,
+    Jobs,
+}
+
+impl Metric {
+    /// Returns the statistics of a metric that is a distribution, and the bands, classes or sizes that have values
+    /// of their own.
+    #[must_use]
+    pub fn parts(&self) -> (Vec<&'static str>, Vec<&'static str>) {
+        let bands: Vec<_> = Band::ALL.map(Band::name).into();
+        match self.scope {
+            Scope::Cell => (Vec::new(), Vec::new()),
+            Scope::Bands => (Vec::new(), bands),
+            Scope::Classes => (Vec::new(), vec!["batch", "service"]),
+            Scope::Jobs => (
+                Summary::default().statistics().map(|it| it.0).into(),
+                [bands, SIZES.into()].concat(),
+            ),
+        }
+    }
 }
 
 /// The unit of a metric.
@@ -68,6 +97,15 @@ pub enum Value {
         /// Of each.
         by_band: BTreeMap<Band, Option<f64>>,
     },
+    /// A number for all jobs, and one for each class of [`Schedulers`](crate::Schedulers).
+    Classes {
+        /// Of both classes together.
+        value: Option<f64>,
+        /// Of `batch` and of `service`.
+        by_class: BTreeMap<&'static str, Option<f64>>,
+        /// Those of `all`, `batch` and `service` that censoring leaves as lower bounds.
+        lower_bounds: Vec<&'static str>,
+    },
     /// A distribution over jobs.
     Jobs {
         /// Of all jobs.
@@ -94,9 +132,9 @@ pub struct Row<'a> {
     pub metric: &'static Metric,
     /// `mean`, `median`, `p99` or `max` of a distribution; else `value`.
     pub statistic: &'static str,
-    /// `all`, `band`, `size` or `user`.
+    /// `all`, `band`, `class`, `size` or `user`.
     pub by: &'static str,
-    /// The band, size or user; else `all`.
+    /// The band, class, size or user; else `all`.
     pub group: &'a str,
     /// The number.
     pub value: f64,
@@ -130,7 +168,9 @@ impl Metrics {
     #[must_use]
     pub fn value(&self, key: &str) -> Option<f64> {
         match METRICS.iter().zip(&self.0).find(|(metric, _)| metric.key == key)?.1 {
-            Value::Cell { value, .. } | Value::Bands { value, .. } => *value,
+            Value::Cell { value, .. }
+            | Value::Bands { value, .. }
+            | Value::Classes { value, .. } => *value,
             Value::Jobs { all, .. } => all.mean,
         }
     }
@@ -158,6 +198,12 @@ impl Metrics {
                     add("value", "all", "all", *value, false);
                     for (band, value) in by_band.iter().rev() {
                         add("value", "band", band.name(), *value, false);
+                    }
+                }
+                Value::Classes { value, by_class, lower_bounds } => {
+                    add("value", "all", "all", *value, lower_bounds.contains(&"all"));
+                    for (class, value) in by_class {
+                        add("value", "class", class, *value, lower_bounds.contains(class));
                     }
                 }
                 Value::Jobs { all, by_band, by_size, by_user } => {

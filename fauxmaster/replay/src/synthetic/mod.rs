@@ -47,6 +47,7 @@ pub struct Synthetic {
     machines: Machines,
     /// The present stretch.
     stretch: History,
+    stretch_us: u64,
     /// Groups in the present stretch, each with the number of its first task.
     present: Vec<(Drawn, TaskNumber)>,
 }
@@ -76,6 +77,7 @@ impl Synthetic {
             machines,
             recording,
             stretch,
+            stretch_us: STRETCH_US,
             present: Vec::new(),
         }
     }
@@ -89,6 +91,14 @@ impl Synthetic {
     /// Ends the history at this time, if it would end later.
     pub fn end_at(&mut self, end_us: u64) {
         self.stretch.end_us = self.stretch.end_us.min(end_us).max(self.stretch.begin_us);
+    }
+
+    /// Returns the whole history in one piece, whose memory grows with its duration.
+    #[must_use]
+    pub fn whole(mut self) -> History {
+        self.stretch_us = u64::MAX;
+        self.next(None);
+        self.stretch
     }
 
     /// Puts a new history of the same recording and name at the end of a stretch.
@@ -138,7 +148,7 @@ impl Stretches for Synthetic {
         if now_us.is_some_and(|now_us| now_us >= self.stretch.end_us) {
             return None;
         }
-        let until_us = (from_us + STRETCH_US).min(self.stretch.end_us);
+        let until_us = from_us.saturating_add(self.stretch_us).min(self.stretch.end_us);
         let before = std::mem::take(&mut self.present);
         let mut groups: Vec<Drawn> = match &paused {
             None => self.at_beginning(),
@@ -151,6 +161,7 @@ impl Stretches for Synthetic {
         stretch.lives.clear();
         stretch.acts.clear();
         stretch.families.clear();
+        stretch.dependencies.clear();
         stretch.kinship = Kinship::default();
         stretch.outside = self.machines.until(until_us);
         let times = (now_us.map_or(from_us, |now_us| now_us + 1), until_us);
@@ -306,6 +317,11 @@ fn add(
     for (&of_trace, &id) in &id_of {
         let parent = history.kinship.parent_of(of_trace);
         let parent = parent.and_then(|parent| id_of.get(&parent).copied());
+        if let Some(before) = history.dependencies.get(&of_trace) {
+            stretch
+                .dependencies
+                .insert(id, before.iter().filter_map(|it| id_of.get(it).copied()).collect());
+        }
         stretch.kinship.add(id, history.kinship.name_of(of_trace), parent);
     }
 }

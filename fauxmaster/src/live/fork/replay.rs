@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use borgmaster_core::{LiveOccupancy, evictions};
+use borgmaster_core::{LiveOccupancy, LivePass, TimeZones, evictions, next_times};
 use cell::borglet::{ExitCause, Incarnation, TaskKey};
 use cell::live::{
     Applied, Assignment, Change, Command, DeathCause, Done, Entry, MachineStep, Needs, Observation,
     Op, Outcome, Phase, Rejected, Request, Seen, State, Target, TaskStep, Timestamp, What,
 };
 use cell::spec::MachineSpec;
-use cell::{JobKind, MachineId, TaskId};
-use scheduler::{PassOptions, Snapshot, Speed, pass};
+use cell::{Host, JobKind, MachineId, TaskId};
+use scheduler::{PassOptions, Speed};
 
 use super::ForkOptions;
 use super::clock::{Begun, Watch};
@@ -127,6 +127,7 @@ impl<'a> Replay<'a> {
             self.predict_end(key, incarnation, at);
         }
         self.passes.insert(now.plus_ms(PASS_AFTER_MS));
+        self.schedule(now);
         let state = &self.side.state;
         let back_offs = state.waiting().filter_map(|key| not_before(state, key));
         self.passes.extend(back_offs.filter(|&at| at > now));
@@ -212,7 +213,30 @@ impl<'a> Replay<'a> {
         }
         let begun = self.watch.follow(&self.side.state, &applied.changes);
         self.predict(begun);
+        let is_cron = |change: &Change| {
+            let (Change::Job(job) | Change::Waits(TaskId { job, .. })) = *change else {
+                return false;
+            };
+            self.state().has_task(TaskId { job, position: 0 })
+                && self.state().job_at(job).spec.run.schedule.is_some()
+        };
+        if applied.changes.iter().any(is_cron) {
+            self.schedule(now);
+        }
         applied
+    }
+
+    /// Sets the next times of cron jobs as a master would. The recorded ones would miss a run that ends later here.
+    fn schedule(&mut self, now: Timestamp) {
+        let times = next_times(self.state(), now, TimeZones::default());
+        for op in &times {
+            if let Op::Schedule { at, .. } = op {
+                self.passes.insert(*at);
+            }
+        }
+        if !times.is_empty() {
+            self.apply(now, times.into_iter().map(master_command).collect());
+        }
     }
 
     fn put(&mut self, at: Timestamp, prediction: Prediction) {
@@ -418,10 +442,9 @@ impl<'a> Replay<'a> {
             speed: Speed::default(),
             pending_limit: None,
         };
-        let snapshot =
-            Snapshot::resume(state.cell(), scheduler::Occupancy::clone(self.occupancy.get(state)));
-        let plan = pass(&snapshot, &queue, &options);
-        let assignments = plan.assignments.iter().filter_map(|found| {
+        let occupancy = scheduler::Occupancy::clone(self.occupancy.get(state));
+        let plan = LivePass::new(state, &queue).run(state.cell(), occupancy, &queue, &options);
+        let assignments = plan.iter().filter_map(|found| {
             let victims = found.victims.iter().map(|&victim| {
                 // A victim that this plan itself has placed has no incarnation yet, so this
                 // assignment is left to the next pass.
@@ -429,9 +452,9 @@ impl<'a> Replay<'a> {
             });
             Some(Assignment {
                 task: state.key(found.task),
-                on: match plan.end.alloc(found.row) {
-                    Some(alloc) => Target::Alloc(state.key(alloc)),
-                    None => Target::Machine(plan.end.slot(found.row).machine),
+                on: match found.on {
+                    Host::Alloc(alloc) => Target::Alloc(state.key(alloc)),
+                    Host::Machine(machine) => Target::Machine(machine),
                 },
                 gpu_devices: found.gpu_devices,
                 victims: victims.collect::<Option<_>>()?,

@@ -1,7 +1,9 @@
 //! Examples of the messages about services, scaling, plans and releases.
 
 use cell::directory::{Endpoint, GoneService, News, Scope, Service, ServiceNews, ServicePort};
-use cell::live::view::{Action, Difference, JobPlan, Measure, Plan, Version, Versions, WhyScale};
+use cell::live::view::{
+    Action, Difference, JobPlan, Measure, Plan, Queue, QueuedJob, Version, Versions, WhyScale,
+};
 use cell::live::{Op, Rejected, ReleaseStep, Timestamp};
 use proto::directory::ServicesQuery;
 use proto::explain::JobQuery;
@@ -96,6 +98,18 @@ pub(super) fn all() -> Vec<Example> {
         measures: vec![measure],
         decisions: vec![text("more")],
     };
+    let waiting = QueuedJob {
+        job: text("train"),
+        user: text("ann"),
+        priority: 100,
+        partition: some("partition = gpu"),
+        task_count: 4,
+        reason: text("resources"),
+        expected_start: Some(Timestamp(5)),
+        reserved: vec![text("m1")],
+    };
+    let mut queue = Queue { jobs: vec![waiting], row_count: 1, index: 7, ..Queue::default() };
+    queue.settings.discipline = some("easy");
     examples![
         "ask-services": ServicesRequest = ServicesQuery { scope, follow: true, consistency },
         "news": News = news(),
@@ -113,5 +127,10 @@ pub(super) fn all() -> Vec<Example> {
         "why-scale": WhyScaleReply = Reply::Ok(Ok(why)),
         "why-scale-rejected": WhyScaleReply = rejected::<WhyScale>(),
         "why-scale-unserved": WhyScaleReply = Reply::<WhyScale>::Err(Unserved::DiskFull),
+        "op-configure-queue": Op = Op::ConfigureQueue(queue.settings.clone()),
+        "ask-queue": QueueRequest = proto::explain::QueueQuery { with_jobs: true, consistency },
+        "queue": QueueReply = Reply::Ok(Ok(queue)),
+        "queue-rejected": QueueReply = rejected::<Queue>(),
+        "queue-unserved": QueueReply = Reply::<Queue>::Err(Unserved::DiskFull),
     ]
 }

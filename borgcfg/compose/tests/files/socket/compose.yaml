@@ -4,4 +4,4 @@ services:
     privileged: true
     volumes:
       - /var/run/docker.sock:/var/run/docker.sock:ro
-      - ./certificates:/certificates
+      - /srv/certificates:/certificates:ro

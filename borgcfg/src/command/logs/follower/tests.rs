@@ -75,6 +75,13 @@ impl Node for Borglet {
         Err(Status::unimplemented("it is not in the script"))
     }
 
+    async fn runs(
+        &self,
+        _: Request<wire::RunsRequest>,
+    ) -> Result<Response<wire::RunsReply>, Status> {
+        Err(Status::unimplemented("it is not in the script"))
+    }
+
     async fn logs(
         &self,
         request: Request<wire::LogsRequest>,

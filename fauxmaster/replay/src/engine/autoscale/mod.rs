@@ -75,7 +75,7 @@ pub fn replay_autoscaled_scenario(
     watch: &mut dyn Watch,
 ) -> Result<Report, Unbalanced> {
     assert!(!scenario.drains, "both replays have to cover the same time");
-    let with = |rules| (Options { autoscaling: Some(rules), ..options.clone() }, scenario);
+    let with = |rules| (Options { autoscaling: Some(rules), ..options.clone() }, scenario.clone());
     let mut scaled = Side::new(first, with(options.autoscaling.unwrap_or_default()), watch);
     let mut plain = Side::new(second, with(Autoscaling::default()), &mut ());
     loop {
@@ -140,10 +140,10 @@ impl<'s> Side<'s> {
         let stretch = Stretch { history: &self.history, until_us };
         let pass_options = self.options.of_passes();
         let mut engine = match self.paused.take() {
-            None => Engine::new(stretch, (&self.options, self.scenario), &pass_options, watch),
+            None => Engine::new(stretch, (&self.options, &self.scenario), &pass_options, watch),
             Some(paused) => Engine::resume(
                 stretch,
-                (&self.options, self.scenario),
+                (&self.options, &self.scenario),
                 &pass_options,
                 watch,
                 paused,

@@ -1,0 +1,62 @@
+//! What a job of a lower band cannot keep from one of a higher band, from version 3 of the rules on: its room by a
+//! disruption budget or a long grace period, and its fixed ports.
+
+use super::{Amounts, Phase, State};
+use crate::band::{Band, Priority};
+use crate::id::{JobId, TaskId};
+use crate::spec::{JobSpec, resources};
+
+/// Longest time from the request to stop until the kill, in milliseconds, while a task of a higher band waits for
+/// room on the machine. Our choice: twice the default grace period of Kubernetes.
+pub const GRACE_MS_MAX_IN_THE_WAY: u64 = 60_000;
+
+impl State {
+    /// Returns the band that quota pays for: the free one for a job with a task that asks for nothing.
+    ///
+    /// # Panics
+    /// If no job has the slot.
+    #[must_use]
+    pub fn paid_band(&self, slot: JobId) -> Band {
+        self.band_paid_by(&self.job_at(slot).spec)
+    }
+
+    pub(super) fn band_paid_by(&self, spec: &JobSpec) -> Band {
+        let mut limits = spec.tasks.iter().filter_map(|it| it.limit.as_ref()).chain([&spec.limit]);
+        let is_charged = |limit| {
+            resources("limit", limit).is_ok_and(|it| Amounts::of(&it) != Amounts::default())
+        };
+        let is_paid = !self.settings.needs_quota || limits.all(is_charged);
+        Priority::new(spec.priority).filter(|_| is_paid).map_or(Band::Free, Priority::band)
+    }
+
+    /// Returns whether a task of one job may be preempted for its fixed ports by a task of another.
+    ///
+    /// # Panics
+    /// If no job has one of the slots.
+    #[must_use]
+    pub fn yields_ports(&self, holder: JobId, to: JobId) -> bool {
+        let wanted = &self.cell.job(to).ports;
+        self.has_rules_3()
+            && self.cell.job(holder).ports.iter().any(|port| wanted.contains(port))
+            && outranks(self.paid_band(to), self.paid_band(holder))
+    }
+
+    /// Returns whether a task is stopping on a machine where one of a higher band waits for room.
+    ///
+    /// # Panics
+    /// If there is no such task.
+    #[must_use]
+    pub fn is_in_the_way(&self, id: TaskId) -> bool {
+        let Phase::Stopping { place, .. } = self.record(id).phase else { return false };
+        let waits = |other: TaskId| {
+            matches!(self.record(other).phase, Phase::Assigned(_))
+                && outranks(self.paid_band(other.job), self.paid_band(id.job))
+        };
+        self.has_rules_3() && self.tasks_at_ports_of(place.machine).any(waits)
+    }
+}
+
+/// Production and monitoring do not displace each other.
+pub(super) fn outranks(band: Band, other: Band) -> bool {
+    band > other && !other.is_prod()
+}

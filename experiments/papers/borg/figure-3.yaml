@@ -1,0 +1,39 @@
+title: "Figure 3: evictions by cause"
+run: replay
+options: { trace: google-2011-4h }
+vary:
+  scheduler:
+    recorded: { recorded: true }
+    CPU 27 %, RAM 79 %: { usage-ratio: "cpu=0.27,ram=0.79" }
+    CPU 75 %, RAM 73 %: { usage-ratio: "cpu=0.75,ram=0.73" }
+    CPU 85 %, RAM 88 %: { usage-ratio: "cpu=0.85,ram=0.88" }
+seeds: 3
+quick: { options: { trace: "part:1000:google-2011-4h" }, seeds: 2 }
+figures:
+  - name: figure-3
+    kind: bars
+    x: scheduler
+    x-label: ""
+    panels:
+      - title: production
+        label: evictions per task-week
+        metric: &production
+          preemption: eviction_rate.preemption.prod
+          machine removed: eviction_rate.machine-removed.prod
+          out of resources: eviction_rate.out-of-resources.prod
+        reference: [{ name: "published, all causes", value: 0.3 }]
+      - title: other work
+        label: evictions per task-week
+        metric: &others
+          preemption: eviction_rate.preemption.non-prod
+          machine removed: eviction_rate.machine-removed.non-prod
+          out of resources: eviction_rate.out-of-resources.non-prod
+        reference: [{ name: "published, all causes", value: 8.5 }]
+    caption: >-
+      Evictions in the last three of four hours: as recorded, and under our reconstruction of the score.
+      Assumed: reservations are the named fixed shares of the CPU and memory limits, so no machine runs out of
+      resources. The trace gives no causes: a recorded eviction counts as a preemption unless its machine has left,
+      and shutdowns cannot be told from failures.
+tables:
+  - { name: table-3-production, metric: *production, caption: Evictions per task-week in production. }
+  - { name: table-3-others, metric: *others, caption: Evictions per task-week of other work. }

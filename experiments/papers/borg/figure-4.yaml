@@ -1,0 +1,26 @@
+title: "Figure 4: compaction"
+run: compact
+options:
+  trace: google-2011-t0
+  policy: borg-hybrid
+  accounting: reclaimed
+  usage-ratio: cpu=0.27,ram=0.79
+  trials: 1
+seeds: 11
+quick: { options: { trace: "part:1000:google-2011-t0" }, seeds: 3 }
+figures:
+  - name: figure-4
+    kind: rank
+    metric: compacted_size
+    statistic: p90
+    x-label: compacted size, % of the original
+    y-label: cells, %
+    reference:
+      - name: published cells
+        quantiles: [66.5, 84.5, 98.5] # published: 4, compacted size
+    caption: >-
+      The size of the cell after compaction.
+      Assumed: our reconstruction of the score, reservations of 27 % (CPU) and 79 % (memory) of the limits,
+      and that any 0.2 % of the tasks may stay pending.
+tables:
+  - { name: table-4, metric: [machines, compacted_size], statistic: p90 }

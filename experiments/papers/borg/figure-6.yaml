@@ -1,0 +1,39 @@
+title: "Figure 6: a cell for each large user"
+run: compact
+options:
+  trace: google-2011-t0
+  policy: borg-hybrid
+  accounting: reclaimed
+  usage-ratio: cpu=0.27,ram=0.79
+  trials: 1
+vary:
+  transform: [none, user-cells=10TiB, user-cells=100TiB]
+seeds: 11
+quick:
+  options: { trace: "part:1000:google-2011-t0" }
+  # Users have 8 % of their tasks on this part of the cell.
+  vary: { transform: [none, user-cells=0.8TiB, user-cells=8TiB] }
+  seeds: 3
+figures:
+  - name: figure-6
+    kind: rank
+    metric: machines
+    compare: percent
+    statistic: p90
+    x-label: more machines, %
+    y-label: cells, %
+    reference:
+      - name: published, from 10 TiB
+        quantiles: [68, 90, 160]
+        only: { transform: [user-cells=10TiB, user-cells=0.8TiB] }
+      - name: published, from 100 TiB
+        quantiles: [25, 50]
+        only: { transform: [user-cells=100TiB, user-cells=8TiB] }
+    caption: >-
+      What a cell for each user with so much memory costs, beside the approximate range of the paper's five cells.
+      The trace hides its units: the largest machine is taken to have 128 GiB, and then no user has 100 TiB.
+      Assumed: our reconstruction of the score, reservations of 27 % (CPU) and 79 % (memory) of the limits,
+      and that any 0.2 % of the tasks may stay pending.
+tables:
+  - { name: table-6, metric: { more machines: machines }, compare: percent, statistic: p90 }
+  - { name: table-6-cells, metric: [cell_count, machines], statistic: p90 }

@@ -1,0 +1,32 @@
+title: "Figure 8: what tasks ask for"
+run: pack
+options: { trace: google-2011-t0 }
+# Requests do not depend on a seed.
+seeds: 1
+quick: { options: { trace: "part:1000:google-2011-t0" } }
+figures:
+  - name: figure-8
+    kind: cdf
+    log: x
+    panels:
+      - label: CPU limit, cores
+        metric: { production: cpu_limit.prod, other work: cpu_limit.non-prod }
+        reference:
+          - { name: "published median, production", value: 1.5 }
+          - { name: "published median, other work", value: 0.5 }
+      - label: memory limit, GiB
+        metric: { production: memory_limit.prod, other work: memory_limit.non-prod }
+        reference: [{ name: published median, value: 2 }]
+      - label: GiB per core
+        metric: { production: memory_per_core.prod, other work: memory_per_core.non-prod }
+    caption: >-
+      The limits of the running tasks, without those that are tied to machines. The trace hides its units: the largest
+      machine is taken to have 32 cores and 128 GiB, and other sizes would shift the curves sideways.
+tables:
+  - name: table-8
+    caption: Median limits.
+    metric:
+      production, cores: median_cpu_limit.prod
+      others, cores: median_cpu_limit.non-prod
+      production, GiB: median_memory_limit.prod
+      others, GiB: median_memory_limit.non-prod

@@ -1,0 +1,36 @@
+title: "Figure 9: sizes in powers of two"
+run: compact
+options:
+  trace: google-2011-t0
+  policy: borg-hybrid
+  accounting: reclaimed
+  usage-ratio: cpu=0.27,ram=0.79
+  trials: 1
+vary:
+  transform: [none, buckets=lower, buckets=upper]
+seeds: 11
+quick: { options: { trace: "part:1000:google-2011-t0" }, seeds: 3 }
+figures:
+  - name: figure-9
+    kind: rank
+    metric: machines
+    compare: percent
+    statistic: p90
+    x-label: more machines, %
+    y-label: cells, %
+    reference:
+      - name: published, lower bound
+        quantiles: [-14.5, 31.5, 63.5] # published: 9, lower bound
+        only: { transform: buckets=lower }
+      - name: published, upper bound
+        quantiles: [22.5, 47.5, 111] # published: 9, upper bound
+        only: { transform: buckets=upper }
+    caption: >-
+      What it costs to round production's limits up to powers of two, from 0.5 cores and 1 GiB; reservations stay.
+      Tasks that then find no room in four copies of the cell are left out, or get a machine each. The trace hides its
+      units: the largest machine is taken to have 32 cores and 128 GiB, which buckets divide evenly.
+      Assumed: our reconstruction of the score, reservations of 27 % (CPU) and 79 % (memory) of the limits,
+      and that any 0.2 % of the tasks may stay pending.
+tables:
+  - { name: table-9, metric: { more machines: machines }, compare: percent, statistic: p90 }
+  - { name: table-9-unfit, metric: [machines, unfit_count], statistic: p90 }

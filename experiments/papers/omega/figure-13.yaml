@@ -1,0 +1,45 @@
+title: "Figure 13: one batch scheduler or three"
+run: replay
+options:
+  trace: google-2011-4h
+  # Every job arrives at its recorded time, also those that never ran.
+  never-ran: offer
+  children: open-loop
+  warm-up: 0s
+  policy: borg-hybrid
+  decision-time: "job=${t_job},task=5ms"
+  service-decision-time: job=0.1s,task=5ms
+vary:
+  schedulers: [1, 3]
+  placement:
+    best machine:
+    best of 10: { sample: 10 }
+  t_job: [0.1s, 2s, 4s, 5s, 6s, 10s, 12s, 14s, 16s, 20s]
+seeds: 3
+quick: { options: { until: 70m }, vary: { t_job: [1s, 4s, 8s, 16s] }, seeds: 2 }
+figures:
+  - name: figure-13
+    x: t_job
+    x-label: decision time for a batch job, s
+    panels:
+      - { label: "scheduler busyness, %", metric: scheduler_busyness.batch }
+      - { label: conflict fraction, metric: conflict_fraction.batch }
+    reference:
+      - { name: "published saturation, 1", at: 4 }
+      - { name: "published saturation, 3", at: 15 }
+    caption: &caption >-
+      The batch schedulers under our reconstruction of Borg's score, on the best machine or the best of a sample; the
+      paper ran Google's scheduler with constraints for 24 hours. Services take 0.1 s.
+      Assumed: 5 ms for each task, reservations of 27 % (CPU) and 79 % (memory) of the limits, the recorded start, and
+      that restarts take no decision time.
+  - name: figure-13-wait
+    x: t_job
+    x-label: decision time for a batch job, s
+    metric: scheduler_wait_s.batch
+    y-label: mean job wait, s
+    log: y
+    reference: [{ name: the paper's target, value: 30 }]
+    caption: *caption
+tables:
+  - { name: table-13, metric: { batch busyness: scheduler_busyness.batch }, columns: schedulers }
+  - { name: table-13-conflicts, metric: { batch conflict fraction: conflict_fraction.batch }, columns: schedulers }

@@ -1,0 +1,400 @@
+//! Lays a chart out for one medium: legend, panels, the key of shades and the note, from the top down.
+//!
+//! Text keeps its size in every medium. A narrow one gets fewer ticks, fewer panels in a row, and
+//! wrapped labels.
+
+use fauxmaster::metrics::distinct;
+
+use super::drawing::{Drawing, Shape, rectangle};
+use super::marks::{self, Frame, Look, SHADES, THIN};
+use super::scale::Scale;
+use super::{Axis, Chart, Datum, Mark, Panel, Series};
+use crate::number::counted;
+use crate::svg::{Anchor, Colour, FONT_SIZE, Point, text_width};
+
+/// Lengths in em: a line of text, the margin of the chart, a key in the legend, the gap between two panels,
+/// and the narrowest panel.
+const LINE: f64 = 1.2;
+const EDGE: f64 = 0.3;
+const KEY: f64 = 2.4;
+const GAP: f64 = 1.3;
+const PANEL_MIN: f64 = 10.0;
+
+const COLUMNS_MAX: usize = 4;
+
+/// Where a chart is shown.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Medium {
+    pub width: f64,
+    /// Size of the text.
+    pub em: f64,
+    /// Height of the tallest panel, in em.
+    pub panel_max: f64,
+    /// Returns the width of a text in em.
+    pub measure: fn(&str) -> f64,
+}
+
+impl Medium {
+    pub(super) const SCREEN: Self = Self {
+        width: 960.0,
+        em: FONT_SIZE,
+        panel_max: 24.0,
+        measure: |text| text_width(text, 1.0),
+    };
+
+    fn width_of(&self, text: &str) -> f64 {
+        (self.measure)(text) * self.em
+    }
+
+    fn widest<'t>(&self, texts: impl IntoIterator<Item = &'t String>) -> f64 {
+        texts.into_iter().map(|text| self.width_of(text)).fold(0.0, f64::max)
+    }
+
+    /// Breaks a text into lines: after spaces and hyphens, and anywhere in a word that is too long.
+    fn wrap(&self, text: &str, width: f64) -> Vec<String> {
+        let mut lines: Vec<String> = Vec::new();
+        for word in text.replace(" %", "\u{a0}%").split_inclusive([' ', '-', '/']) {
+            let is_long = self.width_of(word.trim_end()) > width;
+            for part in word.split_inclusive(|_| is_long) {
+                match lines.last_mut() {
+                    Some(line) if self.width_of(format!("{line}{part}").trim_end()) <= width => {
+                        line.push_str(part)
+                    }
+                    _ => lines.push(part.to_owned()),
+                }
+            }
+        }
+        lines.into_iter().map(|line| line.trim_end().to_owned()).collect()
+    }
+}
+
+/// A chart while it is drawn.
+struct Sheet<'a> {
+    chart: &'a Chart,
+    medium: &'a Medium,
+    drawing: Drawing,
+    /// The first series of each name.
+    legend: Vec<&'a Series>,
+    shade: Option<Scale>,
+    /// Number of values that are off their axes.
+    hidden_count: usize,
+}
+
+pub(super) fn draw(chart: &Chart, medium: &Medium) -> Drawing {
+    let all = || chart.panels.iter().flat_map(|panel| &panel.series);
+    let names = distinct(all().map(|series| &series.name).filter(|name| !name.is_empty()));
+    let values: Vec<f64> =
+        all().flat_map(|series| &series.data).filter_map(|it| it.value).collect();
+    let mut sheet = Sheet {
+        chart,
+        medium,
+        drawing: Drawing { width: medium.width, em: medium.em, ..Drawing::default() },
+        legend: names.into_iter().filter_map(|name| all().find(|it| it.name == *name)).collect(),
+        shade: chart.shade.as_ref().map(|axis| Scale::of(axis, &values, false)),
+        hidden_count: 0,
+    };
+    let mut y = sheet.legend(EDGE * medium.em);
+    y = sheet.panels(y);
+    y = sheet.shades(y);
+    let hidden = match sheet.hidden_count {
+        0 => String::new(),
+        count => format!(" Off the axes, and not drawn: {}.", counted(count, "value")),
+    };
+    let note = medium
+        .wrap(format!("{}{hidden}", chart.note).trim(), medium.width - 2.0 * EDGE * medium.em);
+    y = sheet.lines((EDGE * medium.em, y), &note, Anchor::Start);
+    Drawing { height: (y + EDGE * medium.em).ceil(), ..sheet.drawing }
+}
+
+impl Sheet<'_> {
+    /// Writes lines from a top edge down, and returns their bottom edge.
+    fn lines(&mut self, (x, mut y): Point, lines: &[String], anchor: Anchor) -> f64 {
+        for line in lines {
+            self.drawing.text((x, y + 0.9 * self.medium.em), line, anchor);
+            y += LINE * self.medium.em;
+        }
+        y
+    }
+
+    fn look(&self, series: &Series) -> Look {
+        let pattern = self.legend.iter().position(|it| it.name == series.name).unwrap_or(0);
+        Look { colour: series.colour.unwrap_or(Colour::Policy(pattern)), pattern }
+    }
+
+    fn legend(&mut self, top: f64) -> f64 {
+        let Medium { width, em, .. } = *self.medium;
+        let (mut x, mut y, mut bottom) = (EDGE * em, top, top);
+        for series in self.legend.clone() {
+            let lines = self.medium.wrap(&series.name, width - (KEY + 1.0) * em);
+            let wide = (KEY + 0.4) * em + self.medium.widest(&lines);
+            if x + wide > width - EDGE * em {
+                (x, y) = (EDGE * em, bottom);
+            }
+            let look = self.look(series);
+            marks::key(&mut self.drawing, (x, y + 0.57 * em), KEY * em, series, look);
+            bottom = bottom.max(self.lines((x + (KEY + 0.4) * em, y), &lines, Anchor::Start));
+            x += wide + em;
+        }
+        bottom
+    }
+
+    /// Returns the scale of a panel's horizontal or vertical axis, for all panels that have this axis.
+    fn scale(&self, axis: &Axis, is_y: bool) -> Scale {
+        let panels =
+            self.chart.panels.iter().filter(|it| if is_y { it.y == *axis } else { it.x == *axis });
+        let mut values = Vec::new();
+        for series in panels.flat_map(|panel| &panel.series) {
+            if series.mark == if is_y { Mark::VerticalRule } else { Mark::HorizontalRule } {
+                continue;
+            }
+            for &Datum { x, y, x_error, y_error, value } in &series.data {
+                let (at, error) = if is_y { (y, y_error) } else { (x, x_error) };
+                // The end of a band may lie decades below everything else.
+                let error =
+                    error.into_iter().flatten().filter(|&end| !axis.is_log || end > at / 10.0);
+                values.extend([at].into_iter().chain(error));
+                values.extend((series.mark == Mark::Bars).then(|| value.unwrap_or(0.0)));
+            }
+        }
+        Scale::of(axis, &values, is_y)
+    }
+
+    fn category_lines(&self, axis: &Axis) -> Vec<Vec<String>> {
+        axis.categories
+            .iter()
+            .map(|name| self.medium.wrap(name, 0.36 * self.medium.width))
+            .collect()
+    }
+
+    fn y_ticks(&self, panel: &Panel, height: f64) -> Vec<(f64, Vec<String>)> {
+        if !panel.y.categories.is_empty() {
+            return (0_u32..).map(f64::from).zip(self.category_lines(&panel.y)).collect();
+        }
+        let most = (2..8).take_while(|&count| count as f64 * 1.7 * self.medium.em <= height).last();
+        let ticks = self.scale(&panel.y, true).ticks(most.unwrap_or(2));
+        ticks.into_iter().map(|(at, label)| (at, vec![label])).collect()
+    }
+
+    fn height(&self, panel: &Panel, width: f64) -> f64 {
+        let em = self.medium.em;
+        let is_heat = panel.series.iter().any(|it| matches!(it.mark, Mark::Heat(_)));
+        if panel.y.categories.is_empty() {
+            return (width * if is_heat { 0.9 } else { 0.55 })
+                .clamp(9.5 * em, self.medium.panel_max * em);
+        }
+        let lines = self.category_lines(&panel.y).iter().map(Vec::len).max().unwrap_or(1);
+        let pitch = (lines as f64 * LINE + 0.6).max(bars(panel).len() as f64 * 1.1).max(2.2);
+        (pitch * panel.y.categories.len() as f64).max(if panel.y.label.is_empty() {
+            0.0
+        } else {
+            8.0
+        }) * em
+    }
+
+    /// Returns the width of the vertical axis's label and ticks.
+    fn gutter(&self, panel: &Panel, height: f64) -> f64 {
+        let ticks = self.y_ticks(panel, height);
+        let label = self.medium.wrap(&panel.y.label, height).len() as f64 * LINE;
+        self.medium.widest(ticks.iter().flat_map(|it| &it.1)) + (label + 0.9) * self.medium.em
+    }
+
+    fn panels(&mut self, mut top: f64) -> f64 {
+        let (panels, Medium { width, em, .. }) = (&self.chart.panels, *self.medium);
+        let shares_y = panels.windows(2).all(|pair| pair[0].y == pair[1].y);
+        let shares_x = panels.windows(2).all(|pair| pair[0].x.label == pair[1].x.label);
+        // The gutter depends on the height, and that on the width: the first guess is refined once.
+        let measure = |columns: usize| {
+            let of = |each: f64| {
+                let height = panels.iter().map(|it| self.height(it, each)).fold(0.0, f64::max);
+                let gutter = panels.iter().map(|it| self.gutter(it, height)).fold(0.0, f64::max);
+                let gutters = if shares_y { gutter } else { gutter * columns as f64 };
+                ((width - EDGE * em - gutters) / columns as f64 - GAP * em, height, gutter)
+            };
+            of(of(width / columns as f64).0)
+        };
+        let most = (1..=COLUMNS_MAX)
+            .rev()
+            .find(|&columns| measure(columns).0 >= PANEL_MIN * em)
+            .unwrap_or(1);
+        let columns = panels.len().div_ceil(panels.len().div_ceil(most).max(1)).max(1);
+        let (each, height, gutter) = measure(columns);
+        let pitch = each + GAP * em + if shares_y { 0.0 } else { gutter };
+        for row in panels.chunks(columns) {
+            let titles: Vec<_> =
+                row.iter().map(|it| self.medium.wrap(&it.title, each + em)).collect();
+            let tallest = titles.iter().map(Vec::len).max().unwrap_or(0);
+            top += (tallest as f64 * LINE + 0.7) * em;
+            let (first, mut bottom) = (EDGE * em + gutter, top);
+            for (column, (panel, title)) in row.iter().zip(&titles).enumerate() {
+                let left = first + column as f64 * pitch;
+                let frame = Frame {
+                    left,
+                    top,
+                    right: left + each,
+                    bottom: top + height,
+                    x: self.scale(&panel.x, false),
+                    y: self.scale(&panel.y, true),
+                    is_lying: !panel.y.categories.is_empty(),
+                };
+                self.lines(
+                    (left + each / 2.0, top - (title.len() as f64 * LINE + 0.25) * em),
+                    title,
+                    Anchor::Middle,
+                );
+                self.y_axis(panel, &frame, (column == 0 || !shares_y).then_some(gutter));
+                let mut below = self.x_ticks(&panel.x, &frame);
+                if !shares_x {
+                    let label = self.medium.wrap(&panel.x.label, each + em);
+                    below = self.lines((left + each / 2.0, below), &label, Anchor::Middle);
+                }
+                bottom = bottom.max(below);
+                self.series(panel, &frame);
+            }
+            let span = (row.len() - 1) as f64 * pitch + each;
+            let label = self.medium.wrap(if shares_x { &row[0].x.label } else { "" }, span + em);
+            top = self.lines((first + span / 2.0, bottom), &label, Anchor::Middle) + 0.2 * em;
+        }
+        top
+    }
+
+    /// Draws the grid and the vertical axis; with a gutter, also its labels.
+    fn y_axis(&mut self, panel: &Panel, frame: &Frame, gutter: Option<f64>) {
+        let (Frame { left, top, right, bottom, .. }, em) = (*frame, self.medium.em);
+        for (value, lines) in self.y_ticks(panel, bottom - top) {
+            let y = frame.at(0.0, value).1;
+            if !frame.is_lying {
+                self.drawing.stroke(vec![(left, y), (right, y)], Colour::Grid, THIN, &[]);
+            }
+            if gutter.is_some() {
+                self.lines(
+                    (left - 0.45 * em, y - lines.len() as f64 * LINE * em / 2.0),
+                    &lines,
+                    Anchor::End,
+                );
+            }
+        }
+        self.drawing.stroke(
+            vec![(left, top), (left, bottom), (right, bottom)],
+            Colour::Muted,
+            THIN,
+            &[],
+        );
+        let Some(gutter) = gutter else { return };
+        for (index, text) in self.medium.wrap(&panel.y.label, bottom - top).into_iter().enumerate()
+        {
+            let at = (left - gutter + (0.9 + index as f64 * LINE) * em, f64::midpoint(top, bottom));
+            self.drawing.shapes.push(Shape::Text {
+                at,
+                text,
+                colour: Colour::Ink,
+                anchor: Anchor::Middle,
+                is_turned: true,
+            });
+        }
+    }
+
+    /// Returns as many ticks as fit side by side.
+    fn fitting_ticks(&self, scale: &Scale, width: f64) -> Vec<(f64, String)> {
+        let fits = |ticks: &Vec<(f64, String)>| {
+            ticks.windows(2).all(|pair| {
+                let room = (scale.share(pair[1].0) - scale.share(pair[0].0)) * width;
+                (self.medium.width_of(&pair[0].1) + self.medium.width_of(&pair[1].1)) / 2.0
+                    + 0.7 * self.medium.em
+                    <= room
+            })
+        };
+        (2..=8).rev().map(|most| scale.ticks(most)).find(fits).unwrap_or_else(|| scale.ticks(2))
+    }
+
+    /// Draws the ticks below a panel, and returns their bottom edge.
+    fn x_ticks(&mut self, axis: &Axis, frame: &Frame) -> f64 {
+        let (Frame { left, top, right, bottom, .. }, em) = (*frame, self.medium.em);
+        let mut ticks: Vec<(f64, Vec<String>)> = Vec::new();
+        if axis.categories.is_empty() {
+            ticks.extend(
+                self.fitting_ticks(&frame.x, right - left).into_iter().map(|it| (it.0, vec![it.1])),
+            );
+        } else {
+            let slot = (right - left) / axis.categories.len() as f64;
+            // Among very many categories, only some are named.
+            let step = (1..).find(|&step| step as f64 * slot >= 2.2 * em).unwrap_or(1);
+            let lines = axis
+                .categories
+                .iter()
+                .map(|name| self.medium.wrap(name, step as f64 * slot - 0.2 * em));
+            ticks.extend((0_u32..).map(f64::from).zip(lines).step_by(step));
+        }
+        let mut below = bottom;
+        for (value, lines) in ticks {
+            let x = frame.at(value, 0.0).0;
+            if axis.categories.is_empty() && x > left + 0.1 {
+                self.drawing.stroke(
+                    vec![(x, top), (x, bottom - THIN * em)],
+                    Colour::Grid,
+                    THIN,
+                    &[],
+                );
+            }
+            self.drawing.stroke(
+                vec![(x, bottom), (x, bottom + 0.25 * em)],
+                Colour::Muted,
+                THIN,
+                &[],
+            );
+            let x = x.min(self.medium.width - self.medium.widest(&lines) / 2.0);
+            below = below.max(self.lines((x, bottom + 0.35 * em), &lines, Anchor::Middle));
+        }
+        below + 0.1 * em
+    }
+
+    fn series(&mut self, panel: &Panel, frame: &Frame) {
+        let (bars, looks): (_, Vec<Look>) =
+            (bars(panel), panel.series.iter().map(|it| self.look(it)).collect());
+        for (series, &look) in panel.series.iter().zip(&looks) {
+            marks::band(&mut self.drawing, frame, series, look);
+            let is_hidden =
+                |it: &&Datum| it.x.is_finite() && it.y.is_finite() && !frame.shows(series.mark, it);
+            self.hidden_count += series.data.iter().filter(is_hidden).count();
+        }
+        for (series, look) in panel.series.iter().zip(looks) {
+            let slot =
+                (bars.iter().position(|name| **name == series.name).unwrap_or(0), bars.len());
+            marks::series(&mut self.drawing, frame, series, look, slot, self.shade);
+        }
+    }
+
+    /// Draws the key of a heat map.
+    fn shades(&mut self, top: f64) -> f64 {
+        let Some((axis, scale)) = self.chart.shade.as_ref().zip(self.shade) else { return top };
+        let Medium { width, em, .. } = *self.medium;
+        let wide = (width * 0.7).min(24.0 * em);
+        let (left, step) = ((width - wide) / 2.0, wide / f64::from(SHADES));
+        for level in (0..SHADES).map(f64::from) {
+            let cell = rectangle(
+                (left + level * step, top + 0.4 * em),
+                (left + (level + 1.0) * step, top + 1.2 * em),
+            );
+            marks::shaded(&mut self.drawing, cell, level);
+        }
+        for (value, label) in self.fitting_ticks(&scale, wide) {
+            let x = left + scale.share(value) * wide;
+            self.drawing.stroke(
+                vec![(x, top + 1.2 * em), (x, top + 1.45 * em)],
+                Colour::Muted,
+                THIN,
+                &[],
+            );
+            self.lines((x, top + 1.5 * em), &[label], Anchor::Middle);
+        }
+        self.lines(
+            (width / 2.0, top + (1.5 + LINE) * em),
+            &self.medium.wrap(&axis.label, width - em),
+            Anchor::Middle,
+        )
+    }
+}
+
+/// Returns the names of the bars that stand side by side in a category.
+fn bars(panel: &Panel) -> Vec<&String> {
+    distinct(panel.series.iter().filter(|it| it.mark == Mark::Bars).map(|it| &it.name))
+}

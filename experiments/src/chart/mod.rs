@@ -1,0 +1,246 @@
+//! Figures over plain series, and tables, for pages and papers.
+//!
+//! In: a [`Chart`] in the units of its data. Out: an SVG for pages, PDFs for one and for two columns of
+//! a paper, and a CSV of what is drawn. Series differ in dashes, markers or hatching as well as in
+//! colour, so they survive grey print. The same chart always gives the same bytes.
+//!
+//! - `scale`: from values to lengths, with ticks.
+//! - `layout`: legend, panels and labels for one medium; `marks`: the series in a panel.
+//! - `drawing`: the shapes that these make, and their SVG; `pdf`: their PDF.
+//! - `data`: the CSV. [`table`]: tables as CSV and LaTeX.
+//!
+//! No plotting library is used: `plotters` writes no PDF without Cairo and has no hatching, and those
+//! that convert their SVG bring some fifty crates. Libraries do write the PDF and subset its font.
+
+mod data;
+mod drawing;
+mod layout;
+mod marks;
+#[cfg(feature = "pdf")]
+mod pdf;
+mod scale;
+pub mod table;
+
+use self::layout::Medium;
+use crate::output::Output;
+use crate::svg::Colour;
+
+/// Whether this build writes PDF: the Cargo feature `pdf`, which `make demo` turns off.
+pub const HAS_PDF: bool = cfg!(feature = "pdf");
+
+/// Endings of the files of a figure.
+pub(crate) const ENDINGS: [&str; 4] = [".svg", ".csv", ".pdf", "-wide.pdf"];
+
+/// A figure.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Chart {
+    /// Title, for screen readers and the PDF's properties. It is not drawn: papers have captions.
+    pub title: String,
+    /// The panels. Those with equal axes have equal scales.
+    pub panels: Vec<Panel>,
+    /// The scale of a heat map's shades.
+    pub shade: Option<Axis>,
+    /// What is printed below the panels, such as the meaning of error bands.
+    pub note: String,
+}
+
+/// A pair of axes with its series.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Panel {
+    /// Title above it; may be empty.
+    pub title: String,
+    /// The horizontal axis.
+    pub x: Axis,
+    /// The vertical axis.
+    pub y: Axis,
+    /// What is drawn. Series of one name look alike in all panels.
+    pub series: Vec<Series>,
+}
+
+/// An axis.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Axis {
+    /// Label, with the unit.
+    pub label: String,
+    /// Whether it is logarithmic. Values up to 0 are then left out, and counted in the note.
+    pub is_log: bool,
+    /// Names of categories, which are at 0, 1 and so on; empty for an axis of numbers.
+    pub categories: Vec<String>,
+    /// Its ends, if the data does not decide them.
+    pub range: [Option<f64>; 2],
+}
+
+/// How a series is drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mark {
+    /// A line, with errors as a band.
+    Line,
+    /// A line that keeps each value up to the next point, as a CDF does.
+    Steps,
+    /// Markers, with errors as whiskers.
+    Points,
+    /// Bars on the axis of categories, with errors as whiskers.
+    Bars,
+    /// Horizontal bars over [`Datum::x_error`], one unit apart.
+    Spans,
+    /// Cells of this many thousandths of a unit, shaded by [`Datum::value`].
+    Heat(u32),
+    /// A vertical line at each x.
+    VerticalRule,
+    /// A horizontal line at each y.
+    HorizontalRule,
+}
+
+/// Values that belong together.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Series {
+    /// Name in the legend; may be empty.
+    pub name: String,
+    /// How it is drawn.
+    pub mark: Mark,
+    /// Its colour, if not that of its place in the legend.
+    pub colour: Option<Colour>,
+    /// Its values.
+    pub data: Vec<Datum>,
+}
+
+/// A point of a series.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Datum {
+    /// Horizontal value.
+    pub x: f64,
+    /// Vertical value.
+    pub y: f64,
+    /// Ends of an interval around x.
+    pub x_error: Option<[f64; 2]>,
+    /// Ends of an interval around y.
+    pub y_error: Option<[f64; 2]>,
+    /// The value of a heat map's cell, or that at which a bar begins instead of 0.
+    pub value: Option<f64>,
+}
+
+impl Datum {
+    /// Makes a point without errors.
+    #[must_use]
+    pub fn at(x: f64, y: f64) -> Self {
+        Self { x, y, ..Self::default() }
+    }
+}
+
+impl From<(f64, f64)> for Datum {
+    fn from((x, y): (f64, f64)) -> Self {
+        Self::at(x, y)
+    }
+}
+
+impl Axis {
+    /// Makes a linear axis.
+    #[must_use]
+    pub fn linear(label: impl Into<String>) -> Self {
+        Self { label: label.into(), ..Self::default() }
+    }
+
+    /// Makes a logarithmic axis.
+    #[must_use]
+    pub fn log(label: impl Into<String>) -> Self {
+        Self { is_log: true, ..Self::linear(label) }
+    }
+
+    /// Makes an axis from 0 to 100.
+    #[must_use]
+    pub fn percent(label: impl Into<String>) -> Self {
+        Self { range: [Some(0.0), Some(100.0)], ..Self::linear(label) }
+    }
+
+    /// Makes an axis of categories.
+    #[must_use]
+    pub fn of(label: impl Into<String>, categories: impl IntoIterator<Item = String>) -> Self {
+        Self { categories: categories.into_iter().collect(), ..Self::linear(label) }
+    }
+}
+
+impl Series {
+    /// Makes a series.
+    #[must_use]
+    pub fn new(
+        name: impl Into<String>,
+        mark: Mark,
+        data: impl IntoIterator<Item: Into<Datum>>,
+    ) -> Self {
+        Self {
+            name: name.into(),
+            mark,
+            colour: None,
+            data: data.into_iter().map(Into::into).collect(),
+        }
+    }
+
+    /// Returns the series in this colour.
+    #[must_use]
+    pub fn coloured(self, colour: Colour) -> Self {
+        Self { colour: Some(colour), ..self }
+    }
+}
+
+impl Panel {
+    /// Makes a panel.
+    #[must_use]
+    pub fn new(
+        title: impl Into<String>,
+        x: Axis,
+        y: Axis,
+        series: impl IntoIterator<Item = Series>,
+    ) -> Self {
+        Self { title: title.into(), x, y, series: series.into_iter().collect() }
+    }
+}
+
+impl Chart {
+    /// Makes a chart of several panels.
+    #[must_use]
+    pub fn new(title: impl Into<String>, panels: impl IntoIterator<Item = Panel>) -> Self {
+        Self { title: title.into(), panels: panels.into_iter().collect(), ..Self::default() }
+    }
+
+    /// Makes a chart of one panel.
+    #[must_use]
+    pub fn single(x: Axis, y: Axis, series: impl IntoIterator<Item = Series>) -> Self {
+        Self::new(format!("{} over {}", y.label, x.label), [Panel::new("", x, y, series)])
+    }
+
+    /// Draws the chart for a page, light or dark.
+    #[must_use]
+    pub fn svg(&self) -> String {
+        layout::draw(self, &Medium::SCREEN).svg(&self.title, &self.note)
+    }
+
+    /// Makes `NAME.svg`, `NAME.csv`, and with [`HAS_PDF`] `NAME.pdf` for one column and `NAME-wide.pdf` for two.
+    #[must_use]
+    pub fn files(&self, name: &str) -> Vec<Output> {
+        let mut files = vec![Output::fixed(format!("{name}.svg"), self.svg().into_bytes())];
+        files.extend(self.files_beside_svg(name));
+        files
+    }
+
+    pub(crate) fn files_beside_svg(&self, name: &str) -> Vec<Output> {
+        let files = [Output::fixed(format!("{name}.csv"), data::csv(self))].into_iter();
+        #[cfg(feature = "pdf")]
+        let files =
+            files.chain([("", pdf::COLUMN), ("-wide", pdf::TWO_COLUMNS)].map(|(end, medium)| {
+                Output::fixed(
+                    format!("{name}{end}.pdf"),
+                    pdf::write(&layout::draw(self, &medium), &self.title),
+                )
+            }));
+        files.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,125 @@
+//! The studies that repeat published papers. Their files are in `experiments/papers`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use serde::Deserialize;
+
+use crate::study::{self, Host, Source, Status, StudyArgs};
+
+/// Where a checkout beside the reference material has all values of the Borg paper's curves.
+const PUBLISHED: &str = "../shared/reference/borg-published.csv";
+
+/// What follows a list of quantiles that can be replaced by all values of a curve, before `FIGURE, SERIES`.
+const MARK: &str = " # published: ";
+
+/// A paper.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Paper {
+    /// Large-scale cluster management at Google with Borg (EuroSys 2015), figures 3 to 10.
+    Borg,
+    /// Omega: flexible, scalable schedulers for large compute clusters (EuroSys 2013), figures 5, 6, 8, 9, 13 and 14.
+    Omega,
+}
+
+macro_rules! studies {
+    ($paper:literal: $($name:literal),*) => {
+        &[$(($name, include_str!(concat!("../papers/", $paper, "/", $name, ".yaml")))),*]
+    };
+}
+
+impl Paper {
+    fn studies(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::Borg => {
+                studies!("borg": "figure-3", "figure-4", "figure-5", "figure-6", "figure-7", "figure-8", "figure-9", "figure-10")
+            }
+            Self::Omega => {
+                studies!("omega": "figures-5-6", "figures-8-9", "figure-13", "figure-14")
+            }
+        }
+    }
+
+    const fn heading(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Borg => (
+                "The Borg paper on a public cell",
+                "Figures 3 to 10 of Verma and others, “Large-scale cluster management at Google with Borg” (EuroSys 2015), \
+                 on the cell of Google’s trace of 2011. The paper’s curves are over 15 other cells of 2014, read off its \
+                 graphs; one cell is one mark on them. Figures 11 to 13 are not repeated: they need reservations, weeks of \
+                 usage and the latencies of a kernel’s scheduler, none of which this trace has.",
+            ),
+            Self::Omega => (
+                "The Omega paper on its cluster C",
+                "Figures 5, 6, 8, 9, 13 and 14 of Schwarzkopf and others, “Omega: flexible, scalable schedulers for large \
+                 compute clusters” (EuroSys 2013). Its cluster C is the public trace of 2011, of which the first hours are \
+                 replayed here; the paper simulates days, and also two other clusters. Decision times are simulated.",
+            ),
+        }
+    }
+}
+
+/// A point of a published curve.
+#[derive(Debug, Deserialize)]
+struct Point {
+    figure: String,
+    series: String,
+    percent: f64,
+}
+
+/// Reads the values of each curve, by `FIGURE, SERIES`.
+fn curves(path: &Path) -> anyhow::Result<BTreeMap<String, Vec<f64>>> {
+    let (file, text) = jobfile::read_text(path).map_err(anyhow::Error::msg)?;
+    let mut curves: BTreeMap<String, Vec<f64>> = BTreeMap::new();
+    for point in
+        csv::ReaderBuilder::new().trim(csv::Trim::All).from_reader(text.as_bytes()).deserialize()
+    {
+        let Point { figure, series, percent } = point.with_context(|| file.clone())?;
+        curves.entry(format!("{figure}, {series}")).or_default().push(percent);
+    }
+    curves.values_mut().for_each(|values| values.sort_by(f64::total_cmp));
+    Ok(curves)
+}
+
+/// Puts all values of each curve in the place of its least, median and most.
+fn with_curves(text: &str, curves: &BTreeMap<String, Vec<f64>>) -> anyhow::Result<String> {
+    let line = |line: &str| {
+        let Some((before, name)) = line.split_once(MARK) else { return Ok(format!("{line}\n")) };
+        let values = curves.get(name).with_context(|| {
+            format!("--published has no rows for the figure and series `{name}`")
+        })?;
+        Ok(format!("{}{values:?}{MARK}{name}\n", before.split('[').next().unwrap_or_default()))
+    };
+    text.lines().map(line).collect()
+}
+
+/// Runs the studies of a paper as one.
+pub(crate) fn run(
+    paper: Paper,
+    published: Option<&Path>,
+    args: &StudyArgs,
+    host: &dyn Host,
+) -> anyhow::Result<Status> {
+    ensure!(
+        paper == Paper::Borg || published.is_none(),
+        "--published has curves of the Borg paper"
+    );
+    let path = published
+        .or(Some(Path::new(PUBLISHED)).filter(|path| paper == Paper::Borg && path.exists()));
+    let curves = path.map(curves).transpose()?;
+    let mut sources = Vec::new();
+    for (name, text) in paper.studies() {
+        let text =
+            curves.as_ref().map_or(Ok((*text).to_owned()), |curves| with_curves(text, curves))?;
+        sources.push((format!("{name}/"), Source::parse(Some(format!("{name}.yaml")), text)?));
+    }
+    let (title, about) = paper.heading();
+    let coarse = match (paper, curves) {
+        (Paper::Borg, None) => {
+            " Of each curve only least, median and most are drawn; --published adds the other cells."
+        }
+        (Paper::Borg | Paper::Omega, _) => "",
+    };
+    study::run_all(Some((title.to_owned(), format!("{about}{coarse}"))), &sources, args, host)
+}

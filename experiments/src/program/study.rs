@@ -1,0 +1,122 @@
+//! `experiments run`, `paper`, `gather` and `work`, with this program as the host of a study.
+
+use std::fs;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+
+use super::terminal::{Bar, print};
+use crate::folder::replace_with_mode;
+use crate::paper::{self, Paper};
+use crate::run::Progress;
+use crate::study::{self, Bundle, Host, Source, Status, StudyArgs};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct RunArguments {
+    /// The study, in YAML or JSON; `experiments schema` describes its fields
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    #[command(flatten)]
+    args: StudyArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct PaperArguments {
+    /// The paper
+    #[arg(value_enum)]
+    paper: Paper,
+    /// CSV with the values of all 15 cells in the Borg paper's curves, by figure, series and percent [default:
+    /// ../shared/reference/borg-published.csv if it is there; without it, least, median and most]
+    #[arg(long, value_name = "FILE")]
+    published: Option<PathBuf>,
+    #[command(flatten)]
+    args: StudyArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct GatherArguments {
+    /// Folder of the study
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+    /// Submit lost runs again and say how many Slurm has, instead of waiting for them
+    #[arg(long)]
+    no_wait: bool,
+}
+
+#[derive(Debug)]
+struct Program(Bar);
+
+impl Program {
+    fn new() -> Self {
+        Self(Bar::new("runs"))
+    }
+}
+
+impl Host for Program {
+    fn program(&self) -> anyhow::Result<PathBuf> {
+        // That is this very build, even if another one has taken its path meanwhile.
+        let own = Some(PathBuf::from("/proc/self/exe")).filter(|path| path.exists());
+        Ok(own.map_or_else(std::env::current_exe, Ok)?)
+    }
+
+    /// Slurm copies a script but not its program, so a new build would change the runs that wait.
+    fn worker(&self, folder: &Path) -> anyhow::Result<Vec<String>> {
+        let copy = folder.join("experiments");
+        if !copy.exists() {
+            replace_with_mode(
+                &copy,
+                &fs::read(self.program()?).context("cannot read this program")?,
+                0o777,
+            )?;
+        }
+        Ok(vec![copy.to_string_lossy().into_owned(), "work".to_owned()])
+    }
+
+    fn progress(&self, progress: Progress<'_>) {
+        self.0.show(Progress { row: &progress.row.replace(char::is_control, " "), ..progress });
+    }
+
+    fn note(&self, text: &str) {
+        self.0.aside(|| ::terminal::note("experiments", text));
+    }
+}
+
+/// Prints how far a study is, once the bar is gone.
+fn tell(work: impl FnOnce(&dyn Host) -> anyhow::Result<Status>) -> anyhow::Result<Status> {
+    let status = work(&Program::new())?;
+    print(status.text.as_bytes())?;
+    Ok(status)
+}
+
+pub(super) fn run(RunArguments { file, args }: &RunArguments) -> anyhow::Result<bool> {
+    let source = Source::read(file)?;
+    Ok(tell(|host| study::run(&source, args, host))?.failures.is_empty())
+}
+
+pub(super) fn paper(
+    PaperArguments { paper, published, args }: &PaperArguments,
+) -> anyhow::Result<bool> {
+    Ok(tell(|host| paper::run(*paper, published.as_deref(), args, host))?.failures.is_empty())
+}
+
+pub(super) fn gather(
+    GatherArguments { folder, no_wait }: &GatherArguments,
+) -> anyhow::Result<bool> {
+    let status = tell(|host| study::gather(folder, !no_wait, host))?;
+    Ok(status.is_written && status.failures.is_empty())
+}
+
+pub(super) fn work(bundle: &Path) -> anyhow::Result<bool> {
+    Bundle::read(bundle)?.run(&Program(Bar::hidden()))
+}
+
+pub(super) fn verify(
+    folder: &Path,
+    sample: Option<NonZeroUsize>,
+    threads: Option<NonZeroUsize>,
+) -> anyhow::Result<bool> {
+    let found = study::verify(folder, sample, threads, &Program::new())?;
+    let has_runs = found.iter().any(|it| it.0.starts_with("run "));
+    super::verify::tell(folder, &found, if has_runs { "check" } else { "file" })
+}

@@ -1,0 +1,59 @@
+//! The runner of all experiments: many runs on a pool of threads, with their results in a fixed order.
+
+use std::num::NonZeroUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use rayon::{ThreadPool, ThreadPoolBuildError, ThreadPoolBuilder};
+
+use crate::run::Progress;
+
+/// A pool of threads.
+#[derive(Debug)]
+pub(crate) struct Pool(ThreadPool);
+
+impl Pool {
+    /// Starts so many threads, or one per core.
+    pub(crate) fn new(threads: Option<NonZeroUsize>) -> Result<Self, ThreadPoolBuildError> {
+        ThreadPoolBuilder::new().num_threads(threads.map_or(0, NonZeroUsize::get)).build().map(Self)
+    }
+
+    /// Does work whose own parallel parts use this pool.
+    pub(crate) fn install<R: Send>(&self, work: impl FnOnce() -> R + Send) -> R {
+        self.0.install(work)
+    }
+
+    /// Runs each item, and returns the results in their order. A thread takes the next item when it is done
+    /// with its own, so no more runs are in memory than there are threads; at the end, idle threads help with
+    /// the parallel parts of the last ones.
+    pub(crate) fn each<T: Sync, R: Send>(
+        &self,
+        items: &[T],
+        run: impl Fn(&T) -> R + Sync,
+    ) -> Vec<R> {
+        let next = AtomicUsize::new(0);
+        let by_thread = self.0.broadcast(|_| {
+            let indices = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+            indices.map_while(|index| Some((index, run(items.get(index)?)))).collect::<Vec<_>>()
+        });
+        let mut results: Vec<_> = by_thread.into_iter().flatten().collect();
+        results.sort_unstable_by_key(|(index, _)| *index);
+        results.into_iter().map(|(_, result)| result).collect()
+    }
+}
+
+/// Returns a function that any thread calls with the name of a run when that is done.
+pub(crate) fn counter(
+    total: usize,
+    progress: &(dyn Fn(Progress<'_>) + Sync),
+) -> impl Fn(&str) + Sync {
+    let done = AtomicUsize::new(0);
+    move |row| progress(Progress { done: done.fetch_add(1, Ordering::Relaxed) + 1, total, row })
+}
+
+/// Returns every pair of one of `first` and one of `second`; the latter change faster.
+pub(crate) fn pairs<A: Copy, B: Copy>(
+    first: impl IntoIterator<Item = A>,
+    second: &[B],
+) -> Vec<(A, B)> {
+    first.into_iter().flat_map(|a| second.iter().map(move |&b| (a, b))).collect()
+}

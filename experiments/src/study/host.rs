@@ -1,0 +1,60 @@
+//! The program that runs a study: `experiments`, or Python.
+
+use std::fmt::Debug;
+use std::path::{Path, PathBuf};
+
+use fauxmaster::measure::Measured;
+use replay::Watch;
+use scheduler::Policy;
+
+use crate::manifest::OwnPolicies;
+use crate::run::Progress;
+
+/// A run, or its check, that is given a custom policy if it names one, and an observer.
+pub type WithPolicy<'a> =
+    &'a mut dyn FnMut(Option<Policy>, &mut dyn Watch) -> anyhow::Result<Measured>;
+
+/// What a study needs from the program that runs it.
+pub trait Host: Debug + Sync {
+    /// Returns the file of the compiled program, whose hash is part of each run's name.
+    ///
+    /// # Errors
+    /// If the system does not tell.
+    fn program(&self) -> anyhow::Result<PathBuf>;
+
+    /// Returns the words of a command that runs a bundle, whose path is added. It may keep a copy of the
+    /// program in `folder`, which is that of this build alone.
+    ///
+    /// # Errors
+    /// If no other process can run the study.
+    fn worker(&self, folder: &Path) -> anyhow::Result<Vec<String>>;
+
+    /// Returns the policies that are not part of the program, with their source.
+    fn own_policies(&self) -> Option<OwnPolicies> {
+        None
+    }
+
+    /// Calls `run` once, with a fresh instance of the policy if it is one of these.
+    ///
+    /// # Errors
+    /// If `run` or the policy fails.
+    fn with_policy(
+        &self,
+        _name: &str,
+        _is_replay: bool,
+        run: WithPolicy<'_>,
+    ) -> anyhow::Result<Measured> {
+        run(None, &mut ())
+    }
+
+    /// Shows how far the runs are.
+    fn progress(&self, progress: Progress<'_>);
+
+    /// Shows a line at once, such as the failure of a run.
+    fn note(&self, text: &str);
+
+    /// Whether the user wants to stop.
+    fn is_stopped(&self) -> bool {
+        false
+    }
+}

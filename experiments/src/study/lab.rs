@@ -1,0 +1,182 @@
+//! Checks and does runs in this process, which reads each trace once.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use anyhow::{Context, anyhow, ensure};
+use fauxmaster::measure::{Input, Measured, Setup, program_hash};
+use serde::{Deserialize, Serialize};
+
+use super::file::Run;
+use super::host::Host;
+use crate::manifest::OwnPolicies;
+use crate::output::sha256;
+use crate::verify::TraceChanged;
+
+/// A configuration, with all that repeats it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Request {
+    pub run: Run,
+    pub arguments: Vec<String>,
+    pub resample: bool,
+    pub trace: String,
+    pub trace_sha256: String,
+    /// Whether the trace is drawn from a model.
+    pub is_generated: bool,
+    /// SHA-256 of the resolved options, the trace, the program and a custom policy's source.
+    pub hash: String,
+}
+
+impl Request {
+    /// Returns the name of the run with a seed: 128 bits of a hash.
+    pub(super) fn id(&self, seed: u64) -> String {
+        let mut id = sha256(format!("{} {seed}", self.hash).as_bytes());
+        id.truncate(32);
+        id
+    }
+
+    /// Whether seeds are bootstrap resamples of one trace, whose spread is the standard error itself.
+    pub(super) fn is_bootstrap(&self) -> bool {
+        self.resample && !self.is_generated
+    }
+
+    /// Says what differs from seed to seed, and so what an interval covers.
+    pub(super) fn covers(&self) -> &'static str {
+        let draws = |it: &String| {
+            ["--load=", "--cells=", "--transform=cells"].iter().any(|name| it.starts_with(name))
+        };
+        match (self.resample, self.is_generated) {
+            (true, true) => "jobs (independent replications), ties and machines",
+            (true, false) => "jobs (bootstrap resamples), ties and machines",
+            (false, _) if self.arguments.iter().any(draws) => {
+                "ties, machines and the split or scaling of one workload"
+            }
+            (false, _) => "ties and machines",
+        }
+    }
+}
+
+/// The step at which a configuration was refused.
+#[derive(Debug)]
+pub(super) enum Refusal {
+    Options(anyhow::Error),
+    Trace(anyhow::Error),
+}
+
+type Reading = Arc<OnceLock<Result<Arc<Input>, String>>>;
+
+/// The traces and options of this process.
+#[derive(Debug)]
+pub(super) struct Lab<'h> {
+    pub host: &'h dyn Host,
+    /// Hash of the program.
+    pub program: String,
+    pub own_policies: Option<OwnPolicies>,
+    parsers: [OnceLock<Mutex<clap::Command>>; 3],
+    inputs: Mutex<BTreeMap<String, Reading>>,
+    /// By the hash of their requests.
+    setups: Mutex<BTreeMap<String, Arc<Setup>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<'h> Lab<'h> {
+    pub(super) fn new(host: &'h dyn Host) -> anyhow::Result<Self> {
+        let path = host.program()?;
+        let program =
+            program_hash(&path).with_context(|| format!("cannot read `{}`", path.display()))?;
+        Ok(Self {
+            host,
+            program,
+            own_policies: host.own_policies(),
+            parsers: Default::default(),
+            inputs: Mutex::default(),
+            setups: Mutex::default(),
+        })
+    }
+
+    fn setup(&self, run: Run, arguments: &[String], resample: bool) -> anyhow::Result<Setup> {
+        let parser = self.parsers[run as usize].get_or_init(|| Mutex::new(run.command().parser()));
+        let matches = lock(parser).try_get_matches_from_mut(arguments);
+        let matches = matches
+            .map_err(|error| anyhow!(terminal::usage_line(&error).replace(" (see --help)", "")))?;
+        Setup::new(run.command(), &matches, resample)
+    }
+
+    fn input(&self, setup: &Setup) -> anyhow::Result<Arc<Input>> {
+        let reading = Arc::clone(lock(&self.inputs).entry(setup.input_key()).or_default());
+        let read = || {
+            let input = setup.read().map_err(|error| format!("{error:#}"))?;
+            input.notes().iter().for_each(|line| self.host.note(line));
+            Ok(Arc::new(input))
+        };
+        reading.get_or_init(read).clone().map_err(anyhow::Error::msg)
+    }
+
+    /// Checks a configuration as far as that is possible without running it, and names it.
+    pub(super) fn request(
+        &self,
+        run: Run,
+        arguments: Vec<String>,
+        resample: bool,
+    ) -> Result<Request, Refusal> {
+        let setup = self.setup(run, &arguments, resample).map_err(Refusal::Options)?;
+        let input = self.input(&setup).map_err(Refusal::Trace)?;
+        let check = &mut |policy, _: &mut dyn replay::Watch| {
+            setup.check(&input, policy).map(|()| Measured::default())
+        };
+        self.host
+            .with_policy(setup.policy(), run == Run::Replay, check)
+            .map_err(Refusal::Options)?;
+        let own = self.own_policies.as_ref().and_then(|own| {
+            Some((&own.language, &own.packages, own.policies.get(setup.policy())?))
+        });
+        let options = setup.fingerprint().map_err(Refusal::Options)?;
+        let hash =
+            sha256(format!("{options}\n{}\n{}\n{own:?}", input.sha256(), self.program).as_bytes());
+        let (trace, trace_sha256) = (setup.trace(), input.sha256().to_owned());
+        lock(&self.setups).insert(hash.clone(), Arc::new(setup));
+        Ok(Request {
+            run,
+            arguments,
+            resample,
+            trace,
+            trace_sha256,
+            is_generated: input.is_generated(),
+            hash,
+        })
+    }
+
+    /// Makes the request of another process, or of another build, again in this one.
+    pub(super) fn again(&self, stored: &Request) -> anyhow::Result<Request> {
+        let request = self.request(stored.run, stored.arguments.clone(), stored.resample);
+        let request = request.map_err(|(Refusal::Options(error) | Refusal::Trace(error))| error)?;
+        let (trace, listed, found) =
+            (request.trace.clone(), stored.trace_sha256.clone(), request.trace_sha256.clone());
+        ensure!(listed == found, TraceChanged { trace, listed, found });
+        Ok(request)
+    }
+
+    /// Does a run of one of this process's requests. A panic is its failure, and not that of the others.
+    pub(super) fn run(&self, request: &Request, seed: u64) -> anyhow::Result<Measured> {
+        let setup = Arc::clone(&lock(&self.setups)[&request.hash]);
+        let input = self.input(&setup)?;
+        let run =
+            &mut |policy, watch: &mut dyn replay::Watch| setup.run(&input, seed, policy, watch);
+        let ran = catch_unwind(AssertUnwindSafe(|| {
+            self.host.with_policy(setup.policy(), request.run == Run::Replay, run)
+        }));
+        // A replay that was stopped has a report of the time up to there.
+        ensure!(!self.host.is_stopped(), "stopped");
+        ran.unwrap_or_else(|panic| {
+            let text = panic
+                .downcast_ref::<String>()
+                .map(String::as_str)
+                .or(panic.downcast_ref::<&str>().copied());
+            Err(anyhow!("the run panicked: {}", text.unwrap_or("no message")))
+        })
+    }
+}

@@ -1,0 +1,333 @@
+//! Studies: one command of `fauxmaster`, run for every combination of some factors and every seed.
+//!
+//! In: a [`Source`] in YAML. Out: a folder with `results.csv`, paired differences, figures, tables, a page
+//! and a manifest. A run is named by the hash of all that decides it and stored under that name, so nothing is
+//! run twice, and `results.csv` has the same bytes wherever its runs were done.
+//!
+//! - `file`, `schema` and `options`: the format.
+//! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
+//! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
+//! - `bundle` and `slurm`: runs in other processes.
+//! - `results`: statistics and CSV. `view`, `figure`, `draw` and `table`: what is shown.
+//! - `report` and `verify`: the folder, and its repetition.
+
+mod bundle;
+mod design;
+mod draw;
+mod figure;
+mod file;
+mod host;
+mod lab;
+mod options;
+mod plan;
+mod report;
+mod results;
+mod schema;
+mod slurm;
+mod store;
+mod table;
+mod verify;
+mod view;
+
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf, absolute};
+
+use anyhow::ensure;
+use serde::Serialize;
+
+pub use self::bundle::Bundle;
+use self::bundle::Bundling;
+pub use self::file::Source;
+pub use self::host::{Host, WithPolicy};
+use self::lab::Lab;
+use self::plan::{PLAN, Plan, Planned, Unit, VERSION};
+use self::report::Files;
+use self::results::Records;
+pub use self::schema::schema;
+use self::slurm::Slurm;
+use self::store::{Record, Store};
+pub use self::verify::{own_policies, verify};
+use crate::chart::HAS_PDF;
+use crate::folder::replace;
+use crate::manifest::COMMIT;
+use crate::number::{count, counted};
+use crate::output::PAGE;
+use crate::run::Progress;
+use crate::runner::{Pool, counter};
+
+/// How often a run is repeated on Slurm unless the user says otherwise.
+const RETRIES: u32 = 2;
+
+/// Where and how a study is run. Apart from `quick`, no result depends on it.
+#[derive(Clone, Debug, clap::Args)]
+#[non_exhaustive]
+pub struct StudyArgs {
+    /// Folder to write to: a new one, an empty one, or that of a study, whose finished runs are kept
+    #[arg(long, value_name = "DIR")]
+    pub out: PathBuf,
+    /// Run the smaller version that the field `quick` describes
+    #[arg(long)]
+    pub quick: bool,
+    /// Check everything and list the runs that are to do; run and write nothing
+    #[arg(long, conflicts_with_all = ["print_commands", "detach"])]
+    pub dry_run: bool,
+    /// Number of threads [default: one per core; in a bundle, its task's CPUs or else one]
+    #[arg(long, value_name = "N")]
+    pub threads: Option<NonZeroUsize>,
+    /// Where the runs are done
+    #[arg(long, value_enum, value_name = "ENGINE", default_value_t = Engine::Local)]
+    pub on: Engine,
+    /// Print a command for each bundle of runs, for any other engine; `experiments gather` then writes the results
+    #[arg(long, conflicts_with = "on")]
+    pub print_commands: bool,
+    /// Number of runs in a bundle, which is a task on Slurm [default: the square root of their number]
+    #[arg(long, value_name = "N")]
+    pub bundle: Option<NonZeroUsize>,
+    /// Number of times that a failed or killed run is repeated on Slurm [default: 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
+    pub retries: Option<u32>,
+    /// Submit to Slurm and leave; `experiments gather` writes the results later
+    #[arg(long)]
+    pub detach: bool,
+    /// Options for sbatch, such as --partition=short --time=30
+    #[arg(last = true, value_name = "SBATCH OPTIONS")]
+    pub sbatch: Vec<String>,
+}
+
+/// What does the runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[non_exhaustive]
+pub enum Engine {
+    /// The threads of this process.
+    Local,
+    /// Job arrays on machines that see the same files.
+    Slurm,
+}
+
+/// How far a study is.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Status {
+    /// Number of runs in all.
+    pub run_count: usize,
+    /// Number of those that were done before.
+    pub reused_count: usize,
+    /// Number of those that are neither done nor failed.
+    pub pending_count: usize,
+    /// Name and reason of each run that has failed.
+    pub failures: Vec<(String, String)>,
+    /// The commands of the bundles, if they were asked for.
+    pub commands: Vec<String>,
+    /// Whether the page and all other files were written.
+    pub is_written: bool,
+    /// What to tell the user.
+    pub text: String,
+}
+
+/// Whether a folder is that of a study.
+#[must_use]
+pub fn is_study(folder: &Path) -> bool {
+    folder.join(PLAN).is_file()
+}
+
+/// Checks a study, does its missing runs or has them done, and writes its files.
+///
+/// # Errors
+/// If the study or an option is wrong, or the folder cannot be written. A run that fails is no error.
+pub fn run(source: &Source, args: &StudyArgs, host: &dyn Host) -> anyhow::Result<Status> {
+    run_all(None, &[(String::new(), source.clone())], args, host)
+}
+
+/// Does the same for studies that share their runs and a page with this heading, each in a folder of its own.
+pub(crate) fn run_all(
+    heading: Option<(String, String)>,
+    sources: &[(String, Source)],
+    args: &StudyArgs,
+    host: &dyn Host,
+) -> anyhow::Result<Status> {
+    let is_on_slurm = args.on == Engine::Slurm;
+    ensure!(
+        is_on_slurm || args.sbatch.is_empty() && args.retries.is_none() && !args.detach,
+        "--retries, --detach and options after `--` need --on slurm"
+    );
+    ensure!(
+        is_on_slurm || args.print_commands || args.bundle.is_none(),
+        "--bundle needs --on slurm or --print-commands"
+    );
+    if is_on_slurm && !args.dry_run {
+        slurm::check(&args.sbatch)?;
+    }
+    let (lab, store, pool) =
+        (Lab::new(host)?, Store { folder: args.out.clone() }, Pool::new(args.threads)?);
+    let studies = sources
+        .iter()
+        .map(|(prefix, source)| Planned::new(prefix.clone(), source, args.quick, &lab));
+    let plan = Plan {
+        schema_version: VERSION,
+        heading,
+        program: lab.program.clone(),
+        commit: COMMIT.to_owned(),
+        own_policies: lab.own_policies.clone(),
+        studies: studies.collect::<anyhow::Result<_>>()?,
+    };
+    report::check(&args.out, &plan)?;
+    let units = plan.units();
+    let mut records = read(&store, &units);
+    let missing: Vec<&Unit<'_>> =
+        units.iter().filter(|unit| !records.contains_key(&unit.id)).collect();
+    let mut status = Status {
+        run_count: units.len(),
+        reused_count: records.len(),
+        pending_count: missing.len(),
+        ..Status::default()
+    };
+    if records.is_empty()
+        && Plan::read(&args.out).is_ok_and(|earlier| earlier.program != plan.program)
+    {
+        host.note("the folder's runs are those of another build of the program, so none is reused");
+    }
+    if args.dry_run {
+        status.text = missing
+            .iter()
+            .map(|unit| format!("{}  {}\n", unit.id, unit.name().replace(char::is_control, " ")))
+            .collect();
+        status.text += &format!(
+            "{}: {} done, {} to do\n",
+            counted(units.len(), "run"),
+            count(records.len()),
+            count(missing.len())
+        );
+        return Ok(status);
+    }
+    let _lock = report::lock(&args.out)?;
+    replace(&args.out.join(PLAN), &plan.bytes())?;
+    if !is_on_slurm {
+        slurm::forget(&store)?;
+    }
+    if is_on_slurm || args.print_commands {
+        let bundling = Bundling {
+            worker: host
+                .worker(&absolute(store.work(&format!("programs/{}", &plan.program[..16])))?)?,
+            directory: std::env::current_dir()?,
+            size: args.bundle,
+            threads: args.threads,
+            attempts: is_on_slurm.then_some(1 + args.retries.unwrap_or(RETRIES)),
+        };
+        if args.print_commands {
+            missing.iter().try_for_each(|unit| store.forget(&unit.id))?;
+            status.commands =
+                bundling.write(&plan, &store, &missing)?.into_iter().map(|it| it.command).collect();
+            status.text = status.commands.iter().map(|command| format!("{command}\n")).collect();
+            return Ok(status);
+        }
+        let mut slurm = Slurm::begin(&plan, &store, bundling, args.sbatch.clone())?;
+        return collect(&plan, &store, Some(&mut slurm), !args.detach, status, host);
+    }
+    let progress = |progress: Progress<'_>| host.progress(progress);
+    let done = counter(missing.len(), &progress);
+    progress(Progress { done: 0, total: missing.len(), row: "" });
+    let ran = pool.each(&missing, |unit| {
+        ensure!(!host.is_stopped(), "stopped");
+        let record = Record::of(&lab, unit.request(), unit.seed)
+            .and_then(|it| store.write(&unit.id, &it).map(|()| it));
+        if let (Err(error), false) = (&record, host.is_stopped()) {
+            host.note(&format!("FAILED {}: {error:#}", unit.name()));
+        }
+        done(&unit.name());
+        record
+    });
+    ensure!(!host.is_stopped(), "stopped");
+    for (unit, record) in missing.into_iter().zip(ran) {
+        match record {
+            Ok(record) => _ = records.insert(unit.id.clone(), record),
+            Err(error) => {
+                // For a later `gather`. If this cannot be written, neither can the page, which says so.
+                let _ = store.fail(&unit.id, &format!("{error:#}"));
+                status.failures.push((unit.name(), format!("{error:#}")));
+            }
+        }
+    }
+    pool.install(|| finish(&plan, &store, &records, Status { pending_count: 0, ..status }, host))
+}
+
+/// Writes the files of a study whose runs other processes do. With `waits` it follows Slurm's jobs to their end.
+///
+/// # Errors
+/// If the folder holds no study, Slurm cannot be asked, or files cannot be written.
+pub fn gather(folder: &Path, waits: bool, host: &dyn Host) -> anyhow::Result<Status> {
+    let (plan, store) = (Plan::read(folder)?, Store { folder: folder.to_owned() });
+    let _lock = report::lock(folder)?;
+    report::check(folder, &plan)?;
+    let units = plan.units();
+    let status = Status {
+        run_count: units.len(),
+        reused_count: read(&store, &units).len(),
+        ..Status::default()
+    };
+    collect(&plan, &store, Slurm::of(&plan, &store)?.as_mut(), waits, status, host)
+}
+
+fn read(store: &Store, units: &[Unit<'_>]) -> Records {
+    units
+        .iter()
+        .filter_map(|unit| Some((unit.id.clone(), store.read(&unit.id)?)))
+        .collect::<BTreeMap<_, _>>()
+}
+
+fn collect(
+    plan: &Plan,
+    store: &Store,
+    slurm: Option<&mut Slurm>,
+    waits: bool,
+    mut status: Status,
+    host: &dyn Host,
+) -> anyhow::Result<Status> {
+    status.pending_count = slurm.map_or(Ok(0), |slurm| slurm.follow(plan, store, host, waits))?;
+    if status.pending_count > 0 {
+        let (left, folder) =
+            (count(status.pending_count), crate::page::quoted(&store.folder.to_string_lossy()));
+        let all = counted(status.run_count, "run");
+        return Ok(Status {
+            text: format!(
+                "{left} of {all} wait or run on Slurm; later: experiments gather {folder}\n"
+            ),
+            ..status
+        });
+    }
+    let units = plan.units();
+    let records = read(store, &units);
+    for unit in units.iter().filter(|unit| !records.contains_key(&unit.id)) {
+        status.failures.push((
+            unit.name(),
+            store.failure(&unit.id).unwrap_or_else(|| "it has not been run to its end".to_owned()),
+        ));
+    }
+    finish(plan, store, &records, status, host)
+}
+
+fn finish(
+    plan: &Plan,
+    store: &Store,
+    records: &Records,
+    mut status: Status,
+    host: &dyn Host,
+) -> anyhow::Result<Status> {
+    let mut files = Files::of(plan, records);
+    status.text = std::mem::take(&mut files.text);
+    files.write(&store.folder, plan, records, status.failures.clone(), &|it| host.note(it))?;
+    if !HAS_PDF {
+        host.note("this build writes no PDF: `make build` makes one that does, and `experiments gather` then adds them");
+    }
+    let (all, before, page) =
+        (counted(status.run_count, "run"), count(status.reused_count), store.folder.join(PAGE));
+    if let Some((name, why)) = status.failures.first() {
+        let (missing, first) =
+            (count(status.failures.len()), format!("{name}: {why}").replace(char::is_control, " "));
+        status.text += &format!(
+            "{missing} MISSING, and no figure or table that needs them is made. The first is {first}\n"
+        );
+    }
+    status.text += &format!("{all}, {before} of them done before; the page: {}\n", page.display());
+    Ok(Status { is_written: true, ..status })
+}

@@ -1,0 +1,117 @@
+//! The options of a study's command, as its parser knows them.
+
+use clap::{Arg, ArgAction};
+use serde_json::{Value, json};
+
+use super::file::{Mistake, Run, hint, mistake};
+
+/// Options of the commands that a study has no use for.
+const OF_OUTPUT: [&str; 9] =
+    ["json", "quiet", "threads", "events", "export", "checkpoint", "jobs", "tasks", "metrics"];
+
+/// The options of a command.
+#[derive(Debug)]
+pub(super) struct Known {
+    run: Run,
+    parser: clap::Command,
+}
+
+/// Returns a value as a command line has it; `None` for null and for what is nested.
+pub(super) fn written(value: &Value) -> Option<String> {
+    let joined = |parts: Option<Vec<String>>| Some(parts?.join(","));
+    match value {
+        Value::Null => None,
+        Value::String(text) => Some(text.clone()),
+        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+        Value::Array(items) => joined(items.iter().map(written).collect()),
+        Value::Object(parts) => joined(
+            parts.iter().map(|(name, it)| Some(format!("{name}={}", written(it)?))).collect(),
+        ),
+    }
+}
+
+impl Known {
+    pub(super) fn of(run: Run) -> Self {
+        let mut parser = run.command().parser();
+        parser.build();
+        Self { run, parser }
+    }
+
+    fn all(&self) -> impl Iterator<Item = (&str, &Arg)> {
+        let all = self.parser.get_arguments().filter_map(|arg| Some((arg.get_long()?, arg)));
+        all.filter(|(name, _)| *name != "seed" && !OF_OUTPUT.contains(name))
+    }
+
+    /// Returns an option with its usual name. Python's underscores are taken for hyphens.
+    pub(super) fn find(&self, name: &str) -> Option<(&str, &Arg)> {
+        let name = name.replace('_', "-");
+        self.all().find(|(long, arg)| {
+            *long == name || arg.get_all_aliases().is_some_and(|it| it.contains(&&*name))
+        })
+    }
+
+    /// Says why a name is no option.
+    pub(super) fn unknown(&self, name: &str) -> String {
+        match name {
+            "seed" | "seeds" => "a study names its seeds in `seeds`, beside `run`".to_owned(),
+            _ if OF_OUTPUT.contains(&name) => {
+                format!("`{name}` is about the output of one run, and a study writes its own")
+            }
+            _ if name.contains('=') => {
+                "this is part of a value: a value with a comma needs quotes".to_owned()
+            }
+            _ => format!(
+                "`fauxmaster {}` has no option `{name}`; {}",
+                self.run.name(),
+                hint(name, self.all().map(|it| it.0))
+            ),
+        }
+    }
+
+    /// Returns the arguments that give an option a value. Null and false leave it out.
+    pub(super) fn arguments(
+        &self,
+        name: &str,
+        value: &Value,
+        field: &str,
+    ) -> Result<Vec<String>, Mistake> {
+        let Some((long, arg)) = self.find(name) else { return mistake(field, self.unknown(name)) };
+        let may_be_bare = arg.get_num_args().is_some_and(|count| count.min_values() == 0);
+        let one = |value| match written(value) {
+            Some(text) => Ok(format!("--{long}={text}")),
+            None => mistake(field, "a part has no value; a value with a comma needs quotes"),
+        };
+        match value {
+            Value::Null => Ok(Vec::new()),
+            Value::Bool(is_on) if may_be_bare => {
+                Ok(is_on.then(|| format!("--{long}")).into_iter().collect())
+            }
+            _ if !arg.get_action().takes_values() => mistake(field, "expected true or false"),
+            Value::Array(items) if repeats(arg) => items.iter().map(one).collect(),
+            Value::Array(_) => mistake(field, "expected one value; several belong under `vary`"),
+            Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Object(_) => {
+                Ok(vec![one(value)?])
+            }
+        }
+    }
+
+    /// Returns the JSON Schema of each option's value.
+    pub(super) fn schemas(&self) -> impl Iterator<Item = (String, Value)> {
+        self.all().map(|(name, arg)| {
+            let mut schema = json!({ "description": arg.get_help().map(ToString::to_string) });
+            let choices: Vec<String> =
+                arg.get_possible_values().iter().map(|it| it.get_name().to_owned()).collect();
+            if !arg.get_action().takes_values() {
+                schema["type"] = json!(["boolean", "null"]);
+            } else if !choices.is_empty() {
+                schema["examples"] = json!(choices);
+            }
+            (name.to_owned(), schema)
+        })
+    }
+}
+
+/// Whether a run takes several values. Those with a delimiter are for `experiments replay`.
+fn repeats(arg: &Arg) -> bool {
+    matches!(arg.get_action(), ArgAction::Append) && arg.get_value_delimiter().is_none()
+}

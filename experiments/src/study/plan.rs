@@ -1,0 +1,208 @@
+//! The plan of one or several studies: all their runs, checked and named. It is stored as `plan.json`, from
+//! which any later build can gather and verify them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use serde::{Deserialize, Serialize};
+
+use super::design::{Design, Setting, design};
+use super::file::{Compare, Mistake, Source, Study};
+use super::lab::{Lab, Refusal, Request};
+use super::options::Known;
+use super::{figure, table, view};
+use crate::manifest::OwnPolicies;
+
+pub(super) const PLAN: &str = "plan.json";
+
+/// Version of the keys of a plan, of its bundles and of stored runs.
+pub(super) const VERSION: u32 = 1;
+
+/// Studies that share a folder and a page.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Plan {
+    pub schema_version: u32,
+    /// Heading and introduction of the page, if there are several studies.
+    pub heading: Option<(String, String)>,
+    /// Hash of the program that named the runs, and the commit that it was built from.
+    pub program: String,
+    pub commit: String,
+    pub own_policies: Option<OwnPolicies>,
+    pub studies: Vec<Planned>,
+}
+
+/// A study with its runs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Planned {
+    /// Beginning of the names of its files: nothing, or a folder with a slash.
+    pub prefix: String,
+    /// The file as the user wrote it.
+    pub text: String,
+    pub study: Study,
+    pub design: Design,
+    /// One for each configuration.
+    pub requests: Vec<Request>,
+}
+
+/// A run.
+#[derive(Clone, Debug)]
+pub(super) struct Unit<'p> {
+    pub id: String,
+    pub study: &'p Planned,
+    pub configuration: usize,
+    pub seed: u64,
+}
+
+impl Unit<'_> {
+    pub(super) fn request(&self) -> &Request {
+        &self.study.requests[self.configuration]
+    }
+
+    /// Names the run in messages.
+    pub(super) fn name(&self) -> String {
+        let name = format!(
+            "{} {} seed={}",
+            self.study.prefix,
+            self.study.design.name(self.configuration),
+            self.seed
+        );
+        name.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+}
+
+impl Plan {
+    /// Returns each run once, although studies or configurations may share it; seed by seed, so that what is
+    /// wrong with a configuration shows early.
+    pub(super) fn units(&self) -> Vec<Unit<'_>> {
+        let mut all = Vec::new();
+        for study in &self.studies {
+            for (turn, &seed) in study.design.seeds.iter().enumerate() {
+                let unit = |(configuration, it): (usize, &Request)| {
+                    (turn, Unit { id: it.id(seed), study, configuration, seed })
+                };
+                all.extend(study.requests.iter().enumerate().map(unit));
+            }
+        }
+        all.sort_by_key(|(turn, _)| *turn);
+        let mut seen = BTreeSet::new();
+        all.into_iter().map(|(_, unit)| unit).filter(|unit| seen.insert(unit.id.clone())).collect()
+    }
+
+    pub(super) fn bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("keys are strings, and no value refuses")
+    }
+
+    pub(super) fn read(folder: &Path) -> anyhow::Result<Self> {
+        let plan: Self = read_json(&folder.join(PLAN))?;
+        let is_whole = |it: &Planned| {
+            let Design { factors, configurations, baseline, seeds, .. } = &it.design;
+            let is_level = |factor: usize, level: usize| {
+                factors.get(factor).is_some_and(|it| level < it.levels.len())
+            };
+            let has_levels = |levels: &Vec<usize>| {
+                levels.len() == factors.len()
+                    && levels.iter().enumerate().all(|(at, &it)| is_level(at, it))
+            };
+            super::report::is_inside(&format!("{}x", it.prefix))
+                && !seeds.is_empty()
+                && it.requests.len() == configurations.len()
+                && configurations.iter().all(has_levels)
+                && baseline.iter().all(|&(factor, level)| is_level(factor, level))
+                && it.check().is_ok()
+        };
+        ensure!(
+            !plan.studies.is_empty() && plan.studies.iter().all(is_whole),
+            "`{}` is damaged",
+            folder.join(PLAN).display()
+        );
+        Ok(plan)
+    }
+}
+
+/// Reads a file of this version.
+pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+    #[derive(Deserialize)]
+    struct Head {
+        schema_version: u32,
+    }
+    let shown = path.display();
+    let bytes = std::fs::read(path).with_context(|| format!("cannot read `{shown}`"))?;
+    let damaged = || format!("`{shown}` is damaged");
+    let Head { schema_version } = serde_json::from_slice(&bytes).with_context(damaged)?;
+    ensure!(
+        schema_version == VERSION,
+        "`{shown}` has schema version {schema_version}; this program reads only version {VERSION}"
+    );
+    serde_json::from_slice(&bytes).with_context(damaged)
+}
+
+impl Planned {
+    /// Checks a study with all its options, figures and tables.
+    pub(super) fn new(
+        prefix: String,
+        source: &Source,
+        is_quick: bool,
+        lab: &Lab<'_>,
+    ) -> anyhow::Result<Self> {
+        let (study, known) = (source.study.clone(), Known::of(source.study.run));
+        let plan = || {
+            let (design, options) = design(&study, is_quick, &known)?;
+            let mut planned =
+                Self { prefix, text: source.text.clone(), study, design, requests: Vec::new() };
+            planned.check()?;
+            for (configuration, settings) in options.iter().enumerate() {
+                let arguments =
+                    settings.iter().map(|it| known.arguments(&it.name, &it.value, &it.field));
+                let arguments = arguments.collect::<Result<Vec<_>, _>>()?.concat();
+                let request = lab.request(planned.study.run, arguments, planned.study.resample);
+                planned.requests.push(
+                    request
+                        .map_err(|it| blame(it, settings, &planned.design.name(configuration)))?,
+                );
+            }
+            Ok(planned)
+        };
+        plan().map_err(|mistake| source.error(mistake))
+    }
+
+    /// Says what the seeds of a configuration draw, with those of its baseline in a comparison.
+    pub(super) fn covers(&self, configuration: usize, compare: Option<Compare>) -> &'static str {
+        let own = self.requests[configuration].covers();
+        let baseline = compare.and(self.design.baseline(configuration));
+        // Within a study, the longer phrase names all that the shorter one does.
+        baseline
+            .map(|it| self.requests[it].covers())
+            .filter(|it| it.len() > own.len())
+            .unwrap_or(own)
+    }
+
+    fn check(&self) -> Result<(), Mistake> {
+        view::check_metrics(self)?;
+        figure::all(self)?;
+        table::all(self).map(drop)
+    }
+}
+
+/// Finds the field of a refusal: that of an option which the message names, a varied one if possible.
+fn blame(refusal: Refusal, settings: &[Setting], configuration: &str) -> Mistake {
+    let (usual, error) = match refusal {
+        Refusal::Options(error) if error.to_string().starts_with("--warm-up") => {
+            (["until", "trace"], error)
+        }
+        Refusal::Options(error) => (["policy", "policy"], error),
+        Refusal::Trace(error) => (["trace", "manifests"], error),
+    };
+    let problem = format!("{error:#}");
+    let named = problem
+        .split(|it: char| !it.is_ascii_lowercase() && it != '-')
+        .filter_map(|it| it.strip_prefix("--"));
+    let field = |name: &str| match name {
+        "resample" => Some("resample"),
+        name => settings.iter().find(|it| it.name == name).map(|it| it.field.as_str()),
+    };
+    let field = named.chain(usual).chain(["trace"]).find_map(field).unwrap_or("options");
+    let context =
+        if configuration.is_empty() { String::new() } else { format!(" (with {configuration})") };
+    Mistake { field: field.to_owned(), problem: problem + &context }
+}

@@ -1,0 +1,290 @@
+//! The files of a study: CSV, figures, tables, the page and the manifest.
+//!
+//! Each is renamed into place and the manifest comes last, so the files that a manifest lists with their
+//! hashes belong together. A figure or table that lacks a run is not made, and an earlier one is removed.
+//! A file that the user wrote or edited is renamed, never replaced.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, TryLockError};
+use std::path::{Component, Path};
+
+use anyhow::{Context, ensure};
+use fauxmaster::metrics::distinct;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::file::Compare;
+use super::plan::{PLAN, Plan, Planned, VERSION, read_json};
+use super::results::{Records, Results};
+use super::store::names_in;
+use super::{draw, figure, table};
+use crate::chart::HAS_PDF;
+use crate::folder::{remove, replace};
+use crate::host::{Host, utc_now};
+use crate::manifest::{COMMIT, OutputEntry};
+use crate::number::{counted, rounded};
+use crate::output::{MANIFEST, Output, PAGE, RESULTS_CSV, json, sha256};
+use crate::page::{STYLE, colour_variables, quoted, render};
+
+const TEMPLATE: &str = include_str!("../../templates/study.html");
+
+/// Name of the copy of a study's file.
+const STUDY: &str = "study.yaml";
+
+/// Most rows of a table on the page and in a terminal, and most warnings and failures on the page.
+const ROWS_MAX: usize = 200;
+const LINES_MAX: usize = 20;
+
+/// What a study's folder holds, and how it came about.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    pub schema_version: u32,
+    /// Always `study`.
+    pub experiment: String,
+    /// Commit and hash of the program that did the runs, and the commit of the one that wrote these files.
+    pub commit: String,
+    pub program: String,
+    pub written_by: String,
+    /// SHA-256 of `plan.json`, which has the options of every run and the source of custom policies.
+    pub plan: String,
+    /// SHA-256 of each trace.
+    pub traces: Vec<(String, String)>,
+    pub run_count: usize,
+    /// The runs that are missing, each with the reason.
+    pub failures: Vec<(String, String)>,
+    /// Sum of the runs' own wall times.
+    pub run_seconds: f64,
+    /// The host that wrote the files, and when.
+    pub host: Host,
+    pub written: String,
+    pub outputs: Vec<OutputEntry>,
+}
+
+/// The files of a plan that follow from its runs.
+#[derive(Debug)]
+pub(super) struct Files {
+    pub outputs: Vec<Output>,
+    /// What the page shows of each study.
+    views: Vec<Value>,
+    /// The tables for a terminal.
+    pub text: String,
+}
+
+/// Whether a name stays within the folder.
+pub(super) fn is_inside(name: &str) -> bool {
+    Path::new(name).components().all(|part| matches!(part, Component::Normal(_)))
+}
+
+impl Manifest {
+    pub(super) fn read(folder: &Path) -> anyhow::Result<Self> {
+        let manifest: Self = read_json(&folder.join(MANIFEST))?;
+        ensure!(
+            manifest.outputs.iter().all(|it| is_inside(&it.name)),
+            "`{}` is damaged",
+            folder.join(MANIFEST).display()
+        );
+        Ok(manifest)
+    }
+}
+
+/// Makes the folder, and keeps other studies out of it until the returned file is dropped.
+pub(super) fn lock(folder: &Path) -> anyhow::Result<File> {
+    let shown = folder.display();
+    let file = fs::create_dir_all(folder).and_then(|()| File::open(folder));
+    let file = file.with_context(|| format!("cannot write `{shown}`"))?;
+    // Some network file systems have no locks, which is no reason to refuse them.
+    let is_taken = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+    ensure!(!is_taken, "another process runs or gathers the study in `{shown}`");
+    Ok(file)
+}
+
+/// Renames a file unless it has the bytes that the manifest lists, and returns its new name.
+fn back_up(
+    path: &Path,
+    found: &[u8],
+    listed: Option<&OutputEntry>,
+) -> anyhow::Result<Option<String>> {
+    if listed.is_some_and(|it| it.sha256 == sha256(found)) {
+        return Ok(None);
+    }
+    let mut names = (1..u32::MAX).map(|number| path.with_added_extension(format!("~{number}~")));
+    let free = names.find(|it| !it.exists()).context("too many backups")?;
+    fs::rename(path, &free).with_context(|| format!("cannot rename `{}`", path.display()))?;
+    Ok(Some(free.display().to_string()))
+}
+
+/// Checks that writing a plan's files to a folder would lose nothing.
+pub(super) fn check(folder: &Path, plan: &Plan) -> anyhow::Result<()> {
+    let shown = folder.display();
+    ensure!(!folder.exists() || folder.is_dir(), "`{shown}` is not a folder");
+    let keys = fs::read(folder.join(PLAN)).ok().and_then(|it| serde_json::from_slice(&it).ok());
+    let is_plan = |keys: BTreeMap<String, IgnoredAny>| {
+        ["schema_version", "studies"].iter().all(|it| keys.contains_key(*it))
+    };
+    if !keys.is_some_and(is_plan) {
+        ensure!(
+            names_in(folder).is_empty(),
+            "`{shown}` is not empty and holds no study; choose another folder"
+        );
+        return Ok(());
+    }
+    let listed = Manifest::read(folder).map(|it| it.outputs).unwrap_or_default();
+    for entry in listed.iter().filter(|it| it.name.ends_with(STUDY)) {
+        let Ok(found) = fs::read(folder.join(&entry.name)) else { continue };
+        let is_new = |it: &Planned| {
+            format!("{}{STUDY}", it.prefix) == entry.name && it.text.as_bytes() == found
+        };
+        ensure!(
+            sha256(&found) == entry.sha256 || plan.studies.iter().any(is_new),
+            "`{}` was edited, and would be replaced: move it away, or run it",
+            folder.join(&entry.name).display()
+        );
+    }
+    Ok(())
+}
+
+impl Files {
+    pub(super) fn of(plan: &Plan, records: &Records) -> Self {
+        let mut files = Self { outputs: Vec::new(), views: Vec::new(), text: String::new() };
+        plan.studies.iter().for_each(|study| files.add(study, records));
+        files
+    }
+
+    fn add(&mut self, study: &Planned, records: &Records) {
+        const CHECKED: &str = "a plan is checked when it is made or read";
+        let (results, prefix, design) =
+            (Results::new(study, records), &study.prefix, &study.design);
+        let fixed = |name: &str, bytes| Output::fixed(format!("{prefix}{name}"), bytes);
+        let (csv, (summary, differences)) = rayon::join(
+            || results.csv(),
+            || (results.statistics(None), results.statistics(Some(Compare::Difference))),
+        );
+        self.outputs.extend([
+            fixed(STUDY, study.text.clone().into_bytes()),
+            fixed(RESULTS_CSV, csv),
+            fixed("summary.csv", summary),
+            fixed("differences.csv", differences),
+        ]);
+        let (mut figures, mut tables) = (Vec::new(), Vec::new());
+        for layout in figure::all(study).expect(CHECKED) {
+            let name = format!("{prefix}{}", layout.figure.name);
+            let chart = draw::chart(&layout, &results);
+            let files = chart.as_ref().map(|chart| chart.files(&name)).unwrap_or_default();
+            figures.push(json!({
+                "name": name,
+                "caption": chart.map(|it| it.title),
+                "svg": files.first().map(|svg| String::from_utf8_lossy(&svg.bytes)),
+                "files": files.iter().map(|it| &it.name).collect::<Vec<_>>(),
+            }));
+            self.outputs.extend(files);
+        }
+        for layout in table::all(study).expect(CHECKED) {
+            let name = format!("{prefix}{}", layout.name);
+            let mut table = layout.table(&results);
+            self.outputs.extend(table.as_ref().map(|it| it.latex(&name)));
+            if let Some(table) = &mut table {
+                if table.rows.len() > ROWS_MAX {
+                    table.note += &format!(
+                        " These are the first {ROWS_MAX} of {}.",
+                        counted(table.rows.len(), "row")
+                    );
+                    table.rows.truncate(ROWS_MAX);
+                }
+                self.text += &format!("{name}\n{}\n{}\n\n", table.text(), table.note);
+            }
+            tables.push(json!({ "name": name, "caption": layout.caption, "table": table }));
+        }
+        for metric in study.study.metrics.iter().filter(|it| !results.has(it)) {
+            self.text += &format!("NO VALUES: no run has the metric {metric} with these options\n");
+        }
+        let mut warnings = Vec::new();
+        for configuration in 0..study.requests.len() {
+            let first = results.records(configuration).next().map(|it| it.header().warnings);
+            warnings.extend(first.into_iter().flatten().map(|it| (design.name(configuration), it)));
+        }
+        self.views.push(json!({
+            "prefix": prefix,
+            "title": study.study.title,
+            "about": study.study.about,
+            "run": study.study.run,
+            "factors": design.factors,
+            "configuration_count": design.configurations.len(),
+            "seed_count": design.seeds.len(),
+            "is_quick": design.is_quick,
+            "covers": distinct(study.requests.iter().map(|it| it.covers())).join("; "),
+            "figures": figures,
+            "tables": tables,
+            "warning_count": warnings.len(),
+            "warnings": warnings[..warnings.len().min(LINES_MAX)],
+            "text": study.text,
+        }));
+    }
+
+    /// Writes the files with page and manifest. `failures` has the name and the reason of each missing run.
+    pub(super) fn write(
+        self,
+        folder: &Path,
+        plan: &Plan,
+        records: &Records,
+        failures: Vec<(String, String)>,
+        note: &dyn Fn(&str),
+    ) -> anyhow::Result<()> {
+        let Self { mut outputs, views, .. } = self;
+        let traces =
+            plan.studies.iter().flat_map(|it| &it.requests).map(|it| (&it.trace, &it.trace_sha256));
+        let traces: BTreeMap<_, _> = traces.collect();
+        let mut manifest = Manifest {
+            schema_version: VERSION,
+            experiment: "study".to_owned(),
+            commit: plan.commit.clone(),
+            program: plan.program.clone(),
+            written_by: COMMIT.to_owned(),
+            plan: sha256(&plan.bytes()),
+            traces: traces.into_iter().map(|(name, hash)| (name.clone(), hash.clone())).collect(),
+            run_count: records.len() + failures.len(),
+            failures,
+            run_seconds: rounded(records.values().map(|it| it.header().seconds).sum(), 3),
+            host: Host::here(),
+            written: utc_now(),
+            outputs: outputs.iter().map(OutputEntry::from).collect(),
+        };
+        let context = json!({
+            "style": format!("{}\n{STYLE}", colour_variables()),
+            "heading": plan.heading,
+            "studies": views,
+            "manifest": manifest,
+            "lines_max": LINES_MAX,
+            "has_pdf": HAS_PDF,
+            "is_python": plan.own_policies.is_some(),
+            "folder": quoted(&folder.to_string_lossy()),
+        });
+        let page = render("study.html", TEMPLATE, &context)
+            .expect("the template fits its context, as every test of a study shows");
+        let page = Output { name: PAGE.to_owned(), bytes: page.into_bytes(), deterministic: false };
+        manifest.outputs.push(OutputEntry::from(&page));
+        outputs.push(page);
+        let earlier = Manifest::read(folder).map(|it| it.outputs).unwrap_or_default();
+        let put = |name: &str, bytes: Option<&[u8]>| {
+            let path = folder.join(name);
+            if let Ok(found) = fs::read(&path) {
+                if bytes == Some(&found) {
+                    return Ok(());
+                }
+                if let Some(backup) =
+                    back_up(&path, &found, earlier.iter().find(|it| it.name == name))?
+                {
+                    note(&format!(
+                        "`{name}` is not as the study wrote it, and is kept as `{backup}`"
+                    ));
+                }
+            }
+            anyhow::Ok(bytes.map_or_else(|| remove(&path), |bytes| replace(&path, bytes))?)
+        };
+        for entry in earlier.iter().filter(|entry| outputs.iter().all(|it| it.name != entry.name)) {
+            put(&entry.name, None)?;
+        }
+        outputs.iter().try_for_each(|it| put(&it.name, Some(&it.bytes)))?;
+        Ok(replace(&folder.join(MANIFEST), &json(&manifest))?)
+    }
+}

@@ -1,0 +1,331 @@
+//! Runs bundles as Slurm job arrays.
+//!
+//! Result files say what is done; `squeue` only says what still lives, because Slurm forgets ended jobs after
+//! minutes and `sacct` may be off. Slurm does not repeat a failed task, so the script repeats its bundle, also
+//! while the user is away. Runs of a task that died as a whole are submitted again by whoever gathers.
+//! No run is begun, or submitted, more than 1 + `retries` times.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::absolute;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use anyhow::{Context, bail, ensure};
+use serde::{Deserialize, Serialize};
+
+use super::bundle::{Bundling, Written};
+use super::host::Host;
+use super::plan::{Plan, Unit, VERSION, read_json};
+use super::store::Store;
+use crate::folder::{remove, replace};
+use crate::number::counted;
+use crate::output::sha256;
+use crate::run::Progress;
+
+const STATE: &str = "slurm.json";
+
+/// Slurm's default for `MaxArraySize`, which limits the index.
+const ARRAY_SIZE: usize = 1001;
+
+/// Time between two looks at the results, and at most between two calls of `squeue`, which loads the controller.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+const ASK_EVERY_MAX: Duration = Duration::from_secs(30);
+
+/// Time for which a result may stay invisible after its task has ended, on a network file system. Our guess;
+/// a later one only makes a task find nothing to do.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// Number of failures of `squeue` in a row that are taken for a busy controller.
+const SILENCES_MAX: u32 = 5;
+
+/// What was submitted.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Slurm {
+    schema_version: u32,
+    /// SHA-256 of the plan.
+    plan: String,
+    bundling: Bundling,
+    /// The site's options for `sbatch`.
+    options: Vec<String>,
+    tasks: Vec<Task>,
+}
+
+/// A task of a job array.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Task {
+    job: String,
+    cluster: Option<String>,
+    index: usize,
+    ids: Vec<String>,
+}
+
+/// Refuses options of `sbatch` that would take the array apart.
+pub(super) fn check(options: &[String]) -> anyhow::Result<()> {
+    for option in options {
+        let name = option.split('=').next().unwrap_or_default();
+        let is_ours = ["--array", "--wrap", "--wait", "-W", "--test-only"].contains(&name)
+            || option.starts_with("-a");
+        ensure!(!is_ours, "sbatch {name}: the study makes its own job arrays, and waits for them");
+    }
+    call("sbatch", &["--version".to_owned()]).map(drop)
+}
+
+/// Returns what a program of Slurm prints.
+fn call(program: &str, arguments: &[String]) -> anyhow::Result<String> {
+    let mut command = Command::new(program);
+    // These would hide jobs that live.
+    for (name, _) in
+        std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("SQUEUE_"))
+    {
+        command.env_remove(name);
+    }
+    let output = command
+        .args(arguments)
+        .output()
+        .with_context(|| format!("cannot run Slurm's `{program}`"))?;
+    ensure!(
+        output.status.success(),
+        "{program}: {}",
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Forgets an earlier submission, so that gathering does not submit runs that another engine has.
+pub(super) fn forget(store: &Store) -> anyhow::Result<()> {
+    Ok(remove(&store.work(STATE))?)
+}
+
+impl Slurm {
+    /// Begins a submission. Tasks of an earlier one that still live keep their runs; all others begin anew.
+    pub(super) fn begin(
+        plan: &Plan,
+        store: &Store,
+        bundling: Bundling,
+        options: Vec<String>,
+    ) -> anyhow::Result<Self> {
+        let tasks = Self::read(store)?.map_or(Ok(Vec::new()), |earlier| earlier.live_tasks())?;
+        let live: BTreeSet<&String> = tasks.iter().flat_map(|task| &task.ids).collect();
+        plan.units()
+            .iter()
+            .filter(|unit| !live.contains(&unit.id))
+            .try_for_each(|unit| store.forget(&unit.id))?;
+        let slurm =
+            Self { schema_version: VERSION, plan: sha256(&plan.bytes()), bundling, options, tasks };
+        slurm.save(store)?;
+        Ok(slurm)
+    }
+
+    /// Returns the submission of this plan, if there is one.
+    pub(super) fn of(plan: &Plan, store: &Store) -> anyhow::Result<Option<Self>> {
+        Ok(Self::read(store)?.filter(|it| it.plan == sha256(&plan.bytes())))
+    }
+
+    fn read(store: &Store) -> anyhow::Result<Option<Self>> {
+        let path = store.work(STATE);
+        path.exists().then(|| read_json(&path)).transpose()
+    }
+
+    fn save(&self, store: &Store) -> anyhow::Result<()> {
+        Ok(replace(&store.work(STATE), &serde_json::to_vec(self)?)?)
+    }
+
+    fn attempts(&self) -> u32 {
+        self.bundling.attempts.unwrap_or(1)
+    }
+
+    fn live_tasks(&self) -> anyhow::Result<Vec<Task>> {
+        let mut jobs: BTreeMap<Option<&String>, BTreeSet<&str>> = BTreeMap::new();
+        self.tasks
+            .iter()
+            .for_each(|task| _ = jobs.entry(task.cluster.as_ref()).or_default().insert(&task.job));
+        let mut live = Vec::new();
+        for (cluster, jobs) in jobs {
+            let jobs = format!("--jobs={}", Vec::from_iter(jobs).join(","));
+            let arguments =
+                ["--noheader", "--array", "--all", "--format=%F_%K", &jobs].map(str::to_owned);
+            let arguments: Vec<String> =
+                arguments.into_iter().chain(cluster.map(|it| format!("--clusters={it}"))).collect();
+            let said = match call("squeue", &arguments) {
+                Err(error) if error.to_string().contains("Invalid job id") => String::new(),
+                said => said?,
+            };
+            let names: BTreeSet<&str> = said.split_whitespace().collect();
+            let lives = |task: &&Task| {
+                task.cluster.as_ref() == cluster
+                    && names.contains(&*format!("{}_{}", task.job, task.index))
+            };
+            live.extend(self.tasks.iter().filter(lives).cloned());
+        }
+        Ok(live)
+    }
+
+    fn submit(
+        &mut self,
+        plan: &Plan,
+        store: &Store,
+        units: &[&Unit<'_>],
+        host: &dyn Host,
+    ) -> anyhow::Result<()> {
+        let config = call("scontrol", &["show", "config"].map(str::to_owned)).unwrap_or_default();
+        let limit = config.lines().find_map(|line| {
+            line.strip_prefix("MaxArraySize")?.split_once('=')?.1.trim().parse().ok()
+        });
+        // Slurm fails a job whose folder for output is missing, without a word.
+        let logs = absolute(store.work("logs"))?;
+        fs::create_dir_all(&logs).with_context(|| format!("cannot make `{}`", logs.display()))?;
+        for bundles in
+            self.bundling.write(plan, store, units)?.chunks(limit.unwrap_or(ARRAY_SIZE).max(1))
+        {
+            let script = self.script(bundles);
+            let path =
+                absolute(store.work(&format!("bundles/{}.sh", &sha256(script.as_bytes())[..16])))?;
+            replace(&path, script.as_bytes())?;
+            let output =
+                format!("--output={}/%A_%a.log", logs.to_string_lossy().replace('%', "%%"));
+            let own = ["--parsable".to_owned(), "--open-mode=append".to_owned(), output];
+            let last =
+                [format!("--array=0-{}", bundles.len() - 1), path.to_string_lossy().into_owned()];
+            let said = call("sbatch", &[&own[..], &self.options, &last].concat())?;
+            let line = said.lines().rfind(|line| line.starts_with(|it: char| it.is_ascii_digit()));
+            let Some(line) = line else { bail!("sbatch named no job: {}", said.trim()) };
+            let (job, cluster) =
+                line.split_once(';').map_or((line, None), |(job, cluster)| (job, Some(cluster)));
+            self.tasks.extend(bundles.iter().enumerate().map(|(index, bundle)| Task {
+                job: job.to_owned(),
+                cluster: cluster.map(str::to_owned),
+                index,
+                ids: bundle.ids.clone(),
+            }));
+            self.save(store)?;
+            let runs = counted(bundles.iter().map(|it| it.ids.len()).sum::<usize>(), "run");
+            host.note(&format!(
+                "submitted job {job}: {runs} in {}",
+                counted(bundles.len(), "task")
+            ));
+        }
+        Ok(())
+    }
+
+    /// SIGTERM, exit code 143, is Slurm ending the task, which may reach the program before the script.
+    fn script(&self, bundles: &[Written]) -> String {
+        let cases = bundles
+            .iter()
+            .enumerate()
+            .map(|(index, it)| format!("{index}) set -- {} ;;\n", it.command));
+        format!(
+            "#!/bin/sh\n#SBATCH --job-name=study\ncase $SLURM_ARRAY_TASK_ID in\n{}*) exit 2 ;;\nesac\n\
+             left={}\nuntil \"$@\"; do\n    [ $? != 143 ] || exit 143\n    left=$((left - 1))\n    [ \"$left\" -gt 0 ] || exit 1\ndone\n",
+            cases.collect::<String>(),
+            self.attempts()
+        )
+    }
+
+    /// Submits what is missing, and with `waits` follows it to the end. Returns the number of runs that may
+    /// still come.
+    pub(super) fn follow(
+        &mut self,
+        plan: &Plan,
+        store: &Store,
+        host: &dyn Host,
+        waits: bool,
+    ) -> anyhow::Result<usize> {
+        let (all, began) = (plan.units(), Instant::now());
+        let mut left: Vec<&Unit<'_>> = all.iter().collect();
+        let (mut told, mut silence_count, mut ask_at) = (BTreeSet::new(), 0, began);
+        loop {
+            ensure!(!host.is_stopped(), "stopped; the jobs go on");
+            Self::look(store, &mut left);
+            host.progress(Progress {
+                done: all.len() - left.len(),
+                total: all.len(),
+                row: "on Slurm",
+            });
+            let failed = store.failed_ids();
+            for unit in
+                left.iter().filter(|unit| failed.contains(&unit.id) && told.insert(&unit.id))
+            {
+                host.note(&format!(
+                    "FAILED {}: {}",
+                    unit.name(),
+                    store.failure(&unit.id).unwrap_or_default()
+                ));
+            }
+            if left.is_empty() {
+                return Ok(0);
+            }
+            if Instant::now() >= ask_at {
+                match self.live_tasks() {
+                    Ok(live) => {
+                        let open_count = self.renew(plan, store, &live, &mut left, host)?;
+                        if open_count == 0 || !waits {
+                            return Ok(open_count);
+                        }
+                        silence_count = 0;
+                    }
+                    Err(error) if !waits || silence_count >= SILENCES_MAX => {
+                        return Err(error.context("the jobs go on; gather them later"));
+                    }
+                    Err(_) => silence_count += 1,
+                }
+                ask_at =
+                    Instant::now() + (began.elapsed() / 10).clamp(2 * LOOK_EVERY, ASK_EVERY_MAX);
+            }
+            thread::sleep(LOOK_EVERY);
+        }
+    }
+
+    /// Takes the runs out that are done.
+    fn look(store: &Store, left: &mut Vec<&Unit<'_>>) {
+        let ids = store.ids();
+        left.retain(|unit| !ids.contains(&unit.id) || store.read(&unit.id).is_none());
+    }
+
+    /// Submits the runs that no live task has, or gives them up. Returns the number of those in Slurm's hands.
+    fn renew(
+        &mut self,
+        plan: &Plan,
+        store: &Store,
+        live: &[Task],
+        left: &mut Vec<&Unit<'_>>,
+        host: &dyn Host,
+    ) -> anyhow::Result<usize> {
+        let live: BTreeSet<&String> = live.iter().flat_map(|task| &task.ids).collect();
+        let mut tasks_of: BTreeMap<&String, Vec<&Task>> = BTreeMap::new();
+        self.tasks.iter().for_each(|task| {
+            task.ids.iter().for_each(|id| tasks_of.entry(id).or_default().push(task))
+        });
+        let is_lost = |id: &String| {
+            !live.contains(id) && tasks_of.contains_key(id) && store.failure(id).is_none()
+        };
+        Self::look(store, left);
+        if left.iter().any(|unit| is_lost(&unit.id)) {
+            thread::sleep(GRACE);
+            Self::look(store, left);
+        }
+        let (mut again, mut open_count) = (Vec::new(), 0);
+        for &unit in left.iter() {
+            let tasks = tasks_of.get(&unit.id).map_or(&[][..], Vec::as_slice);
+            let has_tries = || {
+                tasks.len() < self.attempts() as usize && store.attempts(&unit.id) < self.attempts()
+            };
+            if live.contains(&unit.id) {
+                open_count += 1;
+            } else if has_tries() {
+                again.push(unit);
+            } else if let Some(Task { job, index, .. }) =
+                tasks.last().filter(|_| store.failure(&unit.id).is_none())
+            {
+                let why = format!(
+                    "its task was killed or did not start; the last log is work/logs/{job}_{index}.log"
+                );
+                store.fail(&unit.id, &why)?;
+            }
+        }
+        if !again.is_empty() {
+            self.submit(plan, store, &again, host)?;
+        }
+        Ok(open_count + again.len())
+    }
+}

@@ -1,0 +1,161 @@
+//! The results of runs, a file each, named by their hashes.
+//!
+//! A file is renamed into place when it is complete, so any number of processes on any number of machines
+//! can share the folder, and `kill -9` loses only the runs under way. Its lines are: JSON with the command
+//! and the seconds that it took; the names of the metrics; their values, after `>` if they are lower bounds;
+//! a line for each curve; `end`.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use fauxmaster::measure::Measured;
+use serde::{Deserialize, Serialize};
+
+use super::lab::{Lab, Request};
+use crate::folder::{DRAFT, replace};
+use crate::number::rounded;
+
+const END: &str = "end\n";
+
+/// What a run says beside its numbers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Header {
+    /// The command that repeats it, for people.
+    pub command: String,
+    pub seconds: f64,
+    pub warnings: Vec<String>,
+}
+
+/// The file of a run.
+#[derive(Clone, Debug)]
+pub(super) struct Record(String);
+
+impl Record {
+    /// Does a run.
+    pub(super) fn of(lab: &Lab<'_>, request: &Request, seed: u64) -> anyhow::Result<Self> {
+        let began = Instant::now();
+        let Measured { numbers, curves, warnings, .. } = lab.run(request, seed)?;
+        let seconds = rounded(began.elapsed().as_secs_f64(), 6);
+        let command = format!(
+            "fauxmaster {} {} --seed={seed}",
+            request.run.name(),
+            request.arguments.join(" ")
+        );
+        let header = serde_json::to_string(&Header { command, seconds, warnings })?;
+        let names: Vec<&str> = numbers.iter().map(|it| it.name.as_str()).collect();
+        let values = numbers
+            .iter()
+            .map(|it| format!("{}{}", if it.is_lower_bound { ">" } else { "" }, it.value));
+        let mut text =
+            format!("{header}\n{}\n{}\n", names.join(" "), values.collect::<Vec<_>>().join(" "));
+        for curve in curves {
+            text += &curve.name;
+            curve.points.iter().try_for_each(|(x, y)| write!(text, " {x} {y}"))?;
+            text.push('\n');
+        }
+        Ok(Self(text + END))
+    }
+
+    fn line(&self, index: usize) -> &str {
+        self.0.split('\n').nth(index).unwrap_or_default()
+    }
+
+    pub(super) fn header(&self) -> Header {
+        serde_json::from_str(self.line(0)).unwrap_or_default()
+    }
+
+    /// Returns the names of the metrics, with spaces between. Most runs of a study have the same.
+    pub(super) fn names(&self) -> &str {
+        self.line(1)
+    }
+
+    /// Returns each value as text, and whether it is a lower bound.
+    pub(super) fn values(&self) -> impl Iterator<Item = (&str, bool)> {
+        self.line(2).split(' ').map(|it| it.strip_prefix('>').map_or((it, false), |it| (it, true)))
+    }
+
+    pub(super) fn curve(&self, name: &str) -> Option<Vec<(f64, f64)>> {
+        let line = self
+            .0
+            .split('\n')
+            .skip(3)
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
+        let numbers: Vec<f64> = line.split(' ').map(|it| it.parse().ok()).collect::<Option<_>>()?;
+        Some(numbers.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect())
+    }
+}
+
+/// The folder of a study.
+#[derive(Clone, Debug)]
+pub(super) struct Store {
+    pub folder: PathBuf,
+}
+
+impl Store {
+    fn runs(&self) -> PathBuf {
+        self.folder.join("runs")
+    }
+
+    /// Returns a path among the files that are needed only while other processes do runs.
+    pub(super) fn work(&self, name: &str) -> PathBuf {
+        self.folder.join("work").join(name)
+    }
+
+    /// Lists the runs that have a file. Listing a folder also makes NFS look at it again.
+    pub(super) fn ids(&self) -> BTreeSet<String> {
+        names_in(&self.runs())
+    }
+
+    /// Returns a run, unless its file is missing or was cut short by a crash of the machine.
+    pub(super) fn read(&self, id: &str) -> Option<Record> {
+        fs::read_to_string(self.runs().join(id)).ok().filter(|text| text.ends_with(END)).map(Record)
+    }
+
+    pub(super) fn write(&self, id: &str, record: &Record) -> anyhow::Result<()> {
+        Ok(replace(&self.runs().join(id), record.0.as_bytes())?)
+    }
+
+    /// Returns why a run failed in another process.
+    pub(super) fn failure(&self, id: &str) -> Option<String> {
+        fs::read_to_string(self.work("failed").join(id)).ok()
+    }
+
+    pub(super) fn failed_ids(&self) -> BTreeSet<String> {
+        names_in(&self.work("failed"))
+    }
+
+    pub(super) fn fail(&self, id: &str, why: &str) -> anyhow::Result<()> {
+        Ok(replace(&self.work("failed").join(id), why.as_bytes())?)
+    }
+
+    /// Returns how often a run was begun on Slurm.
+    pub(super) fn attempts(&self, id: &str) -> u32 {
+        fs::read_to_string(self.work("attempts").join(id))
+            .map_or(0, |text| text.parse().unwrap_or(0))
+    }
+
+    pub(super) fn count_attempt(&self, id: &str) -> anyhow::Result<()> {
+        Ok(replace(
+            &self.work("attempts").join(id),
+            (self.attempts(id) + 1).to_string().as_bytes(),
+        )?)
+    }
+
+    /// Forgets what went wrong with a run.
+    pub(super) fn forget(&self, id: &str) -> anyhow::Result<()> {
+        let all = [self.work("attempts"), self.work("failed")];
+        Ok(all.iter().try_for_each(|folder| crate::folder::remove(&folder.join(id)))?)
+    }
+}
+
+/// Lists a folder without temporary files; nothing if it is missing.
+pub(super) fn names_in(folder: &Path) -> BTreeSet<String> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries
+        .map(|it| it.file_name().to_string_lossy().into_owned())
+        .filter(|it| !it.starts_with(DRAFT))
+        .collect()
+}

@@ -1,0 +1,188 @@
+//! The tables of a study.
+
+use std::collections::BTreeMap;
+
+use fauxmaster::metrics::distinct;
+
+use super::file::{self, Compare, Error, Metrics, Mistake, Names};
+use super::plan::Planned;
+use super::results::{Results, Sample};
+use super::view::{self, Caveats, Metric, Summary};
+use crate::chart::table::Table;
+use crate::number::{counted, decimal, signed};
+
+/// A table that is checked against the design.
+#[derive(Debug)]
+pub(super) struct Layout {
+    pub name: String,
+    pub caption: Option<String>,
+    summary: Summary,
+    metrics: Vec<Metric>,
+    configurations: Vec<usize>,
+    /// The factor whose levels are columns.
+    across: Option<usize>,
+}
+
+pub(super) fn all(study: &Planned) -> Result<Vec<Layout>, Mistake> {
+    let Some(tables) = &study.study.tables else {
+        let default = |name: &str, compare| file::Table {
+            name: name.to_owned(),
+            compare,
+            ..file::Table::default()
+        };
+        let mut summary = Layout::of(study, &default("summary", None), "tables")?;
+        // Where a baseline is excluded, only the others are compared.
+        let design = &study.design;
+        let paired: Vec<usize> = (0..design.configurations.len())
+            .filter(|&it| design.baseline(it).is_some_and(|base| base != it))
+            .collect();
+        let differences = (!paired.is_empty()).then(|| Layout {
+            name: "differences".to_owned(),
+            caption: Some(format!("Differences to {}, seed by seed.", design.baseline_name())),
+            summary: Summary { compare: Some(Compare::Difference), ..summary.summary },
+            metrics: summary.metrics.clone(),
+            configurations: paired,
+            across: None,
+        });
+        summary.caption = Some("The main metrics.".to_owned());
+        return Ok([summary].into_iter().chain(differences).collect());
+    };
+    view::check_names(tables.iter().map(|it| &it.name), "tables")?;
+    tables
+        .iter()
+        .enumerate()
+        .map(|(index, table)| Layout::of(study, table, &format!("tables[{index}]")))
+        .collect()
+}
+
+impl Layout {
+    fn of(study: &Planned, table: &file::Table, field: &str) -> Result<Self, Mistake> {
+        let summary = Summary::new(table.compare, table.statistic, table.error, field)?;
+        let metrics =
+            table.metric.clone().unwrap_or_else(|| Metrics::Named(Names::Many(view::main(study))));
+        let metrics = Metric::all(study, &metrics, &format!("{field}.metric"))?;
+        metrics.iter().try_for_each(|it| it.number(&format!("{field}.metric")))?;
+        let filter = study.design.filter(&table.only, &format!("{field}.only"))?;
+        Ok(Self {
+            name: table.name.clone(),
+            caption: table.caption.clone(),
+            metrics,
+            configurations: summary.select(study, &[&filter], field)?,
+            across: table
+                .columns
+                .as_ref()
+                .map(|it| study.design.factor(it, &format!("{field}.columns")))
+                .transpose()?,
+            summary,
+        })
+    }
+
+    /// Fills the table in; `None` if runs are missing.
+    pub(super) fn table(&self, results: &Results<'_>) -> Option<Table> {
+        let (study, design) = (results.study, &results.study.design);
+        if !self.summary.is_whole(results, &self.configurations) {
+            return None;
+        }
+        let mut down = view::varied(study, &self.configurations, &[self.across]);
+        // What is compared is named, even if there is only one of it.
+        down.extend(
+            design
+                .baseline
+                .iter()
+                .map(|it| it.0)
+                .filter(|&it| self.summary.compare.is_some() && Some(it) != self.across),
+        );
+        down.sort_unstable();
+        down.dedup();
+        let column = |configuration: usize| {
+            self.across.map(|factor| design.configurations[configuration][factor])
+        };
+        let mut levels = distinct(self.configurations.iter().map(|&it| column(it)));
+        levels.sort_unstable();
+        let heads = self.metrics.iter().flat_map(|metric| {
+            let label = metric.with_unit(&metric.label, self.summary.compare);
+            levels.iter().map(move |level| match self.across.zip(*level) {
+                Some((factor, level)) if self.metrics.len() == 1 => design.spoken(factor, level),
+                Some((factor, level)) => format!("{label}; {}", design.spoken(factor, level)),
+                None => label.clone(),
+            })
+        });
+        let mut table = Table::new(
+            down.len(),
+            down.iter().map(|&it| design.factors[it].name.clone()).chain(heads),
+        );
+        let mut rows: BTreeMap<Vec<usize>, Vec<usize>> = BTreeMap::new();
+        for &configuration in &self.configurations {
+            rows.entry(down.iter().map(|&it| design.configurations[configuration][it]).collect())
+                .or_default()
+                .push(configuration);
+        }
+        let mut caveats = Caveats::default();
+        for configurations in rows.into_values() {
+            let mut row: Vec<String> = down
+                .iter()
+                .map(|&factor| design.level(configurations[0], factor).to_owned())
+                .collect();
+            for (metric, level) in self
+                .metrics
+                .iter()
+                .flat_map(|metric| levels.iter().map(move |level| (metric, level)))
+            {
+                let found = configurations.iter().find(|&&it| column(it) == *level);
+                row.push(
+                    self.cell(
+                        &found
+                            .map(|&it| self.summary.sample(results, it, metric, &mut caveats))
+                            .unwrap_or_default(),
+                    ),
+                );
+            }
+            table.rows.push(row);
+        }
+        let errors = if self.summary.error == Error::Ci { "±" } else { "In brackets" };
+        table.note = self.summary.note(study, &self.configurations, errors, caveats);
+        if let ([metric], Some(_)) = (&self.metrics[..], self.across) {
+            table.note = format!(
+                "Shown: {}. {}",
+                metric.with_unit(&metric.label, self.summary.compare),
+                table.note
+            );
+        }
+        Some(table)
+    }
+
+    fn cell(&self, sample: &Sample) -> String {
+        let Some(value) = sample.statistic(self.summary.statistic) else { return "–".to_owned() };
+        let error = sample.error(self.summary.error).filter(|[low, high]| low < high);
+        let size = error.map_or(0.0, |[low, high]| (high - low) / 2.0).max(value.abs());
+        let is_whole = value.fract() == 0.0
+            && error.is_none_or(|ends| ends.iter().all(|it| it.fract() == 0.0));
+        // Three digits, and two below 1.
+        let decimals = if is_whole {
+            0
+        } else {
+            [100.0, 10.0, 0.1, 0.01, 0.001].iter().take_while(|&&it| size < it).count()
+        };
+        let shown = |value| {
+            if self.summary.compare.is_some() {
+                signed(value, decimals)
+            } else {
+                decimal(value, decimals)
+            }
+        };
+        let bound =
+            if sample.is_censored && self.summary.compare.is_none() { "≥\u{a0}" } else { "" };
+        let beside = match error {
+            Some([_, high]) if self.summary.error == Error::Ci => {
+                format!("\u{a0}±\u{a0}{}", decimal(high - value, decimals))
+            }
+            Some([low, high]) => format!(" ({} to {})", shown(low), shown(high)),
+            None => String::new(),
+        };
+        let seeds = match sample.absent_count {
+            0 => String::new(),
+            _ => format!(" [{}]", counted(sample.values.len(), "seed")),
+        };
+        format!("{bound}{}{beside}{seeds}", shown(value))
+    }
+}

@@ -1,0 +1,139 @@
+//! Repeats the runs of a study, or a sample of them, and compares. The stored runs play no part, so a folder
+//! without `runs` can be verified too.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+
+use super::host::Host;
+use super::lab::Lab;
+use super::plan::{PLAN, Plan, Unit};
+use super::report::{Files, Manifest};
+use super::results::{Records, row_start, rows};
+use super::store::Record;
+use crate::manifest::{COMMIT, OwnPolicies};
+use crate::number::counted;
+use crate::output::{RESULTS_CSV, sha256};
+use crate::runner::{Pool, counter};
+use crate::verify::{Finding, Outcome, as_written, outcomes};
+
+/// Returns the custom policies of a study's folder, which the host of [`verify`] has to restore.
+///
+/// # Errors
+/// If the folder holds no study.
+pub fn own_policies(folder: &Path) -> anyhow::Result<Option<OwnPolicies>> {
+    Ok(Plan::read(folder)?.own_policies)
+}
+
+/// Repeats all runs and makes all files again, or repeats a sample and checks the files by their hashes.
+/// Returns what came out for each file, and for each run that was sampled or differs.
+///
+/// # Errors
+/// If the study is not finished, a trace has changed, or an option is not known any more.
+pub fn verify(
+    folder: &Path,
+    sample: Option<NonZeroUsize>,
+    threads: Option<NonZeroUsize>,
+    host: &dyn Host,
+) -> anyhow::Result<Vec<(String, Outcome)>> {
+    let (plan, shown) = (Plan::read(folder)?, folder.display());
+    let manifest = Manifest::read(folder).context("the study has no results yet")?;
+    ensure!(
+        manifest.plan == sha256(&std::fs::read(folder.join(PLAN))?),
+        "`{shown}` has a newer plan than results: finish the study first"
+    );
+    ensure!(
+        manifest.failures.is_empty(),
+        "`{shown}` lacks {}: finish the study first",
+        counted(manifest.failures.len(), "run")
+    );
+    let lab = Lab::new(host)?;
+    ensure!(
+        plan.own_policies.is_none() || lab.own_policies.is_some(),
+        "the study has policies in Python: use `fauxmaster.verify` there"
+    );
+    if manifest.commit != COMMIT {
+        host.note(&format!(
+            "note: commit {} did the runs, and {COMMIT} made this program",
+            manifest.commit
+        ));
+    }
+    let mut units = plan.units();
+    let is_sample = sample.is_some_and(|count| count.get() < units.len());
+    if is_sample {
+        // Names are hashes, so the first ones are a random sample, and the same one each time.
+        units.sort_by(|a, b| a.id.cmp(&b.id));
+        units.truncate(sample.map_or(0, NonZeroUsize::get));
+    }
+    let mut requests = BTreeMap::new();
+    for stored in units.iter().map(Unit::request) {
+        if !requests.contains_key(&stored.hash) {
+            requests.insert(&stored.hash, lab.again(stored)?);
+        }
+    }
+    let progress = |progress: crate::run::Progress<'_>| host.progress(progress);
+    let done = counter(units.len(), &progress);
+    let ran = Pool::new(threads)?.each(&units, |unit| {
+        let record = (!host.is_stopped())
+            .then(|| Record::of(&lab, &requests[&unit.request().hash], unit.seed))?;
+        done(&unit.name());
+        record.inspect_err(|error| host.note(&format!("FAILED {}: {error:#}", unit.name()))).ok()
+    });
+    ensure!(!host.is_stopped(), "stopped");
+    let records: Records = units
+        .iter()
+        .zip(ran)
+        .filter_map(|(unit, record)| Some((unit.id.clone(), record?)))
+        .collect();
+    let mut found = match is_sample {
+        true => manifest
+            .outputs
+            .iter()
+            .filter(|it| it.deterministic)
+            .map(|it| (it.name.clone(), as_written(folder, it)))
+            .collect(),
+        false => outcomes(folder, &manifest.outputs, &Files::of(&plan, &records).outputs),
+    };
+    if is_sample || !found.iter().all(|it| it.1.holds()) {
+        found.extend(
+            of_runs(folder, &units, &records).into_iter().filter(|it| is_sample || !it.1.holds()),
+        );
+    }
+    Ok(found)
+}
+
+/// Compares each run with its rows in `results.csv`.
+fn of_runs(folder: &Path, units: &[Unit<'_>], records: &Records) -> Vec<(String, Outcome)> {
+    let mut stored: BTreeMap<&String, BTreeMap<String, String>> = BTreeMap::new();
+    let mut found = Vec::new();
+    for unit in units {
+        let by_run = stored.entry(&unit.study.prefix).or_insert_with(|| {
+            let csv =
+                std::fs::read_to_string(folder.join(format!("{}{RESULTS_CSV}", unit.study.prefix)))
+                    .unwrap_or_default();
+            let (mut by_run, mut row) = (BTreeMap::<String, String>::new(), String::new());
+            for line in csv.split_inclusive('\n') {
+                row.push_str(line);
+                // A level may have a line break within its quotes.
+                if row.matches('"').count().is_multiple_of(2) {
+                    let end = row.rmatch_indices(',').nth(1).map_or(0, |(at, _)| at + 1);
+                    by_run.entry(row[..end].to_owned()).or_default().push_str(&row);
+                    row.clear();
+                }
+            }
+            by_run
+        });
+        let mut again = String::new();
+        rows(&mut again, unit.study, unit.configuration, unit.seed, records.get(&unit.id));
+        let before = by_run
+            .get(&row_start(unit.study, unit.configuration, unit.seed))
+            .map_or("", String::as_str);
+        found.push((
+            format!("run {}", unit.name()),
+            Outcome::Bytes(if before == again { Finding::Same } else { Finding::Differs }),
+        ));
+    }
+    found
+}

@@ -1,0 +1,280 @@
+//! What figures and tables have in common: which runs and metrics they show, and as which statistic.
+
+use fauxmaster::measure::{Form, Quantity, main_metrics, quantity};
+use fauxmaster::metrics::distinct;
+use replay::metrics::Unit;
+
+use super::design::Filter;
+use super::file::{Compare, Error, Metrics, Mistake, Statistic, mistake};
+use super::plan::Planned;
+use super::results::{Results, Sample};
+use crate::number::counted;
+
+/// Names of a study's other files.
+const TAKEN: [&str; 3] = ["results", "summary", "differences"];
+
+/// A metric that is shown.
+#[derive(Clone, Debug)]
+pub(super) struct Metric {
+    pub name: String,
+    pub quantity: Quantity,
+    /// Its label among others: the user's, or that of the quantity.
+    pub label: String,
+}
+
+/// How the seeds of a configuration become one value.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Summary {
+    pub compare: Option<Compare>,
+    pub statistic: Statistic,
+    pub error: Error,
+}
+
+/// What a reader has to know about the values that were shown.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Caveats {
+    pub is_censored: bool,
+    /// Number of times that a metric does not apply to a run.
+    pub absent_count: usize,
+}
+
+pub(super) fn check_metrics(study: &Planned) -> Result<(), Mistake> {
+    for (index, name) in study.study.metrics.iter().enumerate() {
+        Metric::of(study, name, &format!("metrics[{index}]"))?
+            .number(&format!("metrics[{index}]"))?;
+    }
+    Ok(())
+}
+
+/// Checks the names of files, each with its field.
+pub(super) fn check_names<'n>(
+    names: impl Iterator<Item = &'n String>,
+    list: &str,
+) -> Result<(), Mistake> {
+    let mut seen: Vec<String> =
+        if list == "figures" { TAKEN.map(str::to_owned).into() } else { Vec::new() };
+    for (index, name) in names.enumerate() {
+        let field = format!("{list}[{index}].name");
+        let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
+        if name.is_empty() || name.len() > 100 || !is_plain {
+            return mistake(
+                field,
+                "a name is that of files: up to 100 letters, digits, `-` and `_`",
+            );
+        }
+        if seen.contains(&name.to_lowercase()) || name.ends_with("-wide") {
+            return mistake(field, format!("another file is named `{name}`"));
+        }
+        seen.push(name.to_lowercase());
+    }
+    Ok(())
+}
+
+/// Returns the metrics that are shown unless the study has its own figures and tables.
+pub(super) fn main(study: &Planned) -> Vec<String> {
+    match &study.study.metrics[..] {
+        [] => main_metrics(study.study.run.command()).iter().map(|&it| it.to_owned()).collect(),
+        own => distinct(own.iter().cloned()),
+    }
+}
+
+impl Metric {
+    fn of(study: &Planned, name: &str, field: &str) -> Result<Self, Mistake> {
+        let quantity =
+            quantity(study.study.run.command(), name).or_else(|problem| mistake(field, problem))?;
+        Ok(Self { name: name.to_owned(), label: quantity.label.clone(), quantity })
+    }
+
+    pub(super) fn all(
+        study: &Planned,
+        metrics: &Metrics,
+        field: &str,
+    ) -> Result<Vec<Self>, Mistake> {
+        let all: Vec<Self> = match metrics {
+            Metrics::Named(names) => {
+                let one = |(index, name): (usize, &String)| {
+                    Self::of(study, name, &format!("{field}[{index}]"))
+                };
+                names.all().iter().enumerate().map(one).collect::<Result<_, _>>()?
+            }
+            Metrics::Labelled(labels) => {
+                let one = |(label, name): (&String, &serde_json::Value)| {
+                    let name = name.as_str().map_or_else(|| name.to_string(), str::to_owned);
+                    Ok(Self {
+                        label: label.clone(),
+                        ..Self::of(study, &name, &format!("{field}.{label}"))?
+                    })
+                };
+                labels.iter().map(one).collect::<Result<_, _>>()?
+            }
+        };
+        if all.is_empty() { mistake(field, "expected at least one metric") } else { Ok(all) }
+    }
+
+    /// Checks that the metric is one number for a run.
+    pub(super) fn number(&self, field: &str) -> Result<(), Mistake> {
+        match self.quantity.form {
+            Form::Number => Ok(()),
+            Form::OverTime => mistake(
+                field,
+                format!("`{}` is a curve: draw it with `kind: lines` and without `x`", self.name),
+            ),
+            Form::Schedule => mistake(field, "draw `schedule` with `kind: gantt`"),
+            Form::Distribution(_) | _ => mistake(
+                field,
+                format!("`{}` is a distribution: draw it with `kind: cdf`", self.name),
+            ),
+        }
+    }
+
+    /// Returns the factor from a stored value to a shown one.
+    pub(super) fn scale(&self, compare: Option<Compare>) -> f64 {
+        if self.quantity.unit == Unit::Share && compare != Some(Compare::Percent) {
+            100.0
+        } else {
+            1.0
+        }
+    }
+
+    /// Returns a label with the unit of shown values.
+    pub(super) fn with_unit(&self, label: &str, compare: Option<Compare>) -> String {
+        let unit = match (compare, self.quantity.unit) {
+            (Some(Compare::Percent), _) | (None, Unit::Share) => ", %",
+            (Some(Compare::Difference), Unit::Share) => ", points",
+            (_, Unit::Seconds) => ", s",
+            _ => "",
+        };
+        format!("{label}{unit}")
+    }
+}
+
+impl Summary {
+    pub(super) fn new(
+        compare: Option<Compare>,
+        statistic: Statistic,
+        error: Option<Error>,
+        field: &str,
+    ) -> Result<Self, Mistake> {
+        let error = match (statistic, error) {
+            (Statistic::Mean, error) => error.unwrap_or(Error::Ci),
+            (_, Some(Error::Ci)) => {
+                return mistake(
+                    format!("{field}.error"),
+                    "only a mean has a confidence interval here",
+                );
+            }
+            (_, error) => error.unwrap_or(Error::Range),
+        };
+        Ok(Self { compare, statistic, error })
+    }
+
+    /// Returns the configurations that all filters want. A comparison leaves out the baseline itself.
+    pub(super) fn select(
+        &self,
+        study: &Planned,
+        filters: &[&Filter],
+        field: &str,
+    ) -> Result<Vec<usize>, Mistake> {
+        let design = &study.design;
+        let mut all: Vec<usize> = (0..design.configurations.len()).collect();
+        all.retain(|&it| filters.iter().all(|filter| filter.holds(&design.configurations[it])));
+        if self.compare.is_some() {
+            if let Some(&alone) = all.iter().find(|&&it| design.baseline(it).is_none()) {
+                return mistake(
+                    format!("{field}.compare"),
+                    format!("the baseline of {} is excluded", design.name(alone)),
+                );
+            }
+            all.retain(|&it| design.baseline(it) != Some(it));
+        }
+        if all.is_empty() {
+            mistake(field, "no run is left to show, apart from a baseline")
+        } else {
+            Ok(all)
+        }
+    }
+
+    /// Whether all runs are there that these configurations need.
+    pub(super) fn is_whole(&self, results: &Results<'_>, configurations: &[usize]) -> bool {
+        let baselines = configurations
+            .iter()
+            .filter_map(|&it| self.compare.and(results.study.design.baseline(it)));
+        configurations.iter().copied().chain(baselines).all(|it| results.is_whole(it))
+    }
+
+    /// Returns the values of a metric over the seeds, in the units in which they are shown.
+    pub(super) fn sample(
+        &self,
+        results: &Results<'_>,
+        configuration: usize,
+        metric: &Metric,
+        caveats: &mut Caveats,
+    ) -> Sample {
+        let mut sample = results.sample(configuration, &metric.name, self.compare);
+        let baseline = results.study.design.baseline(configuration);
+        if let Some(compare) = self.compare.filter(|_| self.statistic != Statistic::Mean) {
+            let of = |it| results.sample(it, &metric.name, None).statistic(self.statistic);
+            let both = of(configuration).zip(baseline.and_then(of));
+            sample.compared = both.and_then(|(own, base)| compare.of(own, base));
+        }
+        let values = sample.values.iter_mut().chain(&mut sample.compared);
+        values.for_each(|value| *value *= metric.scale(self.compare));
+        caveats.is_censored |= sample.is_censored;
+        caveats.absent_count += sample.absent_count;
+        sample
+    }
+
+    /// Says what is shown. `errors` names what shows the errors, such as `Bands`; empty if each run is shown.
+    pub(super) fn note(
+        &self,
+        study: &Planned,
+        configurations: &[usize],
+        errors: &str,
+        caveats: Caveats,
+    ) -> String {
+        let count = study.design.seeds.len();
+        let covers =
+            distinct(configurations.iter().map(|&it| study.covers(it, self.compare))).join("; ");
+        let statistic = ["Mean", "Median", "90th percentile"][self.statistic as usize];
+        let mut parts = vec![match (count, errors) {
+            (1, _) => "One seed.".to_owned(),
+            (_, "") => format!("Each of {count} seeds, which draw {covers}."),
+            _ => format!("{statistic} of {count} seeds."),
+        }];
+        let is_paired = self.statistic == Statistic::Mean || errors.is_empty();
+        let (how, paired) = match self.compare {
+            Some(_) if !is_paired => ("Compared with that of", " of the paired differences"),
+            _ => ("Paired differences to", ""),
+        };
+        parts.extend(self.compare.map(|_| format!("{how} {}.", study.design.baseline_name())));
+        parts.extend(match self.error {
+            _ if count == 1 || errors.is_empty() => None,
+            Error::None => None,
+            Error::Ci => Some(format!("{errors}: 95\u{a0}% confidence interval over {covers}.")),
+            Error::Range => Some(format!("{errors}: range{paired} over {covers}.")),
+        });
+        parts.extend(caveats.is_censored.then(|| "Some values rest on censored jobs.".to_owned()));
+        parts.extend((caveats.absent_count > 0).then(|| {
+            format!("Not defined, and left out: {}.", counted(caveats.absent_count, "value"))
+        }));
+        parts.extend(study.design.is_quick.then(|| "Quick version.".to_owned()));
+        parts.join(" ")
+    }
+}
+
+/// Returns the factors, other than `used`, that have several levels among these configurations.
+pub(super) fn varied(
+    study: &Planned,
+    configurations: &[usize],
+    used: &[Option<usize>],
+) -> Vec<usize> {
+    let level =
+        |configuration: usize, factor: usize| study.design.configurations[configuration][factor];
+    let varies = |&factor: &usize| {
+        configurations.iter().any(|&it| level(it, factor) != level(configurations[0], factor))
+    };
+    (0..study.design.factors.len())
+        .filter(|&factor| !used.contains(&Some(factor)))
+        .filter(varies)
+        .collect()
+}

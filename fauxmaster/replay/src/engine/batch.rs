@@ -1,0 +1,107 @@
+//! The batch queue of a replay: which tasks wait there, what it is told about them, and their time limits.
+
+use cell::UserId;
+use cell::queue::PastUsage;
+use scheduler::Session;
+use scheduler::queue::{Gang, JobQueue, Named, Ticket, discipline_of};
+use traces::history::{History, TaskNumber};
+
+use super::Engine;
+use crate::options::AfterEviction;
+use crate::scenario::{Queueing, Scenario};
+use crate::what_if::original_job;
+
+/// Gives a session a batch queue if a discipline is chosen or the history has gangs.
+pub(super) fn set_up<'a>(
+    session: &mut Session<'a, 'a>,
+    history: &History,
+    scenario: &Scenario,
+    usages: &[(u32, PastUsage)],
+) {
+    let Queueing { settings, rack, .. } = &scenario.queueing;
+    if history.gangs {
+        session.lift_pod_limit();
+    } else if settings.discipline.is_none() {
+        return;
+    }
+    let mut queue = JobQueue::new((named(scenario).make)(settings), settings.clone());
+    if rack.is_none() && settings.discipline.is_some() {
+        queue.pool_if_alike(session.snapshot());
+    }
+    usages.iter().for_each(|&(user, past)| queue.set_usage(UserId(user), past));
+    session.set_job_queue(queue);
+}
+
+pub(super) fn named(scenario: &Scenario) -> &'static Named {
+    discipline_of(&scenario.queueing.settings).expect("the scenario names a discipline that exists")
+}
+
+impl Engine<'_, '_> {
+    /// Hands a waiting task to the scheduler.
+    pub(super) fn hand_over(&mut self, number: TaskNumber, since_us: u64) {
+        let id = self.id(number);
+        match self.ticket(number) {
+            Some(ticket) => self.session.enqueue(id, ticket, since_us / 1000),
+            None => self.session.submit(id, since_us / 1000),
+        }
+    }
+
+    /// Tells the batch queue of a running task that it has not placed itself.
+    pub(super) fn adopt(&mut self, number: TaskNumber, since_us: u64) {
+        let id = self.id(number);
+        if self.session.job_queue().is_some_and(|queue| queue.ticket(id).is_none())
+            && let Some(ticket) = self.ticket(number)
+        {
+            self.session.enqueue(id, ticket, since_us / 1000);
+        }
+    }
+
+    /// Returns a task's ticket; `None` for a service, which is an endless task of production and does not queue.
+    fn ticket(&mut self, number: TaskNumber) -> Option<Ticket> {
+        self.session.job_queue()?;
+        let (task, life) = (&self.tasks[number as usize], &self.history.lives[number as usize]);
+        let job = self.history.cell.job(self.id(number).job);
+        let is_gang = self.history.gangs && job.tasks.len() > 1;
+        if job.tied_to_machines || !is_gang && task.band.is_prod() && !self.is_finite(number) {
+            return None;
+        }
+        let queueing = &self.scenario.queueing;
+        let mut ticket = Ticket::default();
+        ticket.submitted = task.arrived_us;
+        ticket.ran_ms = task.progress.ran_in_all_us / 1000;
+        ticket.restarts = self.options.after_eviction == AfterEviction::Restart;
+        ticket.preemption_ms = queueing.preemption_us / 1000;
+        ticket.gang = is_gang.then(|| {
+            let mut gang = Gang::default();
+            gang.rack = queueing.rack;
+            gang
+        });
+        if self.discipline.reads_times {
+            let limit_us = self.limit_us(number);
+            let requested_us =
+                limit_us.filter(|_| !queueing.is_oracle).map(|it| task.progress.left_of(it));
+            let true_us = task.progress.left_within(life, &self.history.acts, limit_us);
+            self.record.is_oracle |= requested_us.is_none() && true_us.is_some();
+            ticket.left_ms = requested_us.or(true_us).map(|us| us.div_ceil(1000));
+        }
+        Some(ticket)
+    }
+
+    /// Returns the time limit of a task's acts: its requested time, under a discipline.
+    pub(super) fn limit_us(&self, number: TaskNumber) -> Option<u64> {
+        self.scenario.queueing.settings.discipline.as_ref()?;
+        let job = original_job(self.history.lives[number as usize].key.job);
+        self.history.requested_us.get(&job).copied().filter(|&us| us > 0)
+    }
+
+    /// Returns the time from a task's arrival to its end if it never waits; `None` if it is endless.
+    pub(super) fn duration_us(&self, number: TaskNumber) -> Option<u64> {
+        let life = &self.history.lives[number as usize];
+        let limit_us = self.limit_us(number).filter(|_| life.acts.len() < 2);
+        life.duration_us(&self.history.acts).into_iter().chain(limit_us).min()
+    }
+
+    pub(super) fn is_finite(&self, number: TaskNumber) -> bool {
+        self.duration_us(number).is_some()
+    }
+}

@@ -1,0 +1,331 @@
+//! One run of `replay`, `pack` or `compact` as named numbers: what a study repeats.
+//!
+//! In: the options of one of these commands, a trace that was read once for many runs, and a seed. Out:
+//! [`Measured`]. [`Setup::check`] refuses all that can be refused without running.
+//!
+//! - `names`: the names, labels and units of the numbers.
+//! - `values`: the numbers of a report.
+
+mod names;
+mod values;
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use cell::{Cell, JobKind};
+use clap::{ArgMatches, Args, FromArgMatches};
+use rand::RngExt;
+use replay::{Scenario, Watch};
+use scheduler::Policy;
+use traces::Trace;
+use xxhash_rust::xxh3::Xxh3;
+
+pub use self::names::{Form, Quantity, main_metrics, quantity};
+pub use self::values::{Curve, Measured, Number};
+use crate::args::{CompactShape, PackShape, PolicyArgs, StartName, TraceArgs, something_runs};
+use crate::scenario::{Given, ReplayShape};
+use crate::transform::{Transform, TransformArgs, compact_transformed};
+use crate::work::Work;
+use crate::workload::{self, Purpose};
+use crate::{Compaction, Start, kube, notes, pack, slots};
+
+/// A command of `fauxmaster` whose result is numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Command {
+    /// `fauxmaster replay`.
+    Replay,
+    /// `fauxmaster pack`.
+    Pack,
+    /// `fauxmaster compact`.
+    Compact,
+}
+
+impl Command {
+    /// Returns a parser of the options that decide the command's result, for [`Setup::new`].
+    #[must_use]
+    pub fn parser(self) -> clap::Command {
+        let parser = clap::Command::new("fauxmaster").no_binary_name(true).disable_help_flag(true);
+        match self {
+            Self::Replay => ReplayShape::augment_args(parser),
+            Self::Pack => PackShape::augment_args(parser),
+            Self::Compact => TransformArgs::augment_args(CompactShape::augment_args(parser)),
+        }
+    }
+}
+
+/// The options of a command, with their defaults.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    shape: Shape,
+    /// Whether a seed also draws the jobs.
+    resamples: bool,
+}
+
+#[derive(Clone, Debug)]
+enum Shape {
+    Replay(Box<ReplayShape>),
+    Pack(PackShape),
+    Compact(CompactShape, Transform),
+}
+
+/// A trace that was read.
+#[derive(Debug)]
+pub struct Input(Read);
+
+#[derive(Debug)]
+enum Read {
+    History(Box<Work>),
+    Moment(Box<Trace>),
+}
+
+impl Input {
+    /// Returns the SHA-256 of the files that were read.
+    #[must_use]
+    pub fn sha256(&self) -> &str {
+        match &self.0 {
+            Read::History(work) => &work.recording.sha256,
+            Read::Moment(trace) => &trace.sha256,
+        }
+    }
+
+    /// Whether resamples are independent replications of a model, and not bootstrap resamples.
+    #[must_use]
+    pub fn is_generated(&self) -> bool {
+        matches!(&self.0, Read::History(work) if work.is_generated())
+    }
+
+    /// Returns the reader's warnings; none for a bundled trace.
+    #[must_use]
+    pub fn notes(&self) -> Vec<String> {
+        match &self.0 {
+            Read::History(work) if traces::is_bundled(&work.recording.source) => Vec::new(),
+            Read::History(work) => work.recording.doctor.lines(|_| true),
+            Read::Moment(trace) => notes::notes(trace, &[], Start::Empty),
+        }
+    }
+}
+
+impl Setup {
+    /// Takes the options that [`Command::parser`] has read.
+    ///
+    /// # Errors
+    /// If they exclude each other.
+    pub fn new(command: Command, matches: &ArgMatches, resamples: bool) -> anyhow::Result<Self> {
+        let shape = match command {
+            Command::Replay => {
+                let mut shape = ReplayShape::from_arg_matches(matches)?;
+                shape.resolve()?;
+                shape.allow_pool();
+                Shape::Replay(Box::new(shape))
+            }
+            Command::Pack => Shape::Pack(PackShape::from_arg_matches(matches)?),
+            Command::Compact => Shape::Compact(
+                CompactShape::from_arg_matches(matches)?,
+                TransformArgs::from_arg_matches(matches)?.transform,
+            ),
+        };
+        Ok(Self { shape, resamples })
+    }
+
+    fn policy_args(&self) -> &PolicyArgs {
+        match &self.shape {
+            Shape::Replay(shape) => &shape.policy,
+            Shape::Pack(shape) => &shape.policy,
+            Shape::Compact(shape, _) => &shape.policy,
+        }
+    }
+
+    /// Returns the name of the policy.
+    #[must_use]
+    pub fn policy(&self) -> &str {
+        &self.policy_args().policy
+    }
+
+    /// Returns the name of the trace.
+    #[must_use]
+    pub fn trace(&self) -> String {
+        let of = |args: &TraceArgs| match &args.manifests {
+            Some(folder) => format!("manifests:{folder}"),
+            None => args.trace.clone(),
+        };
+        match &self.shape {
+            Shape::Replay(shape) => shape.trace.clone(),
+            Shape::Pack(PackShape { trace, .. })
+            | Shape::Compact(CompactShape { trace, .. }, _) => of(trace),
+        }
+    }
+
+    /// Returns a text that is the same for setups of one build that read the same [`Input`].
+    #[must_use]
+    pub fn input_key(&self) -> String {
+        let how = match &self.shape {
+            Shape::Replay(shape) => {
+                format!("{} {} {:?}", shape.lenient, shape.pools, shape.replay.history_options())
+            }
+            Shape::Pack(PackShape { trace, .. })
+            | Shape::Compact(CompactShape { trace, .. }, _) => trace.lenient.to_string(),
+        };
+        format!("{how} {}", self.trace())
+    }
+
+    /// Returns a text that is the same for setups of one build that mean the same, whether or not they
+    /// spell out a default. It has the content of a policy's configuration file.
+    ///
+    /// # Errors
+    /// If that file cannot be read.
+    pub fn fingerprint(&self) -> anyhow::Result<String> {
+        let mut same = self.clone();
+        let mut has_warm_up = false;
+        if let Shape::Replay(shape) = &mut same.shape {
+            // Only the recorded schedule treats a default warm-up in its own way.
+            has_warm_up =
+                self.policy() == Scenario::RECORDED && shape.scenario.given.has("warm_up");
+            shape.scenario.given = Given::default();
+        }
+        let file = kube::config::text_of(self.policy()).context("--policy")?;
+        Ok(format!("{same:?} {has_warm_up} {file:?}"))
+    }
+
+    /// Reads the trace.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn read(&self) -> anyhow::Result<Input> {
+        Ok(Input(match &self.shape {
+            Shape::Replay(shape) => {
+                let mut work = shape.read()?;
+                work.measures_load = false;
+                Read::History(Box::new(work))
+            }
+            Shape::Pack(PackShape { trace, .. })
+            | Shape::Compact(CompactShape { trace, .. }, _) => {
+                Read::Moment(Box::new(trace.load()?))
+            }
+        }))
+    }
+
+    /// Checks the options against the trace. `custom` takes the place of the named policy.
+    ///
+    /// # Errors
+    /// If a run would refuse them. The message names an option as `--name`, unless it is about the policy.
+    ///
+    /// # Panics
+    /// If `input` is that of another command.
+    pub fn check(&self, input: &Input, custom: Option<Policy>) -> anyhow::Result<()> {
+        ensure!(
+            custom.is_none() || self.policy_args().sample.is_none(),
+            "--sample: a custom policy sees all feasible machines"
+        );
+        match (&self.shape, &input.0) {
+            (Shape::Replay(shape), Read::History(work)) => {
+                let options = shape.options(custom)?;
+                if self.policy() == Scenario::RECORDED {
+                    ensure!(!self.resamples, "--resample cannot change the --recorded schedule");
+                    return Ok(());
+                }
+                shape.scenario.adapt(options, shape.policy.queue(), work)?;
+                shape.scenario.check(work, &shape.replay)
+            }
+            (Shape::Pack(shape), Read::Moment(trace)) => {
+                let options = shape.options_with(custom)?;
+                slots(trace, &options).context("--machines, --clone and --start")?;
+                if shape.start == StartName::Empty {
+                    something_runs(trace, " (--start recorded packs them)").context("--trace")?;
+                }
+                ensure!(
+                    !self.resamples || shape.start == StartName::Empty,
+                    "--resample needs --start empty: a copy of a job has no recorded machines"
+                );
+                self.check_resample(&trace.cell)
+            }
+            (Shape::Compact(shape, _), Read::Moment(trace)) => {
+                let options = shape.options_with(custom)?;
+                something_runs(trace, "").context("--trace")?;
+                Compaction::check(&workload::from_scratch(trace), &options)
+                    .context("--pending-allowance and --trace")?;
+                self.check_resample(&trace.cell)
+            }
+            _ => panic!("the trace was read for another command"),
+        }
+    }
+
+    fn check_resample(&self, cell: &Cell) -> anyhow::Result<()> {
+        let is_plain =
+            || cell.kube.is_none() && cell.jobs.iter().all(|job| job.kind == JobKind::Job);
+        ensure!(
+            !self.resamples || is_plain(),
+            "--resample draws jobs one by one, but alloc sets and Kubernetes' pods refer to each other"
+        );
+        Ok(())
+    }
+
+    /// Runs the command with a seed. `watch` follows a replay.
+    ///
+    /// # Errors
+    /// If the workload does not fit, or an offered load cannot be reached.
+    ///
+    /// # Panics
+    /// As [`Setup::check`].
+    pub fn run(
+        &self,
+        input: &Input,
+        seed: u64,
+        custom: Option<Policy>,
+        watch: &mut dyn Watch,
+    ) -> anyhow::Result<Measured> {
+        let drawn = |trace: &Trace| self.resamples.then(|| resample(trace, seed));
+        match (&self.shape, &input.0) {
+            (Shape::Replay(shape), Read::History(work)) => {
+                let (mut shape, mut work) = (shape.clone(), work.clone());
+                shape.policy.seed = seed;
+                if self.resamples {
+                    work.draw_jobs(seed);
+                }
+                let options = shape.prepare(&mut work, shape.options(custom)?)?;
+                Ok(values::of_replay(&work.replay(&options, watch, false, None)?))
+            }
+            (Shape::Pack(shape), Read::Moment(trace)) => {
+                let options = crate::PackOptions { seed, ..shape.options_with(custom)? };
+                let drawn = drawn(trace);
+                Ok(values::of_packing(&pack(drawn.as_ref().unwrap_or(trace), &options)?))
+            }
+            (Shape::Compact(shape, transform), Read::Moment(trace)) => {
+                let options = crate::CompactOptions { seed, ..shape.options_with(custom)? };
+                let drawn = drawn(trace);
+                let trace = drawn.as_ref().unwrap_or(trace);
+                let compacted = compact_transformed(trace, &options, *transform, &|_| ())?;
+                Ok(values::of_compaction(&compacted, trace.cell.machines.len()))
+            }
+            _ => panic!("the trace was read for another command"),
+        }
+    }
+}
+
+/// Returns a hash of a program's file, which tells builds apart. It is XXH3 with 128 bits, because SHA-256 would
+/// add half a second to every start.
+///
+/// # Errors
+/// If the file cannot be read.
+pub fn program_hash(path: &Path) -> io::Result<String> {
+    let (mut file, mut hash) = (BufReader::with_capacity(1 << 20, File::open(path)?), Xxh3::new());
+    while let part @ [_, ..] = file.fill_buf()? {
+        hash.update(part);
+        let length = part.len();
+        file.consume(length);
+    }
+    Ok(format!("{:032x}", hash.digest128()))
+}
+
+/// Draws as many jobs as the trace has, with replacement, in the order of their submission.
+fn resample(trace: &Trace, seed: u64) -> Trace {
+    let jobs = &trace.cell.jobs;
+    let mut generator = workload::generator(seed, Purpose::Arrivals, 0);
+    let mut drawn: Vec<usize> =
+        (0..jobs.len()).map(|_| generator.random_range(0..jobs.len())).collect();
+    drawn.sort_unstable();
+    let jobs = drawn.into_iter().map(|index| jobs[index].clone()).collect();
+    Trace { cell: Cell { jobs, ..trace.cell.clone() }, ..trace.clone() }
+}

@@ -1,0 +1,152 @@
+//! The names of what a run measures: a key, and after dots a statistic, a cause or a group, as in
+//! `wait_s.p99.batch`.
+
+use replay::metrics::{METRICS, SIZES, Unit};
+
+use super::Command;
+
+/// What a name stands for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Quantity {
+    /// Its name for people, without the unit.
+    pub label: String,
+    /// The part of the label that follows from the key.
+    pub key_label: &'static str,
+    /// Its unit.
+    pub unit: Unit,
+    /// Whether it is one number or many.
+    pub form: Form,
+}
+
+/// The form of a quantity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Form {
+    /// One number.
+    Number,
+    /// A cumulative distribution over what is named.
+    Distribution(&'static str),
+    /// A value at each hour on the trace's clock.
+    OverTime,
+    /// Three points for each job: the hours of its submission, start and end, each with its position.
+    Schedule,
+}
+
+/// Key, label, unit and form, and the words that may follow the key.
+type Entry = (&'static str, &'static str, Unit, Form, &'static [&'static [&'static str]]);
+
+const BANDS: &[&str] = &["monitoring", "production", "batch", "free"];
+const PROD: &[&str] = &["prod", "non-prod"];
+const RESOURCES: &[&str] = &["cpu", "ram", "disk", "gpu"];
+const CAUSES: &[&str] = &["preemption", "machine-removed", "out-of-resources"];
+const TASKS: Form = Form::Distribution("tasks");
+
+const OF_REPLAY: &[Entry] = &[
+    ("offered_load", "offered load", Unit::Share, Form::Number, &[]),
+    ("placed_by_policy", "running CPU that the policy placed", Unit::Share, Form::Number, &[]),
+    ("eviction_rate", "evictions per task-week", Unit::Number, Form::Number, &[CAUSES, PROD]),
+    ("task_wait_s", "task wait", Unit::Seconds, Form::Distribution("submissions"), &[BANDS]),
+    ("job_slowdown", "bounded slowdown", Unit::Number, Form::Distribution("jobs"), &[]),
+    ("schedule", "job", Unit::Number, Form::Schedule, &[]),
+    ("waiting_tasks_over_time", "waiting tasks", Unit::Number, Form::OverTime, &[]),
+    ("cpu_allocation_over_time", "CPU allocated", Unit::Share, Form::OverTime, &[]),
+];
+
+const OF_PACK: &[Entry] = &[
+    ("machine_count", "machines", Unit::Number, Form::Number, &[]),
+    ("task_count", "tasks", Unit::Number, Form::Number, &[]),
+    ("placed_count", "placed tasks", Unit::Number, Form::Number, &[]),
+    ("pending_count", "pending tasks", Unit::Number, Form::Number, &[]),
+    ("pending_by_band", "pending tasks", Unit::Number, Form::Number, &[BANDS]),
+    ("preempted_count", "preempted tasks", Unit::Number, Form::Number, &[]),
+    ("machines_empty", "empty machines", Unit::Number, Form::Number, &[]),
+    ("allocation", "allocation", Unit::Share, Form::Number, &[RESOURCES]),
+    ("stranding", "stranded", Unit::Share, Form::Number, &[RESOURCES]),
+    (
+        "machine_allocation",
+        "allocation",
+        Unit::Share,
+        Form::Distribution("machines"),
+        &[&["cpu", "ram"]],
+    ),
+    ("cpu_limit", "CPU limit in cores", Unit::Number, TASKS, &[PROD]),
+    ("memory_limit", "memory limit in GiB", Unit::Number, TASKS, &[PROD]),
+    ("memory_per_core", "GiB per core", Unit::Number, TASKS, &[PROD]),
+    ("median_cpu_limit", "median CPU limit in cores", Unit::Number, Form::Number, &[PROD]),
+    ("median_memory_limit", "median memory limit in GiB", Unit::Number, Form::Number, &[PROD]),
+];
+
+const OF_COMPACT: &[Entry] = &[
+    ("machines", "machines needed", Unit::Number, Form::Number, &[]),
+    ("lower_bound", "lower bound", Unit::Number, Form::Number, &[]),
+    ("compacted_size", "compacted size", Unit::Share, Form::Number, &[]),
+    ("cell_count", "cells", Unit::Number, Form::Number, &[]),
+    ("unfit_count", "tasks without room", Unit::Number, Form::Number, &[]),
+    ("task_count", "tasks", Unit::Number, Form::Number, &[]),
+];
+
+/// Returns the metrics that are shown unless others are asked for, the most important one first.
+#[must_use]
+pub const fn main_metrics(command: Command) -> &'static [&'static str] {
+    match command {
+        Command::Replay => &["cpu_waiting", "wait_s.mean", "stranded_cpu", "preemptions"],
+        Command::Pack => &["pending_count", "stranding.cpu", "stranding.ram"],
+        Command::Compact => &["machines", "lower_bound"],
+    }
+}
+
+/// Returns what a name stands for in the runs of a command.
+///
+/// # Errors
+/// If it stands for nothing; the message says which names there are.
+pub fn quantity(command: Command, name: &str) -> Result<Quantity, String> {
+    let own = match command {
+        Command::Replay => OF_REPLAY,
+        Command::Pack => OF_PACK,
+        Command::Compact => OF_COMPACT,
+    };
+    let shared = METRICS.iter().filter(|_| command == Command::Replay);
+    let (key, words) = match name.split('.').collect::<Vec<_>>().split_first() {
+        Some((&key, words)) => (key, words.to_vec()),
+        None => unreachable!("splitting gives at least one part"),
+    };
+    let of = |key_label: &'static str, unit, form| {
+        let words = words.iter().map(|word| match *word {
+            "cpu" | "ram" | "gpu" => word.to_uppercase(),
+            "1" => "1 task".to_owned(),
+            size if SIZES.contains(&size) => format!("{size} tasks"),
+            word => word.to_owned(),
+        });
+        let label = [key_label.to_owned()].into_iter().chain(words).collect::<Vec<_>>().join(", ");
+        Quantity { label, key_label, unit, form }
+    };
+    if let Some(&(_, label, unit, form, wanted)) = own.iter().find(|entry| entry.0 == key) {
+        let fits =
+            words.len() == wanted.len() && words.iter().zip(wanted).all(|(a, b)| b.contains(a));
+        let syntax: String = wanted.iter().map(|words| format!(".{}", words.join("|"))).collect();
+        return fits.then(|| of(label, unit, form)).ok_or(format!("{name:?}: write {key}{syntax}"));
+    }
+    if let Some(metric) = shared.clone().find(|metric| metric.key == key) {
+        let (statistics, groups) = metric.parts();
+        let is_group = |word: &&str| groups.contains(word);
+        let fits = match words.split_first().filter(|_| !statistics.is_empty()) {
+            Some((statistic, rest)) => {
+                statistics.contains(statistic) && rest.len() < 2 && rest.iter().all(is_group)
+            }
+            None => statistics.is_empty() && words.len() < 2 && words.iter().all(is_group),
+        };
+        let statistics = if statistics.is_empty() {
+            String::new()
+        } else {
+            format!(".{}", statistics.join("|"))
+        };
+        let groups =
+            if groups.is_empty() { String::new() } else { format!("[.{}]", groups.join("|")) };
+        return fits
+            .then(|| of(metric.label, metric.unit, Form::Number))
+            .ok_or(format!("{name:?}: write {key}{statistics}{groups}"));
+    }
+    let keys: Vec<&str> = shared.map(|it| it.key).chain(own.iter().map(|entry| entry.0)).collect();
+    Err(format!("unknown metric {name:?}; known are {}", keys.join(", ")))
+}

@@ -1,0 +1,184 @@
+"""Studies: a command for every combination of factors and seeds, as `experiments run` does them."""
+
+from __future__ import annotations
+
+import html
+import json
+import os
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+from pyarrow import csv
+
+from . import _native
+from ._cell import Cell
+from ._host import Host
+from ._options import named_in_python, written
+from ._policy import Policy, PolicyLike, resolve
+from ._progress import Bar
+
+
+@dataclass(frozen=True, repr=False)
+class Study:
+    """A study, finished or on its way."""
+
+    folder: Path
+    """Its folder. `index.html` there is the page."""
+    run_count: int
+    """Number of runs in all."""
+    reused_count: int
+    """Number of those that were done before."""
+    pending_count: int
+    """Number of those that are still to do, after `dry_run`, `detach` or `print_commands`."""
+    failures: dict[str, str]
+    """The reason for each run that has failed."""
+    commands: list[str]
+    """With `print_commands`, a shell command for each bundle of runs."""
+    _is_written: bool
+    _text: str
+
+    def summary(self) -> str:
+        """Return the tables, and how far the study is, to print."""
+        return self._text
+
+    @cached_property
+    def results(self) -> pa.Table:
+        """`results.csv`: a column for each factor, then `seed`, `metric` and `value`."""
+        return self._table("results.csv")
+
+    @cached_property
+    def means(self) -> pa.Table:
+        """`summary.csv`: the `mean` over seeds, with `low` and `high` of its 95 % confidence interval."""
+        return self._table("summary.csv")
+
+    @cached_property
+    def differences(self) -> pa.Table:
+        """`differences.csv`: the same for the paired differences to the baseline."""
+        return self._table("differences.csv")
+
+    def figure(self, name: str) -> str:
+        """Return a figure as SVG. Its PDFs and its CSV are beside it in the folder."""
+        return self._path(f"{name}.svg").read_text("utf-8")
+
+    def _path(self, name: str) -> Path:
+        if not self._is_written:
+            raise ValueError("the study has no results yet: run it, or call fauxmaster.gather(folder)")
+        return self.folder / name
+
+    def _table(self, name: str) -> pa.Table:
+        types = dict.fromkeys(["value", "mean", "low", "high"], pa.float64())
+        return csv.read_csv(
+            self._path(name),
+            parse_options=csv.ParseOptions(newlines_in_values=True),
+            convert_options=csv.ConvertOptions(column_types=types),
+        )
+
+    def _repr_html_(self) -> str:
+        """Show the tables below the cell of a notebook."""
+        return f"<pre>{html.escape(self._text)}</pre>"
+
+    def __repr__(self) -> str:
+        return f"<fauxmaster.Study in {self.folder}: {self.run_count:,} runs, {len(self.failures):,} failed>"
+
+
+def study(
+    file: str | os.PathLike[str] | Mapping[str, Any] | None = None,
+    /,
+    *,
+    out: str | os.PathLike[str],
+    policies: Sequence[PolicyLike] = (),
+    quick: bool = False,
+    dry_run: bool = False,
+    threads: int | None = None,
+    on: str | None = None,
+    sbatch: Sequence[str] = (),
+    bundle: int | None = None,
+    retries: int | None = None,
+    detach: bool = False,
+    print_commands: bool = False,
+    **fields: Any,
+) -> Study:
+    """Run a study, and write its results, figures, tables, page and manifest to `out`.
+
+    The study is the path of a file, or that file's fields as a dictionary or as keywords:
+
+    >>> fm.study(run="pack", vary={"policy": ["best-fit", mine]}, seeds=3, out="out/mine")  # doctest: +SKIP
+
+    A function can stand wherever a policy's name can. A file names functions that `policies` has. Each run
+    makes its function anew from the source, which is part of the run's name: after an edit only its own runs
+    are repeated. A run that raises an exception is shown at once and listed in `failures`; the others go on.
+
+    The other parameters are the options of `experiments run`; `sbatch` has those after its `--`.
+    """
+    functions: dict[str, Policy] = {}
+    _plain(policies, functions)
+    path = None if file is None or isinstance(file, Mapping) else os.fspath(file)
+    if path is not None and fields:
+        raise TypeError(f"{', '.join(fields)}: a study in a file has its fields there")
+    if isinstance(sbatch, str):
+        raise TypeError('sbatch is a list, such as ["--partition=short", "--time=30"]')
+    given = {**(file if isinstance(file, Mapping) else {}), **fields}
+    text = json.dumps(_plain(given, functions), indent=2, ensure_ascii=False) + "\n"
+    host = Host.of(list(functions.values()))
+    options = written(
+        out=os.fspath(out),
+        quick=quick,
+        dry_run=dry_run,
+        threads=1 if threads is None and host.shares_functions else threads,
+        on=on,
+        bundle=bundle,
+        retries=retries,
+        detach=detach,
+        print_commands=print_commands,
+    )
+    with named_in_python(), Bar("runs") as bar:
+        return _of(out, _native.study_run(path, text, [*options, "--", *sbatch], host, bar.show))
+
+
+def gather(folder: str | os.PathLike[str], *, wait: bool = True) -> Study:
+    """Write the results of a study whose runs Slurm or another engine does, as `experiments gather` does."""
+    with named_in_python(), Bar("runs") as bar:
+        return _of(folder, _native.study_gather(os.fspath(folder), wait, Host(), bar.show))
+
+
+def _of(folder: str | os.PathLike[str], answer: str) -> Study:
+    status = json.loads(answer)
+    return Study(
+        folder=Path(folder),
+        run_count=status["run_count"],
+        reused_count=status["reused_count"],
+        pending_count=status["pending_count"],
+        failures=dict(status["failures"]),
+        commands=status["commands"],
+        _is_written=status["is_written"],
+        _text=status["text"],
+    )
+
+
+def _plain(value: Any, functions: dict[str, Policy], key: str = "") -> Any:
+    """Return a value as JSON has it. A function becomes its name, and is added to `functions`."""
+    if isinstance(value, np.generic):
+        return value.item()
+    if isinstance(value, Cell):
+        return value.source
+    if isinstance(value, os.PathLike):
+        return os.fspath(value)
+    if isinstance(value, Mapping):
+        return {str(name): _plain(part, functions, str(name)) for name, part in value.items()}
+    if callable(value):
+        policy = resolve(value)
+        if policy.name in dict(_native.policies()) or policy.name == "recorded":
+            raise ValueError(f"{policy.place} has the name of a built-in policy: choose another one")
+        if functions.setdefault(policy.name, policy).function is not value:
+            raise ValueError(f"two functions are named {policy.name}: give each its own __name__")
+        return policy.name
+    if isinstance(value, set | frozenset):
+        raise TypeError(f"{key} is a set, which has no order: write a list")
+    if isinstance(value, Iterable) and not isinstance(value, str):
+        return [_plain(item, functions, key) for item in value]
+    return value

@@ -1,0 +1,63 @@
+"""Traces that are tables in memory, and the options that belong to the name of a trace."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import tempfile
+from collections.abc import Mapping, Sequence
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+Cluster = str | Sequence[str] | None
+Columns = str | Mapping[str, str] | None
+
+
+def jobs(table: Any, machines: Any = None, *, cluster: Cluster = None, columns: Columns = None) -> str:
+    """Return the name of a trace for a table of jobs: one of pandas, polars or Arrow.
+
+    `machines` is a table too, or else `cluster` states them, as `"135:cpu=48,ram=376Gi,gpu=8"`.
+    `columns` names those that are not recognised: `{"submit": "timestamp", "ram": "mem:GiB"}`.
+    The name stands for temporary files, which last as long as this process.
+    """
+    paths = [_saved(it) for it in (machines, table) if it is not None]
+    return named("jobs:" + ",".join(paths), cluster=cluster, columns=columns)
+
+
+def named(trace: Any, *, cluster: Cluster = None, columns: Columns = None, at: str | None = None) -> str:
+    """Return the name of a trace, a path or a table of jobs, with these options."""
+    name = os.fspath(trace) if isinstance(trace, str | os.PathLike) else jobs(trace)
+    if isinstance(columns, Mapping):
+        columns = ",".join(f"{field}={column}" for field, column in columns.items())
+    groups = [cluster] if isinstance(cluster, str) else cluster or []
+    options = [*(("cluster", it) for it in groups), ("columns", columns), ("at", at)]
+    return str(name) + "".join(f" --{option} {value}" for option, value in options if value)
+
+
+@cache
+def _folder() -> tempfile.TemporaryDirectory[str]:
+    return tempfile.TemporaryDirectory(prefix="fauxmaster-")
+
+
+def _saved(table: Any) -> str:
+    if hasattr(table, "to_arrow"):
+        table = table.to_arrow()
+    elif type(table).__module__.partition(".")[0] == "pandas":
+        table = pa.Table.from_pandas(table)
+    elif hasattr(table, "__arrow_c_stream__"):
+        table = pa.table(table)
+    if not isinstance(table, pa.Table):
+        raise TypeError(
+            f"expected the name of a trace, such as 'google-2011-4h', or a table of jobs, not {table!r}"
+        )
+    sink = pa.BufferOutputStream()
+    pq.write_table(table, sink)
+    data = sink.getvalue()
+    path = Path(_folder().name, f"table-{hashlib.sha256(data).hexdigest()[:12]}.parquet")
+    if not path.exists():
+        path.write_bytes(data)
+    return str(path)

@@ -1,0 +1,23 @@
+"""Do the runs of a bundle: `python -m fauxmaster._work BUNDLE`, which a study writes for other machines."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+
+from . import _native
+from ._host import Host, language, version
+
+
+def main(bundle: str) -> int:
+    """Return 0 if all runs of the bundle are done."""
+    own = json.loads(Path(bundle).read_text("utf-8"))["own_policies"]
+    if own:
+        # These are part of each run's name, so that other versions here are refused.
+        own |= {"language": language(), "packages": {name: version(name) for name in own["packages"]}}
+    return 0 if json.loads(_native.study_work(bundle, Host(own))) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1]))

@@ -1,0 +1,66 @@
+"""Tables of jobs as other tools hold and save them, and exports as DuckDB reads them."""
+
+import os
+import subprocess
+from datetime import datetime, timedelta
+from pathlib import Path
+
+import duckdb
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pytest
+
+import fauxmaster as fm
+
+ROWS = {
+    "job_id": ["a", "b"],
+    "submitted": [datetime(2025, 3, 1, 9), datetime(2025, 3, 1, 9, 1)],
+    "took": [timedelta(hours=2), timedelta(hours=1)],
+    "gpus": [1, 1],
+    "after": [[], []],
+}
+HOW = {"cluster": "1:cpu=8,gpu=1", "columns": {"duration": "took"}}
+
+
+def waits(trace):
+    return fm.replay(trace, **HOW).jobs["waiting_time"].to_pylist()
+
+
+@pytest.mark.parametrize("table", [pa.table, pd.DataFrame, pl.DataFrame])
+def test_a_table_is_replayed_and_packed(table, capsys):
+    assert waits(table(ROWS)) == [0, 7140]
+    assert "submit=submitted,duration=took" in capsys.readouterr().err
+    with pytest.warns(UserWarning, match="if nobody waits"):
+        assert fm.pack(fm.load(table(ROWS), at="peak", **HOW)).report["pending_count"] == 1
+
+
+def test_files_are_read_as_pandas_polars_and_duckdb_save_them(tmp_path):
+    frame = pd.DataFrame(ROWS)
+    frame.to_csv(tmp_path / "pandas.csv")
+    frame.to_json(tmp_path / "pandas.jsonl", orient="records", lines=True, date_format="iso")
+    frame.to_parquet(tmp_path / "pandas.parquet")
+    pl.DataFrame(ROWS).write_parquet(tmp_path / "polars.parquet")
+    duckdb.from_df(frame).write_parquet(str(tmp_path / "interval.parquet"))
+    decimal = duckdb.from_df(frame).select("* replace (epoch(took)::decimal(20, 2) as took)")
+    decimal.write_parquet(str(tmp_path / "decimal.parquet"))
+    for path in tmp_path.iterdir():
+        assert waits(path) == [0, 7140], path
+
+
+def test_a_table_of_machines_and_a_window():
+    trace = fm.jobs(pa.table(ROWS), pa.table({"gpus": [1], "count": [2]}), columns=HOW["columns"])
+    assert fm.replay(trace, from_="begin+30s", for_="2h").jobs["waiting_time"].to_pylist() == [0, 0]
+
+
+def test_duckdb_reads_an_export(tmp_path):
+    root = Path(__file__).parents[2]
+    program = Path(os.environ.get("CARGO_TARGET_DIR", root / "target"), "debug/fauxmaster")
+    cell = root / "examples/cell-file/small.cell"
+    subprocess.run([program, "load", cell, "export", "--out", tmp_path], check=True, capture_output=True)
+    query = f"""select count(*), max(resource_request.cpus), max(len("constraint"))
+        from '{tmp_path}/instance_events-*.parquet' join '{tmp_path}/collection_events-*.parquet' jobs
+        using (collection_id, type) where type = 0 and collection_name = 'huge'"""
+    [(count, cpus, constraints)] = duckdb.sql(query).fetchall()
+    assert (count, constraints) == (1, 0)
+    assert cpus > 1

@@ -1,0 +1,147 @@
+//! Preemption by whole jobs: of lower priorities for a gang, and of equals for a discipline.
+//!
+//! A gang takes victims from the lowest priority up, the latest start first, until all of it fits. Then each victim
+//! that it does not need is spared. A victim's gang goes as a whole. Source: Kueue's classic preemption.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::{JobId, JobKind, TaskId};
+
+use super::fit::{Room, Rooms, free, holds, minus, open_rows, plus, times};
+use super::jobs::Queued;
+use super::round::{Known, Round};
+use crate::session::Step;
+
+impl Round<'_, '_, '_> {
+    /// Hands out all room of the queue to running and waiting jobs in an order, passing over those for which too
+    /// little is left. Running jobs that get none are preempted. Waiting ones that get some start, unless their room is
+    /// scattered over the machines.
+    pub fn hand_out(&mut self, order: &[Queued]) {
+        if self.is_blocked {
+            return;
+        }
+        let mut held = BTreeMap::new();
+        let yields = |id: &Queued| !self.is_running(*id) || !self.ticket(*id).is_protected;
+        let order: Vec<Queued> = order.iter().copied().filter(yields).collect();
+        let running = order.iter().filter(|&&id| self.is_running(id));
+        running.for_each(|&id| self.count_room(&mut held, self.queue.tasks_of(id), 1));
+        let snapshot = self.snapshot();
+        let is_inside = |&row: &usize| {
+            let machine = snapshot.cell.machine(snapshot.slot(row).machine);
+            self.queue.partitions[self.key.1].iter().all(|it| it.1.allows(&machine.attributes))
+        };
+        let own =
+            |row| if self.queue.slot.is_some() { free(snapshot, row) } else { self.room_now(row) };
+        let room = |row| (row, held.get(&row).into_iter().copied().fold(own(row), plus));
+        let rooms: Rooms = open_rows(snapshot).filter(is_inside).map(room).collect();
+        let mut left = rooms.iter().map(|it| it.1).fold([0; 6], plus);
+        let (mut starts, mut stops) = (Vec::new(), Vec::new());
+        for id in order {
+            let (entry, is_running) = (self.queue.entry(id), self.is_running(id));
+            let charges =
+                || self.queue.tasks_of(id).map(|it| snapshot.charged(it)).fold([0; 6], plus);
+            let need = if is_running { charges() } else { entry.shape.total };
+            let fits = || {
+                is_running || entry.shape.fit(snapshot, entry.tasks[0].job, rooms.clone()).is_some()
+            };
+            if holds(left, need) && fits() {
+                left = minus(left, need);
+                starts.extend((!is_running).then_some(id));
+            } else if is_running {
+                stops.extend(self.queue.tasks_of(id));
+            }
+        }
+        for task in stops {
+            self.placer.remove(task);
+            self.steps.push(Step::Evicted { task, by: task });
+            self.requeue(task);
+        }
+        self.known = Known::default();
+        starts.into_iter().for_each(|id| _ = self.start(id));
+    }
+
+    fn count_room(
+        &self,
+        sums: &mut BTreeMap<usize, Room>,
+        tasks: impl Iterator<Item = TaskId>,
+        sign: i64,
+    ) {
+        for task in tasks {
+            if let Some(at) = self.snapshot().placement(task) {
+                let sum = sums.entry(at.row).or_default();
+                *sum = plus(*sum, times(self.snapshot().charged(task), sign));
+            }
+        }
+    }
+
+    /// Returns where a gang fits now within limits, and who has to go for that.
+    pub(super) fn plan_with_victims(
+        &self,
+        id: Queued,
+        limits: &BTreeMap<usize, Room>,
+        preempts: bool,
+    ) -> Option<(Rooms, Vec<TaskId>)> {
+        let (entry, snapshot) = (self.queue.entry(id), self.snapshot());
+        let fit =
+            |more: &_| entry.shape.fit(snapshot, entry.tasks[0].job, self.rooms(limits, more));
+        let with = |victims: &[Vec<TaskId>]| {
+            let mut freed = BTreeMap::new();
+            self.count_room(&mut freed, victims.iter().flatten().copied(), 1);
+            freed
+        };
+        let mut plan = fit(&BTreeMap::new());
+        if plan.is_some() || !preempts {
+            return plan.zip(Some(Vec::new()));
+        }
+        let mut victims = self.possible_victims();
+        fit(&with(&victims))?;
+        let counts: Vec<usize> = (0..victims.len()).collect();
+        victims.truncate(counts.partition_point(|&count| fit(&with(&victims[..count])).is_none()));
+        let (mut freed, mut needed) = (with(&victims), Vec::new());
+        plan = fit(&freed);
+        for tasks in victims.into_iter().rev() {
+            self.count_room(&mut freed, tasks.iter().copied(), -1);
+            match fit(&freed) {
+                None => {
+                    self.count_room(&mut freed, tasks.iter().copied(), 1);
+                    needed.extend(tasks);
+                }
+                found => plan = found,
+            }
+        }
+        plan.zip(Some(needed))
+    }
+
+    /// Returns the gangs and single tasks that may be preempted, the first to go first.
+    fn possible_victims(&self) -> Vec<Vec<TaskId>> {
+        let snapshot = self.snapshot();
+        let (mut seen, mut all) = (BTreeSet::new(), Vec::new());
+        for &task in open_rows(snapshot).flat_map(|row| snapshot.tasks_on(row)) {
+            let job = snapshot.cell.job(task.job);
+            if self.view.is_victim(job.priority)
+                && job.kind == JobKind::Job
+                && !seen.contains(&task)
+            {
+                let tasks = self.queue.running_with(task);
+                seen.extend(tasks.iter().map(|it| it.0));
+                let since_ms = tasks.first().map_or(0, |it| it.1);
+                all.push(((job.priority, Reverse((since_ms, task))), tasks));
+            }
+        }
+        all.sort_unstable();
+        // A disruption budget holds within its band, as for single tasks.
+        let mut taken: BTreeMap<JobId, usize> = BTreeMap::new();
+        let is_within_budget = |tasks: &Vec<TaskId>| {
+            let job = snapshot.cell.job(tasks[0].job);
+            let count = taken.entry(tasks[0].job).or_default();
+            *count += tasks.len();
+            job.priority.band() < self.view.priority.band()
+                || job.max_disrupted.is_none_or(|it| *count <= it as usize)
+        };
+        all.into_iter()
+            .map(|it| it.1.into_iter().map(|it| it.0).collect())
+            .filter(is_within_budget)
+            .collect()
+    }
+}

@@ -1,0 +1,516 @@
+//! A scheduler that stays while its cell changes.
+//!
+//! The owner reports what happens: tasks that want a place or no longer want one, tasks that end,
+//! machines that open and close. Now and then it asks for a pass. The session keeps the queue, and
+//! everything that the scheduler computed and that still holds. Its passes decide as [`crate::pass()`]
+//! would for the same queue on the same hosts, with two differences: random draws go on from pass to
+//! pass, and machines keep the packages of tasks that have ended. Under a Kubernetes policy a session
+//! decides as kube-scheduler would, with its own queue and back-off; there, a cell has no allocs.
+//!
+//! With a [`JobQueue`], tasks that come with a [`Ticket`] wait there instead. A pass places the others first.
+
+mod placer;
+
+use cell::{Bytes, MilliCpu, TaskId};
+
+pub(crate) use self::placer::Placer;
+use self::placer::Standing;
+use crate::pass::{Assignment, PassOptions};
+use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
+use crate::snapshot::{Placement, Snapshot};
+use crate::unlimited::Unlimited;
+
+/// A step of a pass. Steps are in the order in which they happen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// A task lost its place to another one. It is in the queue again.
+    Evicted {
+        /// The task.
+        task: TaskId,
+        /// The task that needs the room; the task itself if its discipline preempts it, or its gang is broken.
+        by: TaskId,
+    },
+    /// A task got a place.
+    Placed {
+        /// The task.
+        task: TaskId,
+        /// The row of its host in [`Session::snapshot`].
+        row: usize,
+    },
+}
+
+/// A scheduler with its queue and its view of the cell.
+pub struct Session<'a, 'c> {
+    placer: Placer<'a, 'c>,
+    jobs: Option<Box<JobQueue>>,
+    /// Number of submissions so far, if every job is a gang.
+    gang_turn: Option<u64>,
+}
+
+impl std::fmt::Debug for Session<'_, '_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Session").finish_non_exhaustive()
+    }
+}
+
+impl<'a, 'c: 'a> Session<'a, 'c> {
+    /// Begins a session with an empty queue. Tasks that have a place in the snapshot keep it.
+    ///
+    /// `options.pending_limit` has no effect.
+    #[must_use]
+    pub fn new(snapshot: Snapshot<'c>, options: &'a PassOptions<'a>) -> Self {
+        Self { placer: Placer::new(snapshot, options), jobs: None, gang_turn: None }
+    }
+
+    /// Begins a session for which there is always room: every task gets a place in the next pass,
+    /// whether or not it fits.
+    #[must_use]
+    pub fn unlimited(snapshot: Snapshot<'c>) -> Self {
+        let placer = Placer::Unlimited(Box::new(Unlimited::new(snapshot)));
+        Self { placer, jobs: None, gang_turn: None }
+    }
+
+    /// Makes the session give all waiting tasks of a job their places at once, or none: jobs of
+    /// parallel processes need that. Such jobs evict nobody.
+    pub fn place_gangs(&mut self) {
+        let settings = QueueSettings::default();
+        let mut queue = JobQueue::new((DISCIPLINES[0].make)(&settings), settings);
+        (queue.preempts, self.gang_turn) = (false, Some(0));
+        self.lift_pod_limit();
+        self.set_job_queue(queue);
+        for task in self.waiting() {
+            self.placer.withdraw(task);
+            self.submit(task, 0);
+        }
+    }
+
+    /// Lets the nodes of a Kubernetes policy hold any number of pods, for tasks that stand for processors.
+    pub fn lift_pod_limit(&mut self) {
+        if let Placer::Kube(standing) = &mut self.placer {
+            standing.lift_pod_limit();
+        }
+    }
+
+    /// Gives the session a batch queue, whose running tasks must be in the snapshot. If there is always room, nothing
+    /// queues.
+    pub fn set_job_queue(&mut self, mut queue: JobQueue) {
+        queue.jobs_changed(self.snapshot().cell);
+        self.placer.keep_victims_out();
+        self.jobs = (!matches!(self.placer, Placer::Unlimited(_))).then(|| Box::new(queue));
+    }
+
+    /// Returns the batch queue.
+    #[must_use]
+    pub fn job_queue(&self) -> Option<&JobQueue> {
+        self.jobs.as_deref()
+    }
+
+    /// Ends the session, and returns its batch queue for the next one.
+    #[must_use]
+    pub fn into_job_queue(self) -> Option<JobQueue> {
+        self.jobs.map(|it| *it)
+    }
+
+    /// Ends the session, and says for each job in its batch queue why it waits, in the order of the queues.
+    #[must_use]
+    pub fn forecast(mut self) -> Vec<Forecast> {
+        self.jobs.map_or(Vec::new(), |jobs| jobs.forecast(&mut self.placer))
+    }
+
+    /// Tells the batch queue the time of the changes that follow.
+    pub fn advance(&mut self, now_ms: u64) {
+        self.jobs.iter_mut().for_each(|jobs| jobs.advance(now_ms));
+    }
+
+    /// Adds a task to the batch queue: one that waits, or one that has had its place since a time. Without such a
+    /// queue, the first is [submitted](Self::submit).
+    pub fn enqueue(&mut self, task: TaskId, ticket: Ticket, since_ms: u64) {
+        let snapshot = self.placer.snapshot();
+        match (&mut self.jobs, snapshot.placement(task)) {
+            (Some(jobs), Some(_)) => jobs.adopt(snapshot, task, ticket, since_ms),
+            (Some(jobs), None) => jobs.enqueue(task, ticket),
+            (None, Some(_)) => {}
+            (None, None) => self.placer.submit(task, since_ms),
+        }
+    }
+
+    /// Makes the random order in which a policy visits machines independent of earlier attempts, so
+    /// that hopeless ones can be skipped. With a long queue that is many times as fast, but the same
+    /// seed gives other, equally random choices. Has to be called before the first pass.
+    pub fn shuffle_independently(&mut self) {
+        if let Placer::Borg(standing) = &mut self.placer {
+            standing.restores_shuffle = true;
+        }
+    }
+
+    /// Returns the hosts and what is on them.
+    #[must_use]
+    pub fn snapshot(&self) -> &Snapshot<'c> {
+        self.placer.snapshot()
+    }
+
+    /// Returns the queue, oldest first. Empty under a Kubernetes policy, and if there is always room.
+    #[must_use]
+    pub fn waiting(&self) -> Vec<TaskId> {
+        match &self.placer {
+            Placer::Borg(standing) => standing.waiting.values().copied().collect(),
+            Placer::Kube(_) | Placer::Unlimited(_) => Vec::new(),
+        }
+    }
+
+    /// Adds a task without a place to the queue.
+    pub fn submit(&mut self, task: TaskId, now_ms: u64) {
+        let Some(turn) = &mut self.gang_turn else { return self.placer.submit(task, now_ms) };
+        *turn += 1;
+        let ticket = Ticket { submitted: *turn, gang: Some(Gang::default()), ..Ticket::default() };
+        self.enqueue(task, ticket, now_ms);
+    }
+
+    /// Takes a task out of the queue.
+    ///
+    /// # Panics
+    /// If the task is not in the queue.
+    pub fn withdraw(&mut self, task: TaskId) {
+        if self.jobs.as_mut().and_then(|jobs| jobs.forget(task)).is_none() {
+            self.placer.withdraw(task);
+        }
+    }
+
+    /// Places a task that is not in the queue, whether or not it fits. `devices` are its GPU devices,
+    /// one bit each; with `None` they are chosen.
+    ///
+    /// # Panics
+    /// If the task has a place already.
+    pub fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>, now_ms: u64) {
+        self.placer.put(task, row, devices, now_ms);
+    }
+
+    /// Removes a task that has ended from its host; with an alloc, also all tasks inside it. Returns
+    /// all removed tasks.
+    ///
+    /// # Panics
+    /// If the task has no place.
+    pub fn remove(&mut self, task: TaskId) -> Vec<TaskId> {
+        if let Some(jobs) = &mut self.jobs
+            && jobs.forget(task).is_none()
+        {
+            jobs.room_appeared();
+        }
+        self.placer.remove(task)
+    }
+
+    /// Returns whether tasks can be charged what they are expected to use. Kubernetes does not do so:
+    /// requests stay as they are.
+    #[must_use]
+    pub fn reclaims(&self) -> bool {
+        matches!(self.placer, Placer::Borg(_))
+    }
+
+    /// Charges a placed task as much as it is expected to use, if the session
+    /// [reclaims](Self::reclaims) the rest.
+    ///
+    /// # Panics
+    /// If the task has no place.
+    pub fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes) {
+        if let Placer::Borg(standing) = &mut self.placer {
+            standing.pass.reserve(task, cpu, ram);
+            self.jobs.iter_mut().for_each(|jobs| jobs.refresh(self.placer.snapshot(), task));
+        }
+    }
+
+    /// Opens a machine to new tasks, or closes it. Its tasks stay.
+    ///
+    /// # Panics
+    /// If there is no such row.
+    pub fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
+        self.placer.set_open(row, is_open, now_ms);
+        self.jobs.iter_mut().for_each(|jobs| jobs.machines_changed());
+    }
+
+    /// Returns the next time at which a pass may place a task although nothing has happened: when a
+    /// pause of kube-scheduler ends, or the discipline has something to do.
+    #[must_use]
+    pub fn wakes_at_ms(&self) -> Option<u64> {
+        let own = if let Placer::Kube(it) = &self.placer { it.wakes_at_ms() } else { None };
+        own.into_iter().chain(self.job_queue().and_then(JobQueue::wakes_at_ms)).min()
+    }
+
+    /// Returns where the policy would place tasks that are not in the queue, without preemption. The
+    /// cell stays as it is.
+    ///
+    /// # Panics
+    /// Under a Kubernetes policy, and if there is always room.
+    pub fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
+        let standing = self.standing();
+        standing.stand();
+        standing.pass.plan(tasks)
+    }
+
+    /// Returns whether a task without a place could have this one now, by room and all hard rules.
+    ///
+    /// # Panics
+    /// As [`Session::plan`].
+    pub fn admits(&mut self, task: TaskId, at: Placement) -> bool {
+        self.standing().pass.admits(task, at)
+    }
+
+    fn standing(&mut self) -> &mut Standing<'a, 'c> {
+        match &mut self.placer {
+            Placer::Borg(standing) => standing,
+            Placer::Kube(_) | Placer::Unlimited(_) => {
+                panic!("this session plans only in its passes")
+            }
+        }
+    }
+
+    /// Tries to place the tasks in the queue. Those that find no place stay in it.
+    pub fn pass(&mut self, now_ms: u64) -> Vec<Step> {
+        let Some(jobs) = &mut self.jobs else { return self.placer.pass(now_ms) };
+        jobs.advance(now_ms);
+        let (mut steps, mut known) = (self.placer.pass(now_ms), 0);
+        while known < steps.len() {
+            let mut waits = false;
+            for step in &steps[std::mem::replace(&mut known, steps.len())..] {
+                if let Step::Evicted { task, .. } = *step
+                    && !jobs.preempted(task)
+                {
+                    self.placer.submit(task, now_ms);
+                    waits = true;
+                }
+            }
+            steps.extend(waits.then(|| self.placer.pass(now_ms)).into_iter().flatten());
+        }
+        jobs.pass(&mut self.placer, &mut steps);
+        steps
+    }
+
+    /// Returns the single tasks of the batch queue whose turn it was in the last pass, and that found no room.
+    #[must_use]
+    pub fn refused(&self) -> Vec<TaskId> {
+        self.jobs.iter().flat_map(|jobs| jobs.refused()).collect()
+    }
+
+    /// Whether [`Session::rearrange`] may put a task on a row: nothing is reserved there, and its rack does not matter.
+    #[must_use]
+    pub fn leaves_open(&self, task: TaskId, row: usize) -> bool {
+        self.job_queue().is_none_or(|jobs| jobs.leaves_open(task, row))
+    }
+
+    /// Gives tasks other places than the last pass did, or places although it found none.
+    pub fn rearrange(&mut self, places: &[(TaskId, Placement)], now_ms: u64) {
+        for &(task, _) in places {
+            if self.snapshot().placement(task).is_some() {
+                self.placer.remove(task);
+            } else if self.job_queue().is_none_or(|jobs| jobs.ticket(task).is_none()) {
+                self.placer.withdraw(task);
+            }
+        }
+        for &(task, at) in places {
+            self.placer.put(task, at.row, Some(at.gpu_devices), now_ms);
+            self.jobs.iter_mut().for_each(|jobs| jobs.follow(self.placer.snapshot(), task));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cell::spec::{CellBuilder, JobSpec, MachineSpec};
+    use cell::{Cell, TaskId};
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+    use crate::pass::pass_on;
+    use crate::{Accounting, Policy, QueueOrder, Slot, Speed};
+
+    /// Something that happens between two passes.
+    #[derive(Clone, Copy, Debug)]
+    enum Change {
+        /// A task that neither waits nor runs is submitted.
+        Submit(usize),
+        /// A task that runs ends, or one that waits gives up.
+        End(usize),
+        /// A machine opens or closes.
+        Turn(usize),
+        /// A running task is charged this many quarters of its limit.
+        Reserve(usize, u64),
+        Pass,
+    }
+
+    fn change() -> impl Strategy<Value = Change> {
+        prop_oneof![
+            4 => (0..100_usize).prop_map(Change::Submit),
+            3 => (0..100_usize).prop_map(Change::End),
+            1 => (0..100_usize).prop_map(Change::Turn),
+            1 => (0..100_usize, 0..5_u64).prop_map(|(task, quarters)| Change::Reserve(task, quarters)),
+            3 => Just(Change::Pass),
+        ]
+    }
+
+    fn cell(machines: &[u32], jobs: &[(u16, u32, u32, bool, bool)]) -> Cell {
+        let mut builder = CellBuilder::default();
+        for (number, size) in machines.iter().enumerate() {
+            let text = format!(r#"{{"name": "m{number}", "cpu": {size}, "ram": {size}}}"#);
+            let machine: MachineSpec = serde_json::from_str(&text).unwrap();
+            builder.add_machine(&machine).unwrap();
+        }
+        for (number, (priority, size, count, is_limited, is_spread)) in jobs.iter().enumerate() {
+            let limited = if *is_limited { r#", "max_disrupted": 1"# } else { "" };
+            let text = format!(
+                r#"{{"name": "j{number}", "user": "u{}", "priority": {priority}, "count": {count},
+                    "limit": {{"cpu": {size}, "ram": {size}}}, "different_machines": {is_spread}{limited}}}"#,
+                number % 2
+            );
+            let job: JobSpec = serde_json::from_str(&text).unwrap();
+            builder.add_job(&job).unwrap();
+        }
+        builder.finish()
+    }
+
+    #[test]
+    fn a_gang_gets_all_its_places_or_none() {
+        let check = |policy: &str| {
+            // Room for two tasks of the first job, which has three, and then for the second job.
+            let cell = cell(&[2, 2], &[(100, 2, 3, false, false), (100, 1, 2, false, false)]);
+            let options = PassOptions {
+                queue: QueueOrder::Fifo,
+                policy: Policy::by_name(policy).unwrap(),
+                seed: 1,
+                speed: Speed::default(),
+                pending_limit: None,
+            };
+            let empty = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Limits);
+            let mut session = Session::new(empty, &options);
+            session.place_gangs();
+            let tasks: Vec<TaskId> = cell.tasks().map(|(id, ..)| id).collect();
+            tasks.iter().for_each(|&task| session.submit(task, 0));
+            let mut placed: Vec<TaskId> = Vec::new();
+            for now_ms in [0, 1000] {
+                placed.extend(session.pass(now_ms).into_iter().map(|step| match step {
+                    Step::Placed { task, .. } => task,
+                    Step::Evicted { .. } => panic!("a gang evicts nobody"),
+                }));
+                // The parts of the first gang are out of the way, and it no longer wants a place.
+                tasks[..3].iter().filter(|_| now_ms == 0).for_each(|&task| session.withdraw(task));
+            }
+            assert_eq!(placed, tasks[3..], "{policy}");
+        };
+        check("best-fit");
+        check("kube-default");
+    }
+
+    #[test]
+    fn many_gangs_never_keep_room_from_each_other() {
+        let check = |policy: &str| {
+            let jobs: Vec<_> = (0..12).map(|job| (100, 1, 2 + job % 5, false, false)).collect();
+            let cell = cell(&[3, 3, 2], &jobs);
+            let options = PassOptions {
+                queue: QueueOrder::RoundRobin,
+                policy: Policy::by_name(policy).unwrap(),
+                seed: 1,
+                speed: Speed::default(),
+                pending_limit: None,
+            };
+            let empty = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Limits);
+            let mut session = Session::new(empty, &options);
+            session.place_gangs();
+            let mut left: Vec<TaskId> = cell.tasks().map(|(id, ..)| id).collect();
+            left.iter().for_each(|&task| session.submit(task, 0));
+            let mut now_ms = 0;
+            while !left.is_empty() {
+                let steps = session.pass(now_ms);
+                assert!(!steps.is_empty(), "{policy}: {} tasks wait on an empty cell", left.len());
+                for step in steps {
+                    let Step::Placed { task, .. } = step else { panic!("a gang evicts nobody") };
+                    session.remove(task);
+                    left.retain(|&other| other != task);
+                }
+                now_ms += 1000;
+            }
+        };
+        check("borg-hybrid");
+        check("kube-default");
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn each_pass_decides_as_a_fresh_one(
+            machines in prop::collection::vec(2..9_u32, 1..6),
+            jobs in prop::collection::vec(
+                (prop::sample::select(vec![0_u16, 100, 200]), 1..4_u32, 1..5_u32, any::<bool>(), any::<bool>()),
+                1..8,
+            ),
+            changes in prop::collection::vec(change(), 1..60),
+            policy in prop::sample::select(vec!["borg-hybrid", "best-fit", "e-pvm"]),
+            accounting in prop::sample::select(vec![Accounting::Limits, Accounting::Recorded]),
+        ) {
+            let cell = cell(&machines, &jobs);
+            let policy = Policy::by_name(policy).unwrap();
+            let options = PassOptions {
+                queue: QueueOrder::RoundRobin,
+                policy,
+                seed: 7,
+                speed: Speed::default(),
+                pending_limit: None,
+            };
+            let tasks: Vec<TaskId> = cell.tasks().map(|(id, ..)| id).collect();
+            let empty = Snapshot::empty(&cell, &Slot::all(&cell), accounting);
+            let mut session = Session::new(empty, &options);
+            let mut waiting: Vec<TaskId> = Vec::new();
+            for change in changes {
+                match change {
+                    Change::Submit(number) => {
+                        let task = tasks[number % tasks.len()];
+                        let is_new = session.snapshot().placement(task).is_none();
+                        if is_new && !waiting.contains(&task) {
+                            session.submit(task, 0);
+                            waiting.push(task);
+                        }
+                    }
+                    Change::End(number) => {
+                        let task = tasks[number % tasks.len()];
+                        if session.snapshot().placement(task).is_some() {
+                            session.remove(task);
+                        } else if let Some(at) = waiting.iter().position(|&other| other == task) {
+                            session.withdraw(task);
+                            waiting.remove(at);
+                        }
+                    }
+                    Change::Turn(number) => {
+                        let row = number % machines.len();
+                        let is_open = session.snapshot().is_closed(row);
+                        session.set_open(row, is_open, 0);
+                    }
+                    Change::Reserve(number, quarters) => {
+                        let task = tasks[number % tasks.len()];
+                        if session.snapshot().placement(task).is_some() {
+                            let limit = cell.task(task).limit;
+                            let (cpu, ram) = (limit.cpu.0 * quarters / 4, limit.ram.0 * quarters / 4);
+                            session.reserve(task, MilliCpu(cpu), Bytes(ram));
+                        }
+                    }
+                    Change::Pass => {
+                        let plan = pass_on(session.snapshot().clone(), &waiting, &options);
+                        let mut expected = Vec::new();
+                        for assignment in &plan.assignments {
+                            let by = assignment.task;
+                            for &task in &assignment.victims {
+                                expected.push(Step::Evicted { task, by });
+                                waiting.push(task);
+                            }
+                            waiting.retain(|&other| other != by);
+                            expected.push(Step::Placed { task: by, row: assignment.row });
+                        }
+                        prop_assert_eq!(session.pass(0), expected);
+                        let placed = |&task: &TaskId| session.snapshot().placement(task);
+                        prop_assert!(tasks.iter().map(placed).eq(
+                            tasks.iter().map(|&task| plan.end.placement(task))
+                        ));
+                    }
+                }
+            }
+        }
+    }
+}

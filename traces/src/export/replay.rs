@@ -1,0 +1,157 @@
+//! Exports a replay. Jobs that came after others in it arrive at their times.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use cell::MachineId;
+
+use super::tables::{Collection, Instance, Stamp, Tables, machine_id};
+use super::{ExportOptions, Exported};
+use crate::events::{BEGIN_US, Happened, MachineEventKind};
+use crate::google_2019::rows::Kind;
+use crate::history::{History, What};
+
+/// The export of a replay in the making.
+#[derive(Debug)]
+pub struct ReplayExport {
+    tables: Tables,
+    /// Added to all times, because the tables begin ten minutes after time 0.
+    shift_us: u64,
+    /// The id of each record of a machine. Those of one machine have one name.
+    machine_ids: Vec<u64>,
+    jobs: BTreeMap<u64, JobSoFar>,
+    /// Jobs whose last task ended at the time of the last event. It may be back at once.
+    ending: (u64, Vec<(u64, Kind)>),
+}
+
+#[derive(Debug)]
+struct JobSoFar {
+    job: Collection,
+    alive_count: u32,
+    has_run: bool,
+}
+
+fn stamp(time_us: u64) -> Stamp {
+    Stamp { time_us, ..Stamp::default() }
+}
+
+impl ReplayExport {
+    /// Begins the tables in a new or empty folder.
+    ///
+    /// # Errors
+    /// If the folder has files, or cannot be written.
+    pub fn create(folder: &Path, history: &History, options: &ExportOptions) -> io::Result<Self> {
+        let machines = &history.cell.machines;
+        let mut first_of = BTreeMap::new();
+        let ids = (0..)
+            .zip(machines.iter())
+            .map(|(at, it)| *first_of.entry(&it.name).or_insert(machine_id(MachineId(at))));
+        let mut export = Self {
+            tables: Tables::create(folder, machines.iter(), options)?,
+            shift_us: BEGIN_US.saturating_sub(history.begin_us),
+            machine_ids: ids.collect(),
+            jobs: BTreeMap::new(),
+            ending: (0, Vec::new()),
+        };
+        for machine in (0..machines.len()).map(MachineId::from_index) {
+            if history.absent.binary_search(&machine).is_err() {
+                export.machine(0, machine, MachineEventKind::Add, history);
+            }
+        }
+        export.go_on(history);
+        Ok(export)
+    }
+
+    fn machine(
+        &mut self,
+        time_us: u64,
+        machine: MachineId,
+        kind: MachineEventKind,
+        history: &History,
+    ) {
+        let id = self.machine_ids[machine.index()];
+        self.tables.machine(stamp(time_us), id, kind, history.cell.machine(machine));
+    }
+
+    /// Adds what happens to machines in the next stretch of a long history.
+    pub fn go_on(&mut self, history: &History) {
+        for outside in &history.outside {
+            let (kind, machine) = match outside.what {
+                What::Join(machine) => (MachineEventKind::Add, machine),
+                What::Leave(machine) => (MachineEventKind::Remove, machine),
+                What::Resize(_, machine) => (MachineEventKind::Update, machine),
+                What::Kill(_) | What::Update(..) | What::Submit(_) => continue,
+            };
+            self.machine(outside.time_us + self.shift_us, machine, kind, history);
+        }
+    }
+
+    /// Adds an event of a task.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    pub fn write(&mut self, event: Happened, history: &History) -> io::Result<()> {
+        let time_us = if event.is_initial(history) { 0 } else { event.time_us + self.shift_us };
+        if time_us != self.ending.0 {
+            self.end_jobs();
+        }
+        let (stamp, cell) = (stamp(time_us), &history.cell);
+        let (task, of) = (history.lives[event.task as usize].key, cell.job(event.id.job));
+        let kind = Kind::BY_CODE
+            .into_iter()
+            .find(|it| it.of_2011() == Some(event.kind))
+            .expect("each has one");
+        let so_far = self.jobs.entry(task.job).or_insert_with(|| {
+            let job = Collection {
+                is_gang: history.gangs && of.tasks.len() > 1,
+                ..Collection::of(task.job, of, cell.user(of.user))
+            };
+            [Kind::Submit, Kind::Enable]
+                .into_iter()
+                .for_each(|kind| self.tables.collection(stamp, kind, &job));
+            JobSoFar { job, alive_count: 0, has_run: false }
+        });
+        so_far.job.priority = of.priority.get();
+        let machine = event.machine.map(|id| self.machine_ids[id.index()]);
+        let row = Instance {
+            task,
+            kind,
+            limit: cell.task(event.id).limit,
+            machine,
+            alloc_index: None,
+            cause: None,
+        };
+        self.tables.instance(stamp, row, &so_far.job);
+        if kind == Kind::Submit {
+            so_far.alive_count += 1;
+            self.tables.instance(stamp, Instance { kind: Kind::Enable, ..row }, &so_far.job);
+        } else if kind == Kind::Schedule && !std::mem::replace(&mut so_far.has_run, true) {
+            self.tables.collection(stamp, kind, &so_far.job);
+        } else if kind.is_end() {
+            so_far.alive_count = so_far.alive_count.saturating_sub(1);
+            self.ending.0 = time_us;
+            self.ending.1.extend((so_far.alive_count == 0).then_some((task.job, kind)));
+        }
+        self.tables.flush_if_full()
+    }
+
+    fn end_jobs(&mut self) {
+        for (id, kind) in std::mem::take(&mut self.ending.1) {
+            if self.jobs.get(&id).is_some_and(|it| it.alive_count == 0)
+                && let Some(so_far) = self.jobs.remove(&id)
+            {
+                self.tables.collection(stamp(self.ending.0), kind, &so_far.job);
+            }
+        }
+    }
+
+    /// Completes the tables.
+    ///
+    /// # Errors
+    /// If they cannot be written.
+    pub fn finish(mut self) -> io::Result<Exported> {
+        self.end_jobs();
+        self.tables.flush().map(|()| self.tables.exported())
+    }
+}

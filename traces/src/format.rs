@@ -1,0 +1,220 @@
+//! The list of formats, from which dispatch, recognition, help, errors and the manual's table come.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use cell::Cell;
+
+use crate::doctor::Examiner;
+use crate::error::TraceError;
+use crate::formats::ALL;
+use crate::history::{History, HistoryOptions};
+use crate::input::{self, InputFile, InputHash, listed};
+use crate::jobs::mapping::is_known;
+use crate::jobs::read::FIELDS;
+use crate::records::{Layout, Records, plain};
+use crate::source::Source;
+use crate::{ReadOptions, Workload};
+
+/// What reading a trace needs, and what it finds out on the way.
+pub(crate) struct Reader<'a> {
+    pub(crate) source: &'a Source<'a>,
+    pub(crate) options: HistoryOptions,
+    pub(crate) examiner: Examiner,
+    pub(crate) hash: InputHash,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(source: &'a Source<'a>, read: ReadOptions, options: HistoryOptions) -> Self {
+        Self { source, options, examiner: Examiner::new(read), hash: InputHash::default() }
+    }
+
+    /// Reads a file, and hashes it.
+    pub(crate) fn read(&mut self, path: &Path) -> Result<InputFile, TraceError> {
+        let file = InputFile::read(path)?;
+        self.hash.add(file.name(), &file);
+        Ok(file)
+    }
+}
+
+type Read<T> = Option<fn(&mut Reader<'_>) -> Result<T, TraceError>>;
+
+/// A format of traces.
+#[derive(Clone, Copy, Debug)]
+pub struct Format {
+    /// What stands before the colon.
+    pub name: &'static str,
+    /// The form of a source.
+    pub syntax: &'static str,
+    /// What it is, in a line.
+    pub about: &'static str,
+    /// Reads the cell at the trace's own moment, if it has one.
+    pub(crate) snapshot: Read<(Cell, Workload)>,
+    pub(crate) history: Read<History>,
+    pub(crate) recognises: fn(&Probe) -> bool,
+    /// Which of `--cluster` and `--columns` it takes.
+    pub(crate) takes: [bool; 2],
+    /// Whether it is a list of jobs that begins with an empty cell.
+    pub(crate) is_job_table: bool,
+}
+
+impl Format {
+    /// Returns a format that reads nothing yet.
+    pub(crate) const fn new(name: &'static str, syntax: &'static str, about: &'static str) -> Self {
+        let recognises = |_: &Probe| false;
+        let takes = [false; 2];
+        Self {
+            name,
+            syntax,
+            about,
+            snapshot: None,
+            history: None,
+            recognises,
+            takes,
+            is_job_table: false,
+        }
+    }
+
+    /// Returns a format that the reader of tables of jobs reads.
+    pub(crate) const fn of_jobs(
+        [name, syntax, about]: [&'static str; 3],
+        recognises: fn(&Probe) -> bool,
+        history: fn(&mut Reader<'_>) -> Result<History, TraceError>,
+    ) -> Self {
+        let (history, takes) = (Some(history), [true; 2]);
+        Self { history, recognises, takes, is_job_table: true, ..Self::new(name, syntax, about) }
+    }
+
+    /// Returns all formats.
+    #[must_use]
+    pub const fn all() -> &'static [Self] {
+        ALL
+    }
+
+    /// Returns a line for each format, for `--help`.
+    #[must_use]
+    pub fn help() -> String {
+        let mut help =
+            "The trace: a path whose format is recognised, or one of these. A file named - is \
+            standard input.\n"
+                .to_owned();
+        ALL.iter().for_each(|it| _ = write!(help, "\n{}\n    {}", it.syntax, it.about));
+        help
+    }
+
+    /// Returns the format of a source, which has to take the source's options.
+    pub(crate) fn of(source: &Source<'_>) -> Result<&'static Self, TraceError> {
+        let format = ALL.iter().find(|it| it.name == source.format);
+        let format =
+            format.ok_or_else(|| TraceError::UnknownFormat { given: source.given.to_owned() })?;
+        let reading = &source.reading;
+        if !reading.cluster.is_empty() && !format.takes[0] {
+            return Err(source.error("it has machines of its own, so --cluster does not apply"));
+        }
+        if !reading.columns.is_empty() && !format.takes[1] {
+            return Err(source.error("its columns are fixed, so --columns does not apply"));
+        }
+        if reading.tables && format.name != "google-2011" {
+            return Err(source.error("--tables is for a folder that `replay --events` wrote"));
+        }
+        Ok(format)
+    }
+}
+
+/// What recognition knows of the paths that a user named.
+#[derive(Debug, Default)]
+pub(crate) struct Probe {
+    pub(crate) path_count: usize,
+    /// Names in the last path, in lower case, if it is a folder.
+    entries: Vec<String>,
+    /// The columns of the last path, if it is a table.
+    pub(crate) columns: Vec<String>,
+    /// The beginning of its text, or of that of the documents in it.
+    pub(crate) start: String,
+}
+
+impl Probe {
+    const START_LENGTH: usize = 1 << 16;
+
+    fn of(paths: &[PathBuf]) -> Result<Self, TraceError> {
+        let mut probe = Self { path_count: paths.len(), ..Self::default() };
+        let Some(path) = paths.last() else { return Ok(probe) };
+        let start = |file: &InputFile| {
+            let text = file.text().map(|it| it.bytes).unwrap_or_default();
+            String::from_utf8_lossy(&text[..text.len().min(Self::START_LENGTH)]).into_owned()
+        };
+        if path.is_dir() {
+            let entries = listed(path)?;
+            probe.entries = entries.iter().map(|(name, _)| name.to_lowercase()).collect();
+            let is_document =
+                |name: &str| [".yaml", ".yml", ".json"].iter().any(|it| name.ends_with(it));
+            for (_, path) in entries.iter().filter(|(name, _)| is_document(name)).take(5) {
+                probe.start += &InputFile::read(path).map(|it| start(&it)).unwrap_or_default();
+            }
+            return Ok(probe);
+        }
+        let file = InputFile::read(path)?;
+        if file.parquet()?.is_none() {
+            // An archive or a workbook gets its own advice.
+            file.text()?;
+        }
+        probe.start = start(&file);
+        let layout = Layout { is_known: &|name| is_known(FIELDS, &[], name), without_header: &[] };
+        if let Ok(records) = Records::open(&file, &layout) {
+            probe.columns = records.rows.names().to_vec();
+        }
+        Ok(probe)
+    }
+
+    pub(crate) fn has_columns(&self, names: &[&str]) -> bool {
+        names.iter().all(|name| self.columns.iter().any(|it| plain(it) == plain(name)))
+    }
+
+    /// Whether a name in the folder begins so.
+    pub(crate) fn has_entry(&self, stem: &str) -> bool {
+        self.entries.iter().any(|name| name.starts_with(stem))
+    }
+}
+
+/// Returns a source with its format named. A path without one is recognised by its content.
+///
+/// # Errors
+/// If the path exists, and its content fits no format or several.
+pub fn recognise(source: &str) -> Result<String, TraceError> {
+    let named = Source::new(source);
+    if let Some(part) = crate::part::Wish::read(source).and_then(Result::ok) {
+        return Ok(format!("{}{}", &source[..source.len() - part.of.len()], recognise(part.of)?));
+    }
+    let is_stream = |path: &Path| path.exists() && !path.is_file() && !path.is_dir();
+    if named.name == "-" || is_stream(Path::new(named.name)) {
+        return Err(named.error(format!(
+            "a stream can be read only once: name its format, as in `jobs:{}`",
+            named.name
+        )));
+    }
+    let whole = vec![input::path(named.name)];
+    let paths =
+        if whole[0].exists() { whole } else { named.name.split(',').map(input::path).collect() };
+    if ALL.iter().any(|it| it.name == named.format) || !paths.iter().all(|path| path.exists()) {
+        return Ok(source.to_owned());
+    }
+    let probe = Probe::of(&paths)?;
+    let mut found: Vec<&Format> = ALL.iter().filter(|it| (it.recognises)(&probe)).collect();
+    // Each named table is a table of jobs too.
+    if found.len() > 1 {
+        found.retain(|it| it.name != "jobs");
+    }
+    let names = |formats: &[&Format]| {
+        formats.iter().map(|it| format!("`{}`", it.syntax)).collect::<Vec<_>>().join(", ")
+    };
+    match found[..] {
+        [format] => Ok(format!("{}:{source}", format.name)),
+        [] => {
+            let kind = if paths[0].is_dir() { ["DIR", "PATH"] } else { ["JOBS", "FILE"] };
+            let is_candidate = |it: &&Format| kind.iter().any(|kind| it.syntax.contains(kind));
+            let names = names(&ALL.iter().filter(is_candidate).collect::<Vec<_>>());
+            Err(named.error(format!("its format is not recognised; name one of {names}")))
+        }
+        [..] => Err(named.error(format!("its format may be any of {}; name one", names(&found)))),
+    }
+}

@@ -1,0 +1,164 @@
+//! The entries of the formats whose readers are modules of their own, and of those that are made of other traces.
+
+use crate::format::{Format, Probe, Reader};
+use crate::google_2011::{self, Tables, t0};
+use crate::jobs::mapping::is_known;
+use crate::jobs::read::FIELDS;
+use crate::jobs::{self, Preset};
+use crate::{Workload, alibaba_2017, cell_folder, manifests, openb, swf, workload_file};
+
+pub(super) const GOOGLE_2011_T0: Format = Format {
+    snapshot: Some(|Reader { source, examiner, hash, .. }| {
+        let cell = match source.path {
+            None => t0::read_bundled(examiner, hash)?,
+            Some(_) => t0::read(&source.folder()?, examiner, hash)?,
+        };
+        Ok((cell, Workload::Running))
+    }),
+    recognises: |it| it.has_entry("cell_t0_"),
+    ..Format::new(
+        "google-2011-t0",
+        "google-2011-t0[:DIR]",
+        "Google's cell of May 2011 at time 0: bundled, or from cell_t0_machines.csv and cell_t0_tasks.csv",
+    )
+};
+
+pub(super) const GOOGLE_2011: Format = Format {
+    snapshot: Some(|Reader { source, examiner, hash, .. }| {
+        let tables = Tables::of(source, examiner)?;
+        Ok((google_2011::read(&tables, examiner, hash)?, Workload::Running))
+    }),
+    history: Some(|reader| {
+        if let Some(history) = workload_file::history(reader)? {
+            return Ok(history);
+        }
+        let Reader { source, options, examiner, hash } = reader;
+        let tables = Tables::of(source, examiner)?;
+        google_2011::history(source.given, &tables, *options, examiner, hash)
+    }),
+    recognises: |it| it.has_entry("task_events"),
+    ..Format::new(
+        "google-2011",
+        "google-2011:DIR",
+        "the tables of clusterdata-2011-2, each a folder of parts: machine_events, task_events, and optionally \
+         job_events and task_usage",
+    )
+};
+
+pub(super) const GOOGLE_2011_4H: Format = Format {
+    name: "google-2011-4h",
+    syntax: "google-2011-4h",
+    about: "the first four hours of Google's cell of May 2011, bundled",
+    recognises: |_| false,
+    ..GOOGLE_2011
+};
+
+pub(super) const OPENB: Format = Format {
+    snapshot: Some(|Reader { source, examiner, hash, .. }| {
+        Ok((openb::read(&source.lists()?, examiner, hash)?, Workload::All))
+    }),
+    history: Some(|Reader { source, options, examiner, hash }| {
+        openb::history(source.given, &source.lists()?, *options, examiner, hash)
+    }),
+    recognises: |it| it.has_columns(&["cpu_milli", "num_gpu", "gpu_milli"]),
+    ..Format::new(
+        "openb",
+        "openb:NODES,PODS",
+        "Alibaba's GPU cluster of 2023: a node list and a pod list",
+    )
+};
+
+fn is_kubernetes(probe: &Probe) -> bool {
+    probe.start.contains("apiVersion")
+}
+
+pub(super) const CELL: Format = Format {
+    snapshot: Some(|Reader { source, examiner, hash, .. }| {
+        Ok((cell_folder::read(&source.path("DIR")?, examiner, hash)?, Workload::All))
+    }),
+    recognises: |it| {
+        !is_kubernetes(it)
+            && ["machines:", "\"machines\":"].iter().any(|key| it.start.contains(key))
+    },
+    ..Format::new(
+        "cell",
+        "cell:PATH",
+        "your own machines, alloc sets and jobs: a YAML or JSON file, or all those of a folder",
+    )
+};
+
+pub(super) const MANIFESTS: Format = Format {
+    snapshot: Some(|Reader { source, examiner, hash, .. }| {
+        Ok((manifests::read(&source.path("DIR")?, examiner, hash)?, Workload::All))
+    }),
+    recognises: is_kubernetes,
+    ..Format::new(
+        "manifests",
+        "manifests:PATH",
+        "a Kubernetes cluster as `kubectl get -o yaml` writes it: a file, or all those in and below a folder",
+    )
+};
+
+pub(super) const SCALED: Format = Format::new(
+    "scaled",
+    "scaled:N:TRACE",
+    "N copies of another trace's cell as one, with the copies' limits perturbed; not for replays",
+);
+
+pub(super) const PART: Format = Format::new(
+    "part",
+    "part:N[,seed=S]:TRACE",
+    "N machines of another trace's cell, drawn at random, with their share of its tasks",
+);
+
+pub(super) const SWF: Format = Format {
+    history: Some(swf::history),
+    recognises: |it| {
+        let is_job = |line: &str| {
+            line.split_whitespace().take(18).filter(|it| it.parse::<f64>().is_ok()).count() == 18
+        };
+        it.start.contains("MaxProcs:")
+            || it.start.contains("MaxNodes:")
+            || it.start.lines().any(is_job)
+    },
+    takes: [true; 2],
+    ..Format::new("swf", "swf:FILE", "an HPC job log in the Standard Workload Format")
+};
+
+pub(super) const ALIBABA_2017: Format = Format {
+    history: Some(|Reader { source, options, examiner, hash }| {
+        alibaba_2017::history(source.given, &source.folder()?, *options, examiner, hash)
+    }),
+    recognises: |it| it.has_entry("server_event"),
+    ..Format::new(
+        "alibaba-2017",
+        "alibaba-2017:DIR",
+        "the batch jobs of Alibaba's trace of 2017: server_event.csv and batch_task.csv",
+    )
+};
+
+/// The crate `replay` draws this and the next.
+pub(super) const SYNTHETIC: Format = Format::new(
+    "synthetic",
+    "synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE]",
+    "days or months of a workload like that of a trace",
+);
+
+pub(super) const STEADY: Format = Format::new(
+    "steady",
+    "steady:MACHINES[,fill=SHARE][,rate=N][,seed=N][,from=TRACE]",
+    "a steady state with Poisson arrivals",
+);
+
+pub(super) const JOBS: Format = Format::of_jobs(
+    [
+        "jobs",
+        "jobs:[MACHINES,]JOBS",
+        "any table with a row for each job: CSV, JSON Lines or Parquet",
+    ],
+    |it| {
+        it.path_count <= 2
+            && it.columns.iter().filter(|name| is_known(FIELDS, &[], name)).count() > 1
+    },
+    |reader| jobs::history(reader, &Preset::PLAIN),
+);

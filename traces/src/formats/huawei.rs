@@ -1,0 +1,63 @@
+//! The virtual machines of Huawei-East-1: a row for each creation and deletion, or one with a lifetime.
+//!
+//! Source: the README of `huaweicloud/VM-placement-dataset`.
+
+use std::collections::HashMap;
+
+use crate::doctor::FindingKind;
+use crate::error::TraceError;
+use crate::format::{Format, Reader};
+use crate::history::History;
+use crate::jobs::{self, Extra, JobRow, Jobs, Preset};
+use crate::submissions::Run;
+
+pub(super) const FORMAT: Format = Format::of_jobs(
+    ["huawei", "huawei:[MACHINES,]VMS", "the virtual machines of Huawei-East-1"],
+    |it| it.has_columns(&["vmid", "at", "lt"]) || it.has_columns(&["vmid", "time", "type"]),
+    history,
+);
+
+pub(crate) const PRESET: Preset = Preset {
+    columns: &["submit=at", "submit=time", "duration=lt", "ram=mem:GiB", "ram=memory:GiB"],
+    extra: &["type"],
+    adjust,
+    needs_times: false,
+    spans: false,
+    ..Preset::PLAIN
+};
+
+/// Leaves a deletion as a row with nothing but an end.
+fn adjust(vm: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
+    match extra.number(0)? {
+        None if !extra.has(0) => {}
+        Some(0.0) => vm.otherwise = Run::Endless,
+        Some(1.0) => (vm.otherwise, vm.end) = (Run::Never, vm.submit),
+        None | Some(_) => return Err(extra.error(0, "is neither 0, a creation, nor 1, a deletion")),
+    }
+    Ok(true)
+}
+
+fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
+    let (machines, path) = reader.source.machines_and_jobs()?;
+    let mut jobs = Jobs::read(reader, &path, &PRESET)?;
+    let mut rows = std::mem::take(&mut jobs.rows);
+    rows.sort_by_key(|vm| (vm.submit, vm.otherwise == Run::Never));
+    // Never iterated.
+    let mut alive: HashMap<String, usize> = HashMap::new();
+    for vm in rows {
+        if vm.otherwise == Run::Endless {
+            alive.insert(vm.name.clone(), jobs.rows.len());
+        }
+        if vm.otherwise != Run::Never {
+            jobs.rows.push(vm);
+        } else if let Some(created) = alive.remove(&vm.name).map(|at| &mut jobs.rows[at]) {
+            created.duration = vm.end.zip(created.submit).map(|(end, start)| end - start);
+        } else {
+            reader
+                .examiner
+                .note(FindingKind::OrphanTask, &jobs.place(&vm), || format!("VM {}", vm.name));
+        }
+    }
+    let machines = jobs::machines_of(reader, machines.as_deref(), &PRESET)?;
+    jobs::build(reader, machines, jobs)
+}

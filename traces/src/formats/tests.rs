@@ -1,0 +1,315 @@
+//! The totals that the READMEs of the real traces state, and the original forms of those that are derivatives.
+
+use std::path::Path;
+
+use test_support::outside_trace;
+
+use super::*;
+use crate::format::Reader;
+use crate::history::{History, HistoryOptions};
+use crate::jobs::{JobRow, Jobs, Preset};
+use crate::source::Source;
+use crate::submissions::Run;
+use crate::testing::{STRICT, history_of, work_us};
+
+const OPEN_LOOP: HistoryOptions =
+    HistoryOptions { until_us: u64::MAX, follows_parents: false, reads_usage: false };
+
+fn with_reader<T>(read: impl FnOnce(&mut Reader<'_>) -> T) -> T {
+    read(&mut Reader::new(&Source::new("jobs:"), STRICT, OPEN_LOOP))
+}
+
+fn rows(name: &str, preset: &Preset) -> Option<Jobs> {
+    let path = outside_trace(name)?;
+    Some(with_reader(|reader| Jobs::read(reader, &path, preset).unwrap()))
+}
+
+fn history(source: &str, folder: &Path, of: HistoryOptions) -> History {
+    crate::history(&source.replace("DIR", folder.to_str().unwrap()), STRICT, of).unwrap()
+}
+
+/// Returns the sum over time in seconds, and the peak, of an amount that is in these parts.
+fn load(
+    jobs: &Jobs,
+    begin: fn(&JobRow) -> Option<u64>,
+    amount: fn(&JobRow) -> u64,
+    parts: u64,
+) -> (u128, i128) {
+    let mut changes = Vec::new();
+    let mut sum = 0;
+    for job in &jobs.rows {
+        let (Some(from), Some(us)) = (begin(job), job.duration) else { continue };
+        let amount = amount(job) * u64::from(job.tasks);
+        sum += u128::from(us) * u128::from(amount);
+        changes.extend([(from, i128::from(amount)), (from + us, -i128::from(amount))]);
+    }
+    changes.sort_unstable();
+    let levels = changes.iter().scan(0, |level, it| Some(*level + it.1).inspect(|it| *level = *it));
+    let whole = 1_000_000 * u128::from(parts);
+    ((sum + whole / 2) / whole, levels.max().unwrap() / i128::from(parts))
+}
+
+fn cores(jobs: &Jobs) -> (u128, i128) {
+    load(jobs, |it| it.submit, |it| it.milli_cpu.unwrap(), 1000)
+}
+
+fn gpus(jobs: &Jobs) -> (u128, i128) {
+    load(jobs, |it| it.submit, |it| it.milli_gpu, 1000)
+}
+
+fn peak_count(jobs: &Jobs) -> i128 {
+    load(jobs, |it| it.submit, |_| 1, 1).1
+}
+
+#[test]
+fn sacct_has_the_jobs_of_two_clusters_and_no_steps() {
+    for (name, counts, cpus, wait_s) in [
+        ("phillips", (4_285, 239), (42_364_758, 340), "16754.3"),
+        ("pozidriv", (11_704, 419), (259_143_395, 1_159), "6687.8"),
+        ("steps", (1, 0), (778, 1), "0.0"),
+    ] {
+        let Some(jobs) = rows(&format!("slurm-sacct/{name}.txt.gz"), &sacct::PRESET) else {
+            return;
+        };
+        let never = jobs.rows.iter().filter(|it| it.run() == Run::Never).count();
+        assert_eq!((jobs.rows.len(), never), counts);
+        assert_eq!(load(&jobs, |it| it.start, |it| it.milli_cpu.unwrap(), 1000), cpus);
+        let waits: u64 = jobs.rows.iter().filter_map(|it| Some(it.start? - it.submit?)).sum();
+        assert_eq!(format!("{:.1}", waits as f64 / 1e6 / (counts.0 - never) as f64), wait_s);
+    }
+}
+
+#[test]
+fn sacct_and_sinfo_give_memory_gpus_nodes_and_partitions() {
+    let nodes = "NODELIST|PARTITION|CPUS|MEMORY|GRES\nn1|a*|8|64000|gpu:t4:2(S:0,1)\nn1|b|8|64000|gpu:t4:2(S:0,1)\n\
+        n2|a*|8|64000|(null)\n";
+    let jobs = "NCPUS|JobID|Partition|Submit|Start|End|Timelimit|NNodes|ReqMem|AllocTRES|Priority\n\
+        4|7_1|a|2025-03-01T09:00:00|2025-03-01T09:00:00|2025-03-01T10:00:00|1-00:00:00|2|2147486648Mn|cpu=4|99999\n\
+        2|8|b|2025-03-01T09:00:00|2025-03-01T09:00:00|2025-03-01T10:00:00|UNLIMITED|1|1Gc|mem=62.50G,gres/gpu:t4=2|1\n\
+        2|9|b|2025-03-01T09:00:00|Unknown|Unknown|Partition_Limit|1|1Gc||1\n";
+    let history = history_of("sacct:DIR/n,DIR/j", &[("n", nodes), ("j", jobs)], STRICT).unwrap();
+    let cell = &history.cell;
+    let sizes: Vec<_> =
+        cell.machines.iter().map(|it| (it.capacity.ram.0 >> 20, it.capacity.gpu_count)).collect();
+    assert_eq!(sizes, [(64_000, 2), (64_000, 0)]);
+    let limits =
+        cell.tasks().map(|(.., it)| (it.limit.cpu.0, it.limit.ram.0 >> 20, it.limit.gpu.count));
+    assert_eq!(
+        limits.collect::<Vec<_>>(),
+        [(2000, 6000, 0), (2000, 6000, 0), (2000, 64_000, 2), (2000, 2048, 0)]
+    );
+    let allowed = |job: usize| {
+        cell.machines
+            .iter()
+            .filter(|it| cell.jobs[job].constraints[0].allows(&it.attributes))
+            .count()
+    };
+    assert_eq!([allowed(0), allowed(1)], [2, 1]);
+    assert!(history.gangs && cell.jobs[0].different_machines && !history.lives[3].has_run);
+    let files = [("n", nodes), ("j", jobs)];
+    let without = history_of("sacct:DIR/n,DIR/j --columns gpu=-,nodes=-", &files, STRICT).unwrap();
+    assert!(without.cell.tasks().map(|(.., it)| it.limit.gpu.count).eq([0; 3]));
+    assert_eq!(*history.requested_us, [(1, 86_400_000_000)].into());
+}
+
+#[test]
+fn helios_has_its_jobs_and_keeps_virtual_clusters_apart() {
+    let Some(jobs) = rows("helios-venus/jobs.csv.gz", &helios::PRESET) else { return };
+    assert_eq!((jobs.rows.len(), jobs.users.all.len() - 1), (23_859, 118));
+    assert_eq!((gpus(&jobs), peak_count(&jobs)), ((2_167_138_881, 1_381), 490));
+    let folder = outside_trace("helios-venus").unwrap();
+    let cell = history("helios:DIR/vc_config.csv.gz,DIR/jobs.csv.gz", &folder, OPEN_LOOP).cell;
+    assert_eq!(cell.machines.iter().map(|it| it.capacity.gpu_count).collect::<Vec<_>>(), [8; 135]);
+    assert_eq!(cell.jobs.iter().filter(|job| job.tasks.len() > 1).count(), 2_442);
+    assert_eq!(
+        cell.machines
+            .iter()
+            .filter(|it| cell.jobs[0].constraints[0].allows(&it.attributes))
+            .count(),
+        9
+    );
+}
+
+#[test]
+fn philly_has_its_jobs() {
+    let Some(jobs) = rows("philly/philly.csv.gz", &philly::PRESET) else { return };
+    assert_eq!(
+        (jobs.rows.len(), gpus(&jobs), peak_count(&jobs)),
+        (82_247, (3_521_082_502, 1_243), 865)
+    );
+    assert!(jobs.partitions.all.contains(&"6214e9".to_owned()) && jobs.partitions.all.len() == 16);
+    let tiresias = rows("philly/tiresias_60_job.csv.gz", &Preset::PLAIN).unwrap();
+    assert_eq!((tiresias.rows.len(), gpus(&tiresias).0), (60, 26_624));
+}
+
+#[test]
+fn batsim_has_its_jobs() {
+    let Some(folder) = outside_trace("batsim") else { return };
+    let history = history("DIR/medium_late.json.gz", &folder, OPEN_LOOP);
+    assert_eq!((history.cell.machines.len(), history.cell.jobs.len()), (32, 801));
+    assert_eq!((work_us(&history) + 500) / 1000, 256_450_464);
+}
+
+#[test]
+fn azure_and_huawei_have_their_virtual_machines() {
+    let Some(vms) = rows("azure-2017/vms.csv.gz", &azure_2017::PRESET) else { return };
+    assert_eq!(
+        (vms.rows.len(), cores(&vms), peak_count(&vms)),
+        (410_276, (19_653_767_100, 54_942), 24_468)
+    );
+    let original = rows("azure-2017/vmtable-sample.csv.gz", &azure_2017::PRESET).unwrap();
+    let first = &original.rows[0];
+    assert_eq!(
+        (original.rows.len(), first.duration, first.ram),
+        (10, Some(2_591_700_000_000), Some(7 << 28))
+    );
+    let vms = rows("huawei-east-1/Huawei-East-1-lt.csv.gz", &huawei::PRESET).unwrap();
+    assert_eq!(
+        (vms.rows.len(), cores(&vms), peak_count(&vms)),
+        (116_313, (4_914_024_539, 4_273), 2_432)
+    );
+    assert_eq!(load(&vms, |it| it.submit, |it| it.ram.unwrap(), 1 << 30), (9_932_565_095, 8_518));
+}
+
+#[test]
+fn alibaba_2018_has_its_tasks_containers_and_machines() {
+    let Some(tasks) = rows("alibaba-2018-jobs/batch_task.csv.gz", &alibaba_2018::BATCH) else {
+        return;
+    };
+    assert_eq!(
+        (tasks.rows.len(), cores(&tasks).0, peak_count(&tasks)),
+        (49_227, 1_989_400_287, 179_142)
+    );
+    let path = outside_trace("alibaba-2018-jobs/container_meta.csv.gz").unwrap();
+    let containers = with_reader(|reader| alibaba_2018::containers(reader, &path).unwrap());
+    let milli: u64 = containers.rows.iter().filter_map(|it| it.milli_cpu).sum();
+    assert_eq!(
+        (containers.rows.len(), containers.services.all.len() - 1, milli),
+        (3_861, 1_946, 19_594_000)
+    );
+    let path = outside_trace("alibaba-2018/machine_meta.csv.gz").unwrap();
+    let machines = with_reader(|reader| alibaba_2018::read_machines(reader, &path).unwrap());
+    assert_eq!((machines.len(), machines[0].capacity.cpu.0), (4_034, 96_000));
+}
+
+#[test]
+fn alibaba_2018_has_dependencies_and_takes_waits_off_run_times() {
+    let tasks = "J3_1_2_Stg4,1,j_1,1,Terminated,10,100,50,0.2\nM1,2,j_1,1,Terminated,10,40,50,0.2\n\
+        M2,1,j_1,1,Terminated,10,70,50,0.2\ntask_x1,1,j_2,1,Terminated,10,20,50,0.2\n";
+    let history =
+        history_of("DIR --cluster 1:cpu=4", &[("batch_task.csv", tasks)], STRICT).unwrap();
+    assert_eq!(history.dependencies, [(1, vec![2, 3])].into());
+    assert_eq!(history.acts[0].work_us, 30_000_000);
+}
+
+#[test]
+fn the_recommendation_services_are_jobs_with_a_limit_for_each_node() {
+    let Some(folder) = outside_trace("alibaba-dlrm-2025") else { return };
+    let source = "DIR/disaggregated_DLRM_trace.csv.gz --cluster 3000:cpu=192,ram=1Ti,gpu=8";
+    let history = history(source, &folder, OPEN_LOOP);
+    let cell = &history.cell;
+    assert_eq!((cell.machines.len(), cell.task_count(|_, _| true)), (3000, 23_871));
+    let names: std::collections::BTreeSet<_> = cell.jobs.iter().map(|job| &job.name).collect();
+    assert_eq!((names.len(), cell.task_count(|_, task| task.limit.gpu.count > 0)), (156, 7_386));
+    assert_eq!(cell.task_count(|job, _| !job.spread.is_empty()), 11_623);
+}
+
+#[cfg(feature = "parquet")]
+#[test]
+fn opendc_has_its_tasks_hosts_and_usage() {
+    for (name, count, seconds, peaks) in [
+        ("bitbrains-small", 50, 490_060_070, (50, 194)),
+        ("surf-week", 6_295, 1_115_268_000, (169, 2_704)),
+        ("surf-month", 68_648, 4_969_387_760, (228, 3_648)),
+    ] {
+        let Some(jobs) = rows(&format!("opendc/{name}/tasks.parquet"), &opendc::PRESET) else {
+            return;
+        };
+        assert_eq!(
+            (jobs.rows.len(), cores(&jobs), peak_count(&jobs)),
+            (count, (seconds, peaks.1), peaks.0)
+        );
+    }
+    let (folder, of) =
+        (outside_trace("opendc").unwrap(), HistoryOptions { reads_usage: true, ..OPEN_LOOP });
+    let surf = history("opendc:DIR/surf-topology.json.gz,DIR/surf-week", &folder, of);
+    assert_eq!(
+        (surf.cell.machines.len(), surf.cell.machines[0].capacity.ram.0),
+        (279, 100_000 << 20)
+    );
+    assert_eq!(
+        (surf.usage.unwrap().task_count(), surf.doctor.files.last().unwrap().row_count),
+        (6_295, 2_323_475)
+    );
+    let source = "opendc:DIR/bitbrains-small --cluster 8:cpu=32,ram=128Gi";
+    let refusal =
+        crate::history(&source.replace("DIR", folder.to_str().unwrap()), STRICT, of).unwrap_err();
+    assert!(refusal.to_string().ends_with("--columns ram=mem_capacity:KiB"), "{refusal}");
+    let vms = history(&format!("{source} --columns ram=mem_capacity:KiB"), &folder, of);
+    // The second window has 46 s of the first fragment, 0 MHz, and 254 s of 11.7 of the VM's 2,926.
+    let used = vms.usage.unwrap().of(vms.lives[0].key, vms.begin_us + 300_000_000);
+    assert_eq!(used.map(|it| it[0]), Some(3));
+}
+
+#[test]
+fn the_originals_of_derived_tables_are_read_too() {
+    let helios = "job_id,user,vc,gpu_num,cpu_num,node_num,state,submit_time,start_time,end_time,duration,queue\n\
+        1,u,vc1,12,4,2,FAILED,2020-06-09 18:41:01,2020-06-09 18:41:11,2020-06-09 18:42:11,60,10\n";
+    let philly = r#"[{"status": "Pass", "vc": "a", "jobid": "app_1", "submitted_time": "2017-10-07 01:11:39", "user": "u",
+        "attempts": [{"start_time": "2017-10-07 01:12:00", "end_time": "2017-10-07 01:12:20", "detail": [{"ip": "m1", "gpus": ["gpu0"]}]},
+        {"start_time": "2017-10-07 01:13:00", "end_time": "2017-10-07 01:13:40", "detail": [{"ip": "m2", "gpus": ["gpu0"]}]}]}]"#;
+    let huawei = "vmid,cpu,memory,time,type\n1,4,16,0,0\n2,4,16,5,0\n1,4,16,60,1\n";
+    for (format, text, gpus) in
+        [("helios", helios, &[8, 4][..]), ("philly", philly, &[1]), ("huawei", huawei, &[0, 0])]
+    {
+        let history =
+            history_of("DIR/log --cluster 2:cpu=48,ram=1Ti,gpu=8", &[("log", text)], STRICT)
+                .unwrap();
+        assert!(history.source.starts_with(format), "{}", history.source);
+        assert_eq!(
+            history.cell.tasks().map(|(.., it)| it.limit.gpu.count).collect::<Vec<_>>(),
+            gpus
+        );
+        assert_eq!(history.acts.iter().map(|it| it.work_us).collect::<Vec<_>>(), [60_000_000]);
+    }
+}
+
+#[test]
+fn the_classic_logs_have_their_jobs() {
+    for (name, jobs, processors, seconds) in [
+        ("KTH-SP2-1996", 28_489, 218_457, 2_024_618_666),
+        ("KTH-SP2-easy", 28_481, 218_206, 2_013_209_080),
+        ("SDSC-SP2-easy", 54_006, 664_089, 6_656_350_775),
+        ("lublin-256", 10_000, 221_010, 2_092_781_168),
+    ] {
+        let Some(path) = outside_trace(&format!("swf-classic/{name}.swf.gz")) else { return };
+        let history = history("DIR", &path, OPEN_LOOP);
+        assert_eq!(
+            (history.cell.jobs.len(), history.lives.len(), work_us(&history) / 1_000_000),
+            (jobs, processors, seconds)
+        );
+    }
+    let Some(folder) = outside_trace("metacentrum-wagap-2013") else { return };
+    let source = "DIR/wagap-2013.swf.gz --cluster 20:cpu=80,ram=505Gi,48:cpu=12,ram=90Gi --columns job-ram=10:B";
+    let cell = history(source, &folder, OPEN_LOOP).cell;
+    assert_eq!(
+        (cell.machines.len(), cell.jobs.len(), cell.jobs[0].tasks[0].limit.ram.0),
+        (68, 17_900, 1 << 30)
+    );
+}
+
+#[test]
+fn the_manual_has_the_list_of_formats() {
+    let text = |path| {
+        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path))
+            .unwrap()
+    };
+    let rows = ALL.iter().map(|it| format!("| `{}` | {} |\n", it.syntax, it.about));
+    let table: String = rows.collect();
+    assert!(text("docs/traces.md").contains(&table), "docs/traces.md lacks:\n{table}");
+    let fuzzed = text("fuzz/fuzz_targets/traces.rs");
+    let is_read = |it: &&Format| it.history.is_some() && it.syntax.contains(':');
+    ALL.iter().filter(is_read).for_each(|it| {
+        assert!(fuzzed.contains(&format!("\"{}:", it.name)), "{} is not fuzzed", it.name)
+    });
+}

@@ -1,0 +1,211 @@
+//! Google's trace of 2019 (clusterdata-2019, format v3), and what [`crate::export`] writes in its schema.
+//!
+//! In: a folder with the tables, in any number of files of JSON Lines, Parquet or CSV, in any order. Out: a
+//! [`History`], by the builder and the scale of the trace of 2011.
+//!
+//! - `rows`: the rows of each table.
+//! - `order`: puts the events of instances in order.
+//!
+//! Source: `clusterdata_trace_format_v3.proto` of `google/cluster-data`.
+
+mod order;
+pub(crate) mod rows;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::{DomainKind, Machine};
+
+use self::rows::{Rows, Table};
+use crate::doctor::FindingKind;
+use crate::error::TraceError;
+use crate::events::{BEGIN_US, Kinship, MachineEvent, TaskEvent, Usage};
+use crate::format::{Format, Reader};
+use crate::google_2011::Builder;
+use crate::history::History;
+use crate::input::{Place, Reach, files_in, label};
+use crate::jobs::mapping::Choice;
+use crate::records::plain;
+use crate::rules::{Rules, Test};
+
+pub(crate) const FORMAT: Format = Format {
+    history: Some(history),
+    recognises: |it| it.has_entry("instance_events"),
+    takes: [false, true],
+    ..Format::new(
+        "google-2019",
+        "google-2019:DIR",
+        "the tables of clusterdata-2019 as JSON Lines, Parquet or CSV, or an export of a cell or a replay",
+    )
+};
+
+/// Begins the name of an attribute that a machine has if it lacks the one of the rest of the name.
+const LACKS: &str = "!";
+
+/// Reads the files of the folder, whose paths name their tables.
+pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Rows, TraceError> {
+    let source = reader.source;
+    let choices = Choice::all_of(source, &rows::column_names())?;
+    let is_data =
+        |name: &str| [".json", ".jsonl", ".parquet", ".csv"].iter().any(|it| name.ends_with(it));
+    let mut files = Vec::new();
+    for (name, path) in
+        files_in(&source.folder()?, Reach::Recursive, is_data, &mut reader.examiner)?
+    {
+        match Table::ALL.into_iter().find(|table| plain(&name).contains(&plain(table.name()))) {
+            Some(Table::Usage) if !reader.options.reads_usage => {}
+            Some(table) => files.push((table, path)),
+            None => reader.examiner.note_unread_file(&label(&path), "its path names no table"),
+        }
+    }
+    files.sort();
+    let mut rows = Rows::default();
+    let mut used = BTreeSet::new();
+    for (table, path) in files {
+        let file = reader.read(&path)?;
+        rows.read(table, &file, reader, (&choices, &mut used))?;
+    }
+    match choices.iter().find(|it| !used.contains(it.field)) {
+        Some(it) => {
+            Err(source.error(format!("--columns: no table has the column {:?}", it.column)))
+        }
+        None => Ok(rows),
+    }
+}
+
+fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
+    let mut rows = read(reader)?;
+    let (source, until_us) = (reader.source, reader.options.until_us);
+    for (is_empty, table) in
+        [(rows.machines.is_empty(), Table::Machines), (rows.instances.is_empty(), Table::Instances)]
+    {
+        if is_empty {
+            return Err(source.error(format!("it has no rows of `{}` to replay", table.name())));
+        }
+    }
+    let mut kinship = Kinship::default();
+    let mut names: BTreeMap<&str, usize> = BTreeMap::new();
+    for (&id, job) in &rows.collections {
+        let next = names.len();
+        let name = job.logical_name.as_deref().map(|name| *names.entry(name).or_insert(next));
+        kinship.add(id, name, job.parent.filter(|_| reader.options.follows_parents));
+    }
+    let mut builder = Builder::new(kinship);
+    rows.machines.sort_by_key(|it| (it.event.time, it.order));
+    // A machine's first rows may lack the capacity that a later one states.
+    let stated = rows.machines.iter().rev().filter(|it| it.event.capacity.cpu.is_some());
+    let mut capacities: BTreeMap<_, _> =
+        stated.map(|it| (it.event.machine, it.event.capacity)).collect();
+    let mut machines = rows.machines.iter().map(|it| {
+        let known = capacities.entry(it.event.machine).or_default();
+        *known = it.event.capacity.or(*known);
+        MachineEvent { capacity: *known, ..it.event.clone() }
+    });
+    let mut next_machine = machines.next();
+    let events = order::in_order(std::mem::take(&mut rows.instances));
+    let first_us = events.first().map_or(0, |it| it.time);
+    let mut end_us = 0;
+    for it in &events {
+        end_us = it.time.min(until_us);
+        while let Some(event) = next_machine.take_if(|event| event.time <= end_us) {
+            builder.machine(event);
+            next_machine = machines.next();
+        }
+        if let Some(kind) = it.kind.of_2011().filter(|_| it.time <= until_us) {
+            let user = rows.collections.get(&it.task.job).and_then(|job| job.user.clone());
+            builder.task(&TaskEvent::of_2019(
+                it.time,
+                it.task,
+                it.machine,
+                kind,
+                user,
+                it.priority,
+                it.request,
+            ));
+        }
+    }
+    drop(events);
+    let mut history = builder.finish(source.given, end_us);
+    if history.lives.is_empty() || history.cell.machines.is_empty() {
+        let what = if history.lives.is_empty() { "job" } else { "machine" };
+        return Err(TraceError::Empty { given: source.given.to_owned(), what });
+    }
+    let lacked = add_rules(&mut history, &rows, reader);
+    let details: BTreeMap<String, _> =
+        rows.machines.iter().map(|it| (it.event.machine.to_string(), it)).collect();
+    for machine in history.cell.machines.iter_mut() {
+        describe(machine, details[&machine.name], &rows, &lacked);
+    }
+    let dependencies = rows
+        .collections
+        .iter()
+        .filter(|it| !it.1.after.is_empty() && reader.options.follows_parents);
+    history.dependencies = dependencies.map(|(&id, job)| (id, job.after.clone())).collect();
+    if let Some(id) = crate::timeline::in_a_cycle(&history.dependencies) {
+        return Err(source.error(format!("collection {id} starts after a cycle of others")));
+    }
+    history.gangs = rows.collections.values().any(|job| job.is_gang);
+    if history.gangs {
+        history.split_jobs(|id| rows.collections.get(&id).is_none_or(|job| !job.is_gang));
+    }
+    history.usage =
+        (!rows.usage.is_empty()).then(|| Usage::of_windows(rows.usage.into_iter()).into());
+    // A window that was cut out of the trace begins with its first task.
+    if first_us > BEGIN_US {
+        history.begin_at(first_us);
+    }
+    Ok(history)
+}
+
+/// Gives the jobs their names and placement rules. Returns the attributes that some want a machine to lack.
+fn add_rules(history: &mut History, rows: &Rows, reader: &mut Reader<'_>) -> BTreeSet<String> {
+    let (mut lacked, mut first) = (BTreeSet::new(), 0);
+    for job in history.cell.jobs.iter_mut() {
+        let id = history.lives[first].key.job;
+        first += job.tasks.len();
+        job.tied_to_machines = false;
+        let collection = rows.collections.get(&id);
+        if let Some((name, rules)) = collection.and_then(|it| it.own.clone()) {
+            job.name = job.name.replacen(&id.to_string(), &name, 1);
+            rules.apply(job);
+            continue;
+        }
+        let most = collection.map_or([None; 2], |it| it.most);
+        let spread = [DomainKind::Machine, DomainKind::Rack]
+            .into_iter()
+            .zip(most)
+            .filter(|it| it.1.is_some());
+        let mut rules = Rules { spread: spread.collect(), ..Rules::default() };
+        let constraints = rows.constraints.get(&id).map_or(&[][..], Vec::as_slice);
+        if rows.attributes.is_empty() && !constraints.is_empty() {
+            let place = Place { file: reader.source.name.into(), line: 1 };
+            let jobs =
+                "jobs whose constraints are left out, because `machine_attributes` is not there";
+            reader.examiner.remark(FindingKind::MissingTable, jobs, &place, || format!("job {id}"));
+        }
+        for (name, test) in constraints.iter().filter(|_| !rows.attributes.is_empty()) {
+            lacked.extend(test.is_none().then(|| name.clone()));
+            let name = if test.is_some() { name.clone() } else { format!("{LACKS}{name}") };
+            rules.constraints.push((name, test.clone().unwrap_or(Test::Exists), None));
+        }
+        rules.apply(job);
+    }
+    lacked
+}
+
+fn describe(machine: &mut Machine, row: &rows::MachineRow, rows: &Rows, lacked: &BTreeSet<String>) {
+    let id = row.event.machine;
+    let attributes = rows.attributes.range((id, String::new())..).take_while(|it| it.0.0 == id);
+    machine
+        .attributes
+        .extend(attributes.map(|((_, name), (_, value))| (name.clone(), value.clone())));
+    for name in lacked {
+        if !machine.attributes.contains_key(name) {
+            machine.attributes.insert(format!("{LACKS}{name}"), String::new());
+        }
+    }
+    (machine.rack, machine.power) = (row.switch.clone(), row.power.clone());
+    (machine.capacity.gpu_count, machine.capacity.disk) = (row.gpu_count, row.disk);
+    machine.name = row.name.clone().unwrap_or_else(|| id.to_string());
+}

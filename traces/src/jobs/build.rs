@@ -1,0 +1,317 @@
+//! Makes a history of machines and the rows of jobs.
+
+use std::collections::{BTreeMap, HashMap};
+
+use cell::{Band, DomainKind, Job, Machine, MilliCpu, Spread, Task, UserId};
+
+use super::machines::{Partitions, Room};
+use super::read::{JobRow, Jobs, priority_of};
+use super::span::{self, Parts};
+use crate::doctor::{Examiner, FindingKind};
+use crate::error::TraceError;
+use crate::format::Reader;
+use crate::history::{Arrival, History};
+use crate::submissions::{Run, Submission, Submissions, job_of_alike};
+
+const DAY_US: u64 = 86_400_000_000;
+
+/// Times from this on are dates: it is in 1985, and no trace lasts fifteen years.
+const DATE_US_MIN: u64 = 500_000_000_000_000;
+
+/// What the machines have.
+#[derive(Clone, Copy)]
+struct Has {
+    cpu: bool,
+    ram: bool,
+    gpu: bool,
+}
+
+/// Builds the history. The id of a job in it is its position among the rows, from 1.
+pub(crate) fn build(
+    reader: &mut Reader<'_>,
+    mut machines: Vec<Machine>,
+    mut jobs: Jobs,
+) -> Result<History, TraceError> {
+    let examiner = &mut reader.examiner;
+    let has = Has {
+        cpu: machines.iter().any(|it| it.capacity.cpu.0 > 0),
+        ram: machines.iter().any(|it| it.capacity.ram.0 > 0),
+        gpu: machines.iter().any(|it| it.capacity.gpu_count > 0),
+    };
+    if !has.cpu && !has.gpu && !machines.is_empty() {
+        return Err(reader.source.error("its machines have neither CPUs nor GPUs"));
+    }
+    if !has.cpu {
+        // Policies and metrics go by CPU first, so it stands in for the GPUs.
+        machines
+            .iter_mut()
+            .for_each(|it| it.capacity.cpu = MilliCpu(u64::from(it.capacity.gpu_count) * 1000));
+        examiner
+            .tell(&jobs.file, "the machines state no CPUs, so each GPU counts as one core".into());
+    }
+    if !has.ram && jobs.rows.iter().any(|job| job.ram.is_some_and(|it| it > 0)) {
+        examiner.tell(
+            &jobs.file,
+            "the machines state no memory, so it does not constrain placement".into(),
+        );
+    }
+    let origin_us = set_clock(&jobs, examiner);
+    let rooms = rooms(&machines, &jobs, examiner);
+    let dependencies = dependencies(&jobs, examiner)?;
+    // A job comes no earlier than those that it follows.
+    let mut earliest_us: Vec<u64> =
+        jobs.rows.iter().map(|job| job.submit.unwrap_or_default() - origin_us).collect();
+    let mut is_changed = reader.options.follows_parents && reader.options.until_us < u64::MAX;
+    while std::mem::take(&mut is_changed) {
+        for (&at, before) in &dependencies {
+            let latest_us = before.iter().map(|&it| earliest_us[it]).max().unwrap_or(0);
+            is_changed |= latest_us > earliest_us[at];
+            earliest_us[at] = earliest_us[at].max(latest_us);
+        }
+    }
+    let mut submissions = Submissions::new(reader.options);
+    machines.into_iter().for_each(|machine| submissions.add_machine(machine, 0));
+    // All tasks are counted before any is made.
+    let (mut task_count, mut has_gangs) = (0, false);
+    let mut kept: Vec<usize> = Vec::with_capacity(jobs.rows.len());
+    for (at, job) in jobs.rows.iter().enumerate() {
+        let mut remark = |kind, rows| {
+            examiner.remark(kind, rows, &jobs.place(job), || format!("job {}", job.name));
+        };
+        let Some(room) = &rooms[job.partition as usize] else {
+            remark(FindingKind::OrphanConstraint, "jobs of partitions without machines, left out");
+            continue;
+        };
+        if !submissions.is_in_time(earliest_us[at]) {
+            continue;
+        }
+        if job.milli_cpu.is_none() && has.cpu {
+            remark(
+                FindingKind::ImputedValue,
+                "jobs without CPUs, taken to need a core or one for each GPU",
+            );
+        }
+        if job.run() == Run::Unmeasured {
+            remark(
+                FindingKind::ImputedValue,
+                "jobs without a run time, taken to run as long as others",
+            );
+        }
+        let [(count, _), (more, _)] = parts(job, room, has, jobs.spans);
+        if count + more > u64::from(job.nodes) {
+            remark(FindingKind::SplitJob, "jobs that are larger than a node, and span nodes");
+        }
+        has_gangs |= is_gang(job, count + more);
+        task_count = (count + more).saturating_mul(job.tasks.into()).saturating_add(task_count);
+        submissions.check_room(task_count).map_err(|it| jobs.place(job).field("tasks", it))?;
+        kept.push(at);
+    }
+    submissions.reserve(task_count).map_err(|problem| reader.source.error(problem))?;
+    submissions.cell.users = std::mem::take(&mut jobs.users.all).into();
+    // The first row of a service gives it its place and its id.
+    let mut first_of = vec![None; jobs.services.all.len()];
+    let leader = |at: usize| match jobs.rows[at].service as usize {
+        0 => at,
+        service => *first_of[service].get_or_insert(at),
+    };
+    let leaders: Vec<usize> = (0..jobs.rows.len()).map(leader).collect();
+    // Tasks with other rules or another priority are another job of the cell, with the same id.
+    let rules = |at: usize| {
+        let job = &jobs.rows[at];
+        (leaders[at], job.partition, job.per_machine, job.priority, job.milli_gpu > 0)
+    };
+    if jobs.services.all.len() > 1 {
+        kept.sort_by_key(|&at| rules(at));
+    }
+    let groups: Vec<&[usize]> =
+        kept.chunk_by(|&a, &b| leaders[a] == leaders[b] && rules(a) == rules(b)).collect();
+    let plain =
+        job_of_alike(String::new(), UserId(0), priority_of(Band::Free), 0, Default::default());
+    let mut requested_us = Vec::new();
+    for rows in groups {
+        let number = leaders[rows[0]] as u64 + 1;
+        let name = match jobs.rows[rows[0]].service as usize {
+            0 => std::mem::take(&mut jobs.rows[rows[0]].name),
+            service => jobs.services.all[service].clone(),
+        };
+        let first = &jobs.rows[rows[0]];
+        requested_us.extend(first.requested.map(|us| (number, us)));
+        let room = |job: &JobRow| rooms[job.partition as usize].as_ref().expect("it was kept");
+        let (mut tasks, mut is_one) = (Vec::new(), !has_gangs);
+        for job in rows.iter().map(|&at| &jobs.rows[at]) {
+            let (before, parts) = (tasks.len(), parts(job, room(job), has, jobs.spans));
+            tasks.reserve_exact(
+                usize::try_from((parts[0].0 + parts[1].0) * u64::from(job.tasks)).unwrap_or(0),
+            );
+            for (count, part) in parts {
+                let limit = span::limit(part, has.ram && job.ram.is_some());
+                for _ in 0..count * u64::from(job.tasks) {
+                    tasks.push(Task::new(
+                        u32::try_from(tasks.len()).expect("they were counted"),
+                        limit,
+                    ));
+                }
+            }
+            is_one |= is_gang(job, parts[0].0 + parts[1].0) && rows.len() == 1;
+            submissions.add_tasks(
+                tasks.len() - before,
+                job.priority,
+                submission(job, number, origin_us),
+            );
+        }
+        let max_per_domain = Some(first.per_machine).filter(|&most| most > 0);
+        let job = Job {
+            name,
+            user: UserId(first.user),
+            priority: first.priority,
+            constraints: room(first).constraints.clone(),
+            different_machines: first.nodes > 1,
+            spread: max_per_domain.map_or(Vec::new(), |_| {
+                vec![Spread { domain: DomainKind::Machine, max_per_domain }]
+            }),
+            ..plain.clone()
+        };
+        if is_one || tasks.len() == 1 {
+            submissions.cell.jobs.push(Job { tasks: tasks.into(), ..job });
+            continue;
+        }
+        if first.per_machine > 0 {
+            let problem =
+                "it cannot hold for independent tasks beside gangs: add --columns gang=false";
+            return Err(jobs.place(first).field("per-machine", problem));
+        }
+        // Beside gangs, the scheduler takes every job for one. So independent tasks become a job each.
+        for task in tasks {
+            submissions.cell.jobs.push(Job { tasks: vec![task].into(), ..job.clone() });
+        }
+    }
+    let id = |at: usize| leaders[at] as u64 + 1;
+    let dependencies = dependencies.into_iter().filter(|_| reader.options.follows_parents);
+    let dependencies = dependencies.map(|(at, before)| {
+        (id(at), before.into_iter().map(id).filter(|&it| it != id(at)).collect())
+    });
+    let mut history = History {
+        gangs: has_gangs,
+        requested_us: BTreeMap::from_iter(requested_us).into(),
+        dependencies: dependencies.collect(),
+        ..submissions.finish(reader.source.given)?
+    };
+    if !history.dependencies.is_empty() {
+        history.end_us = history.end_us.max(history.last_end_us()).min(reader.options.until_us);
+    }
+    Ok(history)
+}
+
+fn is_gang(job: &JobRow, part_count: u64) -> bool {
+    (part_count > 1 || job.tasks > 1) && job.is_gang.unwrap_or(part_count > 1)
+}
+
+fn parts(job: &JobRow, room: &Room, has: Has, spans: bool) -> Parts {
+    let by_gpus =
+        if job.milli_gpu > 0 || !has.cpu { job.milli_gpu } else { 1000 * u64::from(job.nodes) };
+    let cpu = job.milli_cpu.filter(|_| has.cpu).unwrap_or(by_gpus);
+    let amounts = [cpu, job.ram.filter(|_| has.ram).unwrap_or(0), job.milli_gpu, job.disk];
+    if job.nodes > 1 {
+        let parts = span::evenly(amounts, job.nodes.into());
+        let fits =
+            |(count, part): &(u64, _)| *count == 0 || span::by_nodes(*part, &room.sizes)[1].0 == 0;
+        // The nodes of --cluster may be smaller than the recorded ones.
+        if parts.iter().all(fits) {
+            return parts;
+        }
+    }
+    span::by_nodes(amounts, if spans { &room.sizes } else { &[] })
+}
+
+fn submission(job: &JobRow, number: u64, origin_us: u64) -> Submission {
+    let at_us = job.submit.unwrap_or_default() - origin_us;
+    let end_us = job.end.map(|us| us.saturating_sub(origin_us));
+    Submission {
+        number,
+        at_us,
+        arrival: Arrival::FromOutside,
+        run: job.run(),
+        killed_us: end_us.filter(|_| matches!(job.run(), Run::Never | Run::Endless)),
+        last_us: end_us.unwrap_or(0).max(at_us + job.duration.unwrap_or(0)),
+    }
+}
+
+/// Returns the time from which the trace's clock counts: the midnight before the first job, if the times are dates.
+pub(crate) fn origin_us(jobs: &Jobs) -> u64 {
+    let first_us = jobs.rows.iter().filter_map(|job| job.submit).min().unwrap_or(0);
+    if first_us < DATE_US_MIN { 0 } else { first_us - first_us % DAY_US }
+}
+
+fn set_clock(jobs: &Jobs, examiner: &mut Examiner) -> u64 {
+    let origin_us = origin_us(jobs);
+    let origin =
+        i64::try_from(origin_us).ok().and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
+    if let Some(origin) = origin.filter(|_| origin_us > 0) {
+        let day = origin.strftime("%Y-%m-%d");
+        examiner.tell(&jobs.file, format!("the trace's clock begins at {day} 00:00"));
+    }
+    origin_us
+}
+
+/// Returns the room of each partition, by its number.
+fn rooms(machines: &[Machine], jobs: &Jobs, examiner: &mut Examiner) -> Vec<Option<Room>> {
+    let partitions = Partitions::of(machines);
+    let names = &jobs.partitions.all;
+    if !partitions.is_one_pool() {
+        return names.iter().map(|name| partitions.room(name)).collect();
+    }
+    if names.len() > 2 {
+        let said = format!(
+            "the machines name no partitions, so all {} share them; `partition={}` in --cluster keeps one apart",
+            names.len() - 1,
+            names[1]
+        );
+        examiner.tell(&jobs.file, said);
+    }
+    vec![partitions.room(""); names.len()]
+}
+
+/// Returns for each row that follows others the positions of these.
+fn dependencies(
+    jobs: &Jobs,
+    examiner: &mut Examiner,
+) -> Result<BTreeMap<usize, Vec<usize>>, TraceError> {
+    let mut before: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+    if jobs.rows.iter().all(|job| job.after.is_empty()) {
+        return Ok(before);
+    }
+    // Never iterated. `None`: several jobs have the name.
+    let mut position_of: HashMap<&str, Option<usize>> = HashMap::new();
+    for (at, job) in jobs.rows.iter().enumerate() {
+        position_of.entry(&job.name).and_modify(|it| *it = None).or_insert(Some(at));
+    }
+    for (at, job) in jobs.rows.iter().enumerate() {
+        // Blanks separate ids too, unless they are part of one.
+        let names = job.after.iter().flat_map(|name| {
+            name.splitn(if position_of.contains_key(&**name) { 1 } else { usize::MAX }, ' ')
+        });
+        for name in names.filter(|name| !name.is_empty()) {
+            // pandas makes floats of a column of numbers that has gaps.
+            let found = position_of.get(name).or_else(|| position_of.get(name.strip_suffix(".0")?));
+            match found {
+                Some(Some(other)) => before.entry(at).or_default().push(*other),
+                Some(None) => {
+                    return Err(jobs
+                        .place(job)
+                        .field("after", format!("several jobs have the id {name:?}")));
+                }
+                None => {
+                    let rows = "dependencies on jobs that are not there, taken as finished";
+                    let said = || format!("job {} after {name}", job.name);
+                    examiner.remark(FindingKind::OrphanTask, rows, &jobs.place(job), said);
+                }
+            }
+        }
+    }
+    match crate::timeline::in_a_cycle(&before).map(|at| &jobs.rows[at]) {
+        Some(job) => {
+            Err(jobs.place(job).field("after", "the job waits for a cycle of dependencies"))
+        }
+        None => Ok(before),
+    }
+}

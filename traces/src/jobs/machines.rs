@@ -1,0 +1,255 @@
+//! The machines for a table of jobs: from `--cluster`, or from a table of their own.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use cell::GPU_DEVICE_COUNT_MAX;
+use cell::queue::PARTITION_PREFIX;
+use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
+
+use super::mapping::{Field, Mapping, is_known};
+use super::read::{Preset, choices};
+use super::units::Kind;
+use crate::error::TraceError;
+use crate::format::Reader;
+use crate::records::{Layout, Records, items};
+use crate::source::Source;
+
+/// Most machines. Our own limit, so that a slip of the pen does not fill the memory.
+pub(crate) const COUNT_MAX: u64 = 1_000_000;
+
+const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
+    Field { name, kind, usual }
+}
+
+pub(super) const FIELDS: &[Field] = &[
+    field(
+        "machine.name",
+        Kind::Text,
+        "name machine machineid node nodename nodelist hostname host sn id",
+    ),
+    field("machine.cpu", Kind::Devices, "cpu cpus cores ncpus numcpus cpunum cpucount vcpus"),
+    field("machine.ram", Kind::Bytes, "ram memory mem"),
+    field(
+        "machine.gpu",
+        Kind::Devices,
+        "gpu gpus numgpus gpunum gpucount numberofgpus gpucapacitynum",
+    ),
+    field("machine.disk", Kind::Bytes, "disk"),
+    field("machine.count", Kind::Count, "count num nodes nodenum machines"),
+    field("machine.partition", Kind::Text, "partition partitions vc virtualcluster"),
+    field("machine.rack", Kind::Text, "rack"),
+    field("machine.gres", Kind::Text, "gres"),
+];
+const NAME: usize = 0;
+const CPU: usize = 1;
+const RAM: usize = 2;
+const GPU: usize = 3;
+const DISK: usize = 4;
+const COUNT: usize = 5;
+const PARTITION: usize = 6;
+const RACK: usize = 7;
+const GRES: usize = 8;
+
+pub(crate) fn join_partition(machine: &mut Machine, partition: &str) {
+    machine.attributes.insert(format!("{PARTITION_PREFIX}{partition}"), "true".to_owned());
+}
+
+/// The partitions of a cell's machines.
+pub(crate) struct Partitions<'a> {
+    /// Machines by their partitions; those without any are under the empty name.
+    members: BTreeMap<&'a str, Vec<&'a Machine>>,
+}
+
+/// Where the jobs of a partition may run.
+#[derive(Clone, Debug)]
+pub(crate) struct Room {
+    pub(crate) constraints: Vec<Constraint>,
+    /// Each size of machine, with the number of them.
+    pub(crate) sizes: Vec<(Capacity, u64)>,
+}
+
+impl<'a> Partitions<'a> {
+    pub(crate) fn of(machines: &'a [Machine]) -> Self {
+        let mut members: BTreeMap<&str, Vec<&Machine>> = BTreeMap::new();
+        for machine in machines {
+            let names =
+                machine.attributes.keys().filter_map(|it| it.strip_prefix(PARTITION_PREFIX));
+            let names: Vec<&str> = names.collect();
+            for name in if names.is_empty() { vec![""] } else { names } {
+                members.entry(name).or_default().push(machine);
+            }
+        }
+        Self { members }
+    }
+
+    pub(crate) fn is_one_pool(&self) -> bool {
+        self.members.keys().all(|name| name.is_empty())
+    }
+
+    /// Returns the room of a partition; `None` if it has no machines. One that no machine names has the machines
+    /// without a partition, and a job without one has all.
+    pub(crate) fn room(&self, partition: &str) -> Option<Room> {
+        let rule = |name: &str, predicate| Constraint {
+            attribute: format!("{PARTITION_PREFIX}{name}"),
+            predicate,
+            strength: Strength::Hard,
+        };
+        let (constraints, machines) = match self.members.get(partition) {
+            _ if partition.is_empty() => {
+                let all = self.members.values().flatten().map(|it| (&it.name, *it));
+                (Vec::new(), all.collect::<BTreeMap<_, _>>().into_values().collect())
+            }
+            Some(own) => (vec![rule(partition, Predicate::Exists)], own.clone()),
+            None => {
+                let others = self.members.keys().filter(|name| !name.is_empty());
+                let rules = others.map(|name| rule(name, Predicate::NotEqual("true".to_owned())));
+                (rules.collect(), self.members.get("")?.clone())
+            }
+        };
+        let mut sizes: BTreeMap<&Capacity, u64> = BTreeMap::new();
+        machines.iter().for_each(|machine| *sizes.entry(&machine.capacity).or_default() += 1);
+        let sizes = sizes.into_iter().map(|(size, count)| (size.clone(), count)).collect();
+        Some(Room { constraints, sizes })
+    }
+}
+
+pub(crate) fn missing(source: &Source<'_>) -> TraceError {
+    source.error("it has no machines: state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8")
+}
+
+fn gpu_count(count: u64) -> Result<u32, String> {
+    let count = u32::try_from(count).ok().filter(|&it| it as usize <= GPU_DEVICE_COUNT_MAX);
+    count.ok_or_else(|| format!("is more than {GPU_DEVICE_COUNT_MAX} GPUs in one machine"))
+}
+
+/// Adds machines that are alike, and names them by their numbers.
+pub(crate) fn add_alike(
+    machines: &mut Vec<Machine>,
+    count: u64,
+    model: &Machine,
+) -> Result<(), String> {
+    if count.saturating_add(machines.len() as u64) > COUNT_MAX {
+        return Err(format!("makes more than {COUNT_MAX} machines"));
+    }
+    let stem = if model.name.is_empty() { "node" } else { &model.name };
+    for _ in 0..count {
+        machines.push(Machine { name: format!("{stem}-{}", machines.len()), ..model.clone() });
+    }
+    Ok(())
+}
+
+/// Returns the machines of `--cluster`; `None` if it is not given.
+pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, TraceError> {
+    let mut groups: Vec<(u64, Machine)> = Vec::new();
+    for option in &source.reading.cluster {
+        let wrong = |problem: &str| source.error(format!("--cluster {option}: {problem}"));
+        let form = || wrong("write COUNT:cpu=C,ram=R,gpu=G, with disk= and partition= if you like");
+        for (at, mut part) in option.split(',').enumerate() {
+            if let Some((count, rest)) = part.split_once(':') {
+                let count =
+                    count.trim().parse().ok().filter(|&count| count > 0).ok_or_else(form)?;
+                groups.push((count, Machine::default()));
+                part = rest;
+            } else if at == 0 {
+                return Err(form());
+            }
+            let ((_, machine), (name, value)) =
+                groups.last_mut().zip(part.split_once('=')).ok_or_else(form)?;
+            let bytes = || match value.trim().ends_with(|c: char| c.is_ascii_digit()) {
+                true => Err(wrong(&format!("{value} needs a unit, such as Gi"))),
+                false => Bytes::parse(value).map_err(|it| wrong(&it.to_string())),
+            };
+            let size = &mut machine.capacity;
+            match name.trim() {
+                "cpu" => size.cpu = MilliCpu::parse(value).map_err(|it| wrong(&it.to_string()))?,
+                "ram" | "memory" => size.ram = bytes()?,
+                "disk" => size.disk = Some(bytes()?),
+                "gpu" => {
+                    let count = gpu_count(value.trim().parse().map_err(|_| form())?);
+                    size.gpu_count = count.map_err(|it| wrong(&format!("{value} {it}")))?;
+                }
+                "partition" => join_partition(machine, value.trim()),
+                _ => return Err(form()),
+            }
+        }
+    }
+    let mut machines = Vec::new();
+    for (count, model) in &groups {
+        let added = add_alike(&mut machines, *count, model);
+        added.map_err(|problem| source.error(format!("--cluster {problem}")))?;
+    }
+    Ok((!groups.is_empty()).then_some(machines))
+}
+
+/// Reads a table with a row for each machine, or for each kind with its number.
+pub(super) fn read(
+    reader: &mut Reader<'_>,
+    path: &Path,
+    preset: &Preset,
+) -> Result<Vec<Machine>, TraceError> {
+    let file = reader.read(path)?;
+    let (user, own) = (choices(reader)?, preset.choices());
+    let is_known = |name: &str| is_known(FIELDS, &user, name);
+    let mut records = Records::open(&file, &Layout { is_known: &is_known, without_header: &[] })?;
+    let mapping = Mapping::find(FIELDS, &mut records, (&user, &own), None)?;
+    let has_size = [CPU, GPU, GRES].into_iter().any(|field| mapping.has(field));
+    if !has_size && (preset.gpus_of_a_node == 0 || !mapping.has(COUNT)) {
+        return Err(records.lacks("cpu", "; name it with --columns machine.cpu=COLUMN"));
+    }
+    reader.examiner.tell(&file.label, format!("columns {}", mapping.written(&records)));
+    let mut machines: Vec<Machine> = Vec::new();
+    let mut position_of: BTreeMap<String, usize> = BTreeMap::new();
+    records.for_each(&mut reader.examiner, |records, _| {
+        let amount = |field| mapping.amount(records, field);
+        let wrong = |field, problem: String| mapping.error(records, field, &problem);
+        let stated = |field| match amount(field)? {
+            None if mapping.has(field) => Err(wrong(field, "is empty".to_owned())),
+            amount => Ok(amount.unwrap_or(0)),
+        };
+        let gpus = match (amount(GPU)?, mapping.text(records, GRES)) {
+            (Some(milli), _) if milli % 1000 != 0 => Err("is not a whole number".to_owned()),
+            (Some(milli), _) => gpu_count(milli / 1000),
+            (None, Some(gres)) => gpu_count(gpus_in(&gres)),
+            (None, None) => Ok(if has_size { 0 } else { preset.gpus_of_a_node }),
+        };
+        let mut machine = Machine {
+            name: mapping.name(records, NAME).unwrap_or_default().into_owned(),
+            capacity: Capacity {
+                cpu: MilliCpu(stated(CPU)?),
+                ram: Bytes(stated(RAM)?),
+                disk: amount(DISK)?.map(Bytes),
+                gpu_count: gpus
+                    .map_err(|it| wrong(if mapping.has(GPU) { GPU } else { GRES }, it))?,
+            },
+            rack: mapping.text(records, RACK).map(Into::into),
+            ..Machine::default()
+        };
+        // `sinfo` marks the default partition with a star.
+        let partitions = mapping.text(records, PARTITION).unwrap_or_default();
+        items(&partitions).for_each(|it| join_partition(&mut machine, it.trim_end_matches('*')));
+        let count = amount(COUNT)?.unwrap_or(1);
+        if count != 1 || machine.name.is_empty() {
+            return add_alike(&mut machines, count, &machine).map_err(|it| wrong(COUNT, it));
+        }
+        match position_of.get(&machine.name).map(|&at| &mut machines[at]) {
+            // `sinfo` lists a node once for each of its partitions.
+            Some(known) if mapping.has(PARTITION) && known.capacity == machine.capacity => {
+                known.attributes.append(&mut machine.attributes);
+            }
+            Some(_) => return Err(wrong(NAME, "is there twice".to_owned())),
+            None => {
+                position_of.insert(machine.name.clone(), machines.len());
+                machines.push(machine);
+            }
+        }
+        Ok(())
+    })?;
+    Ok(machines)
+}
+
+/// Counts the GPUs in Slurm's generic resources, such as `gpu:a100:4(S:0-1),gpu:t4:1`.
+fn gpus_in(gres: &str) -> u64 {
+    let gpus = gres.split(',').filter_map(|it| it.trim().strip_prefix("gpu:")?.split('(').next());
+    gpus.filter_map(|it| it.rsplit(':').next()?.parse::<u32>().ok()).map(u64::from).sum()
+}

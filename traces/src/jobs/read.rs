@@ -1,0 +1,473 @@
+//! The rows of a table of jobs.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::collections::HashMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use cell::{Band, Priority};
+
+use super::machines;
+use super::mapping::{Choice, Field, Mapping, NEEDS_ORDER, is_known};
+use super::units::{DateOrder, Kind};
+use crate::ReadOptions;
+use crate::doctor::{Examiner, FindingKind};
+use crate::error::TraceError;
+use crate::format::Reader;
+use crate::history::ActEnd;
+use crate::input::{InputFile, Place};
+use crate::records::{Layout, Records, items, plain};
+use crate::submissions::Run;
+
+const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
+    Field { name, kind, usual }
+}
+
+pub(crate) const FIELDS: &[Field] = &[
+    field("id", Kind::Text, "jobid id job jobname name vmid taskid"),
+    field(
+        "submit",
+        Kind::Instant,
+        "submit submittime submissiontime submittedtime submitted submittedat subtime arrival \
+         arrivaltime created createdat creationtime timestamp",
+    ),
+    field(
+        "duration",
+        Kind::Duration,
+        "duration runtime elapsed elapsedtime elapsedraw executiontime lifetime",
+    ),
+    field("start", Kind::Instant, "start starttime startingtime started startedat"),
+    field("end", Kind::Instant, "end endtime finish finishtime finished finishedat ended"),
+    field(
+        "cpu",
+        Kind::Devices,
+        "cpu cpus cores ncpus numcpus numcpu cpunum cpucount cpucores cpurequest requestedcpu vcpus \
+         alloccpus processors procs requestednumberofresources requestednumberofprocessors",
+    ),
+    field("ram", Kind::Bytes, "ram memory mem memoryrequest requestedmemory reqmem"),
+    field(
+        "gpu",
+        Kind::Devices,
+        "gpu gpus ngpus numgpus numgpu gpunum gpucount gpurequest requestedgpus",
+    ),
+    field("disk", Kind::Bytes, "disk diskrequest"),
+    field("tasks", Kind::Count, "tasks numtasks taskcount instances replicas workers workernum"),
+    field("nodes", Kind::Count, "nodes nnodes numnodes nodenum nodecount"),
+    field("gang", Kind::Text, "gang isgang"),
+    field("user", Kind::Text, "user username userid owner"),
+    field("priority", Kind::Text, "priority"),
+    field("requested", Kind::Duration, "requestedtime timelimit walltime estimate"),
+    field("partition", Kind::Text, "partition vc virtualcluster"),
+    field("after", Kind::Text, "after dependencies dependson dependency deps"),
+    field("state", Kind::Text, "state status finalstate"),
+    field("service", Kind::Text, "service"),
+    field("per-machine", Kind::Count, "maxpermachine"),
+];
+const ID: usize = 0;
+const SUBMIT: usize = 1;
+const DURATION: usize = 2;
+const START: usize = 3;
+const END: usize = 4;
+const CPU: usize = 5;
+const RAM: usize = 6;
+const GPU: usize = 7;
+const DISK: usize = 8;
+const TASKS: usize = 9;
+const NODES: usize = 10;
+const GANG: usize = 11;
+const USER: usize = 12;
+const PRIORITY: usize = 13;
+const REQUESTED: usize = 14;
+const PARTITION: usize = 15;
+const AFTER: usize = 16;
+const STATE: usize = 17;
+const SERVICE: usize = 18;
+const PER_MACHINE: usize = 19;
+
+/// Beginnings of the states of a job that did not finish.
+const FAILED: [&str; 10] =
+    ["fail", "cancel", "kill", "time", "deadline", "boot", "node", "out", "preempt", "error"];
+
+/// A job as its row states it. Times are in microseconds.
+#[derive(Clone, Debug)]
+pub(crate) struct JobRow {
+    pub(crate) line: u64,
+    pub(crate) name: String,
+    /// Numbers in the [`Names`] of [`Jobs`].
+    pub(crate) user: u32,
+    pub(crate) partition: u32,
+    /// Rows of one service are tasks of one job.
+    pub(crate) service: u32,
+    pub(crate) submit: Option<u64>,
+    pub(crate) start: Option<u64>,
+    pub(crate) end: Option<u64>,
+    pub(crate) duration: Option<u64>,
+    /// What the job does if it has no duration.
+    pub(crate) otherwise: Run,
+    pub(crate) has_failed: bool,
+    pub(crate) requested: Option<u64>,
+    /// Of each task; of the whole job if that states its nodes.
+    pub(crate) milli_cpu: Option<u64>,
+    pub(crate) ram: Option<u64>,
+    pub(crate) milli_gpu: u64,
+    pub(crate) disk: u64,
+    pub(crate) tasks: u32,
+    pub(crate) nodes: u32,
+    /// `None`: only the parts of a job that spans nodes start together.
+    pub(crate) is_gang: Option<bool>,
+    /// Most tasks on one machine; 0 for any number.
+    pub(crate) per_machine: u32,
+    pub(crate) priority: Priority,
+    pub(crate) after: Vec<String>,
+}
+
+impl JobRow {
+    /// Returns a job of one task in the production band, which nobody preempts.
+    pub(crate) fn new(line: u64, name: String) -> Self {
+        Self {
+            line,
+            name,
+            user: 0,
+            partition: 0,
+            service: 0,
+            submit: None,
+            start: None,
+            end: None,
+            duration: None,
+            otherwise: Run::Unmeasured,
+            has_failed: false,
+            requested: None,
+            milli_cpu: None,
+            ram: None,
+            milli_gpu: 0,
+            disk: 0,
+            tasks: 1,
+            nodes: 1,
+            is_gang: None,
+            per_machine: 0,
+            priority: priority_of(Band::Production),
+            after: Vec::new(),
+        }
+    }
+
+    pub(crate) fn run(&self) -> Run {
+        let end = if self.has_failed { ActEnd::Fail } else { ActEnd::Finish };
+        self.duration.map_or(self.otherwise, |work_us| Run::Ends { work_us, end })
+    }
+}
+
+pub(crate) fn priority_of(band: Band) -> Priority {
+    Priority::new([0, 100, 116, 200, 360][band as usize]).expect("each is at most 450")
+}
+
+/// Names by their numbers. Number 0 is the lack of a name. The map is never iterated.
+#[derive(Debug)]
+pub(crate) struct Names {
+    pub(crate) all: Vec<String>,
+    numbers: HashMap<String, u32>,
+}
+
+impl Names {
+    pub(crate) fn number(&mut self, name: Option<&str>) -> u32 {
+        let Some(name) = name else { return 0 };
+        if let Some(&number) = self.numbers.get(name) {
+            return number;
+        }
+        let number = u32::try_from(self.all.len()).expect("a table has fewer rows");
+        self.all.push(name.to_owned());
+        self.numbers.insert(name.to_owned(), number);
+        number
+    }
+}
+
+/// The jobs of a table.
+#[derive(Debug)]
+pub(crate) struct Jobs {
+    pub(crate) file: Arc<str>,
+    pub(crate) rows: Vec<JobRow>,
+    pub(crate) users: Names,
+    pub(crate) partitions: Names,
+    pub(crate) services: Names,
+    /// Whether a job that is larger than a node spans nodes.
+    pub(crate) spans: bool,
+}
+
+/// The further columns that a format reads itself, by their place in [`Preset::extra`].
+pub(crate) struct Extra<'a> {
+    pub(crate) records: &'a Records<'a>,
+    columns: &'a [Option<usize>],
+    pub(crate) examiner: &'a mut Examiner,
+}
+
+impl<'a> Extra<'a> {
+    pub(crate) fn has(&self, at: usize) -> bool {
+        self.columns[at].is_some()
+    }
+
+    pub(crate) fn text(&self, at: usize) -> Option<Cow<'a, str>> {
+        self.records.value(self.columns[at]).text()
+    }
+
+    pub(crate) fn number(&self, at: usize) -> Result<Option<f64>, TraceError> {
+        self.records.number(self.columns[at])
+    }
+
+    pub(crate) fn error(&self, at: usize, problem: &str) -> TraceError {
+        let value = self.records.value(self.columns[at]).quoted();
+        self.records.error(self.columns[at].unwrap_or_default(), format!("{value} {problem}"))
+    }
+
+    /// Counts a row that is left out. `rows` says in the plural which these are.
+    pub(crate) fn leave_out(&mut self, rows: &'static str, job: &JobRow) -> bool {
+        let place = self.records.place();
+        self.examiner.remark(FindingKind::SkippedRow, rows, &place, || format!("job {}", job.name));
+        false
+    }
+}
+
+/// What a named format adds to the reader.
+#[derive(Clone, Copy)]
+pub(crate) struct Preset {
+    /// Defaults of `--columns`, each for a table that has its column.
+    pub(crate) columns: &'static [&'static str],
+    pub(crate) without_header: &'static [&'static str],
+    pub(crate) extra: &'static [&'static str],
+    /// Changes a job after its usual fields were read. Returns whether the row is a job.
+    pub(crate) adjust: fn(&mut JobRow, &mut Extra<'_>) -> Result<bool, TraceError>,
+    /// Whether the usual fields have to tell when a job arrives and how long it runs.
+    pub(crate) needs_times: bool,
+    pub(crate) spans: bool,
+    pub(crate) band: Band,
+    /// GPUs of a machine whose table states none.
+    pub(crate) gpus_of_a_node: u32,
+}
+
+impl Preset {
+    pub(crate) const PLAIN: Self = Self {
+        columns: &[],
+        without_header: &[],
+        extra: &[],
+        adjust: |_, _| Ok(true),
+        needs_times: true,
+        spans: true,
+        band: Band::Production,
+        gpus_of_a_node: 0,
+    };
+
+    pub(super) fn choices(&self) -> Vec<Choice<'static>> {
+        self.columns.iter().filter_map(|text| Choice::parse(text)).collect()
+    }
+}
+
+/// Returns the user's choices for jobs and for machines.
+pub(super) fn choices<'a>(reader: &Reader<'a>) -> Result<Vec<Choice<'a>>, TraceError> {
+    let names: Vec<&str> = FIELDS.iter().chain(machines::FIELDS).map(|it| it.name).collect();
+    Choice::all_of(reader.source, &names)
+}
+
+fn needs_order(error: &TraceError) -> bool {
+    matches!(error, TraceError::Field { problem, .. } if problem.ends_with(NEEDS_ORDER))
+}
+
+impl Jobs {
+    pub(crate) fn new(file: Arc<str>, spans: bool) -> Self {
+        let names = |none: &str| Names { all: vec![none.to_owned()], numbers: HashMap::new() };
+        let (users, partitions, services) = (names("unknown"), names(""), names(""));
+        Self { file, rows: Vec::new(), users, partitions, services, spans }
+    }
+
+    pub(crate) fn place(&self, job: &JobRow) -> Place {
+        Place { file: self.file.clone(), line: job.line }
+    }
+
+    pub(crate) fn read(
+        reader: &mut Reader<'_>,
+        path: &Path,
+        preset: &Preset,
+    ) -> Result<Self, TraceError> {
+        let file = reader.read(path)?;
+        Self::of(reader, &file, preset)
+    }
+
+    pub(crate) fn of(
+        reader: &mut Reader<'_>,
+        file: &InputFile,
+        preset: &Preset,
+    ) -> Result<Self, TraceError> {
+        let user = choices(reader)?;
+        let attempt = |order, mut examiner: Examiner| {
+            (Self::of_file(file, preset, (&user, order), &mut examiner), examiner)
+        };
+        let (mut jobs, mut examiner) = attempt(None, reader.examiner.fresh());
+        if jobs.as_ref().is_err_and(needs_order) {
+            // One day after the twelfth settles the order.
+            let wrong_count = |order| {
+                attempt(Some(order), Examiner::new(ReadOptions { lenient: true }))
+                    .1
+                    .finish()
+                    .count(FindingKind::SkippedRow)
+            };
+            let order =
+                match wrong_count(DateOrder::DayFirst).cmp(&wrong_count(DateOrder::MonthFirst)) {
+                    Ordering::Less => DateOrder::DayFirst,
+                    Ordering::Greater => DateOrder::MonthFirst,
+                    Ordering::Equal => return jobs,
+                };
+            (jobs, examiner) = attempt(Some(order), reader.examiner.fresh());
+        }
+        reader.examiner.absorb(examiner);
+        jobs
+    }
+
+    fn of_file(
+        file: &InputFile,
+        preset: &Preset,
+        (user, order): (&[Choice<'_>], Option<DateOrder>),
+        examiner: &mut Examiner,
+    ) -> Result<Self, TraceError> {
+        let own = preset.choices();
+        let is_known = |name: &str| {
+            is_known(FIELDS, user, name)
+                || is_known(&[], &own, name)
+                || preset
+                    .extra
+                    .iter()
+                    .chain(preset.without_header)
+                    .any(|it| plain(it) == plain(name))
+        };
+        let layout = Layout { is_known: &is_known, without_header: preset.without_header };
+        let mut records = Records::open(file, &layout)?;
+        // One order holds for all dates of a table.
+        let stated = user.iter().find_map(|it| match it.unit? {
+            "dmy" => Some(DateOrder::DayFirst),
+            "mdy" => Some(DateOrder::MonthFirst),
+            _ => None,
+        });
+        let mapping = Mapping::find(FIELDS, &mut records, (user, &own), stated.or(order))?;
+        let has = |field| mapping.has(field);
+        if !has(SUBMIT) && !has(START) {
+            return Err(records.lacks("submit", "; name it with --columns submit=COLUMN"));
+        }
+        if preset.needs_times && !has(DURATION) && !(has(START) && has(END)) {
+            let advice = "; name it with --columns duration=COLUMN, or start and end";
+            return Err(records.lacks("duration", advice));
+        }
+        let extra: Vec<Option<usize>> =
+            preset.extra.iter().map(|name| records.column(name)).collect::<Result<_, _>>()?;
+        examiner.tell(&file.label, format!("columns {}", mapping.written(&records)));
+        let mut jobs = Self::new(file.label.clone(), preset.spans);
+        // Too large a reservation costs nothing until it is used.
+        let _ = jobs
+            .rows
+            .try_reserve(usize::try_from(records.rows.stated_count().unwrap_or(0)).unwrap_or(0));
+        let (mut count, mut ambiguous) = (0, None);
+        let chosen = [CPU, RAM, GPU, NODES, DURATION]
+            .map(|at| user.iter().any(|it| it.field == FIELDS[at].name));
+        records.for_each(examiner, |records, examiner| {
+            count += 1;
+            let mut job = match jobs.row(records, &mapping, count, preset) {
+                // Not even a lenient reader drops rows for that.
+                Err(error) if needs_order(&error) => {
+                    ambiguous.get_or_insert(error);
+                    return Ok(());
+                }
+                job => job?,
+            };
+            let JobRow { milli_cpu, ram, milli_gpu, nodes, duration, .. } = job;
+            let mut extra = Extra { records, columns: &extra, examiner };
+            if !(preset.adjust)(&mut job, &mut extra)? {
+                return Ok(());
+            }
+            // What the user chose holds against what the format says.
+            job.milli_cpu = if chosen[0] { milli_cpu } else { job.milli_cpu };
+            job.ram = if chosen[1] { ram } else { job.ram };
+            job.milli_gpu = if chosen[2] { milli_gpu } else { job.milli_gpu };
+            job.nodes = if chosen[3] { nodes } else { job.nodes };
+            job.duration =
+                if chosen[4] && job.otherwise != Run::Never { duration } else { job.duration };
+            job.submit = job.submit.or(job.start.filter(|_| !has(SUBMIT)));
+            if job.submit.is_none() {
+                let field = if has(SUBMIT) { SUBMIT } else { START };
+                return Err(mapping.error(records, field, "is empty"));
+            }
+            if let (None, Some(start), Some(end)) = (job.duration, job.start, job.end) {
+                let wrong = || mapping.error(records, END, "is before the start");
+                job.duration = Some(end.checked_sub(start).ok_or_else(wrong)?);
+            }
+            if job.tasks > 1 && job.nodes > 1 {
+                let problem = "does not go with several tasks: add --columns tasks=- or nodes=-";
+                return Err(mapping.error(records, NODES, problem));
+            }
+            jobs.rows.push(job);
+            Ok(())
+        })?;
+        ambiguous.map_or(Ok(jobs), Err)
+    }
+
+    fn row(
+        &mut self,
+        records: &Records<'_>,
+        mapping: &Mapping,
+        number: u64,
+        preset: &Preset,
+    ) -> Result<JobRow, TraceError> {
+        let amount = |field| mapping.amount(records, field);
+        let text = |field| mapping.text(records, field);
+        let wrong = |field, problem| mapping.error(records, field, problem);
+        let count = |field| match amount(field)? {
+            None => Ok(None),
+            Some(count) => u32::try_from(count).map(Some).map_err(|_| wrong(field, "is too large")),
+        };
+        let name = mapping.name(records, ID).map_or_else(|| number.to_string(), Cow::into_owned);
+        let priority = match text(PRIORITY) {
+            None => priority_of(preset.band),
+            Some(text) => {
+                let band = Band::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(&text));
+                let number = || Priority::new(u16::try_from(count(PRIORITY).ok()??).ok()?);
+                let problem = "is neither 0 to 450 nor a band; --columns priority=- leaves it out";
+                band.map(priority_of).or_else(number).ok_or_else(|| wrong(PRIORITY, problem))?
+            }
+        };
+        let is_gang = match text(GANG).map(|it| it.to_lowercase()).as_deref() {
+            None => None,
+            Some("true" | "yes" | "1" | "1.0") => Some(true),
+            Some("false" | "no" | "0" | "0.0") => Some(false),
+            Some(_) => return Err(wrong(GANG, "is neither true nor false")),
+        };
+        let begins = |state: &str, word: &str| {
+            state.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
+        };
+        let start = amount(START)?;
+        let never_ran = mapping.has(START) && start.is_none();
+        let tasks = count(TASKS)?.unwrap_or(1);
+        if tasks == 0 {
+            return Err(wrong(TASKS, "is no number of tasks"));
+        }
+        Ok(JobRow {
+            user: self.users.number(mapping.name(records, USER).as_deref()),
+            partition: self
+                .partitions
+                .number(text(PARTITION).as_deref().and_then(|it| items(it).next())),
+            service: self.services.number(text(SERVICE).as_deref()),
+            submit: amount(SUBMIT)?,
+            start,
+            end: amount(END)?,
+            duration: amount(DURATION)?,
+            otherwise: if never_ran { Run::Never } else { Run::Unmeasured },
+            has_failed: text(STATE).is_some_and(|it| FAILED.iter().any(|word| begins(&it, word))),
+            requested: amount(REQUESTED)?,
+            milli_cpu: amount(CPU)?,
+            ram: amount(RAM)?,
+            milli_gpu: amount(GPU)?.unwrap_or(0),
+            disk: amount(DISK)?.unwrap_or(0),
+            tasks,
+            nodes: count(NODES)?.unwrap_or(1).max(1),
+            is_gang,
+            per_machine: count(PER_MACHINE)?.unwrap_or(0),
+            priority,
+            after: text(AFTER).map_or(Vec::new(), |it| items(&it).map(str::to_owned).collect()),
+            ..JobRow::new(records.rows.line(), name)
+        })
+    }
+}

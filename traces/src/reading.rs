@@ -1,0 +1,110 @@
+//! Options that belong to the name of a trace.
+//!
+//! They follow the name as on a command line: `jobs:log.csv --cluster 4:cpu=8`. So whatever stores or prints the name
+//! of a trace says all that reading it depends on.
+
+use std::fmt::Write as _;
+
+use crate::jobs::units;
+
+/// How a trace is read. Each value is as the option of the same name has it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Reading {
+    /// Machines for a trace that has none.
+    pub cluster: Vec<String>,
+    /// Columns of a table by the fields that they hold.
+    pub columns: Vec<String>,
+    /// Beginning of the window.
+    pub from: Option<String>,
+    /// Length of the window: `--for`.
+    pub length: Option<String>,
+    /// The moment to pack.
+    pub at: Option<String>,
+    /// Whether only the tables of a replay's events are read, without its workload: `--tables`.
+    pub tables: bool,
+    /// Whether a job log may be read as one pool. That is no option, and not part of the name.
+    pub(crate) pools: bool,
+}
+
+const OPTIONS: [&str; 6] =
+    [" --cluster ", " --columns ", " --from ", " --for ", " --at ", " --tables"];
+
+impl Reading {
+    /// Splits a source into the trace's own name and its options.
+    #[must_use]
+    pub fn split(source: &str) -> (&str, Self) {
+        let (mut rest, mut reading) = (source, Self::default());
+        let last = |text: &str| OPTIONS.iter().filter_map(|&it| Some((text.rfind(it)?, it))).max();
+        while let Some((at, option)) = last(rest) {
+            let value = rest[at + option.len()..].trim().to_owned();
+            match option.trim() {
+                "--cluster" => reading.cluster.insert(0, value),
+                "--columns" => reading.columns.insert(0, value),
+                "--from" => _ = reading.from.get_or_insert(value),
+                "--for" => _ = reading.length.get_or_insert(value),
+                "--at" => _ = reading.at.get_or_insert(value),
+                _ if value.is_empty() => reading.tables = true,
+                _ => break,
+            }
+            rest = &rest[..at];
+        }
+        (rest, reading)
+    }
+
+    /// Returns a source with these options after it.
+    #[must_use]
+    pub fn join(&self, source: &str) -> String {
+        let Self { cluster, columns, from, length, at, tables, pools: _ } = self;
+        let values = [&cluster[..], columns, from.as_slice(), length.as_slice(), at.as_slice()];
+        let mut joined = source.to_owned();
+        for (option, values) in OPTIONS.iter().zip(values) {
+            values.iter().for_each(|value| _ = write!(joined, "{option}{value}"));
+        }
+        joined + if *tables { OPTIONS[5] } else { "" }
+    }
+
+    /// Returns a value of `--from` or `--at` on the clock of a trace that begins at `begin_us`; `None` if it is no time.
+    #[must_use]
+    pub fn time_us(text: &str, begin_us: u64) -> Option<u64> {
+        match text.strip_prefix("begin") {
+            Some("") => Some(begin_us),
+            Some(rest) => rest.strip_prefix('+').and_then(duration_us).map(|us| begin_us + us),
+            None => duration_us(text),
+        }
+    }
+
+    /// Returns the length of the window in microseconds.
+    ///
+    /// # Errors
+    /// If it is no duration.
+    pub fn length_us(&self) -> Result<Option<u64>, String> {
+        let wrong = |text| format!("--for {text} is no duration, such as 90m, 6h or 2d");
+        self.length.as_ref().map(|text| duration_us(text).ok_or_else(|| wrong(text))).transpose()
+    }
+}
+
+fn duration_us(text: &str) -> Option<u64> {
+    let us = units::duration(text.trim()).filter(|_| !text.trim().starts_with('+'))?;
+    u64::try_from(crate::records::rounded(us)).ok()
+}
+
+pub(crate) fn time_us(option: &str, text: &str, begin_us: u64) -> Result<u64, String> {
+    Reading::time_us(text, begin_us).ok_or_else(|| {
+        format!("{option} {text}: write a time on the trace's clock, such as 6h, or begin+6h")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_come_back_as_they_were_joined() {
+        let source =
+            "jobs:my jobs.csv --cluster 1:cpu=2 --cluster 3:gpu=4 --columns id=Job ID --for 1h";
+        let (name, reading) = Reading::split(source);
+        assert_eq!((name, &*reading.columns[0]), ("jobs:my jobs.csv", "id=Job ID"));
+        assert_eq!(reading.join(name), source);
+    }
+}

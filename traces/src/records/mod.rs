@@ -1,0 +1,262 @@
+//! Rows of a table with named columns, whether the file is CSV, JSON or Parquet.
+//!
+//! The file's first bytes tell its kind. Nested fields are columns with dots in their names, and a list is a text with
+//! [`LIST_SEPARATOR`] between its items. In errors, the line of a Parquet file or a JSON array is the number of the row.
+
+#[cfg(feature = "parquet")]
+mod arrow_schema;
+mod json;
+#[cfg(feature = "parquet")]
+mod parquet;
+
+use std::borrow::Cow;
+
+pub(crate) use self::json::parse as parse_json;
+use crate::doctor::Examiner;
+use crate::error::{TraceError, quoted};
+use crate::input::{InputFile, Place};
+use crate::table::{AnyTable, is_missing};
+
+pub(crate) const LIST_SEPARATOR: char = '\u{1f}';
+
+/// A field of a row.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Value<'a> {
+    Missing,
+    Text(&'a str),
+    Int(i64),
+    Float(f64),
+    /// Microseconds since 1970.
+    #[cfg_attr(not(feature = "parquet"), expect(dead_code, reason = "only Parquet has the type"))]
+    Instant(i64),
+}
+
+impl<'a> Value<'a> {
+    /// Returns the value as a name. `none` may well be one.
+    #[inline]
+    pub(crate) fn text(self) -> Option<Cow<'a, str>> {
+        match self {
+            Self::Missing => None,
+            Self::Text(text) => Some(Cow::Borrowed(text)),
+            Self::Int(number) | Self::Instant(number) => Some(number.to_string().into()),
+            Self::Float(number) => (!number.is_nan()).then(|| number.to_string().into()),
+        }
+    }
+
+    /// Takes any tool's notation of a missing value for that.
+    #[inline]
+    pub(crate) fn stated(self) -> Self {
+        match self {
+            Self::Text(text) if is_missing(text.as_bytes()) => Self::Missing,
+            Self::Float(number) if number.is_nan() => Self::Missing,
+            Self::Missing | Self::Text(_) | Self::Int(_) | Self::Float(_) | Self::Instant(_) => {
+                self
+            }
+        }
+    }
+
+    pub(crate) fn quoted(self) -> String {
+        quoted(&self.text().unwrap_or_default())
+    }
+}
+
+/// What finds the header of a csv file.
+pub(crate) struct Layout<'a> {
+    pub(crate) is_known: &'a dyn Fn(&str) -> bool,
+    /// The columns of a file that is published without a header.
+    pub(crate) without_header: &'a [&'a str],
+}
+
+/// The rows of one kind of file.
+pub(crate) trait Rows {
+    fn names(&self) -> &[String];
+
+    /// Says that a column will be read. Others may be missing.
+    fn want(&mut self, _column: usize) {}
+
+    /// Goes to the next row. After a wrong row there may be more.
+    fn advance(&mut self) -> Option<Result<(), TraceError>>;
+
+    fn get(&self, column: usize) -> Value<'_>;
+
+    fn line(&self) -> u64;
+
+    /// Parses a number in the file's notation.
+    fn number(&self, text: &str) -> Option<f64> {
+        text.parse().ok()
+    }
+
+    /// Returns the number of rows, if the file states it.
+    fn stated_count(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether a field that is 0 may have been left out, as JSON from Protocol Buffers does.
+    fn omits_zeros(&self) -> bool {
+        false
+    }
+
+    /// Reports skipped lines.
+    fn report(&mut self, _examiner: &mut Examiner) {}
+}
+
+/// Most rows of a table. Our own limit, that of the tasks in a history.
+const ROW_COUNT_MAX: u64 = crate::submissions::TASK_COUNT_MAX;
+
+/// A table that is being read.
+pub(crate) struct Records<'a> {
+    pub(crate) file: &'a InputFile,
+    pub(crate) rows: Box<dyn Rows + 'a>,
+}
+
+impl<'a> Records<'a> {
+    pub(crate) fn open(file: &'a InputFile, layout: &Layout<'_>) -> Result<Self, TraceError> {
+        let unreadable = |problem| TraceError::Unreadable { file: file.label.to_string(), problem };
+        let rows: Box<dyn Rows> = if let Some(bytes) = file.parquet()? {
+            #[cfg(feature = "parquet")]
+            {
+                Box::new(parquet::Parquet::open(file, bytes)?)
+            }
+            #[cfg(not(feature = "parquet"))]
+            {
+                drop(bytes);
+                return Err(unreadable(crate::NO_PARQUET.to_owned()));
+            }
+        } else {
+            let text = file.text()?;
+            match text.bytes.trim_ascii_start().first() {
+                Some(b'{' | b'[') => Box::new(json::Json::open(file, text)?),
+                _ => Box::new(AnyTable::open(file, text, layout)),
+            }
+        };
+        if let Some(count) = rows.stated_count().filter(|&count| count > ROW_COUNT_MAX) {
+            return Err(unreadable(format!("it has {count} rows, more than {ROW_COUNT_MAX}")));
+        }
+        Ok(Self { file, rows })
+    }
+
+    /// Finds a column for reading. Letter case and signs matter only if they tell two columns apart.
+    pub(crate) fn column(&mut self, name: &str) -> Result<Option<usize>, TraceError> {
+        let names = self.rows.names();
+        let find = |is_it: &dyn Fn(&str) -> bool| {
+            (0..names.len()).filter(|&at| is_it(&names[at])).collect::<Vec<_>>()
+        };
+        let wanted = plain(name);
+        let mut found = find(&|it| it == name);
+        if found.is_empty() && !wanted.is_empty() {
+            found = find(&|it| plain(it) == wanted);
+        }
+        match found[..] {
+            [] => Ok(None),
+            [column] => {
+                self.rows.want(column);
+                Ok(Some(column))
+            }
+            [..] => Err(self.place().field(name, "this column is there twice")),
+        }
+    }
+
+    pub(crate) fn place(&self) -> Place {
+        Place { file: self.file.label.clone(), line: self.rows.line() }
+    }
+
+    pub(crate) fn error(&self, column: usize, problem: impl Into<String>) -> TraceError {
+        self.place().field(&self.rows.names()[column], problem)
+    }
+
+    /// Returns the error for a column that is not there, with those that are.
+    pub(crate) fn lacks(&self, name: &str, advice: &str) -> TraceError {
+        let names: Vec<String> = self.rows.names().iter().take(30).map(|it| quoted(it)).collect();
+        let problem = match names.is_empty() {
+            true => "there is no such column: the table is empty".to_owned(),
+            false => format!("there is no such column among {}{advice}", names.join(", ")),
+        };
+        self.place().field(name, problem)
+    }
+
+    pub(crate) fn value(&self, column: Option<usize>) -> Value<'_> {
+        column.map_or(Value::Missing, |column| self.rows.get(column))
+    }
+
+    /// Returns a value as a finite number; `None` if it is none.
+    #[inline]
+    pub(crate) fn as_number(&self, value: Value<'_>) -> Option<f64> {
+        let number = match value {
+            Value::Missing | Value::Instant(_) => None,
+            Value::Text(text) => self.rows.number(text),
+            Value::Int(number) => Some(number as f64),
+            Value::Float(number) => Some(number),
+        };
+        number.filter(|number| number.is_finite())
+    }
+
+    /// Returns a number; `None` if it is missing.
+    pub(crate) fn number(&self, column: Option<usize>) -> Result<Option<f64>, TraceError> {
+        let (value, Some(column)) = (self.value(column).stated(), column) else { return Ok(None) };
+        match self.as_number(value) {
+            None if value != Value::Missing => {
+                Err(self.error(column, format!("{} is not a number", value.quoted())))
+            }
+            number => Ok(number),
+        }
+    }
+
+    /// Returns a whole number, exactly; `None` if it is missing.
+    pub(crate) fn integer(&self, column: Option<usize>) -> Result<Option<i64>, TraceError> {
+        let (value, Some(column)) = (self.value(column).stated(), column) else { return Ok(None) };
+        let exact = match value {
+            Value::Missing => return Ok(None),
+            Value::Int(number) => Some(number),
+            // A spreadsheet that writes an id with an exponent has rounded it.
+            Value::Text(text) if text.contains(['e', 'E']) => None,
+            Value::Text(text) if let Ok(number) = text.parse() => Some(number),
+            Value::Text(_) | Value::Float(_) | Value::Instant(_) => {
+                self.as_number(value).filter(|it| it.fract() == 0.0).map(rounded)
+            }
+        };
+        let wrong = || self.error(column, format!("{} is not a whole number", value.quoted()));
+        exact.map(Some).ok_or_else(wrong)
+    }
+
+    /// Calls `each` for every row, and lets the examiner decide about wrong ones.
+    pub(crate) fn for_each(
+        &mut self,
+        examiner: &mut Examiner,
+        mut each: impl FnMut(&Self, &mut Examiner) -> Result<(), TraceError>,
+    ) -> Result<(), TraceError> {
+        examiner.open(&self.file.label);
+        let mut count = 0;
+        while let Some(row) = self.rows.advance() {
+            count += 1;
+            if count > ROW_COUNT_MAX {
+                let problem = format!("it has more than {ROW_COUNT_MAX} rows");
+                return Err(TraceError::Unreadable { file: self.file.label.to_string(), problem });
+            }
+            let done = row.and_then(|()| each(self, examiner));
+            examiner.admit(done)?;
+        }
+        self.rows.report(examiner);
+        Ok(())
+    }
+}
+
+/// Returns a name without signs, in lower case.
+pub(crate) fn plain(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}
+
+/// Returns the nearest integer.
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the cast saturates, and callers check the range"
+)]
+#[inline]
+pub(crate) fn rounded(number: f64) -> i64 {
+    (number + 0.5_f64.copysign(number)) as i64
+}
+
+/// Splits a list, as any tool writes one. Blanks may be part of an item.
+pub(crate) fn items(list: &str) -> impl Iterator<Item = &str> {
+    let is_separator = |c: char| ",;|\n[]'\"".contains(c) || c == LIST_SEPARATOR;
+    list.split(is_separator).map(str::trim).filter(|item| !item.is_empty())
+}

@@ -1,0 +1,116 @@
+//! Memory and partitions, which constrain placement only if `--columns` names their fields.
+
+use cell::{Bytes, Machine};
+
+use super::{COLUMNS, Line, MEMORY, PARTITION};
+use crate::doctor::Examiner;
+use crate::error::TraceError;
+use crate::input::InputFile;
+use crate::jobs::machines::Partitions;
+use crate::jobs::mapping::Choice;
+use crate::jobs::units::Kind;
+use crate::records::rounded;
+use crate::source::Source;
+
+/// The fields that a user named, by their positions from 0.
+#[derive(Debug, Default)]
+pub(super) struct Asked {
+    /// With its unit in bytes, and whether it is that of the whole job.
+    memory: Option<(usize, f64, bool)>,
+    pub(super) partition: Option<usize>,
+}
+
+impl Asked {
+    pub(super) fn of(source: &Source<'_>) -> Result<Self, TraceError> {
+        let mut asked = Self::default();
+        for Choice { field, column, unit } in
+            Choice::all_of(source, &["ram", "job-ram", "partition"])?
+        {
+            let wrong =
+                |problem: &str| source.error(format!("--columns {field}={column}: {problem}"));
+            let position = column.parse::<usize>().ok().and_then(|it| it.checked_sub(1));
+            let position = position.ok_or_else(|| wrong("write the number of a field, from 1"))?;
+            let size = Kind::Bytes.unit(unit.unwrap_or("KiB")).map(|it| it.1);
+            match (field, size) {
+                ("partition", _) if unit.is_none() => asked.partition = Some(position),
+                ("ram" | "job-ram", Some(size)) if asked.memory.is_none() => {
+                    asked.memory = Some((position, size, field == "job-ram"));
+                }
+                _ => {
+                    return Err(wrong(&format!(
+                        "name memory once, in {}",
+                        Kind::Bytes.unit_names()
+                    )));
+                }
+            }
+        }
+        Ok(asked)
+    }
+
+    pub(super) fn check(
+        &self,
+        source: &Source<'_>,
+        machines: &[Machine],
+    ) -> Result<(), TraceError> {
+        if self.memory.is_some() && machines.iter().all(|it| it.capacity.ram.0 == 0) {
+            return Err(source
+                .error("a log does not state its nodes' memory: add --cluster 16:cpu=8,ram=32Gi"));
+        }
+        if self.partition.is_some() && Partitions::of(machines).is_one_pool() {
+            return Err(source.error(
+                "no comment says which nodes a partition has: add --cluster 16:cpu=8,partition=1",
+            ));
+        }
+        Ok(())
+    }
+
+    fn moves(&self) -> impl Iterator<Item = (usize, usize)> {
+        let moves =
+            [self.memory.map(|it| (it.0, MEMORY)), self.partition.map(|it| (it, PARTITION))];
+        moves.into_iter().flatten().filter(|(from, to)| from != to)
+    }
+
+    pub(super) fn is_nothing(&self) -> bool {
+        self.memory.is_none() && self.partition.is_none()
+    }
+
+    pub(super) fn moves_fields(&self) -> bool {
+        self.moves().next().is_some()
+    }
+
+    /// Puts the named fields of a line where the format has memory and partition.
+    pub(super) fn move_fields(&self, fields: &mut [&[u8]]) {
+        if fields.len() >= COLUMNS.len() {
+            let moved: Vec<_> =
+                self.moves().map(|(from, to)| (to, fields.get(from).copied())).collect();
+            moved.into_iter().for_each(|(to, field)| fields[to] = field.unwrap_or(b"-1"));
+        }
+    }
+
+    pub(super) fn ram_of_a_task(&self, stated: Option<f64>, task_count: u32) -> Option<Bytes> {
+        let ((_, size, is_of_job), stated) = self.memory.zip(stated)?;
+        let bytes = stated * size / if is_of_job { f64::from(task_count) } else { 1.0 };
+        Some(Bytes(rounded(bytes.min(1e15)).unsigned_abs()))
+    }
+
+    /// Says what the log has and the replay does not use.
+    pub(super) fn tell_unused(
+        &self,
+        file: &InputFile,
+        (lines, is_declared): (&[Line], bool),
+        examiner: &mut Examiner,
+    ) {
+        if self.memory.is_none() && lines.iter().any(|line| line.memory.is_some()) {
+            let said = "requested memory does not constrain placement; it does with --columns ram=10 and --cluster";
+            examiner.tell(&file.label, said.to_owned());
+        }
+        let first = lines.iter().find_map(|line| line.partition.as_ref());
+        let has_several =
+            lines.iter().any(|line| line.partition.as_ref().is_some_and(|it| Some(it) != first));
+        if self.partition.is_none() && first.is_some() && (has_several || is_declared) {
+            let said =
+                "the partitions are joined into one pool; --columns partition=16 keeps them apart";
+            examiner.tell(&file.label, said.to_owned());
+        }
+    }
+}

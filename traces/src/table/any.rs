@@ -1,0 +1,204 @@
+//! A csv file whose columns are not known in advance.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use super::record::Record;
+use super::{HEADER_LINE_MAX, value};
+use crate::doctor::{Examiner, FindingKind};
+use crate::error::{TraceError, quoted};
+use crate::input::{InputFile, Place, Text};
+use crate::records::{Layout, Rows, Value};
+
+/// Separators in the order in which they are tried. Slurm's is `|`.
+const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+
+/// Most lines of one row. Our own limit, so that a stray quote costs one row.
+const LINE_COUNT_MAX: usize = 20;
+
+pub(crate) struct AnyTable<'a> {
+    file: &'a InputFile,
+    text: Cow<'a, [u8]>,
+    broken_off: Option<String>,
+    line_end: u8,
+    next: usize,
+    /// The line on which the row begins, and the last one that was read.
+    line: u64,
+    last_line: u64,
+    record: Record,
+    names: Vec<String>,
+    header: Option<Range<usize>>,
+    passed_over: Vec<(FindingKind, u64, String)>,
+}
+
+impl<'a> AnyTable<'a> {
+    /// Takes the line with the most known names for the header.
+    pub(crate) fn open(file: &'a InputFile, text: Text<'a>, layout: &Layout<'_>) -> Self {
+        let Text { bytes: mut text, broken_off } = text;
+        if str::from_utf8(&text).is_err() {
+            // Excel on Windows saves so.
+            let decoded = encoding_rs::WINDOWS_1252.decode_without_bom_handling(&text).0;
+            text = Cow::Owned(decoded.into_owned().into_bytes());
+        }
+        let line_end = if text.contains(&b'\n') || !text.contains(&b'\r') { b'\n' } else { b'\r' };
+        let mut table = Self {
+            file,
+            text,
+            broken_off,
+            line_end,
+            next: 0,
+            line: 0,
+            last_line: 0,
+            record: Record::new(b','),
+            names: Vec::new(),
+            header: None,
+            passed_over: Vec::new(),
+        };
+        table.find_header(layout);
+        table
+    }
+
+    fn find_header(&mut self, layout: &Layout<'_>) {
+        let mut lines = Vec::new();
+        // Known names, and fields, of the best line so far.
+        let mut best = (0, 0);
+        let mut chosen = 0;
+        while lines.len() < HEADER_LINE_MAX
+            && let Some(line) = self.next_line()
+        {
+            for mut record in DELIMITERS.map(Record::new) {
+                if record.split(&self.text, line.clone()).is_err() {
+                    continue;
+                }
+                let names = record.fields(&self.text).map(String::from_utf8_lossy);
+                let names: Vec<String> = names.map(Cow::into_owned).collect();
+                let known = names.iter().filter(|name| (layout.is_known)(name)).count();
+                // One known word may as well be a value.
+                let known = if known > 1 || lines.is_empty() { known } else { 0 };
+                let is_wider = known == best.0 && chosen == lines.len() && names.len() > best.1;
+                if known > best.0 || is_wider {
+                    (best, chosen) = ((known, names.len()), lines.len());
+                    (self.names, self.record) = (names, record);
+                }
+            }
+            lines.push((line, self.last_line));
+        }
+        let counts_columns = self.names.iter().enumerate().all(|(at, it)| *it == at.to_string());
+        if best.0 < 2 && !layout.without_header.is_empty() {
+            self.names = layout.without_header.iter().map(|&name| name.to_owned()).collect();
+            // pandas numbers the columns of a table that had no header.
+            if !counts_columns {
+                (self.next, self.last_line) = (0, 0);
+                return;
+            }
+        }
+        let Some((header, number)) = lines.get(chosen).cloned() else { return };
+        for (line, number) in &lines[..chosen] {
+            let title = String::from_utf8_lossy(&self.text[line.clone()]).trim().to_owned();
+            if !title.to_ascii_lowercase().starts_with("sep=") {
+                self.passed_over.push((FindingKind::TitleLine, *number, quoted(&title)));
+            }
+        }
+        while self.names.last().is_some_and(String::is_empty) {
+            self.names.pop();
+        }
+        (self.next, self.line, self.last_line) = (header.end + 1, number, number);
+        self.header = Some(header);
+    }
+
+    /// Returns the next line that is not blank. The last line of a damaged file may be incomplete.
+    fn next_line(&mut self) -> Option<Range<usize>> {
+        loop {
+            let rest = self.text.get(self.next..).filter(|rest| !rest.is_empty())?;
+            let end = memchr::memchr(self.line_end, rest);
+            self.last_line += 1;
+            if end.is_none() && self.broken_off.is_some() {
+                return None;
+            }
+            let line = self.next..self.next + end.unwrap_or(rest.len());
+            self.next = line.end + 1;
+            if !self.text[line.clone()].trim_ascii().is_empty() {
+                return Some(line);
+            }
+        }
+    }
+
+    /// Splits a row whose quoted fields may go on over several lines.
+    fn split(&mut self, line: &Range<usize>) -> bool {
+        if self.record.split(&self.text, line.clone()).is_ok() {
+            return true;
+        }
+        let before = (self.next, self.last_line);
+        for _ in 1..LINE_COUNT_MAX {
+            let Some(more) = self.next_line() else { break };
+            if self.record.split(&self.text, line.start..more.end).is_ok() {
+                return true;
+            }
+        }
+        (self.next, self.last_line) = before;
+        false
+    }
+}
+
+impl Rows for AnyTable<'_> {
+    fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    fn advance(&mut self) -> Option<Result<(), TraceError>> {
+        let file = || self.file.label.to_string();
+        loop {
+            let Some(line) = self.next_line() else {
+                let problem = format!("damaged, or ends early: {}", self.broken_off.take()?);
+                let line = self.last_line.max(1);
+                return Some(Err(TraceError::BrokenOff { file: file(), line, problem }));
+            };
+            self.line = self.last_line;
+            if self.header.clone().is_some_and(|it| self.text[it] == self.text[line.clone()]) {
+                self.passed_over.push((
+                    FindingKind::RepeatedHeader,
+                    self.line,
+                    "the header".into(),
+                ));
+                continue;
+            }
+            let problem = if self.split(&line) {
+                let (count, width) = (self.record.len(), self.names.len());
+                let is_blank = |at| self.record.field(&self.text, at).is_some_and(<[u8]>::is_empty);
+                if (0..count).all(is_blank) {
+                    continue;
+                }
+                if count >= width && (width..count).all(is_blank) {
+                    return Some(Ok(()));
+                }
+                format!("the row has {count} fields instead of {width}")
+            } else {
+                "a quote opens and is not closed".to_owned()
+            };
+            return Some(Err(TraceError::Row { file: file(), line: self.line, problem }));
+        }
+    }
+
+    fn get(&self, column: usize) -> Value<'_> {
+        match self.record.field(&self.text, column) {
+            None | Some([]) => Value::Missing,
+            Some(bytes) => Value::Text(str::from_utf8(bytes).unwrap_or_default()),
+        }
+    }
+
+    fn line(&self) -> u64 {
+        self.line.max(1)
+    }
+
+    fn number(&self, text: &str) -> Option<f64> {
+        let delimiter = self.record.delimiter();
+        let plain = text.parse().ok().or_else(|| value::with_point(text, delimiter).parse().ok());
+        plain.or_else(|| value::whole::<i64>(text, delimiter).map(|whole| whole as f64))
+    }
+
+    fn report(&mut self, examiner: &mut Examiner) {
+        for (kind, line, said) in self.passed_over.drain(..) {
+            examiner.note(kind, &Place { file: self.file.label.clone(), line }, || said);
+        }
+    }
+}
