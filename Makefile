@@ -35,7 +35,7 @@ build: setup ## build fauxmaster and experiments, with figures as PDF: target/re
 	$(BUILD)
 
 .PHONY: demo
-# Without PDF and Parquet, whose crates would make the first build longer.
+# Without PDF, Parquet and kube-binary, whose crates would make the first build longer.
 demo: FEATURES := --no-default-features
 demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)

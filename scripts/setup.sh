@@ -7,7 +7,7 @@
 #        scripts/setup.sh package     for all programs, and for packages of them
 #        scripts/setup.sh lint        like optimizer, with rustfmt and clippy
 #        scripts/setup.sh test        like optimizer, with the programs that tests run, such as runc and Slurm,
-#                                     and a virtual machine with cgroup v2, in a
+#                                     and kube-scheduler and a virtual machine with cgroup v2, in a
 #                                     cache (scripts/guest.sh)
 #
 # As root on Debian or Ubuntu it installs what is missing, except Rust; elsewhere it installs
@@ -115,6 +115,19 @@ fi
 if [[ ${1:-} == test ]]; then
     scripts/guest.sh --fetch </dev/null ||
         echo "set-up: skipping the tests under cgroup v2: no virtual machine (scripts/guest.sh)" >&2
+fi
+
+# Keeps one program of conda-forge's package, which takes a gigabyte.
+install_kube_scheduler() (
+    mkdir -p "$(dirname "$1")" && work=$(mktemp -d "$1.XXXXXX") || exit
+    trap 'rm -rf "$work"' EXIT
+    CONDA_PKGS_DIRS=$work/packages micromamba create --quiet --yes --no-deps --prefix "$work/env" --override-channels \
+        --channel conda-forge kubernetes-server=1.34 </dev/null >/dev/null && mv "$work/env/bin/kube-scheduler" "$1"
+)
+kube_scheduler=${XDG_CACHE_HOME:-${HOME:-}/.cache}/cell-manager/kube-scheduler-1.34
+if [[ ${1:-} == test && -z ${KUBE_SCHEDULER:-} && ! -x $kube_scheduler ]]; then
+    { command -v micromamba >/dev/null && install_kube_scheduler "$kube_scheduler"; } ||
+        echo "set-up: skipping the tests of the real kube-scheduler: install micromamba, or name one in KUBE_SCHEDULER" >&2
 fi
 
 if [[ ${1:-} == lint ]]; then

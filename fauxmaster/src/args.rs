@@ -148,7 +148,8 @@ impl AccountingName {
 #[derive(Args, Clone, Debug)]
 pub struct PolicyArgs {
     /// Name of a policy (see `fauxmaster policies`), or kube:PATH or kube:PATH#SCHEDULER for a
-    /// profile of a KubeSchedulerConfiguration file.
+    /// profile of a KubeSchedulerConfiguration file; kube-1.34:PATH names a version. In pack and replay,
+    /// `kube-binary:PATH[,config=FILE][,record=FILE][,timeout=30s]` runs a real kube-scheduler.
     #[arg(long, value_name = "POLICY", default_value = "borg-hybrid")]
     pub policy: String,
     /// The resources that a task is charged for.

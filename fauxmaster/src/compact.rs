@@ -436,7 +436,8 @@ fn soften_large_jobs<'a>(cell: &'a Cell, tasks: &[TaskId]) -> (Cow<'a, Cell>, us
         if task_count * 2 <= cell.machines.len() || !is_bound {
             continue;
         }
-        count += 1;
+        // In a Kubernetes cluster this relaxes only the bounds: the rules of its pods stay hard.
+        count += usize::from(cell.kube.is_none());
         let job = &mut cell.to_mut().jobs[id.index()];
         for constraint in &mut job.constraints {
             if constraint.is_hard() {

@@ -10,14 +10,13 @@
 //! and `borglet-agent`, with the same code as in the daemons.
 //!
 //! - `workload`: which tasks are packed, and in which random order machines are taken.
-//! - `pack`: packs a workload once.
+//! - `pack`: packs a workload once. `placements`: its outcome task by task.
 //! - `compact`: finds the fewest machines that a workload needs, trial by trial.
 //! - [`transform`]: the same with separate cells or fixed sizes, as in the Borg paper.
 //! - [`measure`]: a packing, compaction or replay as named numbers, for studies.
 //! - `bound`: the lower bound that compaction starts from, by volume.
 //! - `inflate`: lets tasks arrive until the GPUs are used up.
-//! - [`kube`]: holds the model of kube-scheduler to cases with known outcomes and to recorded
-//!   decisions of the real one; [`kube::config`] reads a `KubeSchedulerConfiguration` as policies.
+//! - [`kube`]: questions about a Kubernetes cluster, the real kube-scheduler as a policy, and checks of its model.
 //! - [`live`]: answers questions about a live cell from its cell file; [`live::virtual_cell`] runs
 //!   a whole cell under a virtual clock.
 //! - [`replay`]: options and tables of replays, which the crate `replay` runs.
@@ -60,6 +59,7 @@ mod bound;
 mod compact;
 mod inflate;
 mod pack;
+mod placements;
 
 pub use compact::{
     CompactError, CompactOptions, Compaction, PENDING_ALLOWANCE, compact, nearest_rank,

@@ -7,6 +7,7 @@ use scheduler::Policy;
 use traces::{Concerns, FindingKind, Trace};
 
 use crate::cli::complain;
+use crate::kube;
 use crate::pack::Start;
 
 /// Returns the notes that concern a packing by these policies from this start; without policies,
@@ -20,13 +21,31 @@ pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
         policies.is_empty() || policies.iter().any(|policy| policy.is_kubernetes() == is_kubernetes)
     };
     let (has_kubernetes, has_others) = (has(true), has(false));
-    trace.doctor.lines(|kind| match kind.concerns() {
+    let mut lines = trace.doctor.lines(|kind| match kind.concerns() {
         // A packing from the recorded state places waiting tasks too.
         _ if kind == FindingKind::WaitingTask && start == Start::Recorded => false,
         Concerns::Everyone => true,
         Concerns::Borg => has_others,
         Concerns::Kubernetes => has_kubernetes,
-    })
+    });
+    lines.extend(policies.iter().filter_map(|policy| version_hint(trace, policy)));
+    lines
+}
+
+/// Says so if a policy models another version of Kubernetes than the cluster has.
+pub(crate) fn version_hint(trace: &Trace, policy: &Policy) -> Option<String> {
+    let (own, modelled, name) = (kube::release_of(&trace.cell)?, policy.release()?, policy.name());
+    let advice = match name.split_once(':') {
+        _ if own.minor() == modelled.minor() || kube::real::is_named(name) => return None,
+        _ if !own.is_modelled() && own.minor() != 20 => "which is not modelled".to_owned(),
+        Some((_, file)) if own.is_modelled() => {
+            format!("for which there is --policy kube-{own}:{file}")
+        }
+        _ => format!("for which there is --policy kube-{own}"),
+    };
+    Some(format!(
+        "{name} models Kubernetes {modelled}, but the newest kubelet of the cluster is {own}, {advice}"
+    ))
 }
 
 /// Prints the notes to stderr, under the name `program`.

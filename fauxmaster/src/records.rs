@@ -22,6 +22,11 @@ pub(crate) struct CsvFile {
     writer: csv::Writer<File>,
 }
 
+/// Returns the name that a file has until it is complete.
+pub(crate) fn draft_of(path: &Path) -> PathBuf {
+    path.with_added_extension(format!("{}.draft", std::process::id()))
+}
+
 fn cannot_write(path: &Path) -> String {
     format!("cannot write `{}`", path.display())
 }
@@ -30,8 +35,7 @@ impl CsvFile {
     pub(crate) fn create(path: &Path) -> anyhow::Result<Self> {
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let is_regular = !path.exists() || path.is_file();
-        let draft =
-            is_regular.then(|| path.with_added_extension(format!("{}.draft", std::process::id())));
+        let draft = is_regular.then(|| draft_of(&path));
         let file = match &draft {
             Some(draft) if draft.exists() => anyhow::bail!("`{}` is named twice", path.display()),
             draft => File::create(draft.as_ref().unwrap_or(&path)),

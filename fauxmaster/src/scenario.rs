@@ -24,6 +24,7 @@ pub use self::shape::ReplayShape;
 pub use self::values::{BandRatioArg, DecisionTimeArg, Given};
 use crate::QueueChoice;
 use crate::args::{AccountingName, PolicyArgs};
+use crate::kube::real;
 use crate::reading::WindowArgs;
 use crate::replay::{FactorArg, ReplayArgs, TimeArg};
 use crate::work::Work;
@@ -205,10 +206,19 @@ impl ScenarioArgs {
         self.batch.queueing()?;
         self.start = self.start.filter(|&start| start != InitialState::Recorded);
         let has_ratio = self.given.has("usage_ratio");
+        let real = policies.iter().find(|it| real::is_named(it));
         if !self.given.has("accounting") {
             let is_asked = has_ratio || !self.band_ratio.is_empty() || self.preset.is_some();
-            let reclaims = is_asked || is_of_google(trace);
+            let reclaims = is_asked || is_of_google(trace) && real.is_none();
             *accounting = if reclaims { AccountingName::Reclaimed } else { AccountingName::Limits };
+        }
+        if let Some(name) = real {
+            ensure!(!self.given.has("queue"), "--queue: {name} has its own queue");
+            ensure!(replay.reclaim.is_none(), "--reclaim: {name} has no reclamation");
+            ensure!(
+                *accounting != AccountingName::Reclaimed,
+                "--accounting: {name} has no reclamation; it takes limits or right-sized"
+            );
         }
         let has_fixed_ratios = replay.reclaim.is_none() && *accounting != AccountingName::Limits;
         let takes_bands = has_fixed_ratios
@@ -291,6 +301,11 @@ impl ScenarioArgs {
             !self.spread || is_kubernetes || options.policy.weights.spread > 0.0,
             "--spread, which a --preset includes: {name} gives no weight to spreading"
         );
+        ensure!(
+            !has_gangs || !real::is_named(&name),
+            "{name}: the trace has gangs, and kube-scheduler places one pod at a time"
+        );
+        real::check_cell(&name, &work.recording.cell)?;
         self.schedulers.check(&options, has_gangs)?;
         self.batch.check(&options, &work.recording, self.schedulers.schedulers.is_some())?;
         options.queue = queue.for_policy(&options.policy);
@@ -319,6 +334,12 @@ impl ScenarioArgs {
         {
             work.warnings
                 .push("the trace has no failures for --machines-fail to multiply".to_owned());
+        }
+        if real::is_named(first.policy.name())
+            && is_of_google(&work.recording.source)
+            && !self.given.has("accounting")
+        {
+            work.warnings.push("the real kube-scheduler was charged limits: give the policies that you compare it with --accounting limits too".to_owned());
         }
         replay.change(work, first.seed);
         work.scenario = self.scenario();

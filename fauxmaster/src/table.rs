@@ -49,7 +49,7 @@ pub fn of_kube_decisions(report: &DecisionsReport) -> String {
     };
     add("placed on one of the best nodes", &report.placements);
     add("unschedulable", &report.unschedulable);
-    add("unschedulable, with the same message", &report.messages);
+    add("failed attempts with the same message", &report.messages);
     add("preempted the same victims", &report.preemptions);
     for (name, agreement) in &report.scores {
         add(&format!("scores of all feasible nodes: {name}"), agreement);
@@ -193,14 +193,17 @@ pub fn of_why(name: &str, explanation: &Explanation, is_in_alloc: bool) -> Strin
 
 /// Formats the reasons why a task is pending under a Kubernetes policy.
 #[must_use]
-pub fn of_why_in_kubernetes(name: &str, explanation: &InKubernetes) -> String {
+pub fn of_why_in_kubernetes(name: &str, explanation: &InKubernetes<impl ToString>) -> String {
     let reasons = table_of_reasons(&explanation.ruled_out, explanation.feasible_count);
     let all = counted(explanation.node_count, "node");
     let said = &explanation.message;
     format!("{name} is pending; of {all}:\n{reasons}\nkube-scheduler would say: {said}")
 }
 
-fn table_of_reasons(ruled_out: &[(impl ToString, usize)], feasible_count: usize) -> Table {
+pub(crate) fn table_of_reasons(
+    ruled_out: &[(impl ToString, usize)],
+    feasible_count: usize,
+) -> Table {
     let mut reasons = table(["first reason that rules a host out", "hosts"]);
     for (reason, count) in ruled_out {
         reasons.add_row([reason.to_string(), grouped(*count)]);
@@ -221,4 +224,8 @@ pub fn of_placed(name: &str, end: &Snapshot<'_>, row: usize) -> String {
         .map(|alloc| format!(" in alloc {}", end.cell().task_name(alloc)))
         .unwrap_or_default();
     format!("{name} is not pending: it is placed on machine {machine}{inside}")
+}
+
+pub(crate) fn in_words(reasons: &[(impl ToString, usize)]) -> Vec<(String, usize)> {
+    reasons.iter().map(|(reason, count)| (reason.to_string(), *count)).collect()
 }

@@ -246,13 +246,26 @@ fn round_up(cell: &mut Cell, accounting: Accounting) -> Accounting {
             }
             task.limit.cpu = MilliCpu(bucket(task.limit.cpu.0, BUCKET_CPU_MIN));
             task.limit.ram = Bytes(bucket(task.limit.ram.0, BUCKET_RAM_MIN));
-            // Kubernetes' policies read the pod, whose own requests replace those of its containers.
-            if let Some(kube) = &mut cell.kube {
-                let pod = &mut kube.pods[index];
-                pod.pod_level.cpu = i64::try_from(task.limit.cpu.0).ok();
-                pod.pod_level.memory = i64::try_from(task.limit.ram.0).ok();
-                (pod.overhead.cpu, pod.overhead.memory) = (None, None);
-            }
+        }
+        // Kubernetes' policies read the pod.
+        if let (Some(kube), true) = (&mut cell.kube, is_rounded) {
+            kube.change_pods(cell::JobId::from_index(index), |pod| {
+                let total = pod.requests();
+                let inits = pod.init_containers.iter_mut().map(|init| &mut init.container);
+                for container in pod.containers.iter_mut().chain(inits) {
+                    (container.requests.cpu, container.requests.memory) = (Some(0), Some(0));
+                }
+                for amounts in [&mut pod.pod_level, &mut pod.overhead] {
+                    (amounts.cpu, amounts.memory) = (None, None);
+                }
+                let up = |amount: Option<i64>, least| {
+                    i64::try_from(bucket(amount.map_or(0, i64::unsigned_abs), least)).ok()
+                };
+                if let Some(first) = pod.containers.first_mut() {
+                    first.requests.cpu = up(total.cpu, BUCKET_CPU_MIN);
+                    first.requests.memory = up(total.memory, BUCKET_RAM_MIN);
+                }
+            });
         }
     }
     if reclaims { Accounting::Recorded } else { accounting }

@@ -40,8 +40,23 @@ impl<'c> Draft<'c> {
 
     /// Whether a host takes new tasks and satisfies the hard rules of a task: its alloc set,
     /// machines that it avoids, and its job's constraints on attributes, different machines and
-    /// spread. Does not check for room.
+    /// spread; in a Kubernetes cluster also its filters. Does not check for room.
     pub fn obeys_rules(&mut self, task: TaskId, row: usize) -> bool {
+        // A pod that moves has to keep its spread and affinity also once it has left its old place.
+        if let Some(from) =
+            self.snapshot.cluster.as_ref().and_then(|_| self.snapshot.placement(task))
+        {
+            self.snapshot.cluster_mut().into_iter().for_each(|it| it.count(task, from.row, -1));
+            let is_broken = self
+                .snapshot
+                .cluster
+                .iter()
+                .any(|it| it.by_domains(&self.snapshot, task, row, &[]).next().is_some());
+            self.snapshot.cluster_mut().into_iter().for_each(|it| it.count(task, from.row, 1));
+            if is_broken {
+                return false;
+            }
+        }
         let snapshot = &self.snapshot;
         let job = snapshot.cell.job(task.job);
         if snapshot.hosts[row].alloc.map(|alloc| alloc.job) != job.alloc_set {
@@ -50,8 +65,9 @@ impl<'c> Draft<'c> {
         let placed = job_state::has_own_rules(job).then(|| {
             &*self.states.entry(task.job).or_insert_with(|| JobState::of(snapshot, task.job))
         });
-        let task = snapshot.cell.task(task);
-        HardRules { job, avoid: &task.avoid, only_on: task.only_on, placed }.allow(snapshot, row)
+        let own = snapshot.cell.task(task);
+        HardRules { job, task, avoid: &own.avoid, only_on: own.only_on, placed }
+            .allow(snapshot, row)
     }
 
     /// Whether a host has room for a task after the tasks in `without` have left it.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::{Cell, Constraint, Job, JobId, MachineId, TaskId};
 
 use crate::job_state;
+use crate::kube::hard_rules::PodKey;
 use crate::score::Ask;
 use crate::snapshot::{Demand, Snapshot, exact};
 
@@ -23,6 +24,8 @@ pub(crate) struct Class {
     pub ask: Ask,
     /// Any job of the class; all have the same rules.
     pub job: JobId,
+    /// A task of that job in the class.
+    pub task: TaskId,
     /// Whether the job's own placements restrict its next task. Such a class belongs to one job.
     pub is_own: bool,
     /// Machines on which tasks of the class may not be placed, ascending.
@@ -55,7 +58,7 @@ type RuleKey = (
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Classes {
     pub all: Vec<Class>,
-    by_key: BTreeMap<(Demand, usize, bool), ClassIndex>,
+    by_key: BTreeMap<(Demand, usize, bool, Option<PodKey>), ClassIndex>,
     rules: BTreeMap<RuleKey, usize>,
     rules_of_job: Vec<Option<usize>>,
     /// Class of each task, by job and position. Filled in when a task is first looked up.
@@ -94,7 +97,8 @@ impl Classes {
         };
         let demand = snapshot.demand(task);
         let next = self.all.len();
-        let class = *self.by_key.entry((demand, rules, is_apart)).or_insert(next);
+        let pod = snapshot.cluster.as_ref().map(|cluster| cluster.key(task));
+        let class = *self.by_key.entry((demand, rules, is_apart, pod)).or_insert(next);
         if class == next {
             self.all.push(Class::new(snapshot, task, demand, seed));
         }
@@ -155,9 +159,11 @@ impl Class {
                 gpu_request: demand.gpu,
             },
             job: task.job,
+            task,
             is_own: job_state::has_own_rules(job),
             only_on: *only_on,
             excludes: !(avoid.is_empty() && job.ports.is_empty() && only_on.is_none())
+                || snapshot.cluster.is_some()
                 || job.constraints.iter().any(Constraint::is_hard),
             has_preferences: !(job.constraints.iter().all(Constraint::is_hard)
                 && job.packages.is_empty()

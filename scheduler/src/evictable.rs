@@ -139,7 +139,8 @@ fn larger(a: Amounts, b: Amounts) -> Amounts {
     Amounts { cpu: a.cpu.max(b.cpu), ram: a.ram.max(b.ram), disk: a.disk.max(b.disk) }
 }
 
-fn on(snapshot: &Snapshot<'_>, row: usize) -> Box<[Evictable]> {
+/// Returns the tasks that could be preempted on a row, in the order in which they would be.
+pub(crate) fn on(snapshot: &Snapshot<'_>, row: usize) -> Box<[Evictable]> {
     let mut all: Vec<Evictable> = snapshot
         .tasks_on(row)
         .iter()

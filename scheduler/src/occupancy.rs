@@ -21,6 +21,7 @@ use crate::amounts::{Amounts, DISK_UNSTATED, exact};
 use crate::gpus::Gpus;
 use crate::host::{Demand, HostInfo};
 use crate::job_state::Domains;
+use crate::kube::hard_rules::ClusterRules;
 use crate::ports::Ports;
 use crate::snapshot::{Placement, Slot};
 
@@ -44,6 +45,10 @@ pub struct Occupancy {
     alloc_row_of: BTreeMap<TaskId, usize>,
     dead_row_count: usize,
     pub(crate) ports: Ports,
+    /// Kubernetes' hard rules, if the cell is a cluster. Its jobs must not change then.
+    pub(crate) cluster: Option<ClusterRules>,
+    /// Whether this began as the recorded state, in which pods have their start times, deletions and nominations.
+    pub(crate) is_recorded: bool,
 }
 
 /// The placed tasks of a job.
@@ -94,6 +99,8 @@ impl Occupancy {
             alloc_row_of: BTreeMap::new(),
             dead_row_count: 0,
             ports: Ports::default(),
+            cluster: None,
+            is_recorded: false,
         }
     }
 
@@ -337,6 +344,9 @@ impl Occupancy {
         host.take(&demand);
         host.tasks.push(task);
         self.ports.take(cell, task, host.slot);
+        if let Some(cluster) = &mut self.cluster {
+            cluster.count(task, row, 1);
+        }
         if job.kind == JobKind::AllocSet {
             self.push_alloc(task, row, &demand);
         }
@@ -392,6 +402,9 @@ impl Occupancy {
         host.gpus.give_back(at.gpu_devices, demand.gpu);
         host.give_back(&demand);
         host.tasks.retain(|&other| other != task);
+        if let Some(cluster) = &mut self.cluster {
+            cluster.count(task, at.row, -1);
+        }
         removed.push(task);
         removed
     }

@@ -22,6 +22,7 @@
 //! caching, equivalence classes, relaxed randomization).
 
 mod backlog;
+mod cluster;
 mod judged;
 mod options;
 mod rows;
@@ -78,6 +79,16 @@ pub fn pass_on<'c>(
     tasks: &[TaskId],
     options: &PassOptions<'_>,
 ) -> Plan<'c> {
+    if let Some(limit) = options.pending_limit
+        && snapshot.cluster.as_ref().is_some_and(|it| it.may_wait_for_each_other(tasks))
+    {
+        let plan =
+            pass_on(snapshot, tasks, &PassOptions { pending_limit: None, ..options.clone() });
+        let picky = Picky::of(plan.end.cell, options);
+        let may_wait = plan.pending.len() <= limit.max
+            && picky.is_none_or(|it| plan.pending.iter().all(|&task| it.is_picky(task)));
+        return Plan { is_complete: plan.is_complete && may_wait, ..plan };
+    }
     match &options.policy.base {
         Base::Kube(profile) => crate::kube::pass::run(profile, snapshot, tasks, options),
         Base::Hybrid | Base::BestFit | Base::EPvm | Base::Peer(_) | Base::Own(_) => {
@@ -247,11 +258,15 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         {
             return self.decide_in_parts(&mut queue, &*judge, size);
         }
-        while let Some(task) = queue.pop() {
+        let mut retried_at = self.news_count;
+        while let Some(task) =
+            queue.pop().or_else(|| self.retry(&mut retried_at, &mut pending, &mut queue))
+        {
             self.decision_count += 1;
             let class = self.class_of(task);
             self.waiting[class] -= 1;
             let Some((row, victims)) = self.find_place(class, task) else {
+                self.end_nomination(task);
                 pending.push(task);
                 if self.gives_up(&pending) {
                     is_complete = false;
@@ -265,6 +280,9 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
                 continue;
             }
             for &(_, evicted) in &decisions.evicted[known..] {
+                if self.snapshot.is_terminating(evicted) {
+                    continue;
+                }
                 let class = self.class_of(evicted);
                 self.waiting[class] += 1;
                 queue.push(cell, evicted);
@@ -301,6 +319,8 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         }
         let eviction = if self.is_stopped || !self.preempts {
             None
+        } else if self.snapshot.cluster.is_some() {
+            self.preempt_in_cluster(class, task)
         } else {
             preempt::choose(self, class, task)
         };
@@ -504,13 +524,17 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
 
     /// Whether a row satisfies the hard rules of a class.
     pub(crate) fn obeys_rules(&self, class: &Class, row: usize) -> bool {
-        let rules = HardRules {
+        self.rules_of(class).allow(&self.snapshot, row)
+    }
+
+    fn rules_of<'p>(&'p self, class: &'p Class) -> HardRules<'p> {
+        HardRules {
             job: self.snapshot.cell.job(class.job),
+            task: class.task,
             avoid: &class.avoid,
             only_on: class.only_on,
             placed: class.is_own.then(|| &self.job_states[&class.job]),
-        };
-        rules.allow(&self.snapshot, row)
+        }
     }
 
     /// Computes the key of a row for a class that needs nothing but CPU, RAM and perhaps some
@@ -624,6 +648,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         }
         self.changed(row);
         self.changed_ports(task, row);
+        self.changed_domains(task);
         if self.rows.len() < self.snapshot.hosts.len() {
             // The task was an alloc, which is now a host itself.
             self.push_row(self.rows.len());
@@ -660,6 +685,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         }
         self.changed(row);
         self.changed_ports(task, row);
+        self.changed_domains(task);
         for row in self.snapshot.machine_count()..self.rows.len() {
             self.renew_row(row);
         }

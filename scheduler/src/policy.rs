@@ -3,9 +3,11 @@
 //! To add a policy, add a line to `builtin`. Policies from outside come in by [`crate::own`].
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
-use crate::kube::Profile;
+use crate::kube::external::External;
 use crate::kube::fit::Strategy;
+use crate::kube::{Profile, Release, Version};
 use crate::own::{self, Own};
 use crate::peers::shuffle::Limit;
 use crate::peers::{self, Peer};
@@ -49,6 +51,9 @@ pub enum Examine {
 pub struct Policy {
     pub(crate) name: Cow<'static, str>,
     pub(crate) about: &'static str,
+    pub(crate) release: Release,
+    /// The scheduler that decides in place of the model of [`Base::Kube`].
+    pub(crate) external: Option<Arc<dyn External>>,
     /// The base score.
     pub base: Base,
     /// Weights of the base score and of the terms beside it.
@@ -77,12 +82,8 @@ pub fn policies() -> Vec<Policy> {
 
 pub(crate) fn builtin() -> Vec<Policy> {
     let borg = |name, about, base| Policy {
-        name: Cow::Borrowed(name),
-        about,
-        base,
         weights: Weights::BORG,
-        examine: Examine::All,
-        queue: QueueOrder::RoundRobin,
+        ..Policy::new(Cow::Borrowed(name), about, base)
     };
     let kube = |name, about, profile| Policy { about, ..Policy::kubernetes(name, profile) };
     let default = Profile::v1_36;
@@ -112,21 +113,53 @@ pub(crate) fn builtin() -> Vec<Policy> {
         ),
     ];
     all.extend(peers::policies());
+    all.extend(Release::MODELLED.map(Release::new).map(|release| Policy {
+        about: "kube-scheduler of this version, its default profile, sampled nodes",
+        ..Policy::kubernetes(format!("kube-{release}"), default()).of_release(release)
+    }));
     all
 }
 
 impl Policy {
+    /// Makes a policy of a base score alone. The queue is Borg's, and all machines are scored.
+    pub(crate) fn new(name: Cow<'static, str>, about: &'static str, base: Base) -> Self {
+        Self {
+            name,
+            about,
+            base,
+            release: Release::default(),
+            external: None,
+            weights: Weights::BASE_ONLY,
+            examine: Examine::All,
+            queue: QueueOrder::RoundRobin,
+        }
+    }
+
     /// Makes a policy that places as kube-scheduler does under `profile`.
     #[must_use]
     pub fn kubernetes(name: impl Into<Cow<'static, str>>, profile: Profile) -> Self {
-        Self {
-            name: name.into(),
-            about: "kube-scheduler under a profile of its own",
-            base: Base::Kube(Box::new(profile)),
-            weights: Weights::BASE_ONLY,
-            examine: Examine::All,
-            queue: QueueOrder::Fifo,
-        }
+        let (about, base) =
+            ("kube-scheduler under a profile of its own", Base::Kube(Box::new(profile)));
+        Self { queue: QueueOrder::Fifo, ..Self::new(name.into(), about, base) }
+    }
+
+    /// Makes a policy whose decisions come from a kube-scheduler outside this crate. It serves one run.
+    #[must_use]
+    pub fn external(name: String, external: Arc<dyn External>) -> Self {
+        Self { external: Some(external), ..Self::kubernetes(name, Profile::v1_36()) }
+    }
+
+    /// Makes a Kubernetes policy that of another release than the latest.
+    #[must_use]
+    pub fn of_release(self, release: Release) -> Self {
+        Self { release, ..self }
+    }
+
+    /// Returns the release of a Kubernetes policy.
+    #[must_use]
+    pub fn release(&self) -> Option<Release> {
+        let Base::Kube(profile) = &self.base else { return None };
+        Some(if profile.version == Version::V1_20 { Release::new(20) } else { self.release })
     }
 
     /// Makes a policy of [`crate::peers`]. Its queue is first-in-first-out inside a priority.
@@ -137,12 +170,9 @@ impl Policy {
         examine: Examine,
     ) -> Self {
         Self {
-            name: Cow::Borrowed(name),
-            about,
-            base: Base::Peer(peer),
-            weights: Weights::BASE_ONLY,
             examine,
             queue: QueueOrder::Fifo,
+            ..Self::new(Cow::Borrowed(name), about, Base::Peer(peer))
         }
     }
 

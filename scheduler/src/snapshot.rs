@@ -21,6 +21,7 @@ use crate::accounting::Accounting;
 pub(crate) use crate::amounts::{Amounts, DISK_UNSTATED, exact};
 pub use crate::gpus::{GpuTally, Gpus};
 pub(crate) use crate::host::{Demand, HostInfo};
+use crate::kube::hard_rules::ClusterRules;
 use crate::occupancy::Occupancy;
 
 /// A machine of a snapshot. Cell compaction also packs onto copies of a cell's machines.
@@ -28,7 +29,7 @@ use crate::occupancy::Occupancy;
 pub struct Slot {
     /// The machine.
     pub machine: MachineId,
-    /// Number of the copy, 0 for the machine itself. Copies share no failure domain.
+    /// Number of the copy, 0 for the machine itself. Copies share no failure domain but a Kubernetes zone.
     pub clone: u32,
 }
 
@@ -70,11 +71,18 @@ impl<'c> Snapshot<'c> {
     /// Makes a snapshot of the machines in `slots`, in that order, with nothing placed.
     #[must_use]
     pub fn empty(cell: &'c Cell, slots: &[Slot], accounting: Accounting) -> Self {
+        Self::new(cell, slots, accounting, false)
+    }
+
+    fn new(cell: &'c Cell, slots: &[Slot], accounting: Accounting, is_recorded: bool) -> Self {
         let is_wide = cell.machines.iter().any(|machine| {
             let Capacity { cpu, ram, disk, gpu_count } = &machine.capacity;
             disk.is_some() || *gpu_count > 0 || cpu.0 == 0 || ram.0 == 0
         });
         let mut occupancy = Occupancy::new(accounting, slots.len(), is_wide);
+        occupancy.is_recorded = is_recorded;
+        occupancy.cluster =
+            cell.kube.as_ref().map(|kube| ClusterRules::new(cell, kube, slots, is_recorded));
         let mut shapes: BTreeMap<(i64, i64), usize> = BTreeMap::new();
         for (row, &slot) in slots.iter().enumerate() {
             let capacity = &cell.machine(slot.machine).capacity;
@@ -107,7 +115,7 @@ impl<'c> Snapshot<'c> {
     /// If a machine that a task runs on is not in `slots`.
     #[must_use]
     pub fn recorded(cell: &'c Cell, slots: &[Slot], accounting: Accounting) -> Self {
-        let mut snapshot = Self::empty(cell, slots, accounting);
+        let mut snapshot = Self::new(cell, slots, accounting, true);
         let row_of: BTreeMap<MachineId, usize> =
             slots.iter().enumerate().map(|(row, slot)| (slot.machine, row)).collect();
         // Allocs come first, because they are the hosts of the tasks inside.
@@ -159,6 +167,22 @@ impl<'c> Snapshot<'c> {
         let gpu = i64::try_from(gpu.total().0).unwrap_or(i64::MAX);
         let prod = prod_limit.unwrap_or_default();
         [charge.cpu, charge.ram, charge.disk, gpu, prod.cpu, prod.ram]
+    }
+
+    /// Whether a task is a pod that is being deleted, and so needs no new place after an eviction.
+    #[must_use]
+    pub fn is_terminating(&self, task: TaskId) -> bool {
+        self.is_recorded
+            && self
+                .cell
+                .kube
+                .as_ref()
+                .and_then(|kube| kube.spec_of(task))
+                .is_some_and(|it| it.is_terminating)
+    }
+
+    pub(crate) fn cluster_mut(&mut self) -> Option<&mut ClusterRules> {
+        self.occupancy.cluster.as_mut()
     }
 
     /// Returns the demand of a task.

@@ -11,7 +11,7 @@ use cell::{DomainKind, JobKind, TaskId};
 use crate::accounting::Accounting;
 use crate::feasible::{Infeasible, reasons};
 use crate::job_state::JobState;
-use crate::kube::Rejection;
+use crate::kube::{Reason, Rejection};
 use crate::policy::{Base, Policy};
 use crate::snapshot::Snapshot;
 
@@ -31,14 +31,14 @@ pub struct Explanation {
 
 /// The reasons why a task has no place under Kubernetes' rules.
 #[derive(Clone, Debug, PartialEq)]
-pub struct InKubernetes {
+pub struct InKubernetes<R = Rejection> {
     /// Number of nodes.
     pub node_count: usize,
     /// Number of nodes on which the pod fits at present.
     pub feasible_count: usize,
     /// Number of nodes that each reason rules out, in the order in which filters run. A node counts
     /// for its first reason only, so these numbers and `feasible_count` add up to `node_count`.
-    pub ruled_out: Vec<(Rejection, usize)>,
+    pub ruled_out: Vec<(R, usize)>,
     /// The message that kube-scheduler would report:
     /// `0/20 nodes are available: 3 Insufficient cpu, …`.
     pub message: String,
@@ -53,19 +53,29 @@ pub fn explain_in_kubernetes(
     snapshot: &Snapshot<'_>,
     task: TaskId,
 ) -> Option<InKubernetes> {
-    let rejections = match &policy.base {
-        Base::Kube(profile) => crate::kube::pass::rejections(profile, snapshot, task)?,
+    explain_by_reason(policy, snapshot, task)
+}
+
+/// Does the same as [`explain_in_kubernetes`] with any type of reasons; [`Reason`] also names volumes.
+#[must_use]
+pub fn explain_by_reason<R: From<Reason> + Ord>(
+    policy: &Policy,
+    snapshot: &Snapshot<'_>,
+    task: TaskId,
+) -> Option<InKubernetes<R>> {
+    let (rejections, message) = match &policy.base {
+        Base::Kube(profile) => crate::kube::pass::rejections(policy, profile, snapshot, task)?,
         Base::Hybrid | Base::BestFit | Base::EPvm | Base::Peer(_) | Base::Own(_) => return None,
     };
-    let mut ruled_out: BTreeMap<&Rejection, usize> = BTreeMap::new();
+    let mut ruled_out: BTreeMap<R, usize> = BTreeMap::new();
     for first in rejections.iter().filter_map(|of_node| of_node.first()) {
-        *ruled_out.entry(first).or_default() += 1;
+        *ruled_out.entry(first.clone().into()).or_default() += 1;
     }
     Some(InKubernetes {
         node_count: rejections.len(),
         feasible_count: rejections.iter().filter(|of_node| of_node.is_empty()).count(),
-        ruled_out: ruled_out.into_iter().map(|(reason, count)| (reason.clone(), count)).collect(),
-        message: crate::kube::framework::fit_error(&rejections),
+        ruled_out: ruled_out.into_iter().collect(),
+        message,
     })
 }
 

@@ -43,13 +43,13 @@ pub enum FindingKind {
     /// A pod that differs from its controller's template in requests, priority, tolerations or node
     /// selector. The pod's own values count.
     UnlikeTemplate,
-    /// A node that is cordoned or has taints that keep pods away. Borg's policies ignore both.
+    /// A node that is cordoned or has taints that keep pods away. Not reported: all policies obey both.
     UnseenTaint,
-    /// A job with placement rules that Borg's policies ignore.
+    /// A job with preferences that Borg's policies ignore.
     UnseenRule,
-    /// A resource that Borg's policies do not count.
+    /// An extended resource. Not reported: all policies count it.
     UnseenResource,
-    /// A job with volumes. No policy models the volume plugins.
+    /// A job with volumes that are not bound in the dump, which no policy models.
     UnmodelledVolume,
     /// A job with resource claims. No policy models dynamic resource allocation.
     UnmodelledClaim,
@@ -129,7 +129,7 @@ impl FindingKind {
     pub const fn concerns(self) -> Concerns {
         match self {
             Self::UnseenTaint | Self::UnseenRule | Self::UnseenResource => Concerns::Borg,
-            Self::UnmodelledVolume | Self::NodeWithoutPods => Concerns::Kubernetes,
+
             Self::OrphanMachine
             | Self::OrphanTask
             | Self::OrphanMachineEvent
@@ -145,6 +145,8 @@ impl FindingKind {
             | Self::GatedPod
             | Self::TerminatingPod
             | Self::UnlikeTemplate
+            | Self::UnmodelledVolume
+            | Self::NodeWithoutPods
             | Self::UnmodelledClaim
             | Self::OtherScheduler
             | Self::UnreadKind
@@ -197,9 +199,11 @@ impl FindingKind {
                 "pods that ask for something else than their template; what they ask for counts"
             }
             Self::UnseenTaint => "nodes with taints or cordons, which Borg's policies do not see",
-            Self::UnseenRule => "jobs with placement rules that Borg's policies do not see",
+            Self::UnseenRule => "jobs with preferences that Borg's policies do not see",
             Self::UnseenResource => "resources that Borg's policies do not count",
-            Self::UnmodelledVolume => "jobs with volumes; volume plugins are not modelled",
+            Self::UnmodelledVolume => {
+                "jobs with volumes that are not bound in the dump, which are not modelled"
+            }
             Self::UnmodelledClaim => "jobs with resource claims, which are not modelled",
             Self::OtherScheduler => "jobs for another scheduler, counted like all others",
             Self::UnreadKind => "objects of kinds that are not read",

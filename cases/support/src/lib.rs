@@ -52,6 +52,24 @@ pub fn shared(name: &str) -> Option<PathBuf> {
     requires(&format!("../shared/{name}"), path.exists()).then_some(path)
 }
 
+/// Returns the kube-scheduler that `KUBE_SCHEDULER` names, by default the one that `scripts/setup.sh test` installs.
+/// Without one the test is skipped; as by [`requires`] where `micromamba` could have installed it.
+#[must_use]
+pub fn kube_scheduler() -> Option<String> {
+    let cache = env::var("XDG_CACHE_HOME")
+        .unwrap_or_else(|_| env::var("HOME").unwrap_or_default() + "/.cache");
+    let path = env::var("KUBE_SCHEDULER").unwrap_or(cache + "/cell-manager/kube-scheduler-1.34");
+    let exists = Path::new(&path).is_file();
+    if !exists
+        && !env::split_paths(&env::var_os("PATH").unwrap_or_default())
+            .any(|it| it.join("micromamba").is_file())
+    {
+        skip("needs KUBE_SCHEDULER, or micromamba to install kube-scheduler");
+        return None;
+    }
+    requires("kube-scheduler: run scripts/setup.sh test", exists).then_some(path)
+}
+
 fn beside(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared").join(name)
 }

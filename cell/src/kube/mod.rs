@@ -2,18 +2,20 @@
 //! and budgets.
 //!
 //! The types are plain data, as kube-scheduler reads it: a reader of manifests fills them in, the
-//! scheduler's Kubernetes policies place by them, and other policies ignore them. Amounts are
+//! scheduler's Kubernetes policies place by them, and other policies obey their hard rules. Amounts are
 //! integers in kube-scheduler's units: CPU in milli-cores, memory and ephemeral storage in bytes,
 //! anything else in whole units, each rounded up.
 //!
 //! Source: the Kubernetes API (`core/v1`, `policy/v1`) as of v1.36.
 
+mod live;
 mod pod;
 mod requests;
 mod selector;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use live::{Live, LivePod, LiveSpec, Volume};
 pub use pod::{
     Affinity, AffinityTerm, Container, HostPort, InclusionPolicy, InitContainer, NodeAffinity, Pod,
     PreemptionPolicy, SpreadConstraint, Toleration, TolerationOperator, UnsatisfiableAction,
@@ -143,4 +145,6 @@ pub struct Objects {
     pub namespaces: BTreeMap<String, Labels>,
     /// Disruption budgets.
     pub budgets: Vec<DisruptionBudget>,
+    /// What single pods have beyond their templates.
+    pub live: Live,
 }

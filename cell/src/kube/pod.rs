@@ -42,7 +42,7 @@ pub struct Pod {
     /// Selector for default spreading, which combines the selectors of the services that select the
     /// pod and of the controller that owns it.
     pub owner_selector: Selector,
-    /// Number of volumes that the volume plugins would look at. These plugins are not modelled.
+    /// Number of volumes that the volume plugins would look at. Only the topology of bound ones is modelled.
     pub volume_count: u32,
 }
 

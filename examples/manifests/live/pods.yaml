@@ -195,6 +195,17 @@ items:
       name: db
       uid: 6d2c1c56-0000-4000-8000-000000000013
   spec:
+    affinity:
+      nodeAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution:
+          nodeSelectorTerms:
+          - matchExpressions:
+            - {key: disktype, operator: In, values: [ssd]}
+      podAntiAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels: {app: db}
     containers:
     - image: registry.example/shop/db:16
       name: db
@@ -228,6 +239,17 @@ items:
       name: db
       uid: 6d2c1c56-0000-4000-8000-000000000013
   spec:
+    affinity:
+      nodeAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution:
+          nodeSelectorTerms:
+          - matchExpressions:
+            - {key: disktype, operator: In, values: [ssd]}
+      podAntiAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels: {app: db}
     containers:
     - image: registry.example/shop/db:16
       name: db

@@ -73,6 +73,8 @@ pub(super) struct Lab<'h> {
     /// Hash of the program.
     pub program: String,
     pub own_policies: Option<OwnPolicies>,
+    /// Whether recorded decisions take the place of a real kube-scheduler.
+    pub follows_records: bool,
     parsers: [OnceLock<Mutex<clap::Command>>; 3],
     inputs: Mutex<BTreeMap<String, Reading>>,
     /// By the hash of their requests.
@@ -92,6 +94,7 @@ impl<'h> Lab<'h> {
             host,
             program,
             own_policies: host.own_policies(),
+            follows_records: false,
             parsers: Default::default(),
             inputs: Mutex::default(),
             setups: Mutex::default(),
@@ -134,7 +137,10 @@ impl<'h> Lab<'h> {
         let own = self.own_policies.as_ref().and_then(|own| {
             Some((&own.language, &own.packages, own.policies.get(setup.policy())?))
         });
-        let options = setup.fingerprint().map_err(Refusal::Options)?;
+        let mut options = setup.fingerprint().map_err(Refusal::Options)?;
+        if !self.follows_records {
+            options += &setup.scheduler_fingerprint().map_err(Refusal::Options)?;
+        }
         let hash =
             sha256(format!("{options}\n{}\n{}\n{own:?}", input.sha256(), self.program).as_bytes());
         let (trace, trace_sha256) = (setup.trace(), input.sha256().to_owned());
@@ -161,11 +167,24 @@ impl<'h> Lab<'h> {
     }
 
     /// Does a run of one of this process's requests. A panic is its failure, and not that of the others.
-    pub(super) fn run(&self, request: &Request, seed: u64) -> anyhow::Result<Measured> {
+    pub(super) fn run(
+        &self,
+        request: &Request,
+        seed: u64,
+        decisions: Option<&str>,
+    ) -> anyhow::Result<Measured> {
         let setup = Arc::clone(&lock(&self.setups)[&request.hash]);
         let input = self.input(&setup)?;
-        let run =
-            &mut |policy, watch: &mut dyn replay::Watch| setup.run(&input, seed, policy, watch);
+        let follows = self.follows_records && fauxmaster::kube::real::is_named(setup.policy());
+        let run = &mut |policy, watch: &mut dyn replay::Watch| match follows {
+            true => setup.follow(
+                &input,
+                seed,
+                decisions.context("its recorded decisions are not in the folder `runs`")?,
+                watch,
+            ),
+            false => setup.run(&input, seed, policy, watch),
+        };
         let ran = catch_unwind(AssertUnwindSafe(|| {
             self.host.with_policy(setup.policy(), request.run == Run::Replay, run)
         }));

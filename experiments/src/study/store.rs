@@ -3,7 +3,7 @@
 //! A file is renamed into place when it is complete, so any number of processes on any number of machines
 //! can share the folder, and `kill -9` loses only the runs under way. Its lines are: JSON with the command
 //! and the seconds that it took; the names of the metrics; their values, after `>` if they are lower bounds;
-//! a line for each curve; `end`.
+//! a line for each curve; the decisions of a real kube-scheduler; `end`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -19,6 +19,7 @@ use crate::folder::{DRAFT, replace};
 use crate::number::rounded;
 
 const END: &str = "end\n";
+const DECISIONS: &str = "decisions: ";
 
 /// What a run says beside its numbers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -36,8 +37,21 @@ pub(super) struct Record(String);
 impl Record {
     /// Does a run.
     pub(super) fn of(lab: &Lab<'_>, request: &Request, seed: u64) -> anyhow::Result<Self> {
+        Self::again(lab, request, seed, None)
+    }
+
+    /// Does the same, with the decisions of an earlier run if that cannot be repeated.
+    pub(super) fn again(
+        lab: &Lab<'_>,
+        request: &Request,
+        seed: u64,
+        earlier: Option<&Self>,
+    ) -> anyhow::Result<Self> {
+        let recorded =
+            earlier.and_then(|it| it.0.lines().find_map(|line| line.strip_prefix(DECISIONS)));
         let began = Instant::now();
-        let Measured { numbers, curves, warnings, .. } = lab.run(request, seed)?;
+        let Measured { numbers, curves, warnings, decisions, .. } =
+            lab.run(request, seed, recorded)?;
         let seconds = rounded(began.elapsed().as_secs_f64(), 6);
         let command = format!(
             "fauxmaster {} {} --seed={seed}",
@@ -56,6 +70,7 @@ impl Record {
             curve.points.iter().try_for_each(|(x, y)| write!(text, " {x} {y}"))?;
             text.push('\n');
         }
+        text.extend(decisions.map(|it| format!("{DECISIONS}{it}\n")));
         Ok(Self(text + END))
     }
 

@@ -1,5 +1,5 @@
 //! Repeats the runs of a study, or a sample of them, and compares. The stored runs play no part, so a folder
-//! without `runs` can be verified too.
+//! without `runs` can be verified too, unless a real kube-scheduler decided: its recorded decisions are followed.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -12,7 +12,7 @@ use super::lab::Lab;
 use super::plan::{PLAN, Plan, Unit};
 use super::report::{Files, Manifest};
 use super::results::{Records, row_start, rows};
-use super::store::Record;
+use super::store::{Record, Store};
 use crate::manifest::{COMMIT, OwnPolicies};
 use crate::number::counted;
 use crate::output::{RESULTS_CSV, sha256};
@@ -49,7 +49,8 @@ pub fn verify(
         "`{shown}` lacks {}: finish the study first",
         counted(manifest.failures.len(), "run")
     );
-    let lab = Lab::new(host)?;
+    let (mut lab, store) = (Lab::new(host)?, Store { folder: folder.to_owned() });
+    lab.follows_records = true;
     ensure!(
         plan.own_policies.is_none() || lab.own_policies.is_some(),
         "the study has policies in Python: use `fauxmaster.verify` there"
@@ -76,8 +77,14 @@ pub fn verify(
     let progress = |progress: crate::run::Progress<'_>| host.progress(progress);
     let done = counter(units.len(), &progress);
     let ran = Pool::new(threads)?.each(&units, |unit| {
-        let record = (!host.is_stopped())
-            .then(|| Record::of(&lab, &requests[&unit.request().hash], unit.seed))?;
+        let record = (!host.is_stopped()).then(|| {
+            Record::again(
+                &lab,
+                &requests[&unit.request().hash],
+                unit.seed,
+                store.read(&unit.id).as_ref(),
+            )
+        })?;
         done(&unit.name());
         record.inspect_err(|error| host.note(&format!("FAILED {}: {error:#}", unit.name()))).ok()
     });

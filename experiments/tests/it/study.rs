@@ -359,3 +359,19 @@ fn the_example_compares_queue_disciplines() {
     assert!(site.read("out/gantt.csv").lines().count() > 6 * 60);
     assert!(site.files("out").contains_key("slowdowns.svg"));
 }
+
+#[test]
+fn runs_of_the_real_kube_scheduler_are_verified_by_their_records_without_it() {
+    let Some(binary) = test_support::kube_scheduler() else { return };
+    let site = Site::new(
+        "{run: pack, options: {trace: 'part:20:google-2011-t0'}, vary: {policy: [kube-1.34, 'kube-binary:real']}, seeds: 2}",
+    );
+    std::os::unix::fs::symlink(binary, site.path("real")).unwrap();
+    site.run("run study.yaml --out out");
+    assert!(site.run("run study.yaml --out out").contains("4 of them done before"));
+    fs::remove_file(site.path("real")).unwrap();
+    site.run("verify out");
+    assert!(site.ends(2, "run study.yaml --out out").1.contains("no program"));
+    fs::remove_dir_all(site.path("out/runs")).unwrap();
+    assert!(site.ends(1, "verify out").1.contains("recorded decisions"));
+}

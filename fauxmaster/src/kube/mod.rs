@@ -1,8 +1,44 @@
-//! Compares the Kubernetes model with the real kube-scheduler: cases with expected outcomes, and
-//! recorded decisions. Also reads kube-scheduler's configuration files.
+//! Kubernetes beyond the model of its scheduler.
+//!
+//! - [`config`]: configuration files of kube-scheduler as policies.
+//! - [`real`]: the real kube-scheduler as a policy.
+//! - [`check`] and [`decisions`]: hold the model to cases with known outcomes, and to recorded decisions.
+//! - [`capacity`] and [`scale_down`]: how many more pods fit on a cluster, and which nodes it could do without.
 
+pub mod capacity;
 mod case;
 pub mod check;
 pub mod config;
 pub mod decisions;
+pub mod real;
+pub mod scale_down;
 mod scaling;
+
+use cell::kube::PreemptionPolicy;
+use cell::{Cell, JobId, TaskId};
+use scheduler::kube::Release;
+
+/// Returns the release of a cluster's newest kubelet, which its control plane has at least.
+#[must_use]
+pub fn release_of(cell: &Cell) -> Option<Release> {
+    cell.kube.as_ref()?.live.kubelet_versions.iter().filter_map(|it| Release::parse(it)).max()
+}
+
+/// Returns `NAMESPACE/NAME` of a task that is a pod of a dump.
+#[must_use]
+pub fn pod_name(cell: &Cell, task: TaskId) -> Option<String> {
+    let kube = cell.kube.as_ref()?;
+    let live = kube.live.pods.get(&task).filter(|live| !live.name.is_empty())?;
+    Some(format!("{}/{}", kube.pod_of(task).namespace, live.name))
+}
+
+/// Returns a cluster in which no pod preempts another.
+fn without_preemption(cell: &Cell) -> Cell {
+    let mut cell = cell.clone();
+    if let Some(kube) = &mut cell.kube {
+        for job in (0..kube.pods.len()).map(JobId::from_index) {
+            kube.change_pods(job, |pod| pod.preemption = PreemptionPolicy::Never);
+        }
+    }
+    cell
+}

@@ -25,6 +25,7 @@ use xxhash_rust::xxh3::Xxh3;
 pub use self::names::{Form, Quantity, main_metrics, quantity};
 pub use self::values::{Curve, Measured, Number};
 use crate::args::{CompactShape, PackShape, PolicyArgs, StartName, TraceArgs, something_runs};
+use crate::kube::real::{self, RealScheduler};
 use crate::scenario::{Given, ReplayShape};
 use crate::transform::{Transform, TransformArgs, compact_transformed};
 use crate::work::Work;
@@ -189,6 +190,22 @@ impl Setup {
         Ok(format!("{same:?} {has_warm_up} {file:?}"))
     }
 
+    /// Returns a hash of the real kube-scheduler and its configuration; empty if the policy names none.
+    ///
+    /// # Errors
+    /// If it does not run, or is too old.
+    pub fn scheduler_fingerprint(&self) -> anyhow::Result<String> {
+        self.real()?.map_or(Ok(String::new()), |real| real.fingerprint())
+    }
+
+    fn real(&self) -> anyhow::Result<Option<RealScheduler>> {
+        match &self.shape {
+            Shape::Replay(shape) => RealScheduler::for_replay(&shape.policy),
+            Shape::Pack(shape) => RealScheduler::for_packing(&shape.policy),
+            Shape::Compact(..) => Ok(None),
+        }
+    }
+
     /// Reads the trace.
     ///
     /// # Errors
@@ -219,6 +236,11 @@ impl Setup {
             custom.is_none() || self.policy_args().sample.is_none(),
             "--sample: a custom policy sees all feasible machines"
         );
+        // The model takes the place of a real kube-scheduler, which need not be there when its record is verified.
+        let is_real = real::is_named(self.policy()) && !matches!(self.shape, Shape::Compact(..));
+        let custom = custom.or(is_real.then(|| {
+            Policy::kubernetes(self.policy().to_owned(), scheduler::kube::Profile::v1_36())
+        }));
         match (&self.shape, &input.0) {
             (Shape::Replay(shape), Read::History(work)) => {
                 let options = shape.options(custom)?;
@@ -231,6 +253,7 @@ impl Setup {
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = shape.options_with(custom)?;
+                real::check_cell(self.policy(), &trace.cell)?;
                 slots(trace, &options).context("--machines, --clone and --start")?;
                 if shape.start == StartName::Empty {
                     something_runs(trace, " (--start recorded packs them)").context("--trace")?;
@@ -276,6 +299,44 @@ impl Setup {
         custom: Option<Policy>,
         watch: &mut dyn Watch,
     ) -> anyhow::Result<Measured> {
+        match self.real()? {
+            Some(real) => self.run_real(input, seed, &real, watch),
+            None => self.run_policy(input, seed, custom, watch),
+        }
+    }
+
+    /// Does the same as [`Setup::run`] by the recorded decisions of a real kube-scheduler, and checks each.
+    ///
+    /// # Errors
+    /// Also if the record is of another run.
+    pub fn follow(
+        &self,
+        input: &Input,
+        seed: u64,
+        decisions: &str,
+        watch: &mut dyn Watch,
+    ) -> anyhow::Result<Measured> {
+        self.run_real(input, seed, &RealScheduler::following(self.policy(), decisions)?, watch)
+    }
+
+    fn run_real(
+        &self,
+        input: &Input,
+        seed: u64,
+        real: &RealScheduler,
+        watch: &mut dyn Watch,
+    ) -> anyhow::Result<Measured> {
+        let measured = self.run_policy(input, seed, Some(real.policy()), watch)?;
+        Ok(Measured { decisions: Some(real.finish()?), ..measured })
+    }
+
+    fn run_policy(
+        &self,
+        input: &Input,
+        seed: u64,
+        custom: Option<Policy>,
+        watch: &mut dyn Watch,
+    ) -> anyhow::Result<Measured> {
         let drawn = |trace: &Trace| self.resamples.then(|| resample(trace, seed));
         match (&self.shape, &input.0) {
             (Shape::Replay(shape), Read::History(work)) => {
@@ -290,14 +351,19 @@ impl Setup {
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = crate::PackOptions { seed, ..shape.options_with(custom)? };
                 let drawn = drawn(trace);
-                Ok(values::of_packing(&pack(drawn.as_ref().unwrap_or(trace), &options)?))
+                let mut measured =
+                    values::of_packing(&pack(drawn.as_ref().unwrap_or(trace), &options)?);
+                measured.warnings.extend(notes::version_hint(trace, &options.policy));
+                Ok(measured)
             }
             (Shape::Compact(shape, transform), Read::Moment(trace)) => {
                 let options = crate::CompactOptions { seed, ..shape.options_with(custom)? };
                 let drawn = drawn(trace);
                 let trace = drawn.as_ref().unwrap_or(trace);
                 let compacted = compact_transformed(trace, &options, *transform, &|_| ())?;
-                Ok(values::of_compaction(&compacted, trace.cell.machines.len()))
+                let mut measured = values::of_compaction(&compacted, trace.cell.machines.len());
+                measured.warnings.extend(notes::version_hint(trace, &options.policy));
+                Ok(measured)
             }
             _ => panic!("the trace was read for another command"),
         }

@@ -19,6 +19,8 @@ pub struct Measured {
     pub curves: Vec<Curve>,
     /// Reasons to read them with care.
     pub warnings: Vec<String>,
+    /// The record of a real kube-scheduler, for [`Setup::follow`](super::Setup::follow).
+    pub decisions: Option<String>,
 }
 
 /// The value of a metric.

@@ -1,6 +1,7 @@
 //! The program `fauxmaster`: packs a trace's workload, compacts its cell, and explains why a task
 //! is pending. `load` answers the same questions about a live cell from its cell file.
 
+mod cluster;
 mod describe;
 mod load;
 mod replay;
@@ -11,14 +12,18 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use scheduler::why::{explain, explain_in_kubernetes};
+use scheduler::kube::Reason;
+use scheduler::why::{explain, explain_by_reason};
 use serde::Serialize;
 use traces::Trace;
 
 use crate::args::{CompactShape, PackShape, up_to};
 use crate::cli::{self, complain, json, say};
+use crate::kube::real::RealScheduler;
+use crate::records::CsvFile;
+use crate::table::in_words;
 use crate::transform::{Transform, TransformArgs, compact_transformed};
-use crate::{CompactOptions, kube, pack, table};
+use crate::{CompactOptions, kube, pack, placements, table};
 
 /// Run the scheduler on a recorded workload or on a saved live cell.
 ///
@@ -44,6 +49,14 @@ enum Command {
     ///
     /// Example: fauxmaster why --trace cell:examples/constraints --task nowhere/0
     Why(WhyArgs),
+    /// Count how many more replicas of a pod fit on a Kubernetes cluster, node by node.
+    ///
+    /// Example: fauxmaster fits --manifests examples/manifests --pod examples/deployment.yaml
+    Fits(cluster::FitsArgs),
+    /// Find nodes that a Kubernetes cluster could do without, with the moves and within disruption budgets.
+    ///
+    /// Example: fauxmaster removable --manifests examples/manifests
+    Removable(cluster::RemovableArgs),
     /// Open a cell file written by `borgcfg checkpoint`, and ask about the cell at any log index in
     /// it.
     ///
@@ -71,13 +84,14 @@ enum Command {
     /// Replay a recorded run of the real kube-scheduler, and compare each decision with the
     /// model's.
     ///
-    /// The folder holds nodes.csv, pods.csv, assignments.csv, preemptions.csv and run.json.
+    /// The recording is a .json or .json.gz file of whole objects, or a folder with nodes.csv, pods.csv,
+    /// assignments.csv, preemptions.csv and run.json.
     KubeDecisions(KubeArgs),
 }
 
 #[derive(Args, Debug)]
 struct KubeArgs {
-    /// Folder with the cases or the recording.
+    /// The folder with the cases, or the recording.
     #[arg(value_name = "DIR")]
     folder: PathBuf,
     /// Print JSON instead of a table.
@@ -89,6 +103,9 @@ struct KubeArgs {
 struct PackArgs {
     #[command(flatten)]
     shape: PackShape,
+    /// Write a row for each task to this CSV file: where it went, and who evicted it.
+    #[arg(long, value_name = "FILE")]
+    placements: Option<PathBuf>,
     /// Print JSON instead of a table.
     #[arg(long)]
     json: bool,
@@ -112,7 +129,7 @@ struct CompactArgs {
 struct WhyArgs {
     #[command(flatten)]
     shape: PackShape,
-    /// Task to explain, as JOB/INDEX.
+    /// Task to explain, as JOB/INDEX; a pod of a dump also as NAMESPACE/NAME.
     #[arg(long, value_name = "JOB/INDEX")]
     task: String,
     /// Print JSON instead of a table.
@@ -149,6 +166,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Pack(args) => run_pack(&args),
         Command::Compact(args) => run_compact(&args),
         Command::Why(args) => run_why(&args),
+        Command::Fits(args) => cluster::fits(&args),
+        Command::Removable(args) => cluster::removable(&args),
         Command::Load(args) => load::run(&args),
         Command::Replay(args) => replay::run(&args),
         Command::Describe(args) => describe::run(&args),
@@ -189,9 +208,18 @@ fn run_kube_decisions(args: &KubeArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
-    let options = args.shape.options()?;
+    let file = args.placements.as_deref().map(CsvFile::create).transpose()?;
+    let real = RealScheduler::for_packing(&args.shape.policy)?;
+    let options = args.shape.options_with(real.as_ref().map(RealScheduler::policy))?;
     let trace = args.shape.load(NAME, &options)?;
-    let report = pack(&trace, &options)?.report;
+    kube::real::check_cell(options.policy.name(), &trace.cell)?;
+    let packing = pack(&trace, &options)?;
+    real.map(|real| real.finish()).transpose()?;
+    if let Some(mut file) = file {
+        placements::rows(&packing, options.start).try_for_each(|row| file.write(row))?;
+        file.finish()?;
+    }
+    let report = packing.report;
     say(NAME, &if args.json { json(&report)? } else { table::of_pack(&report) });
     Ok(ExitCode::SUCCESS)
 }
@@ -245,6 +273,13 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
     let task = trace
         .cell
         .find_task(&args.task)
+        .or_else(|| {
+            trace
+                .cell
+                .tasks()
+                .map(|it| it.0)
+                .find(|&it| kube::pod_name(&trace.cell, it).as_ref() == Some(&args.task))
+        })
         .with_context(|| format!("the trace has no task {:?}; a task is JOB/INDEX", args.task))?;
     let packing = pack(&trace, &options)?;
     let end = &packing.plan.end;
@@ -269,7 +304,7 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
         );
         return Ok(ExitCode::from(1));
     }
-    if let Some(explanation) = explain_in_kubernetes(&options.policy, end, task) {
+    if let Some(explanation) = explain_by_reason::<Reason>(&options.policy, end, task) {
         let text = if args.json {
             json(&WhyJson {
                 task: &args.task,
@@ -310,8 +345,4 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
     };
     say(NAME, &text);
     Ok(ExitCode::SUCCESS)
-}
-
-fn in_words(reasons: &[(impl ToString, usize)]) -> Vec<(String, usize)> {
-    reasons.iter().map(|(reason, count)| (reason.to_string(), *count)).collect()
 }

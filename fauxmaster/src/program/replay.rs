@@ -28,6 +28,7 @@ use crate::autoscaling::caveats;
 use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
 use crate::kube;
+use crate::kube::real::RealScheduler;
 use crate::metrics::CsvRow;
 use crate::records::{CsvFile, defuse};
 use crate::replay::{of_point, of_replay};
@@ -69,7 +70,7 @@ pub(crate) struct Arguments {
 }
 
 /// Fills in the defaults that depend on the trace, and reads it.
-fn prepare(args: &mut Arguments) -> anyhow::Result<(Work, Options)> {
+fn prepare(args: &mut Arguments) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
     let shape = &mut args.shape;
     shape.resolve()?;
     shape.allow_pool();
@@ -77,7 +78,12 @@ fn prepare(args: &mut Arguments) -> anyhow::Result<(Work, Options)> {
         args.checkpoint.is_none() || shape.scenario.batch.discipline.0.is_none(),
         "--checkpoint does not keep the reservations and the order of a --queue discipline"
     );
-    let options = shape.options(None)?;
+    let real = RealScheduler::for_replay(&shape.policy)?;
+    anyhow::ensure!(
+        args.checkpoint.is_none() || real.is_none(),
+        "--checkpoint does not keep the state of a real kube-scheduler"
+    );
+    let options = shape.options(real.as_ref().map(RealScheduler::policy))?;
     let (replay, scenario) = (&shape.replay, &shape.scenario);
     let writes = args.events.is_some() || args.export.is_some() || args.checkpoint.is_some();
     let changes = replay.load.is_some()
@@ -100,7 +106,7 @@ fn prepare(args: &mut Arguments) -> anyhow::Result<(Work, Options)> {
         )?,
     };
     let options = shape.prepare(&mut work, options)?;
-    Ok((work, options))
+    Ok((work, options, real))
 }
 
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
@@ -108,7 +114,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let create = |path: &Option<PathBuf>| path.as_deref().map(CsvFile::create).transpose();
     let (jobs, tasks, mut metrics) =
         (create(&args.jobs)?, create(&args.tasks)?, create(&args.metrics)?);
-    let (work, replay_options) = prepare(&mut args)?;
+    let (work, replay_options, real) = prepare(&mut args)?;
     let args = &args;
     tell(args, &work.recording.source, &work.recording.doctor);
     if let Some(usage) = &work.recording.usage {
@@ -139,6 +145,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             .as_deref()
             .map(|folder| (folder, super::export_options(args.hash_names), None)),
         failure: None,
+        real: real.as_ref(),
         is_interrupted: Arc::default(),
         checkpoint: checkpoint(args, &work, &replay_options)?,
     };
@@ -162,6 +169,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     if let Some(failure) = failure {
         return Err(failure);
     }
+    real.as_ref().map(RealScheduler::finish).transpose()?;
     if let Some((mut tables, folder)) = tables.zip(args.events.as_deref()) {
         if !is_interrupted {
             tables.keep_workload(
@@ -277,6 +285,7 @@ struct Onlooker<'a> {
     tasks: Option<CsvFile>,
     /// The first error of a file, which ends the replay.
     failure: Option<anyhow::Error>,
+    real: Option<&'a RealScheduler>,
     is_interrupted: Arc<AtomicBool>,
     checkpoint: Option<Checkpoint>,
 }
@@ -356,7 +365,9 @@ impl Watch for Onlooker<'_> {
     }
 
     fn is_over(&mut self) -> bool {
-        self.failure.is_some() || self.is_interrupted.load(Ordering::Relaxed)
+        self.real.is_some_and(RealScheduler::has_failed)
+            || self.failure.is_some()
+            || self.is_interrupted.load(Ordering::Relaxed)
     }
 
     fn sampled(&mut self, point: &Point) -> ControlFlow<()> {

@@ -248,8 +248,7 @@ fn tied() {
     }
 }
 
-/// Borg's policies see only part of a Kubernetes cluster, but enough to place all of this one, with
-/// daemons on their own nodes.
+/// Every policy places all of this Kubernetes cluster, with daemons on their own nodes.
 #[test]
 fn manifests() {
     let daemons = ["control-0", "worker-a0", "worker-a1", "worker-b0", "worker-b1", "gpu-b0"]

@@ -44,9 +44,16 @@ fn check_pack(options: &PackOptions) {
     }
 }
 
+/// On this cell the releases of Kubernetes from 1.29 on differ in little but their two balance scores.
+fn distinct_policies() -> impl Iterator<Item = Policy> {
+    policies().into_iter().filter(|it| {
+        !it.name().starts_with("kube-1.") || ["kube-1.20", "kube-1.34"].contains(&it.name())
+    })
+}
+
 #[test]
 fn every_policy_packs_the_whole_cell() {
-    for policy in policies() {
+    for policy in distinct_policies() {
         check_pack(&PackOptions::new(policy, 7));
     }
 }
@@ -87,7 +94,7 @@ fn switches_of_speed_give_the_same_assignments() {
         Speed { index: false, ..on },
         Speed { equivalence: false, cache: false, index: false },
     ];
-    for policy in policies() {
+    for policy in distinct_policies() {
         let hash = |speed| {
             let mut options = PackOptions::new(policy.clone(), 7);
             // Too few for the workload, so that tasks stay pending.

@@ -45,6 +45,50 @@ fn every_recorded_decision_agrees() {
 }
 
 #[test]
+fn recordings_of_1_29_to_1_34_agree_in_every_score_victim_and_message() {
+    let Some(folder) = reference("kube-recordings") else { return };
+    let files = folder.join("objects").read_dir().unwrap().map(|it| it.unwrap().path());
+    let mut pod_count = 0;
+    for path in files.chain([folder.join("a")]) {
+        let report = decisions::follow(&path, &|_, _| {}).unwrap();
+        assert_eq!(report.differences, [], "{path:?}");
+        assert!(
+            report.messages.compared >= report.unschedulable.compared
+                && report.scores["total"].compared > 0
+        );
+        pod_count += report.placements.compared
+            + report.unschedulable.compared
+            + report.preemptions.compared;
+    }
+    assert!(pod_count >= 2800, "{pod_count}");
+}
+
+#[test]
+fn a_recording_does_not_pass_for_another_version() {
+    let Some(folder) = reference("kube-recordings/objects") else { return };
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let cases = [
+        ("1.29", "1.30", "ImageLocality scores"),
+        ("1.31", "1.32", "NodeResourcesFit scores"),
+        ("1.32", "1.33", "BalancedAllocation scores"),
+        ("1.33", "1.34", "no new claims"),
+        ("1.34", "1.36", "the best is"),
+    ];
+    for (real, other, difference) in cases {
+        let packed = std::fs::File::open(folder.join(format!("{real}-24-nodes.json.gz"))).unwrap();
+        let text = std::io::read_to_string(flate2::read::GzDecoder::new(packed)).unwrap();
+        let mut recording: serde_json::Value = text.parse().unwrap();
+        recording["version"] = other.into();
+        std::fs::write(&file, recording.to_string()).unwrap();
+        let report = decisions::follow(file.path(), &|_, _| {}).unwrap();
+        assert!(
+            report.differences.iter().any(|it| it.found.contains(difference)),
+            "{real} as {other}"
+        );
+    }
+}
+
+#[test]
 fn a_wrong_expectation_fails_and_says_what_was_found() {
     let text = r#"{"schema_version":1,"plugin":"fit","cases":[
         {"id":"a","name":"n","kind":"fit_filter","nodes":[{"name":"n","allocatable":{"cpu_milli":1}}],

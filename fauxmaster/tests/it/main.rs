@@ -10,10 +10,14 @@ mod examples;
 mod formats;
 mod google;
 mod kube;
+#[cfg(feature = "kube-binary")]
+mod kube_binary;
+mod kube_dumps;
 mod openb;
 mod options;
 mod program;
 mod queueing;
+mod random_cluster;
 mod regressions;
 mod released;
 mod replay;

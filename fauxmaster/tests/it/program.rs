@@ -5,16 +5,16 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
-fn example(name: &str) -> String {
+pub(crate) fn example(name: &str) -> String {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../examples").join(name);
     format!("cell:{}", folder.display())
 }
 
-fn run(args: &[&str]) -> Output {
+pub(crate) fn run(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_fauxmaster")).args(args).output().unwrap()
 }
 
-fn json(args: &[&str]) -> Value {
+pub(crate) fn json(args: &[&str]) -> Value {
     let output = run(args);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
@@ -28,7 +28,7 @@ fn has_keys(value: &Value, keys: &[&str]) {
 
 /// Checks that a command line fails with exit code 2, with one line on stderr that contains all
 /// `parts`, and with nothing on stdout.
-fn is_refused(args: &[&str], parts: &[&str]) {
+pub(crate) fn is_refused(args: &[&str], parts: &[&str]) {
     let output = run(args);
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{args:?}: {stderr}");

@@ -9,8 +9,7 @@
 //! unknown machines stay. A recorded state may be over-committed: its machines may be emptied too,
 //! but they only take what fits.
 //!
-//! In a Kubernetes cluster moves obey Borg's rules only: capacity, hard constraints on attributes,
-//! disruption budgets. Further affinities and taints are ignored.
+//! In a Kubernetes cluster moves also obey its filters and disruption budgets.
 
 mod bound;
 mod milp;

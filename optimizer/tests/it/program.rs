@@ -261,3 +261,36 @@ fn less_work_waits_in_the_replay_of_a_full_cell_on_any_number_of_threads() {
         std::fs::read_to_string(folder.path().join("out/optimizer-replay/index.html")).unwrap();
     assert!(page.contains("borg-hybrid+optimizer") && page.contains("kube-default"));
 }
+
+#[test]
+fn plans_and_moves_obey_the_taints_of_a_kubernetes_cluster() {
+    // Two nodes of 4 cores run a pod of one core each, and a third pod waits. Tainted, they take no pod at all.
+    for (taints, placed_count, move_count) in [("", 3, 1), ("{key: a, effect: NoSchedule}", 0, 0)] {
+        let node = |name| {
+            format!("---\n{{apiVersion: v1, kind: Node, metadata: {{name: {name}}}, spec: {{taints: [{taints}]}},
+            status: {{allocatable: {{cpu: 4, memory: 8Gi, pods: 9}}}}}}\n")
+        };
+        let pod = |on| {
+            format!("---\n{{apiVersion: v1, kind: Pod, metadata: {{name: p{on}}},
+            spec: {{nodeName: '{on}', containers: [{{name: c, resources: {{requests: {{cpu: 1}}}}}}]}}}}\n")
+        };
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(
+            folder.path().join("dump.yaml"),
+            ["a", "b"].map(node).concat() + &["a", "b", ""].map(pod).concat(),
+        )
+        .unwrap();
+        let answer = |line: &[&str]| -> Value {
+            let output = optimizer(
+                folder.path(),
+                &[line, &["--manifests=dump.yaml", "--budget=0", "--json"]].concat(),
+            );
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+        };
+        assert_eq!(answer(&["pack"])["placed_count"], placed_count);
+        assert_eq!(
+            answer(&["repack", "--start=recorded", "--max-moves=9"])["move_count"],
+            move_count
+        );
+    }
+}

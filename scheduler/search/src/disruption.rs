@@ -27,11 +27,17 @@ impl Disruptions {
         }
         let Some(objects) = &cell.kube else { return all };
         for budget in &objects.budgets {
-            let Some(selector) = budget.selector.as_ref().filter(|s| !s.is_empty()) else {
+            let Some(selector) = &budget.selector else {
                 continue;
             };
-            for (pod, limits) in objects.pods.iter().zip(&mut all.of_job) {
-                if pod.namespace == budget.namespace && selector.matches(&pod.labels) {
+            for (job, (pod, limits)) in objects.pods.iter().zip(&mut all.of_job).enumerate() {
+                // A budget for some pods of a job counts for all of them.
+                let live = objects
+                    .specs_of(JobId::from_index(job))
+                    .map(|spec| &objects.live.specs[spec].pod);
+                if pod.namespace == budget.namespace
+                    && live.chain([pod]).any(|it| selector.matches(&it.labels))
+                {
                     limits.push(all.left.len());
                 }
             }

@@ -24,7 +24,7 @@ pub enum Infeasible {
     Elsewhere,
     /// The machine takes no new tasks: it is down or being drained.
     Closed,
-    /// The machine breaks a hard constraint of the job.
+    /// The machine breaks a hard constraint of the job, or a rule of its Kubernetes cluster.
     Constraint(String),
     /// The task may not be placed on this machine again: it crashed there.
     Avoided,
@@ -109,6 +109,7 @@ pub(crate) fn reasons(
     row: usize,
 ) -> Vec<Infeasible> {
     let rules = HardRules {
+        task,
         job: snapshot.cell.job(task.job),
         avoid: &snapshot.cell.task(task).avoid,
         only_on: snapshot.cell.task(task).only_on,

@@ -4,16 +4,19 @@
 //! drafts all ask [`HardRules`]. Only the master checks the same rules again, by code of its own
 //! (`State::check_assignment` of `cell`).
 
-use cell::{Constraint, DomainKind, Job, MachineId};
+use cell::{Constraint, DomainKind, Job, MachineId, TaskId};
 
 use super::Infeasible;
 use crate::job_state::JobState;
+use crate::kube::hard_rules::Broken;
 use crate::snapshot::Snapshot;
 
 /// The hard rules of a task.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HardRules<'a> {
     pub job: &'a Job,
+    /// The task, or any other of its equivalence class.
+    pub task: TaskId,
     /// Machines that the task avoids, ascending. Copies of such a machine are avoided with it.
     pub avoid: &'a [MachineId],
     /// The only machine that the task may be placed on; `None`: any.
@@ -34,6 +37,7 @@ pub(crate) enum BrokenRule<'a> {
     DifferentMachines,
     Port(u16),
     Spread(DomainKind),
+    Kubernetes(Broken<'a>),
 }
 
 impl From<BrokenRule<'_>> for Infeasible {
@@ -46,6 +50,7 @@ impl From<BrokenRule<'_>> for Infeasible {
             BrokenRule::DifferentMachines => Self::DifferentMachines,
             BrokenRule::Port(port) => Self::Port(port),
             BrokenRule::Spread(domain) => Self::Spread(domain),
+            BrokenRule::Kubernetes(rule) => Self::Constraint(rule.to_string()),
         }
     }
 }
@@ -56,13 +61,39 @@ impl<'a> HardRules<'a> {
         self.broken_by(snapshot, row).next().is_none()
     }
 
-    /// Yields the rules that a host breaks, in the order of [`Infeasible`].
+    /// Yields the rules that a host breaks, in the order of [`Infeasible`], and then the first of a cluster's.
     pub(crate) fn broken_by(
         self,
         snapshot: &'a Snapshot<'_>,
         row: usize,
     ) -> impl Iterator<Item = BrokenRule<'a>> {
-        let Self { job, avoid, only_on, placed } = self;
+        let of_cluster = snapshot
+            .cluster
+            .iter()
+            .filter_map(move |cluster| cluster.broken(snapshot, self.task, row, &[]));
+        // A job's own rules restate some of its cluster's, which are not named twice.
+        let is_new = move |rule: &Broken<'_>| {
+            !self.of_job(snapshot, row).any(|own| {
+                matches!(
+                    (rule, own),
+                    (Broken::NodeAffinity, BrokenRule::Constraint(_))
+                        | (
+                            Broken::HostPort | Broken::PodAntiAffinity,
+                            BrokenRule::DifferentMachines | BrokenRule::Spread(_)
+                        )
+                )
+            })
+        };
+        self.of_job(snapshot, row).chain(of_cluster.filter(is_new).map(BrokenRule::Kubernetes))
+    }
+
+    /// Does the same without the rules of a Kubernetes cluster.
+    pub(crate) fn of_job(
+        self,
+        snapshot: &'a Snapshot<'_>,
+        row: usize,
+    ) -> impl Iterator<Item = BrokenRule<'a>> {
+        let Self { job, avoid, only_on, placed, .. } = self;
         let host = &snapshot.hosts[row];
         let machine = snapshot.cell.machine(host.slot.machine);
         let is_avoided = avoid.binary_search(&host.slot.machine).is_ok();

@@ -23,6 +23,7 @@ use super::{half, truncate};
 /// Whether the plugin does not score the pod.
 pub(crate) fn skips(profile: &Profile, cluster: &Cluster, template: &Template) -> bool {
     profile.version == Version::V1_36
+        && cluster.release().skips_best_effort_balance()
         && profile.balanced_resources.iter().all(|ResourceWeight { name, .. }| {
             let asked = match name.as_str() {
                 "cpu" => template.cpu,
@@ -62,6 +63,9 @@ pub(crate) fn score(
                     parts.iter().map(|part| fraction(used(part), part).min(1.0)).collect();
                 truncate((1.0 - deviation(&fractions)) * 100.0)
             };
+            if !cluster.release().scores_balance_change() {
+                return integer(balance(|part| part.after));
+            }
             integer(relative(balance(|part| part.after), balance(|part| part.before)))
         }
     }

@@ -126,7 +126,9 @@ pub fn dry_run(
     if victims.is_empty() {
         return None;
     }
-    victims.sort_by_key(|victim| lower.iter().position(|pod| pod == victim));
+    if cluster.release().sorts_victims() {
+        victims.sort_by_key(|victim| lower.iter().position(|pod| pod == victim));
+    }
     Some(Candidate { node, victims, violation_count })
 }
 
@@ -207,7 +209,15 @@ pub fn rank(cluster: &Cluster, candidate: &Candidate) -> Rank {
         .map(|&pod| cluster.pod(pod).start.unwrap_or(i64::MAX))
         .min();
     let number = candidate.victims.len();
-    (candidate.violation_count, highest, sum, number, std::cmp::Reverse(earliest))
+    // Upstream takes the first victim for the most important one, also where victims are not sorted.
+    let first = candidate.victims.first().filter(|_| !cluster.release().sorts_victims());
+    (
+        candidate.violation_count,
+        first.map_or(highest, priority),
+        sum,
+        number,
+        std::cmp::Reverse(earliest),
+    )
 }
 
 /// Returns all candidates with the best rank, in their order.

@@ -154,7 +154,9 @@ pub(crate) fn filter(
     }
     let mut check = |name: &str, asked: i64, has: i64, used: i64| {
         if asked > has - used {
-            let is_beyond_node = asked > has && profile.version != Version::V1_20;
+            let is_beyond_node = asked > has
+                && profile.version != Version::V1_20
+                && cluster.release().skips_small_nodes();
             rejections.push(Rejection::Insufficient { resource: name.to_owned(), is_beyond_node });
         }
     };

@@ -11,10 +11,10 @@ use cell::kube::Pod;
 use super::cluster::{Cluster, NodeIndex, PodIndex, RuleIndex, TemplateIndex};
 use super::normalize::normalize;
 use super::profile::{Plugin, Profile, Version};
-use super::status::Rejection;
+use super::status::{Reason, Rejection};
 use super::{
-    balanced_allocation, fit, image_locality, inter_pod_affinity, node_affinity, node_name,
-    node_ports, node_unschedulable, taint_toleration, topology_spread,
+    balanced_allocation, fit, image_locality, inter_pod_affinity, message, node_affinity,
+    node_name, node_ports, node_unschedulable, taint_toleration, topology_spread, volumes,
 };
 
 /// Returns for every node the rejections of the first filter that rejects it; none if
@@ -29,6 +29,18 @@ pub fn filter(
     template: TemplateIndex,
     pod: Option<PodIndex>,
 ) -> Vec<Vec<Rejection>> {
+    let of_node = |reasons: Vec<Reason>| reasons.into_iter().map(Rejection::from).collect();
+    reasons(profile, cluster, template, pod).into_iter().map(of_node).collect()
+}
+
+/// Does the same as [`filter`], and tells volumes from node affinity.
+#[must_use]
+pub fn reasons(
+    profile: &Profile,
+    cluster: &Cluster,
+    template: TemplateIndex,
+    pod: Option<PodIndex>,
+) -> Vec<Vec<Reason>> {
     let priority = cluster.templates[template].pod.priority;
     let mut verdicts = filter_once(profile, cluster, template);
     for (node, verdict) in verdicts.iter_mut().enumerate() {
@@ -49,11 +61,7 @@ pub fn filter(
     verdicts
 }
 
-fn filter_once(
-    profile: &Profile,
-    cluster: &Cluster,
-    template: TemplateIndex,
-) -> Vec<Vec<Rejection>> {
+fn filter_once(profile: &Profile, cluster: &Cluster, template: TemplateIndex) -> Vec<Vec<Reason>> {
     let template = &cluster.templates[template];
     let pod = &template.pod;
     let alone = filter_alone(profile, cluster, pod, template.rule);
@@ -63,28 +71,32 @@ fn filter_once(
     let company = profile
         .has_filter(Plugin::InterPodAffinity)
         .then(|| inter_pod_affinity::filter(cluster, pod));
-    let check = |node: NodeIndex| -> Vec<Rejection> {
+    let check = |node: NodeIndex| -> Vec<Reason> {
         if let Some(rejection) = &alone[node] {
-            return vec![rejection.clone()];
+            return vec![Reason::Plugin(rejection.clone())];
         }
         if profile.has_filter(Plugin::NodePorts) {
             let taken =
                 |&other: &PodIndex| node_ports::conflict(pod, &cluster.template_of(other).pod);
             if cluster.pods_on(node).iter().any(taken) {
-                return vec![Rejection::Ports];
+                return vec![Reason::Plugin(Rejection::Ports)];
             }
         }
         if profile.has_filter(Plugin::NodeResourcesFit) {
             let used = &cluster.nodes[node].used;
             let violated = fit::filter(profile, cluster, template, node, used);
             if !violated.is_empty() {
-                return violated;
+                return violated.into_iter().map(Reason::Plugin).collect();
             }
         }
         let of = |verdicts: &Option<Vec<Option<Rejection>>>| {
             verdicts.as_ref().and_then(|verdicts| verdicts[node].clone())
         };
-        of(&spread).or_else(|| of(&company)).into_iter().collect()
+        let by_others = || of(&spread).or_else(|| of(&company)).map(Reason::Plugin);
+        volumes::filter(&template.volumes, cluster.node(node))
+            .or_else(by_others)
+            .into_iter()
+            .collect()
     };
     (0..cluster.node_count()).map(check).collect()
 }
@@ -209,17 +221,5 @@ pub fn totals(
 /// that it holds for.
 #[must_use]
 pub fn fit_error(verdicts: &[Vec<Rejection>]) -> String {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for rejection in verdicts.iter().flatten() {
-        *counts.entry(rejection.to_string()).or_default() += 1;
-    }
-    let mut reasons: Vec<String> =
-        counts.into_iter().map(|(reason, count)| format!("{count} {reason}")).collect();
-    // kube-scheduler sorts the texts including their counts.
-    reasons.sort();
-    let available = format!("0/{} nodes are available", verdicts.len());
-    if reasons.is_empty() {
-        return format!("{available}.");
-    }
-    format!("{available}: {}.", reasons.join(", "))
+    message::histogram(verdicts.len(), verdicts.iter().flatten().map(Rejection::to_string))
 }

@@ -1,5 +1,5 @@
 //! Kubernetes' placement, one file for each plugin, with the rules and roundings of kube-scheduler
-//! v1.36 and, where they differ, of v1.20.
+//! v1.36 and, where they differ, of v1.20 and of each [`Release`] from v1.29 on.
 //!
 //! The cluster:
 //!
@@ -9,12 +9,13 @@
 //! The plugins as kube-scheduler documents them, each a plain computation over all nodes:
 //!
 //! - Filters: [`node_unschedulable`], [`node_name`], [`taint_toleration`], [`node_affinity`],
-//!   [`node_ports`], [`fit`], [`topology_spread`], [`inter_pod_affinity`].
+//!   [`node_ports`], [`fit`], `volumes`, [`topology_spread`], [`inter_pod_affinity`].
 //! - Scores: most of these filters, and [`balanced_allocation`] and [`image_locality`].
 //!   [`normalize`] brings raw scores to 0..=100.
 //! - [`default_preemption`]: the choice of victims; `go_sort` repeats a quirk of its sort in v1.20.
 //! - [`profile`]: which plugins run, with which weights. [`framework`]: runs them all.
-//! - [`status`]: verdicts and messages of filters.
+//! - [`status`]: verdicts of filters. `message`: the message of a failed attempt.
+//! - `hard_rules`: the filters as hard rules of the other policies.
 //!
 //! The scheduler:
 //!
@@ -24,8 +25,9 @@
 //!   compare the two.
 //! - `pass`: runs a scheduling pass of this crate by these rules. `session` does so again and again
 //!   while the cluster changes.
+//! - [`external`]: lets another scheduler decide, such as the real binary.
 //!
-//! `pass` translates a cell that does not come from Kubernetes: a machine becomes a node that takes
+//! `translation` is for a cell that does not come from Kubernetes: a machine becomes a node that takes
 //! 110 pods, a task a pod, and a limit a request. A share of a GPU becomes a whole one. Constraints
 //! become node affinity, different machines required anti-affinity, and spread a spread constraint.
 //! Kubernetes has nothing like alloc sets: an alloc becomes a pod, and a task inside an alloc set
@@ -35,17 +37,20 @@
 //! each attempt: the node, among all nodes with the best total, and the node where preemption
 //! starts to look. No time passes between attempts.
 //!
-//! Volumes, claims and devices are not modelled ([`profile::NOT_MODELLED`]); nor are extenders,
+//! Unbound volumes, claims and devices are not modelled ([`profile::NOT_MODELLED`]); nor are extenders,
 //! gang scheduling, and several profiles at once.
 
 pub mod balanced_allocation;
 pub mod cluster;
 pub mod default_preemption;
+pub mod external;
 pub mod fit;
 pub mod framework;
 mod go_sort;
+pub(crate) mod hard_rules;
 pub mod image_locality;
 pub mod inter_pod_affinity;
+mod message;
 pub mod node_affinity;
 pub mod node_name;
 pub mod node_ports;
@@ -55,6 +60,7 @@ pub(crate) mod pass;
 mod potential;
 pub mod profile;
 pub mod queue;
+mod release;
 pub mod requests;
 mod room;
 pub mod sampling;
@@ -64,11 +70,14 @@ pub mod status;
 pub mod taint_toleration;
 mod template_cache;
 pub mod topology_spread;
+mod translation;
+mod volumes;
 
 pub use cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex};
 pub use profile::{Plugin, Profile, Version};
+pub use release::Release;
 pub use scheduler::{Outcome, Scheduler};
-pub use status::{Rejection, Verdict};
+pub use status::{Reason, Rejection, Verdict};
 
 /// 1.5 · 2^52. Near this value neighbouring floats are consecutive integers, so adding it to a
 /// small float rounds that float to an integer.

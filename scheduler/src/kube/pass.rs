@@ -3,35 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use cell::kube::{
-    AffinityTerm, Amounts, Container, HOSTNAME, HostPort, InclusionPolicy, Node, Pod, Requirement,
-    Selector, SpreadConstraint, UnsatisfiableAction, ZONE,
-};
-use cell::{
-    Cell, Constraint, DomainKind, Job, JobId, JobKind, Machine, MachineId, Strength, TaskId,
-};
+use cell::{JobId, JobKind, TaskId};
 
-use super::cluster::{Cluster, NodeIndex, PodIndex, RuleIndex, TemplateIndex};
+use super::cluster::{Cluster, NodeIndex, PodIndex, PodState, TemplateIndex};
 use super::profile::Profile;
+use super::queue::Event;
 use super::scheduler::{Outcome, Scheduler};
-use super::status::Rejection;
-use crate::accounting::Accounting;
+use super::status::Reason;
+use super::translation::Translation;
 use crate::feasible;
 use crate::job_state::JobState;
 use crate::pass::{Assignment, PassOptions, Picky, Plan};
+use crate::policy::Policy;
 use crate::queue::Queue;
-use crate::snapshot::{DISK_UNSTATED, Demand, Slot, Snapshot};
-
-/// The extended resource that represents GPUs.
-const GPU: &str = "nvidia.com/gpu";
-/// The label that identifies the pods of a job with rules about its own placements.
-const JOB_LABEL: &str = "cell/job";
-/// Labels for a machine's failure domains.
-const RACK: &str = "cell/rack";
-const POWER: &str = "cell/power";
-/// Resources that represent the limits of production tasks, if these have an account of
-/// their own (Borg §5.5).
-const PROD: [&str; 2] = ["cell/production-cpu", "cell/production-memory"];
+use crate::snapshot::Snapshot;
 
 /// Plans the tasks as kube-scheduler would place them.
 pub(crate) fn run<'c>(
@@ -40,6 +25,10 @@ pub(crate) fn run<'c>(
     tasks: &[TaskId],
     options: &PassOptions<'_>,
 ) -> Plan<'c> {
+    if let Some(external) = &options.policy.external {
+        return super::external::Driver::new(external, profile, snapshot, options)
+            .run(tasks, options.queue);
+    }
     let cell = snapshot.cell;
     let picky = Picky::of(cell, options);
     let mut world = World::new(profile, snapshot, options);
@@ -114,18 +103,19 @@ fn first_alloc(snapshot: &Snapshot<'_>, alloc_set: JobId, task: TaskId) -> Optio
     rows.find(|&row| feasible::reasons(snapshot, &job_state, task, row).is_empty())
 }
 
-/// Returns the filters' rejections of each node for a task without a place; none for nodes where it
-/// fits. Returns `None` for a task in an alloc set, because Kubernetes has no alloc sets.
+/// Returns the filters' rejections of each node for a task without a place, and the message about it. Returns `None`
+/// for a task in an alloc set, because Kubernetes has no alloc sets.
 pub(crate) fn rejections(
+    policy: &Policy,
     profile: &Profile,
     snapshot: &Snapshot<'_>,
     task: TaskId,
-) -> Option<Vec<Vec<Rejection>>> {
+) -> Option<(Vec<Vec<Reason>>, String)> {
     if snapshot.cell.job(task.job).alloc_set.is_some() {
         return None;
     }
     let options = PassOptions {
-        policy: crate::Policy::kubernetes("kubernetes", profile.clone()),
+        policy: policy.clone(),
         queue: crate::QueueOrder::Fifo,
         seed: 0,
         speed: crate::Speed::default(),
@@ -133,7 +123,9 @@ pub(crate) fn rejections(
     };
     let mut world = World::new(profile, snapshot.clone(), &options);
     let pod = world.pod(task);
-    Some(world.scheduler.rejections(pod))
+    let cluster = world.scheduler.cluster();
+    let reasons = super::framework::reasons(profile, cluster, cluster.pod(pod).template, Some(pod));
+    Some((reasons, world.scheduler.message(pod)))
 }
 
 /// Result of an attempt to place a pod.
@@ -181,7 +173,7 @@ impl<'c> World<'c> {
             .collect();
         let namespaces =
             cell.kube.as_ref().map_or_else(BTreeMap::new, |kube| kube.namespaces.clone());
-        let mut cluster = Cluster::new(nodes, namespaces);
+        let mut cluster = Cluster::new(nodes, namespaces).of_release(options.policy.release);
         cluster.set_budgets(cell.kube.as_ref().map_or_else(Vec::new, |kube| kube.budgets.clone()));
         let mut node_of_row = vec![0; snapshot.machine_count()];
         for node in 0..cluster.node_count() {
@@ -200,18 +192,44 @@ impl<'c> World<'c> {
             victims_for: BTreeMap::new(),
             started_count: 0,
         };
-        for (task, _, _) in cell.tasks() {
-            let Some(placement) = world.snapshot.placement(task) else { continue };
-            if placement.row < world.snapshot.machine_count() {
-                // The task was running before this pass, so it started earlier than all others.
-                world.bind(task, placement.row, 0);
-            }
-        }
+        world.adopt();
         world
     }
 
+    /// Adds the pods that run or are nominated already.
+    fn adopt(&mut self) {
+        let cell = self.snapshot.cell;
+        let live =
+            cell.kube.as_ref().filter(|_| self.snapshot.is_recorded).map(|kube| &kube.live.pods);
+        // A pod without a start time counts as starting now: after all that have one, and before those of this pass.
+        let starts = live.into_iter().flatten().filter_map(|(_, pod)| pod.start);
+        self.started_count = starts.max().map_or(0, |latest| latest + 1);
+        for (task, _, _) in cell.tasks() {
+            let live = live.and_then(|pods| pods.get(&task));
+            let rows = 0..self.snapshot.machine_count();
+            if let Some(placement) =
+                self.snapshot.placement(task).filter(|it| rows.contains(&it.row))
+            {
+                let pod = self.bind(
+                    task,
+                    placement.row,
+                    live.and_then(|it| it.start).unwrap_or(self.started_count),
+                );
+                if live.is_some_and(|it| it.is_preempted) {
+                    self.scheduler.cluster_mut().mark_preempted(pod);
+                }
+            } else if let Some(machine) = live.and_then(|it| it.nominated)
+                && let Some(row) =
+                    rows.into_iter().find(|&row| self.snapshot.slot(row).machine == machine)
+            {
+                let pod = self.pod(task);
+                self.scheduler.cluster_mut().nominate(pod, self.node_of_row[row]);
+            }
+        }
+    }
+
     /// Makes the assignment of a placed task.
-    fn assignment(&self, task: TaskId, row: usize, victims: Vec<TaskId>) -> Assignment {
+    pub(super) fn assignment(&self, task: TaskId, row: usize, victims: Vec<TaskId>) -> Assignment {
         let placement = self.snapshot.placement(task);
         let gpu_devices = placement.map_or(0, |placement| placement.gpu_devices);
         Assignment { task, row, gpu_devices, victims }
@@ -231,6 +249,15 @@ impl<'c> World<'c> {
         self.bind(task, row, self.started_count);
     }
 
+    /// Opens a machine to new tasks, or closes it.
+    pub(super) fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
+        let (kube, machine) = (&self.snapshot.cell.kube, self.snapshot.slot(row).machine);
+        let is_cordoned =
+            kube.as_ref().is_some_and(|kube| kube.nodes[machine.index()].unschedulable);
+        self.scheduler.set_open(self.node(row), is_open && !is_cordoned, now_ms);
+        if is_open { self.snapshot.open(row) } else { self.snapshot.close(row) }
+    }
+
     /// Returns the node of a machine's row.
     pub(super) fn node(&self, row: usize) -> NodeIndex {
         self.node_of_row[row]
@@ -238,7 +265,15 @@ impl<'c> World<'c> {
 
     /// Tries to place a pod that was taken off the queue, and carries out what follows.
     pub(super) fn try_to_place(&mut self, pod: PodIndex, now_ms: u64) -> Tried {
+        let PodState { nominated, template, .. } = *self.scheduler.cluster().pod(pod);
         let outcome = self.scheduler.attempt(pod);
+        // The room that was kept for the pod is free for others. Other cells keep the retries that they were released with.
+        if self.snapshot.cluster.is_some()
+            && nominated.is_some_and(|it| outcome != Outcome::Bound(it))
+            && self.scheduler.cluster().pod(pod).nominated != nominated
+        {
+            self.scheduler.react(Event::PodDeleted, template, nominated, now_ms);
+        }
         self.scheduler.settle(pod, &outcome, now_ms);
         if let Outcome::Bound(_) = outcome {
             self.no_longer_waits(pod);
@@ -265,7 +300,7 @@ impl<'c> World<'c> {
                             self.scheduler.evict(victim, now_ms);
                         }
                         victims.push(lost);
-                        if self.requeues {
+                        if self.requeues && !self.snapshot.is_terminating(lost) {
                             self.enqueue(lost, now_ms);
                         }
                     }
@@ -302,7 +337,9 @@ impl<'c> World<'c> {
             return known;
         }
         let template = self.template(task);
-        let pod = self.scheduler.cluster_mut().create("", template, None);
+        let live = self.snapshot.cell.kube.as_ref().and_then(|kube| kube.live.pods.get(&task));
+        let pod =
+            self.scheduler.cluster_mut().create(live.map_or("", |it| &it.name), template, None);
         self.task_of.push(task);
         let of_job = &mut self.pod_of[job];
         if of_job.is_empty() {
@@ -312,251 +349,9 @@ impl<'c> World<'c> {
         pod
     }
 
-    fn template(&mut self, task: TaskId) -> TemplateIndex {
+    pub(super) fn template(&mut self, task: TaskId) -> TemplateIndex {
         let demand = self.snapshot.demand(task);
         let (snapshot, cluster) = (&self.snapshot, self.scheduler.cluster_mut());
         self.translation.template(snapshot, cluster, task, &demand)
     }
-}
-
-/// The job of a template, the demand of its tasks, the machines that they avoid, and the only one that they may
-/// be placed on.
-type TemplateKey<'c> = (JobId, Demand, &'c [MachineId], Option<MachineId>);
-
-/// Translates machines, tasks and rules of a cell into nodes, pods and rules of a cluster.
-struct Translation<'c> {
-    cell: &'c Cell,
-    /// Templates made so far.
-    by_job: BTreeMap<TemplateKey<'c>, TemplateIndex>,
-    /// The template that was needed last. Tasks of a job mostly come together and are identical.
-    last: Option<(TemplateKey<'c>, TemplateIndex)>,
-    /// Rules made so far, by constraints and machines to avoid.
-    rules: BTreeMap<(&'c [Constraint], &'c [MachineId]), RuleIndex>,
-    /// The highest priority among the jobs that run in each alloc set.
-    highest_inside: BTreeMap<JobId, i32>,
-}
-
-impl<'c> Translation<'c> {
-    fn new(cell: &'c Cell) -> Self {
-        let mut highest_inside: BTreeMap<JobId, i32> = BTreeMap::new();
-        for job in &cell.jobs {
-            if let Some(alloc_set) = job.alloc_set {
-                let highest = highest_inside.entry(alloc_set).or_insert(i32::MIN);
-                *highest = i32::from(job.priority.get()).max(*highest);
-            }
-        }
-        Self { cell, by_job: BTreeMap::new(), last: None, rules: BTreeMap::new(), highest_inside }
-    }
-
-    fn node(&self, slot: Slot, snapshot: &Snapshot<'_>, row: usize) -> Node {
-        let machine = self.cell.machine(slot.machine);
-        let host = &snapshot.hosts[row];
-        let mut node = match &self.cell.kube {
-            Some(kube) => kube.nodes[slot.machine.index()].clone(),
-            None => node_of(machine, host.gpus.count),
-        };
-        if self.cell.kube.is_none() {
-            // A machine that does not state its disk has enough.
-            node.allocatable.ephemeral = Some(host.capacity.disk.min(DISK_UNSTATED));
-        }
-        // As in Kubernetes, pods that tolerate this can still be placed there.
-        node.unschedulable |= snapshot.is_closed(row);
-        if snapshot.accounting.keeps_limits_apart() {
-            let limits = [host.prod_capacity.cpu, host.prod_capacity.ram];
-            for (name, limit) in PROD.iter().zip(limits) {
-                node.allocatable.scalar.insert((*name).to_owned(), limit);
-            }
-        }
-        if slot.clone > 0 {
-            // Copies of a machine share no failure domain.
-            let suffix = format!("#{}", slot.clone);
-            node.name.push_str(&suffix);
-            for key in [HOSTNAME, ZONE, RACK, POWER] {
-                if let Some(value) = node.labels.get_mut(key) {
-                    value.push_str(&suffix);
-                }
-            }
-        }
-        node
-    }
-
-    fn template(
-        &mut self,
-        snapshot: &Snapshot<'_>,
-        cluster: &mut Cluster,
-        task: TaskId,
-        demand: &Demand,
-    ) -> TemplateIndex {
-        let of_task = self.cell.task(task);
-        let avoid = of_task.avoid.as_slice();
-        let key = (task.job, *demand, avoid, of_task.only_on);
-        if let Some((last, known)) = self.last
-            && last == key
-        {
-            return known;
-        }
-        if let Some(&known) = self.by_job.get(&key) {
-            self.last = Some((key, known));
-            return known;
-        }
-        let job = self.cell.job(task.job);
-        let pod = match &self.cell.kube {
-            Some(kube) => {
-                let pod = kube.pods[task.job.index()].clone();
-                match snapshot.accounting {
-                    Accounting::Limits => pod,
-                    Accounting::Reclaimed(_) | Accounting::RightSized(_) | Accounting::Recorded => {
-                        let scalar = pod.requests().scalar;
-                        Pod { containers: vec![container(demand, scalar)], ..without_requests(pod) }
-                    }
-                }
-            }
-            None => {
-                let priority = self.highest_inside.get(&task.job).copied().unwrap_or(i32::MIN);
-                Pod {
-                    priority: priority.max(i32::from(job.priority.get())),
-                    node_name: of_task.only_on.map(|id| self.cell.machine(id).name.clone()),
-                    ..pod_of(job, demand)
-                }
-            }
-        };
-        let constraints = if self.cell.kube.is_none() { job.constraints.as_slice() } else { &[] };
-        let rule = (!constraints.is_empty() || !avoid.is_empty())
-            .then(|| self.rule(snapshot, cluster, constraints, avoid));
-        let template = cluster.template_under(&pod, false, rule);
-        self.by_job.insert(key, template);
-        self.last = Some((key, template));
-        template
-    }
-
-    fn rule(
-        &mut self,
-        snapshot: &Snapshot<'_>,
-        cluster: &mut Cluster,
-        constraints: &'c [Constraint],
-        avoid: &'c [MachineId],
-    ) -> RuleIndex {
-        if let Some(&known) = self.rules.get(&(constraints, avoid)) {
-            return known;
-        }
-        let by_node = (0..cluster.node_count())
-            .map(|node| {
-                let slot = snapshot.slot(cluster.source(node));
-                let attributes = &self.cell.machine(slot.machine).attributes;
-                let mut preference = 0;
-                let mut is_kept = avoid.binary_search(&slot.machine).is_err();
-                for constraint in constraints {
-                    is_kept &= constraint.allows(attributes);
-                    if let Strength::Soft { weight } = constraint.strength
-                        && constraint.holds(attributes)
-                    {
-                        preference += i64::from(weight);
-                    }
-                }
-                (is_kept, preference)
-            })
-            .collect();
-        let rule = cluster.add_rule(by_node);
-        self.rules.insert((constraints, avoid), rule);
-        rule
-    }
-}
-
-fn node_of(machine: &Machine, gpu_count: u32) -> Node {
-    let signed = |amount: u64| i64::try_from(amount).expect("quantities are below 2^53");
-    let own = || machine.name.clone();
-    let mut allocatable = Amounts {
-        cpu: Some(signed(machine.capacity.cpu.0)),
-        memory: Some(signed(machine.capacity.ram.0)),
-        ..Amounts::default()
-    };
-    if gpu_count > 0 {
-        allocatable.scalar.insert(GPU.to_owned(), i64::from(gpu_count));
-    }
-    Node {
-        name: own(),
-        labels: [
-            (HOSTNAME.to_owned(), own()),
-            // A machine without a rack is in a rack of its own.
-            (RACK.to_owned(), machine.rack.clone().unwrap_or_else(own)),
-            (POWER.to_owned(), machine.power.clone().unwrap_or_else(own)),
-        ]
-        .into(),
-        allocatable,
-        ..Node::default()
-    }
-}
-
-fn without_requests(pod: Pod) -> Pod {
-    Pod {
-        init_containers: Vec::new(),
-        overhead: Amounts::default(),
-        pod_level: Amounts::default(),
-        ..pod
-    }
-}
-
-fn container(demand: &Demand, scalar: BTreeMap<String, i64>) -> Container {
-    let charge = &demand.charge;
-    let stated = |amount: i64, unstated: bool| (!unstated).then_some(amount);
-    let mut requests = Amounts {
-        cpu: stated(charge.cpu, demand.unstated.cpu),
-        memory: stated(charge.ram, demand.unstated.ram),
-        ephemeral: (charge.disk > 0).then_some(charge.disk),
-        scalar,
-    };
-    if let Some(limit) = demand.prod_limit {
-        for (name, amount) in PROD.iter().zip([limit.cpu, limit.ram]) {
-            requests.scalar.insert((*name).to_owned(), amount);
-        }
-    }
-    Container { requests, ..Container::default() }
-}
-
-fn pod_of(job: &Job, demand: &Demand) -> Pod {
-    let mut scalar = BTreeMap::new();
-    if demand.gpu.count > 0 {
-        // Kubernetes counts devices, so a share takes a whole one.
-        scalar.insert(GPU.to_owned(), i64::from(demand.gpu.count));
-    }
-    let port =
-        |&port: &u16| HostPort { ip: "0.0.0.0".to_owned(), protocol: "TCP".to_owned(), port };
-    let host_ports = job.ports.iter().map(port).collect();
-    let container = Container { host_ports, ..container(demand, scalar) };
-    let mut pod = Pod { containers: vec![container], ..Pod::default() };
-    if !job.different_machines && job.spread.is_empty() {
-        return pod;
-    }
-    pod.labels.insert(JOB_LABEL.to_owned(), job.name.clone());
-    let own = || Some(Selector(vec![Requirement::is_in(JOB_LABEL, [job.name.as_str()])]));
-    if job.different_machines {
-        pod.anti_affinity.required.push(AffinityTerm {
-            topology_key: HOSTNAME.to_owned(),
-            selector: own(),
-            ..AffinityTerm::default()
-        });
-    }
-    for spread in &job.spread {
-        let key = match spread.domain {
-            DomainKind::Machine => HOSTNAME,
-            DomainKind::Rack => RACK,
-            DomainKind::Power => POWER,
-        };
-        pod.spread.push(match spread.max_per_domain {
-            // With more required domains than can exist, the lowest count is always 0, so the
-            // maximum skew is a maximum for each domain.
-            Some(most) => SpreadConstraint {
-                min_domains: i64::from(i32::MAX),
-                node_affinity_policy: InclusionPolicy::Ignore,
-                ..SpreadConstraint::new(
-                    i64::from(most),
-                    key,
-                    UnsatisfiableAction::DoNotSchedule,
-                    own(),
-                )
-            },
-            None => SpreadConstraint::new(1, key, UnsatisfiableAction::ScheduleAnyway, own()),
-        });
-    }
-    pod
 }

@@ -111,7 +111,7 @@ impl Plugin {
 }
 
 /// Plugins of the default profile that are not modelled. They look at volumes, claims and devices;
-/// such requests of pods are accepted and have no effect.
+/// such requests of pods have no effect, except that a bound volume always keeps its pod in its topology.
 pub const NOT_MODELLED: [&str; 5] =
     ["VolumeRestrictions", "NodeVolumeLimits", "VolumeBinding", "VolumeZone", "DynamicResources"];
 
@@ -122,7 +122,7 @@ pub enum Version {
     /// requests with defaults. Preemption considers even nodes that are too small for the pod when
     /// empty. A skipped `PodTopologySpread` gives every node 100.
     V1_20,
-    /// v1.36.
+    /// v1.36, or the [`Release`](super::Release) that the policy or the cluster names.
     V1_36,
 }
 

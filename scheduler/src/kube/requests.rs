@@ -5,6 +5,8 @@
 
 use cell::kube::{Amounts, Pod};
 
+use super::Release;
+
 /// CPU assumed for a container that states none, in milli-cores.
 const DEFAULT_MILLI_CPU: i64 = 100;
 /// Memory assumed for a container that states none, in bytes.
@@ -19,6 +21,40 @@ pub fn non_zero(pod: &Pod) -> [i64; 2] {
         ..Amounts::default()
     });
     [total.cpu, total.memory].map(Option::unwrap_or_default)
+}
+
+/// Returns the non-zero requests of the pod that is being scored.
+pub(super) fn non_zero_incoming(pod: &Pod, release: Release) -> [i64; 2] {
+    if release.scores_pod_level() {
+        non_zero(pod)
+    } else {
+        non_zero(&Pod { pod_level: Amounts::default(), ..pod.clone() })
+    }
+}
+
+/// Returns what a pod adds to the non-zero requests of its node. Before v1.32 that is the larger of its
+/// containers' sum and of each init container with the sidecars before it.
+pub(super) fn non_zero_running(pod: &Pod, release: Release) -> [i64; 2] {
+    if release.scores_running_sidecars() {
+        return non_zero(pod);
+    }
+    let total = |of: fn(&Amounts) -> Option<i64>, default: i64| {
+        let mut most: i64 =
+            pod.containers.iter().map(|it| of(&it.requests).unwrap_or(default)).sum();
+        let mut sidecars = None;
+        for init in &pod.init_containers {
+            let together = sidecars
+                .into_iter()
+                .chain(of(&init.container.requests))
+                .reduce(i64::saturating_add);
+            most = most.max(together.unwrap_or(default));
+            if init.restart_always {
+                sidecars = together;
+            }
+        }
+        most + of(&pod.overhead).unwrap_or(0)
+    };
+    [total(|it| it.cpu, DEFAULT_MILLI_CPU), total(|it| it.memory, DEFAULT_MEMORY_BYTES)]
 }
 
 #[cfg(test)]

@@ -127,7 +127,9 @@ impl Scheduler {
     /// Prepares for staying while time passes and the cluster changes.
     pub(crate) fn stay(&mut self) {
         self.stays = true;
-        self.queue.stay(self.profile.version != Version::V1_20);
+        self.queue.stay(
+            self.profile.version != Version::V1_20 && self.cluster.release().pops_from_back_off(),
+        );
     }
 
     /// Lets nodes hold any number of pods.
@@ -300,7 +302,10 @@ impl Scheduler {
                 Outcome::Nominated(candidate)
             }
             None => {
-                self.cluster.clear_nomination(pod);
+                // A pod that may not preempt keeps its nomination, as it does while its victims are leaving.
+                if self.is_eligible(cache, pod) {
+                    self.cluster.clear_nomination(pod);
+                }
                 Outcome::Unschedulable
             }
         }
@@ -320,16 +325,22 @@ impl Scheduler {
         let limit = feasible_limit(order.len(), percentage);
         let seed = mix(mix(self.seed ^ TIES) ^ self.attempt_count);
         let found = cache.find(&view, &order, limit, seed, self.speed.index);
-        self.start = (self.start + found.visited) % node_count.max(1);
+        let wrap =
+            if self.cluster.release().wraps_at_all_nodes() { node_count } else { order.len() };
+        self.start = (self.start + found.visited) % wrap.max(1);
         found.node
+    }
+
+    fn is_eligible(&self, cache: &TemplateCache, pod: PodIndex) -> bool {
+        let verdict = self.cluster.pod(pod).nominated.map_or(Verdict::Success, |node| {
+            cache.check(&self.profile, &self.cluster, node, Some(pod), &[])
+        });
+        default_preemption::is_eligible(&self.cluster, pod, verdict)
     }
 
     fn preempt(&mut self, cache: &mut TemplateCache, pod: PodIndex) -> Option<Candidate> {
         let args = self.profile.preemption?;
-        let verdict = self.cluster.pod(pod).nominated.map_or(Verdict::Success, |node| {
-            cache.check(&self.profile, &self.cluster, node, Some(pod), &[])
-        });
-        if !default_preemption::is_eligible(&self.cluster, pod, verdict) {
+        if !self.is_eligible(cache, pod) {
             return None;
         }
         let priority = self.cluster.template_of(pod).pod.priority;
@@ -408,7 +419,16 @@ impl Scheduler {
         framework::filter(&self.profile, &self.cluster, template, Some(pod))
     }
 
-    /// Returns kube-scheduler's message for a pod that fits nowhere.
+    /// Returns kube-scheduler's whole message for a pod that fits nowhere, in the words of the cluster's release.
+    pub fn message(&mut self, pod: PodIndex) -> String {
+        let template = self.cluster.pod(pod).template;
+        let cache = self.take_cache(template);
+        let message = super::message::of(&self.profile, &self.cluster, &cache, pod);
+        self.put_cache_back(template, cache);
+        message
+    }
+
+    /// Returns the filters' part of that message, with the name of each taint.
     #[must_use]
     pub fn fit_error(&self, pod: PodIndex) -> String {
         framework::fit_error(&self.rejections(pod))

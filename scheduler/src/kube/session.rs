@@ -70,13 +70,7 @@ impl<'c> Standing<'c> {
     }
 
     pub(crate) fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
-        let node = self.world.node(row);
-        self.world.scheduler.set_open(node, is_open, now_ms);
-        if is_open {
-            self.world.snapshot.open(row);
-        } else {
-            self.world.snapshot.close(row);
-        }
+        self.world.set_open(row, is_open, now_ms);
     }
 
     pub(crate) fn wakes_at_ms(&self) -> Option<u64> {

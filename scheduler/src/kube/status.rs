@@ -147,3 +147,37 @@ impl fmt::Display for Rejection {
 pub fn worst(rejections: &[Rejection]) -> Verdict {
     rejections.iter().map(Rejection::verdict).max().unwrap_or(Verdict::Success)
 }
+
+/// A [`Rejection`], or that of a filter which it has no variant for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Reason {
+    /// The rejection by a [`Plugin`](super::Plugin).
+    Plugin(Rejection),
+    /// `VolumeBinding`: the node affinity of a bound volume does not match.
+    VolumeAffinity,
+    /// `VolumeZone`: a bound volume is in another zone.
+    VolumeZone,
+}
+
+/// A bound volume is one more required node affinity.
+impl From<Reason> for Rejection {
+    fn from(reason: Reason) -> Self {
+        match reason {
+            Reason::Plugin(rejection) => rejection,
+            Reason::VolumeAffinity | Reason::VolumeZone => Self::NodeAffinity,
+        }
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Plugin(rejection) => rejection.fmt(f),
+            Self::VolumeAffinity => {
+                f.write_str("node(s) didn't match PersistentVolume's node affinity")
+            }
+            Self::VolumeZone => f.write_str("node(s) had no available volume zone"),
+        }
+    }
+}

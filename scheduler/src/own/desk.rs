@@ -32,6 +32,10 @@ struct Kept {
 }
 
 impl Desk {
+    pub(crate) fn forget_scores(&mut self) {
+        self.kept.clear();
+    }
+
     /// Brings the columns up to date.
     fn follow<S: RowScore>(&mut self, pass: &Pass<'_, '_, S>) {
         let count = pass.snapshot.machine_count();

@@ -28,9 +28,7 @@ use cell::{Job, Task, TaskId};
 pub use self::columns::Machines;
 pub(crate) use self::desk::{Answer, Desk, choose};
 use crate::pass::{AnyPass, Pass, PassOptions};
-use crate::policy::{Base, Examine, Policy, builtin};
-use crate::queue::QueueOrder;
-use crate::score::terms::Weights;
+use crate::policy::{Base, Policy, builtin};
 use crate::score::{Ask, HostView, RowScore};
 use crate::snapshot::Snapshot;
 
@@ -207,7 +205,7 @@ impl Policy {
         about: &'static str,
         score: impl RowScore + Clone + Send + 'static,
     ) -> Self {
-        Self::of(name.into(), about, Own(Arc::new(score)))
+        Self::new(name.into(), about, Base::Own(Own(Arc::new(score))))
     }
 
     /// Makes a policy of a judge. The queue is Borg's.
@@ -217,18 +215,7 @@ impl Policy {
         about: &'static str,
         judge: Arc<dyn Judge>,
     ) -> Self {
-        Self::of(name.into(), about, Own(Arc::new(Judged(judge))))
-    }
-
-    fn of(name: Cow<'static, str>, about: &'static str, own: Own) -> Self {
-        Self {
-            name,
-            about,
-            base: Base::Own(own),
-            weights: Weights::BASE_ONLY,
-            examine: Examine::All,
-            queue: QueueOrder::RoundRobin,
-        }
+        Self::new(name.into(), about, Base::Own(Own(Arc::new(Judged(judge)))))
     }
 }
 

@@ -20,12 +20,13 @@ const FREED_MAX: usize = 512;
 
 /// Whether a task that leaves a machine can help others on that machine alone, and only by its room.
 pub(super) fn has_local_rules(cell: &Cell) -> bool {
-    cell.jobs.iter().all(|job| {
-        job.kind == JobKind::Job
-            && job.ports.is_empty()
-            && job.max_disrupted.is_none()
-            && job.spread.iter().all(|spread| spread.max_per_domain.is_none())
-    })
+    cell.kube.is_none()
+        && cell.jobs.iter().all(|job| {
+            job.kind == JobKind::Job
+                && job.ports.is_empty()
+                && job.max_disrupted.is_none()
+                && job.spread.iter().all(|spread| spread.max_per_domain.is_none())
+        })
 }
 
 /// The latest rows that may have gained room, oldest first.

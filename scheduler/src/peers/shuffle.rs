@@ -52,6 +52,10 @@ impl Shuffle {
         }
     }
 
+    pub(crate) fn forget_failures(&mut self) {
+        self.barren.clear();
+    }
+
     /// Puts all machines back and sets the seed of the next draws.
     fn begin(&mut self, seed: u64) {
         // Only the drawn positions, and the original ones of the drawn rows, have changed.

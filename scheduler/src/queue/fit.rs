@@ -160,8 +160,8 @@ impl Shape {
     }
 
     fn rules<'a>(&self, snapshot: &Snapshot<'a>, job: JobId, part: &'a Part) -> HardRules<'a> {
-        let job = snapshot.cell.job(job);
-        HardRules { job, avoid: &part.avoid, only_on: part.only_on, placed: None }
+        let (task, job) = (TaskId { job, position: 0 }, snapshot.cell.job(job));
+        HardRules { task, job, avoid: &part.avoid, only_on: part.only_on, placed: None }
     }
 
     fn fill(

@@ -154,7 +154,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     pub fn waiting(&self) -> Vec<TaskId> {
         match &self.placer {
             Placer::Borg(standing) => standing.waiting.values().copied().collect(),
-            Placer::Kube(_) | Placer::Unlimited(_) => Vec::new(),
+            Placer::Kube(_) | Placer::External(_) | Placer::Unlimited(_) => Vec::new(),
         }
     }
 
@@ -257,7 +257,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     fn standing(&mut self) -> &mut Standing<'a, 'c> {
         match &mut self.placer {
             Placer::Borg(standing) => standing,
-            Placer::Kube(_) | Placer::Unlimited(_) => {
+            Placer::Kube(_) | Placer::External(_) | Placer::Unlimited(_) => {
                 panic!("this session plans only in its passes")
             }
         }

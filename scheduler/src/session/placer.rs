@@ -15,15 +15,21 @@ use crate::unlimited::Unlimited;
 pub(crate) enum Placer<'a, 'c> {
     Borg(Box<Standing<'a, 'c>>),
     Kube(Box<kube::session::Standing<'c>>),
+    External(Box<kube::external::Driver<'c>>),
     Unlimited(Box<Unlimited<'c>>),
 }
 
 impl<'a, 'c: 'a> Placer<'a, 'c> {
     pub(super) fn new(snapshot: Snapshot<'c>, options: &'a PassOptions<'a>) -> Self {
         match &options.policy.base {
-            Base::Kube(profile) => {
-                Self::Kube(Box::new(kube::session::Standing::new(profile, snapshot, options)))
-            }
+            Base::Kube(profile) => match &options.policy.external {
+                Some(external) => Self::External(Box::new(kube::external::Driver::new(
+                    external, profile, snapshot, options,
+                ))),
+                None => {
+                    Self::Kube(Box::new(kube::session::Standing::new(profile, snapshot, options)))
+                }
+            },
             Base::Hybrid | Base::BestFit | Base::EPvm | Base::Peer(_) | Base::Own(_) => {
                 Self::Borg(Box::new(Standing {
                     pass: pass::begin(snapshot, options),
@@ -49,6 +55,7 @@ impl<'c> Placer<'_, 'c> {
                 standing.has_backlog = standing.has_backlog.map(|_| false);
             }
             Self::Kube(standing) => standing.keep_victims_out(),
+            Self::External(driver) => driver.refuse_batch_queue(),
             Self::Unlimited(_) => {}
         }
     }
@@ -57,6 +64,7 @@ impl<'c> Placer<'_, 'c> {
         match self {
             Self::Borg(standing) => standing.pass.snapshot(),
             Self::Kube(standing) => standing.snapshot(),
+            Self::External(driver) => driver.snapshot(),
             Self::Unlimited(unlimited) => &unlimited.snapshot,
         }
     }
@@ -65,6 +73,7 @@ impl<'c> Placer<'_, 'c> {
         match self {
             Self::Borg(standing) => standing.submit(task),
             Self::Kube(standing) => standing.submit(task, now_ms),
+            Self::External(driver) => driver.submit(task),
             Self::Unlimited(unlimited) => unlimited.submit(task),
         }
     }
@@ -73,6 +82,7 @@ impl<'c> Placer<'_, 'c> {
         match self {
             Self::Borg(standing) => standing.withdraw(task),
             Self::Kube(standing) => standing.withdraw(task),
+            Self::External(driver) => driver.withdraw(task),
             Self::Unlimited(unlimited) => unlimited.withdraw(task),
         }
     }
@@ -81,6 +91,7 @@ impl<'c> Placer<'_, 'c> {
         match self {
             Self::Borg(standing) => standing.pass.put(task, row, devices),
             Self::Kube(standing) => standing.put(task, row, devices, now_ms),
+            Self::External(driver) => driver.put(task, row, devices),
             Self::Unlimited(unlimited) => unlimited.snapshot.place_recorded(task, row, devices),
         }
     }
@@ -89,6 +100,7 @@ impl<'c> Placer<'_, 'c> {
         match self {
             Self::Borg(standing) => standing.pass.take(task),
             Self::Kube(standing) => standing.remove(task),
+            Self::External(driver) => driver.remove(task),
             Self::Unlimited(unlimited) => unlimited.snapshot.remove(task),
         }
     }
@@ -97,6 +109,7 @@ impl<'c> Placer<'_, 'c> {
         match self {
             Self::Borg(standing) => standing.pass.set_open(row, is_open),
             Self::Kube(standing) => standing.set_open(row, is_open, now_ms),
+            Self::External(driver) => driver.set_open(row, is_open),
             Self::Unlimited(unlimited) if is_open => unlimited.snapshot.open(row),
             Self::Unlimited(unlimited) => unlimited.snapshot.close(row),
         }
@@ -106,6 +119,7 @@ impl<'c> Placer<'_, 'c> {
         match self {
             Self::Borg(standing) => standing.pass(),
             Self::Kube(standing) => standing.pass(now_ms),
+            Self::External(driver) => driver.pass(),
             Self::Unlimited(unlimited) => unlimited.pass(),
         }
     }
@@ -129,6 +143,7 @@ impl<'c> Placer<'_, 'c> {
         match self {
             Self::Borg(standing) => standing.pass.place_one(task, preempts, victims),
             Self::Kube(standing) => standing.place_one(task, preempts, now_ms, victims),
+            Self::External(_) => None,
             Self::Unlimited(_) => unreachable!("nothing queues where there is always room"),
         }
     }

@@ -6,8 +6,8 @@
 //! selectors and priorities. And while a template is being replaced, some pods are still made from
 //! the old one. Replicas without a pod ask for what the template says.
 //!
-//! The template supplies everything else. Labels, affinities and spread constraints of a live pod
-//! may name the pod itself or its revision, which a pod that is placed anew would not have.
+//! Labels, affinities and spread constraints make no other job, so that a task's name does not depend on them;
+//! `assemble::live` keeps them for each pod.
 
 use cell::kube::{Amounts, HostPort, Labels, Pod, TaintEffect, Toleration, TolerationOperator};
 

@@ -17,6 +17,8 @@
 //! - Finished and gated pods do not count. A pod that is being deleted counts as long as it is
 //!   bound. A pod on a node that is not in the dump counts, unless it exists for that node alone.
 
+mod live;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::kube::{
@@ -67,12 +69,20 @@ pub(super) fn entry(place: &Place, line: u64, identity: &Identity, fault: &Fault
     }
 }
 
-/// Builds the cell.
-pub(super) fn assemble(pile: Pile, examiner: &mut Examiner) -> Result<Cell, TraceError> {
+/// Builds the cell. The pod that `probe` describes becomes its last job.
+pub(super) fn assemble(
+    pile: Pile,
+    probe: Option<Dump>,
+    examiner: &mut Examiner,
+) -> Result<Cell, TraceError> {
     let cause_of_nothing = pile.cause_of_nothing();
     let (mut dump, findings) = pile.sorted();
+    if let Some(probe) = probe {
+        dump.add_probe(probe);
+    }
     let mut cell = Cell::default();
     let mut kube = Objects::default();
+    kube.live.kubelet_versions = dump.kubelet_versions.iter().cloned().collect();
     for (place, node) in std::mem::take(&mut dump.nodes) {
         let (machine, gpus_clipped) = machine(&node);
         report(&node, gpus_clipped, &place, examiner);
@@ -89,6 +99,7 @@ pub(super) fn assemble(pile: Pile, examiner: &mut Examiner) -> Result<Cell, Trac
     let mut assembly = Assembly {
         facts: LabelFacts::of(&kube.nodes),
         dump: &dump,
+        owners: &owners,
         machine_ids,
         cell,
         kube,
@@ -150,6 +161,7 @@ pub(super) fn assemble(pile: Pile, examiner: &mut Examiner) -> Result<Cell, Trac
 
 struct Assembly<'d, 'e> {
     dump: &'d Dump,
+    owners: &'d Owners<'d>,
     facts: LabelFacts,
     machine_ids: BTreeMap<String, MachineId>,
     cell: Cell,
@@ -271,14 +283,15 @@ impl<'d> Assembly<'d, '_> {
         pod.priority = template.priority.or(class.map(|class| class.value)).unwrap_or(0);
         pod.preemption =
             template.preemption.or(class.map(|class| class.preemption)).unwrap_or_default();
-        pod.owner_selector = self.owner_selector(&pod, owner);
+        pod.owner_selector =
+            self.owner_selector(&pod, owner.and_then(|owner| owner.selector.as_ref()));
         Ok(pod)
     }
 
     /// Merges the selectors of the services that select a pod with that of its controller, as
     /// kube-scheduler's default spreading does. A Deployment's selector stands for those of its
     /// ReplicaSets: their hash is not in the template.
-    fn owner_selector(&self, pod: &Pod, owner: Option<&Controller>) -> Selector {
+    fn owner_selector(&self, pod: &Pod, owner: Option<&Selector>) -> Selector {
         let services = self.dump.services.get(&pod.namespace).into_iter().flatten();
         let mut merged = Labels::new();
         for selector in services {
@@ -287,8 +300,7 @@ impl<'d> Assembly<'d, '_> {
             }
         }
         let mut requirements = equal_to(&merged);
-        for requirement in owner.and_then(|owner| owner.selector.as_ref()).iter().flat_map(|s| &s.0)
-        {
+        for requirement in owner.iter().flat_map(|s| &s.0) {
             if !requirements.contains(requirement) {
                 requirements.push(requirement.clone());
             }
@@ -381,9 +393,17 @@ impl<'d> Assembly<'d, '_> {
         }
         let is_pod = origin.identity.kind == Kind::Pod;
         let path = if is_pod { "spec" } else { "spec.template.spec" };
-        let borg = in_borg(&group.pod, &group.template.annotated, &self.facts);
-        let borg = borg.map_err(|fault| fault.within(path))?;
-        self.report(origin, &name, &group, &borg);
+        let specs = self.specs(&group, tied_to_machines);
+        let pods: Vec<&Pod> = specs.all.iter().map(|spec| &spec.pod).collect();
+        let each: Result<Vec<InBorg>, Fault> = pods
+            .iter()
+            .map(|pod| in_borg(pod, &pods, &group.template.annotated, &self.facts))
+            .collect();
+        let each = each.map_err(|fault| fault.within(path))?;
+        let limits: Vec<_> = specs.of_task.iter().map(|&spec| each[spec].limit).collect();
+        let borg = each.into_iter().reduce(InBorg::shared).expect("a group has tasks");
+        self.report(origin, &name, &group, &borg, specs.unbound_count);
+        self.keep(&group, specs);
         let AlikeTasks { pod, tasks, .. } = group;
         let next = UserId::from_index(self.cell.users.len());
         let known = self.cell.users.iter().position(|user| *user == pod.namespace);
@@ -391,9 +411,9 @@ impl<'d> Assembly<'d, '_> {
         if known.is_none() {
             self.cell.users.push(pod.namespace.clone());
         }
-        let tasks = tasks.into_iter().map(|(index, live)| {
+        let tasks = tasks.into_iter().zip(limits).map(|((index, live), limit)| {
             let state = live.map_or(TaskState::Pending, |live| self.state(live));
-            Task { state, ..Task::new(index, borg.limit) }
+            Task { state, ..Task::new(index, limit) }
         });
         let tasks = tasks.collect();
         self.cell.jobs.push(Job {
@@ -419,7 +439,14 @@ impl<'d> Assembly<'d, '_> {
 
     /// Reports to the doctor what policies ignore of a job or do not model, and what is probably a
     /// mistake.
-    fn report(&mut self, origin: &Origin, name: &str, group: &AlikeTasks<'_>, borg: &InBorg) {
+    fn report(
+        &mut self,
+        origin: &Origin,
+        name: &str,
+        group: &AlikeTasks<'_>,
+        borg: &InBorg,
+        unbound_count: usize,
+    ) {
         let AlikeTasks { pod, template, tasks, .. } = group;
         let place = &origin.place;
         let mut note = |kind, detail: &dyn Fn() -> String| {
@@ -428,14 +455,12 @@ impl<'d> Assembly<'d, '_> {
         if !borg.unseen_rules.is_empty() {
             note(FindingKind::UnseenRule, &|| borg.unseen_rules.join(", "));
         }
-        if !borg.unseen_resources.is_empty() {
-            note(FindingKind::UnseenResource, &|| borg.unseen_resources.join(", "));
-        }
+
         if borg.gpus_clipped {
             note(FindingKind::ClippedValue, &|| "GPUs".to_owned());
         }
-        if pod.volume_count > 0 {
-            note(FindingKind::UnmodelledVolume, &|| format!("{} volumes", pod.volume_count));
+        if unbound_count > 0 {
+            note(FindingKind::UnmodelledVolume, &|| format!("{unbound_count} volumes"));
         }
         if template.claim_count > 0 {
             note(FindingKind::UnmodelledClaim, &|| format!("{} claims", template.claim_count));

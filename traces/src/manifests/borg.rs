@@ -7,9 +7,8 @@
 //!   machine's attributes, if a predicate has the same result for every node of the dump.
 //! - Required anti-affinity of a pod to pods like itself becomes "different machines" for the host,
 //!   and "at most one in a power domain" for the zone. Host ports become "different machines" too.
-//!   What these rules forbid towards other jobs is lost.
-//! - Borg's policies ignore everything else: affinity, preferences, spread constraints,
-//!   tolerations.
+//! - These rules are a relaxation, for bounds. Every policy also obeys the pod's own hard rules, but only
+//!   Kubernetes' policies see its preferences.
 //! - Priorities below 0 are in the free band, 0 is best-effort batch, above 0 production, and from
 //!   2,000,000,000 on (the system's classes) monitoring. Inside a band the cell's priorities keep
 //!   their order, from the band's lowest number on. If a band has fewer numbers than there are
@@ -18,7 +17,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::kube::{
-    AffinityTerm, HOSTNAME, NODE_NAME_FIELD, Node, NodeTerm, Operator, Pod, Requirement, ZONE,
+    AffinityTerm, HOSTNAME, NODE_NAME_FIELD, Node, NodeTerm, Operator, Pod, Requirement,
+    UnsatisfiableAction, ZONE,
 };
 use cell::{
     Bytes, Constraint, DomainKind, GPU_DEVICE, GpuRequest, MilliCpu, MilliGpu, Predicate, Priority,
@@ -27,7 +27,7 @@ use cell::{
 
 use super::fault::Fault;
 use super::gpu_share::{Annotated, MODEL};
-use super::node::{gpu_count, other_resources, unsigned};
+use super::node::{gpu_count, unsigned};
 use super::quantity::AMOUNT_END;
 
 /// A job's pods in Borg's terms.
@@ -41,12 +41,26 @@ pub(super) struct InBorg {
     pub(super) different_machines: bool,
     /// Limits on the number of tasks in a domain.
     pub(super) spread: Vec<Spread>,
-    /// Rules of the pod that Borg's policies ignore.
+    /// Preferences of the pod that Borg's policies ignore.
     pub(super) unseen_rules: Vec<&'static str>,
-    /// Resources that Borg's policies do not count.
-    pub(super) unseen_resources: Vec<String>,
+
     /// Whether a pod asks for more GPUs than a machine may have.
     pub(super) gpus_clipped: bool,
+}
+
+impl InBorg {
+    /// Keeps the rules that another pod of the job has too.
+    pub(super) fn shared(mut self, other: Self) -> Self {
+        self.constraints.retain(|it| other.constraints.contains(it));
+        self.spread.retain(|it| other.spread.contains(it));
+        self.different_machines &= other.different_machines;
+        for rule in other.unseen_rules {
+            if !self.unseen_rules.contains(&rule) {
+                self.unseen_rules.push(rule);
+            }
+        }
+        self
+    }
 }
 
 /// Facts about the labels of all nodes that decide which constraints are exact.
@@ -55,19 +69,25 @@ pub(super) struct LabelFacts {
     /// Keys that some node has with an empty value. Constraints cannot tell an empty value from an
     /// absent label.
     empty_somewhere: BTreeSet<String>,
+    /// Whether some node has no hostname label, so that anti-affinity by host does not hold there.
+    lacks_hostname: bool,
 }
 
 impl LabelFacts {
     pub(super) fn of(nodes: &[Node]) -> Self {
         let labels = nodes.iter().flat_map(|node| &node.labels);
         let empty = labels.filter(|(_, value)| value.is_empty());
-        Self { empty_somewhere: empty.map(|(key, _)| key.clone()).collect() }
+        Self {
+            lacks_hostname: nodes.iter().any(|node| !node.labels.contains_key(HOSTNAME)),
+            empty_somewhere: empty.map(|(key, _)| key.clone()).collect(),
+        }
     }
 }
 
-/// Describes in Borg's terms what a pod asks for.
+/// Describes in Borg's terms what a pod asks for. `peers` are all pods of its job.
 pub(super) fn in_borg(
     pod: &Pod,
+    peers: &[&Pod],
     annotated: &Annotated,
     facts: &LabelFacts,
 ) -> Result<InBorg, Fault> {
@@ -91,13 +111,8 @@ pub(super) fn in_borg(
         constraints
             .extend(hard(&Requirement::is_in(key, [value.clone()]), facts).into_iter().flatten());
     }
-    match pod.node_affinity.required.as_deref() {
-        None => {}
-        Some([term]) => match of_term(term, facts) {
-            Some(more) => constraints.extend(more),
-            None => unseen.push("node affinity"),
-        },
-        Some(_) => unseen.push("node affinity"),
+    if let Some([term]) = pod.node_affinity.required.as_deref() {
+        constraints.extend(of_term(term, facts).into_iter().flatten());
     }
     if let Some(name) = &pod.node_name {
         constraints.extend(
@@ -119,26 +134,23 @@ pub(super) fn in_borg(
         .chain(pod.init_containers.iter().map(|init| &init.container))
         .any(|container| !container.host_ports.is_empty());
     let apart_by = |key: &str| {
-        pod.anti_affinity.required.iter().any(|term| term.topology_key == key && is_own(term, pod))
+        pod.anti_affinity
+            .required
+            .iter()
+            .any(|term| term.topology_key == key && peers.iter().all(|peer| is_own(term, peer)))
     };
-    if on_ports {
-        unseen.push("host ports");
-    }
+
     if !pod.node_affinity.preferred.is_empty() {
         unseen.push("preferred node affinity");
     }
-    if !pod.affinity.required.is_empty() || !pod.affinity.preferred.is_empty() {
-        unseen.push("pod affinity");
+    if !pod.affinity.preferred.is_empty() {
+        unseen.push("preferred pod affinity");
     }
-    let is_stated = |term: &AffinityTerm| {
-        (term.topology_key == HOSTNAME || term.topology_key == ZONE) && is_own(term, pod)
-    };
-    if !pod.anti_affinity.required.iter().all(is_stated) || !pod.anti_affinity.preferred.is_empty()
-    {
-        unseen.push("pod anti-affinity");
+    if !pod.anti_affinity.preferred.is_empty() {
+        unseen.push("preferred pod anti-affinity");
     }
-    if !pod.spread.is_empty() {
-        unseen.push("topology spread constraints");
+    if pod.spread.iter().any(|it| it.when_unsatisfiable == UnsatisfiableAction::ScheduleAnyway) {
+        unseen.push("topology spread with ScheduleAnyway");
     }
     Ok(InBorg {
         limit: Resources {
@@ -149,14 +161,14 @@ pub(super) fn in_borg(
             unstated: Unstated { cpu: request.cpu.is_none(), ram: request.memory.is_none() },
         },
         constraints,
-        different_machines: on_ports || apart_by(HOSTNAME),
+        different_machines: on_ports || !facts.lacks_hostname && apart_by(HOSTNAME),
         spread: if apart_by(ZONE) {
             vec![Spread { domain: DomainKind::Power, max_per_domain: Some(1) }]
         } else {
             Vec::new()
         },
         unseen_rules: unseen,
-        unseen_resources: other_resources(&request).map(str::to_owned).collect(),
+
         gpus_clipped,
     })
 }

@@ -1,15 +1,18 @@
 //! Objects of a dump, sorted by kind. They contain what each object says itself; references to
 //! other objects are not resolved yet.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cell::kube::{Amounts, Labels, Node, PreemptionPolicy, Selector};
+use cell::kube::{Amounts, Labels, Node, Pod, PreemptionPolicy, Selector, Volume};
 
 use super::admission::RuntimeClass;
 use super::budget::Budget;
 use super::kind::Kind;
 use super::pod::Template;
 use crate::input::Place;
+
+/// End of the name of a pod that is added to a dump.
+pub(super) const PROBE: &str = "@new";
 
 /// The identity of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +70,14 @@ pub(super) struct LivePod {
     pub(super) is_ready: Option<bool>,
     /// Whether a kubelet runs the pod by itself, so that the API server has only a mirror of it.
     pub(super) is_mirror: bool,
+    /// `status.startTime` in seconds since 1970.
+    pub(super) start: Option<i64>,
+    /// The node that the pod is nominated for, unless it is bound.
+    pub(super) nominated: Option<String>,
+    /// Whether the pod is being deleted because of a preemption.
+    pub(super) is_preempted: bool,
+    /// The pod with the requests that it holds during an in-place resize.
+    pub(super) resized: Option<Pod>,
 }
 
 /// The number of pods that a controller wants.
@@ -117,8 +128,12 @@ pub(super) struct PriorityClass {
 /// The contents of an object.
 #[derive(Debug)]
 pub(super) enum Object {
-    /// A node.
-    Node(Node),
+    /// A node, and its kubelet's version.
+    Node(Node, Option<String>),
+    /// A persistent volume.
+    Volume(Volume),
+    /// The volume that a claim is bound to.
+    Claim(Option<String>),
     /// A pod.
     Pod(Box<LivePod>),
     /// The controllers of an object that makes pods: one for each template.
@@ -153,6 +168,12 @@ pub(super) enum Maker {
 pub(super) struct Dump {
     /// Nodes, with their places.
     pub(super) nodes: Vec<(Place, Node)>,
+    /// The versions of their kubelets.
+    pub(super) kubelet_versions: BTreeSet<String>,
+    /// Persistent volumes by name.
+    pub(super) volumes: BTreeMap<String, Volume>,
+    /// The volumes of bound claims, by namespace and name.
+    pub(super) claims: BTreeMap<(String, String), String>,
     /// Pods.
     pub(super) pods: Vec<LivePod>,
     /// Controllers.
@@ -182,7 +203,16 @@ impl Dump {
     /// Adds an object to those of its kind.
     pub(super) fn add(&mut self, identity: Identity, place: Place, object: Object) {
         match object {
-            Object::Node(node) => self.nodes.push((place, node)),
+            Object::Node(node, version) => {
+                self.nodes.push((place, node));
+                self.kubelet_versions.extend(version);
+            }
+            Object::Volume(volume) => {
+                self.volumes.insert(identity.name, volume);
+            }
+            Object::Claim(volume) => {
+                self.claims.extend(volume.map(|it| ((identity.namespace, identity.name), it)))
+            }
             Object::Pod(pod) => {
                 self.makers.push(Maker::Pod(self.pods.len()));
                 self.pods.push(*pod);
@@ -220,6 +250,34 @@ impl Dump {
             Object::Link(origin) => {
                 self.links.insert(identity, origin.controller);
             }
+        }
+    }
+
+    /// Adds one new replica of each pod and controller of another dump, with the classes and volumes beside them.
+    pub(super) fn add_probe(&mut self, probe: Self) {
+        self.classes.extend(probe.classes);
+        self.runtimes.extend(probe.runtimes);
+        self.volumes.extend(probe.volumes);
+        self.claims.extend(probe.claims);
+        let shape = Shape::Replicas(1);
+        let of_pod = |LivePod { origin, template, .. }| Controller {
+            origin,
+            part: None,
+            shape,
+            assumed: None,
+            is_fallback: false,
+            template,
+            spec_path: "spec".to_owned(),
+            selector: None,
+        };
+        for mut controller in probe.pods.into_iter().map(of_pod).chain(probe.controllers) {
+            // No object has such a name, so it owns none of this dump's pods.
+            controller.origin.identity.name.push_str(PROBE);
+            controller.origin.controller = None;
+            controller.template.is_gated = false;
+            controller.template.claim_prefixes.clear();
+            self.makers.push(Maker::Controller(self.controllers.len()));
+            self.controllers.push(Controller { shape, ..controller });
         }
     }
 

@@ -30,6 +30,8 @@ pub(super) enum Kind {
     PriorityClass,
     RuntimeClass,
     PodDisruptionBudget,
+    PersistentVolume,
+    PersistentVolumeClaim,
     /// A kind of another group, by the name that [`custom_name`] gives it.
     Custom(Arc<str>),
 }
@@ -52,12 +54,14 @@ const fn written(
     Written { kind, name, is_namespaced, versions }
 }
 
-static KINDS: [Written; 15] = [
+static KINDS: [Written; 17] = [
     written(Kind::Node, "Node", false, &["v1"]),
     written(Kind::Pod, "Pod", true, &["v1"]),
     written(Kind::Service, "Service", true, &["v1"]),
     written(Kind::Namespace, "Namespace", false, &["v1"]),
     written(Kind::LimitRange, "LimitRange", true, &["v1"]),
+    written(Kind::PersistentVolume, "PersistentVolume", false, &["v1"]),
+    written(Kind::PersistentVolumeClaim, "PersistentVolumeClaim", true, &["v1"]),
     written(Kind::ReplicationController, "ReplicationController", true, &["v1"]),
     written(
         Kind::Deployment,
@@ -111,7 +115,7 @@ const GROUPS: [&str; 15] = [
 ];
 
 /// Kubernetes' own kinds that are not read.
-const UNREAD: [&str; 62] = [
+const UNREAD: [&str; 60] = [
     "APIService",
     "Binding",
     "CSIDriver",
@@ -142,8 +146,6 @@ const UNREAD: [&str; 62] = [
     "MutatingAdmissionPolicyBinding",
     "MutatingWebhookConfiguration",
     "NetworkPolicy",
-    "PersistentVolume",
-    "PersistentVolumeClaim",
     "PodCertificateRequest",
     "PodGroup",
     "PodSecurityPolicy",
@@ -272,6 +274,8 @@ impl Kind {
             | Self::LimitRange
             | Self::PriorityClass
             | Self::RuntimeClass
+            | Self::PersistentVolume
+            | Self::PersistentVolumeClaim
             | Self::PodDisruptionBudget => false,
         }
     }
@@ -279,6 +283,11 @@ impl Kind {
     /// Returns the API version and kind of the objects in a list with this name, as in the API's
     /// paths and in exports: `pods`, `priorityClasses`.
     pub(super) fn of_list(list: &str) -> Option<(&'static str, &'static str)> {
+        let list = match list {
+            "pvs" => "persistentVolumes",
+            "pvcs" => "persistentVolumeClaims",
+            other => other,
+        };
         KINDS
             .iter()
             .find(|written| plural(written.name).eq_ignore_ascii_case(list))
@@ -329,6 +338,6 @@ mod tests {
             Kind::of_list("priorityClasses"),
             Some(("scheduling.k8s.io/v1", "PriorityClass"))
         );
-        assert_eq!(Kind::of_list("pvcs"), None);
+        assert_eq!(Kind::of_list("storageClasses"), None);
     }
 }

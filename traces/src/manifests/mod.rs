@@ -8,7 +8,7 @@
 //!
 //! The reader understands nodes, pods, controllers that make pods (Kubernetes' own ones and, by
 //! their shape, other people's), what admission adds to pods (LimitRanges, RuntimeClasses),
-//! priority classes, disruption budgets, services (for default spreading) and namespaces. The
+//! priority classes, bound volumes, disruption budgets, services (for default spreading) and namespaces. The
 //! doctor counts objects of other kinds.
 //!
 //! Steps: `yaml` splits a file into documents, `take` and `objects` read the objects in them,
@@ -37,6 +37,7 @@ mod owners;
 mod pile;
 mod pod;
 mod quantity;
+mod resize;
 mod selector;
 mod spelling;
 mod take;
@@ -45,6 +46,7 @@ mod tests;
 mod told;
 mod tree;
 mod typed;
+mod volume;
 mod workload;
 mod yaml;
 
@@ -66,11 +68,43 @@ pub(crate) fn read(
     examiner: &mut Examiner,
     hash: &mut InputHash,
 ) -> Result<Cell, TraceError> {
+    assemble::assemble(pile_of(path, examiner, hash)?, None, examiner)
+}
+
+/// Reads a cluster, and as its last job one new replica of the pod or controller in another file, as that cluster
+/// would admit it.
+///
+/// # Errors
+/// As [`crate::load`], and if that file does not describe exactly one kind of pod.
+pub fn load_with_pod(
+    cluster: &str,
+    pod: &str,
+    options: crate::ReadOptions,
+) -> Result<crate::Trace, TraceError> {
+    let (mut examiner, mut hash) = (Examiner::new(options), InputHash::default());
+    let (probe, findings) = pile_of(&input::path(pod), &mut examiner, &mut hash)?.sorted();
+    findings.report(&mut examiner);
+    let refused = |problem| Err(TraceError::BadSource { given: pod.to_owned(), problem });
+    if probe.makers.len() != 1 {
+        return refused(format!(
+            "it has {} pods and pod templates, but exactly one is needed",
+            probe.makers.len()
+        ));
+    }
+    let pile = pile_of(&input::path(cluster), &mut examiner, &mut hash)?;
+    let cell = assemble::assemble(pile, Some(probe), &mut examiner)?;
+    if !cell.jobs.iter().last().is_some_and(|job| job.name.contains(dump::PROBE)) {
+        return refused("its pod is wrong and was skipped".to_owned());
+    }
+    crate::finish(&format!("manifests:{cluster}"), cell, crate::Workload::All, examiner, hash)
+}
+
+fn pile_of(path: &Path, examiner: &mut Examiner, hash: &mut InputHash) -> Result<Pile, TraceError> {
     let mut pile = Pile::default();
     for (name, path) in input::documents(path, Reach::Recursive, examiner)? {
         add_file(&name, &InputFile::read(&path)?, &mut pile, examiner, hash)?;
     }
-    assemble::assemble(pile, examiner)
+    Ok(pile)
 }
 
 /// Returns the documents of a file, or of all files in and below a folder, each with the name of its file.
@@ -116,7 +150,7 @@ pub(crate) fn read_file(
 ) -> Result<Cell, TraceError> {
     let mut pile = Pile::default();
     add_file(file.name(), file, &mut pile, examiner, hash)?;
-    assemble::assemble(pile, examiner)
+    assemble::assemble(pile, None, examiner)
 }
 
 fn add_file(

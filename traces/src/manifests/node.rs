@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use cell::kube::{Amounts, NODE_NAME_FIELD, Node, Taint, TaintEffect, ZONE};
+use cell::kube::{Amounts, NODE_NAME_FIELD, Node, Taint, ZONE};
 use cell::{Bytes, Capacity, GPU_DEVICE_COUNT_MAX, Machine, MilliCpu};
 use k8s_openapi::api::core::v1 as core;
 
@@ -15,7 +15,7 @@ use super::gpu_share;
 use super::pod::{amounts, taint_effect};
 use super::quantity;
 use crate::doctor::Examiner;
-use crate::error::quoted;
+
 use crate::finding::FindingKind;
 use crate::input::Place;
 
@@ -103,14 +103,6 @@ pub(super) fn gpu_count(amounts: &Amounts) -> (u32, bool) {
 #[expect(clippy::cast_possible_truncation, reason = "sixteen")]
 const GPU_DEVICE_COUNT_MAX_U32: u32 = GPU_DEVICE_COUNT_MAX as u32;
 
-/// Returns the names of resources that Borg's terms do not have.
-pub(super) fn other_resources(amounts: &Amounts) -> impl Iterator<Item = &str> {
-    let is_seen =
-        |name: &str| GPUS.contains(&name) || [gpu_share::COUNT, gpu_share::MILLI].contains(&name);
-    let others = amounts.scalar.iter().filter(move |(name, amount)| **amount > 0 && !is_seen(name));
-    others.map(|(name, _)| name.as_str())
-}
-
 /// Returns an amount, or 0 if it is not stated. Quantities are never negative.
 pub(super) fn unsigned(amount: Option<i64>) -> u64 {
     amount.map_or(0, i64::unsigned_abs)
@@ -130,21 +122,4 @@ pub(super) fn report(node: &Node, gpus_clipped: bool, place: &Place, examiner: &
     if node.pods == 0 {
         examiner.note(FindingKind::NodeWithoutPods, place, describe);
     }
-    if keeps_away(node) {
-        examiner.note(FindingKind::UnseenTaint, place, describe);
-    }
-    for name in other_resources(&node.allocatable) {
-        examiner.note(FindingKind::UnseenResource, place, || {
-            format!("{}: {}", describe(), quoted(name))
-        });
-    }
-}
-
-/// Returns whether a node is cordoned or has taints that keep pods away.
-fn keeps_away(node: &Node) -> bool {
-    let is_hard = |taint: &Taint| match taint.effect {
-        TaintEffect::NoSchedule | TaintEffect::NoExecute => true,
-        TaintEffect::PreferNoSchedule => false,
-    };
-    node.unschedulable || node.taints.iter().any(is_hard)
 }

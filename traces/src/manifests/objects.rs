@@ -18,7 +18,7 @@ use super::pod::{preemption, template};
 use super::spelling::nearest;
 use super::tree::Spot;
 use super::typed::{self, Unknown};
-use super::{custom, workload};
+use super::{custom, resize, volume, workload};
 use crate::error::quoted;
 use crate::input::Place;
 
@@ -189,7 +189,19 @@ impl<'d> Reading<'d> {
     pub(super) fn object(&self) -> Result<Object, Fault> {
         let one = |controller| Object::Controllers(vec![controller]);
         Ok(match &self.identity.kind {
-            Kind::Node => Object::Node(node(&self.decode()?, &self.identity.name)?),
+            Kind::Node => {
+                let version =
+                    self.spot.at("status.nodeInfo").and_then(|it| it.text("kubeletVersion"));
+                Object::Node(
+                    node(&self.decode()?, &self.identity.name)?,
+                    version.map(str::to_owned),
+                )
+            }
+            Kind::PersistentVolume => Object::Volume(volume::volume(&self.decode()?)?),
+            Kind::PersistentVolumeClaim => {
+                let claim: core::PersistentVolumeClaim = self.decode()?;
+                Object::Claim(claim.spec.and_then(|spec| spec.volume_name))
+            }
             Kind::Pod => Object::Pod(Box::new(self.pod()?)),
             Kind::Service => {
                 let service: core::Service = self.decode()?;
@@ -247,7 +259,20 @@ impl<'d> Reading<'d> {
         let conditions = status.and_then(|status| status.conditions.as_ref()).into_iter().flatten();
         let no_annotations = Labels::new();
         let annotations = pod.metadata.annotations.as_ref().unwrap_or(&no_annotations);
+        let is_preemption = |it: &core::PodCondition| {
+            it.type_ == "DisruptionTarget"
+                && it.status == "True"
+                && it.reason.as_deref() == Some("PreemptionByScheduler")
+        };
         Ok(LivePod {
+            start: status.and_then(|it| Some(it.start_time.as_ref()?.0.as_second())),
+            nominated: status
+                .filter(|_| node.is_none())
+                .and_then(|it| it.nominated_node_name.clone()),
+            is_preempted: pod.metadata.deletion_timestamp.is_some()
+                && conditions.clone().any(is_preemption),
+            resized: status
+                .map_or(Ok(None), |status| resize::resized(&template.pod, spec, status))?,
             template,
             node,
             is_admitted: is_admitted(self.spot),

@@ -13,6 +13,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cell::kube::{Requirement, Selector};
+
 use super::dump::{Controller, Dump, Identity, LivePod, Origin};
 use super::kind::Kind;
 
@@ -121,6 +123,21 @@ impl<'d> Owners<'d> {
             }
         }
         index
+    }
+
+    /// Returns the selector of a pod's own controller. That of a ReplicaSet which is not in the dump is its
+    /// Deployment's with the pod's revision.
+    pub(super) fn selector_of(&self, pod: &LivePod) -> Option<Selector> {
+        let maker = &self.dump.controllers[self.maker(pod)?];
+        let mut selector = maker.selector.clone()?;
+        let hash = pod
+            .template
+            .pod
+            .labels
+            .get(TEMPLATE_HASH)
+            .filter(|_| maker.origin.identity.kind == Kind::Deployment);
+        selector.0.extend(hash.map(|hash| Requirement::is_in(TEMPLATE_HASH, [hash.as_str()])));
+        Some(selector)
     }
 
     /// Returns the controller that counts for a pod.

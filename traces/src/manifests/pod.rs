@@ -45,6 +45,10 @@ pub(super) struct Template {
     pub(super) other_scheduler: Option<String>,
     /// Number of resource claims.
     pub(super) claim_count: usize,
+    /// Names of the persistent volume claims.
+    pub(super) volume_claims: Vec<String>,
+    /// Names of a StatefulSet's claims, without the ordinal.
+    pub(super) claim_prefixes: Vec<String>,
     /// Whether the pod uses the network of its host.
     pub(super) on_host_network: bool,
     /// Name of the runtime class.
@@ -145,6 +149,8 @@ pub(super) fn template(
             .clone()
             .filter(|name| !name.is_empty() && name != DEFAULT_SCHEDULER),
         claim_count: spec.resource_claims.as_ref().map_or(0, Vec::len),
+        volume_claims: super::volume::claims(spec, metadata.and_then(|it| it.name.as_ref())),
+        claim_prefixes: Vec::new(),
         on_host_network: on_host,
         runtime_class: spec.runtime_class_name.clone().filter(|name| !name.is_empty()),
         annotated: Annotated::of(&texts(|metadata| metadata.annotations.as_ref())),

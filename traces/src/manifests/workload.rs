@@ -67,6 +67,10 @@ pub(super) fn stateful_set(reading: &Reading<'_>) -> Result<Controller, Fault> {
     };
     let volume_count = &mut set.template.pod.volume_count;
     *volume_count = volume_count.saturating_add(u32::try_from(claims).unwrap_or(u32::MAX));
+    let names =
+        spec.volume_claim_templates.iter().flatten().filter_map(|it| it.metadata.name.as_ref());
+    set.template.claim_prefixes =
+        names.map(|name| format!("{name}-{}", reading.identity.name)).collect();
     Ok(set)
 }
 

@@ -23,18 +23,17 @@ use std::fs;
 use std::path::Path;
 
 use scheduler::Policy;
-use scheduler::kube::Profile;
 use scheduler::kube::profile::Backoff;
+use scheduler::kube::{Profile, Release};
 use serde_saphyr::UserMessageFormatter;
 
 use fault::{Fault, Read, check_distinct, each, in_range};
 
-const API_VERSION: &str = "kubescheduler.config.k8s.io/v1";
-const KIND: &str = "KubeSchedulerConfiguration";
+pub(super) const API_VERSION: &str = "kubescheduler.config.k8s.io/v1";
+pub(super) const KIND: &str = "KubeSchedulerConfiguration";
 /// The scheduler of pods that do not name one.
-const DEFAULT_SCHEDULER: &str = "default-scheduler";
-/// Prefix of a policy's name that refers to a configuration file.
-const PREFIX: &str = "kube:";
+pub(super) const DEFAULT_SCHEDULER: &str = "default-scheduler";
+
 /// Maximum size of a configuration file. Configurations are small, so a larger file is something
 /// else.
 const BYTES_MAX: u64 = 1 << 20;
@@ -71,12 +70,25 @@ pub struct NamedProfile {
 
 /// Returns the policy called `name`: one of [`scheduler::policies`], or `kube:PATH` or
 /// `kube:PATH#SCHEDULER` for a profile of a configuration file. Without a scheduler's name, this is
-/// the file's only profile, or the one of `default-scheduler`.
+/// the file's only profile, or the one of `default-scheduler`. `kube-1.34:PATH` names a version.
 ///
 /// # Errors
 /// If there is no such policy, or the file is wrong; the message names the field.
 pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
+    anyhow::ensure!(
+        !super::real::is_named(name),
+        "{name}: the real kube-scheduler runs only in `fauxmaster pack`, `fauxmaster replay` and studies of these"
+    );
     let Some((path, scheduler_name)) = place_of(name) else { return Ok(Policy::by_name(name)?) };
+    let prefix = name.split(':').next().unwrap_or_default();
+    let release = prefix.strip_prefix("kube-").map_or(Some(Release::default()), Release::parse);
+    let Some(release) = release.filter(|it| it.is_modelled()) else {
+        anyhow::bail!(
+            "{name}: a configuration file goes with kube-1.{} to kube-{}",
+            Release::MODELLED.start(),
+            Release::default()
+        );
+    };
     let profiles = load(Path::new(path))?;
     let names = || {
         let names = profiles.iter().map(|profile| profile.scheduler_name.as_str());
@@ -88,9 +100,11 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
         (_, Some(name)) => name,
     };
     match profiles.iter().find(|profile| profile.scheduler_name == wanted) {
-        Some(found) => Ok(Policy::kubernetes(name.to_owned(), found.profile.clone())),
+        Some(found) => {
+            Ok(Policy::kubernetes(name.to_owned(), found.profile.clone()).of_release(release))
+        }
         None => anyhow::bail!(
-            "{path}: no profile for scheduler {wanted:?}; use {PREFIX}{path}#NAME with one of {}",
+            "{path}: no profile for scheduler {wanted:?}; use {prefix}:{path}#NAME with one of {}",
             names()
         ),
     }
@@ -98,7 +112,9 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
 
 /// Returns the file and the name of the scheduler in a policy's name; `None` if it names no file.
 fn place_of(policy: &str) -> Option<(&str, Option<&str>)> {
-    let place = policy.strip_prefix(PREFIX)?;
+    let (_, place) = policy
+        .split_once(':')
+        .filter(|(prefix, _)| *prefix == "kube" || prefix.starts_with("kube-1."))?;
     // A file whose name contains a `#` takes precedence over a scheduler's name after it.
     Some(match place.rsplit_once('#') {
         Some((path, scheduler_name)) if !Path::new(place).exists() => (path, Some(scheduler_name)),
@@ -120,6 +136,18 @@ pub fn text_of(policy: &str) -> std::io::Result<Option<String>> {
 /// # Errors
 /// If the file cannot be read, or is not a valid configuration.
 pub fn load(path: &Path) -> Result<Vec<NamedProfile>, ConfigError> {
+    parse(&path.display().to_string(), &bytes_of(path)?)
+}
+
+/// Reads a configuration file as it is, for a scheduler that may have plugins of its own.
+#[cfg(feature = "kube-binary")]
+pub(super) fn load_unchecked(
+    path: &Path,
+) -> Result<serde_json::Map<String, serde_json::Value>, ConfigError> {
+    unwrapped(&path.display().to_string(), &bytes_of(path)?, from_yaml)
+}
+
+fn bytes_of(path: &Path) -> Result<Vec<u8>, ConfigError> {
     let file = path.display().to_string();
     let unreadable = |source| ConfigError::Unreadable { file: file.clone(), source };
     let length = fs::metadata(path).map_err(unreadable)?.len();
@@ -128,7 +156,7 @@ pub fn load(path: &Path) -> Result<Vec<NamedProfile>, ConfigError> {
             format!("{length} bytes are too many for a configuration: the limit is {BYTES_MAX}");
         return Err(ConfigError::Wrong { file, problem });
     }
-    parse(&file, &fs::read(path).map_err(unreadable)?)
+    fs::read(path).map_err(unreadable)
 }
 
 /// Parses a configuration. `file` is its name in error messages.
@@ -136,6 +164,15 @@ pub fn load(path: &Path) -> Result<Vec<NamedProfile>, ConfigError> {
 /// # Errors
 /// If the text is not a valid configuration.
 pub fn parse(file: &str, bytes: &[u8]) -> Result<Vec<NamedProfile>, ConfigError> {
+    unwrapped(file, bytes, |text| read(from_yaml(text)?).map_err(|fault| fault.to_string()))
+}
+
+/// Parses the configuration in a file, or in the object that contains it.
+fn unwrapped<T>(
+    file: &str,
+    bytes: &[u8],
+    parse_text: fn(&str) -> Result<T, String>,
+) -> Result<T, ConfigError> {
     let wrong = |problem| ConfigError::Wrong { file: file.to_owned(), problem };
     let text = std::str::from_utf8(bytes).map_err(|_| wrong("not UTF-8".to_owned()))?;
     match wrapped::find(first_document(text)).map_err(wrong)? {
@@ -164,14 +201,12 @@ fn first_document(text: &str) -> &str {
     text
 }
 
-fn parse_text(text: &str) -> Result<Vec<NamedProfile>, String> {
+fn from_yaml<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
     let options = serde_saphyr::options! { with_snippet: false };
-    let configuration: schema::Configuration = serde_saphyr::from_str_with_options(text, options)
-        .map_err(|error| {
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| {
         let said = error.without_snippet().render_with_formatter(&UserMessageFormatter);
         said.chars().map(|c| if c.is_control() { ' ' } else { c }).collect::<String>()
-    })?;
-    read(configuration).map_err(|fault| fault.to_string())
+    })
 }
 
 fn read(configuration: schema::Configuration) -> Read<Vec<NamedProfile>> {

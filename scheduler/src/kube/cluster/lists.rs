@@ -60,7 +60,7 @@ fn term_selectors(pod: &Pod) -> impl Iterator<Item = Option<&Selector>> {
 }
 
 /// Returns a label that every pod selected by this selector has.
-fn required_label(selector: &Selector) -> Option<(String, String)> {
+pub(crate) fn required_label(selector: &Selector) -> Option<(String, String)> {
     selector.0.iter().find_map(|requirement| match requirement.values.as_slice() {
         [value] if requirement.operator == Operator::In => {
             Some((requirement.key.clone(), value.clone()))

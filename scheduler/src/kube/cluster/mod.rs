@@ -13,10 +13,10 @@ mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::kube::{DisruptionBudget, Labels, Node, Pod};
+use cell::kube::{DisruptionBudget, Labels, LiveSpec, Node, Pod, Volume};
 
-use super::requests;
-pub(crate) use lists::ListName;
+use super::{Release, requests};
+pub(crate) use lists::{ListName, required_label};
 pub use template::Template;
 pub(crate) use template::Vector;
 pub(crate) use topology::Topology;
@@ -80,9 +80,10 @@ pub struct Cluster {
     pub(crate) pods: Vec<PodState>,
     pub(crate) namespaces: BTreeMap<String, Labels>,
     pub(crate) budgets: Vec<DisruptionBudget>,
-    by_content: BTreeMap<(Pod, bool, Option<RuleIndex>), TemplateIndex>,
+    release: Release,
+    by_content: BTreeMap<(Pod, bool, Option<RuleIndex>, Vec<Volume>), TemplateIndex>,
     /// For each rule and node: whether the node may be used, and how strongly it is preferred.
-    rules: Vec<Vec<(bool, i64)>>,
+    pub(super) rules: Vec<Vec<(bool, i64)>>,
     /// Number of running pods of each priority.
     bound_priorities: BTreeMap<i32, usize>,
     node_by_name: BTreeMap<String, NodeIndex>,
@@ -119,6 +120,7 @@ impl Cluster {
             pods: Vec::new(),
             namespaces,
             budgets: Vec::new(),
+            release: Release::default(),
             by_content: BTreeMap::new(),
             rules: Vec::new(),
             bound_priorities: BTreeMap::new(),
@@ -172,6 +174,34 @@ impl Cluster {
         }
         cluster.smallest = cluster.smallest_amounts();
         cluster
+    }
+
+    /// Makes it a cluster of another release than the latest.
+    ///
+    /// # Panics
+    /// If it has templates already.
+    #[must_use]
+    pub fn of_release(self, release: Release) -> Self {
+        assert!(self.templates.is_empty(), "templates depend on the release");
+        Self { release, ..self }
+    }
+
+    /// Returns the release whose scheduler sees the cluster.
+    #[must_use]
+    pub fn release(&self) -> Release {
+        self.release
+    }
+
+    /// Returns the labels of each namespace.
+    #[must_use]
+    pub fn namespaces(&self) -> &BTreeMap<String, Labels> {
+        &self.namespaces
+    }
+
+    /// Returns all templates.
+    #[must_use]
+    pub fn templates(&self) -> &[Template] {
+        &self.templates
     }
 
     fn smallest_amounts(&self) -> Vector {
@@ -293,7 +323,13 @@ impl Cluster {
 
     /// Returns the template for pods like this one, and adds it if it is new.
     pub fn template(&mut self, pod: &Pod, is_terminating: bool) -> TemplateIndex {
-        self.template_under(pod, is_terminating, None)
+        self.template_under(pod, is_terminating, None, &[])
+    }
+
+    /// Does the same for a pod of a dump.
+    pub fn live_template(&mut self, spec: &LiveSpec) -> TemplateIndex {
+        let desired = spec.desired.as_deref().filter(|_| !self.release.charges_resizes());
+        self.template_under(desired.unwrap_or(&spec.pod), spec.is_terminating, None, &spec.volumes)
     }
 
     /// Adds a rule about nodes that Kubernetes cannot express. For each node it says
@@ -314,8 +350,10 @@ impl Cluster {
         pod: &Pod,
         is_terminating: bool,
         rule: Option<RuleIndex>,
+        volumes: &[Volume],
     ) -> TemplateIndex {
-        let key = (pod.clone(), is_terminating, rule);
+        let pod = &*self.release.sees(pod);
+        let key = (pod.clone(), is_terminating, rule, volumes.to_vec());
         if let Some(&known) = self.by_content.get(&key) {
             return known;
         }
@@ -335,7 +373,9 @@ impl Cluster {
             memory: total.memory.unwrap_or(0),
             ephemeral: total.ephemeral.unwrap_or(0),
             scalar,
-            non_zero: requests::non_zero(pod),
+            non_zero: requests::non_zero_incoming(pod, self.release),
+            non_zero_running: requests::non_zero_running(pod, self.release),
+            volumes: volumes.to_vec(),
             journal: Vec::new(),
         });
         self.by_content.insert(key, index);
@@ -400,7 +440,7 @@ impl Cluster {
         let state = &mut self.nodes[node];
         state.used.change(template, sign);
         for r in 0..2 {
-            state.used_non_zero[r] += sign * template.non_zero[r];
+            state.used_non_zero[r] += sign * template.non_zero_running[r];
         }
         self.note(node);
     }

@@ -16,9 +16,15 @@ impl Cluster {
                 by_source.into_iter().map(|state| state.node.clone()).collect()
             },
             self.namespaces.clone(),
-        );
+        )
+        .of_release(self.release);
         for template in &self.templates {
-            fresh.template_under(&template.pod, template.is_terminating, template.rule);
+            fresh.template_under(
+                &template.pod,
+                template.is_terminating,
+                template.rule,
+                &template.volumes,
+            );
         }
         for pod in &self.pods {
             let index = fresh.create(&pod.name, pod.template, pod.start);

@@ -1,6 +1,6 @@
 //! The properties that identical pods share, and sums of their requests.
 
-use cell::kube::Pod;
+use cell::kube::{Pod, Volume};
 
 use super::{NodeIndex, RuleIndex, ScalarIndex};
 
@@ -41,6 +41,8 @@ pub struct Template {
     pub pod: Pod,
     /// Whether pods of this template are being deleted.
     pub is_terminating: bool,
+    /// The topology of their bound volumes.
+    pub volumes: Vec<Volume>,
     /// A rule about nodes that applies in addition to node affinity.
     pub(crate) rule: Option<RuleIndex>,
     pub(crate) cpu: i64,
@@ -50,6 +52,8 @@ pub struct Template {
     pub(crate) scalar: Vec<(ScalarIndex, i64)>,
     /// Requested CPU and memory with the scores' defaults.
     pub(crate) non_zero: [i64; 2],
+    /// The same for a pod on a node.
+    pub(crate) non_zero_running: [i64; 2],
     /// Changes in the placement of the template's pods, oldest first: the node, and +1 or -1.
     pub(crate) journal: Vec<(NodeIndex, i64)>,
 }

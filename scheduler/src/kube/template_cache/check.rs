@@ -5,8 +5,8 @@ use super::super::cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex, Vector}
 use super::super::default_preemption::{self, Candidate};
 use super::super::profile::Profile;
 use super::super::room::{Ranked, VictimTable};
-use super::super::status::{Rejection, Verdict, worst};
-use super::super::{fit, node_ports};
+use super::super::status::{Reason, Rejection, Verdict, worst};
+use super::super::{fit, node_ports, volumes};
 use super::TemplateCache;
 use super::counts::{Counts, Role};
 use super::groups::Signature;
@@ -82,7 +82,7 @@ impl TemplateCache {
     fn is_refused_anyway(&self, cluster: &Cluster, node: NodeIndex) -> bool {
         self.statics.is_out(node)
             || self.has_cross_node_filters()
-                && self.cross_node_verdict(cluster, node, &[], &[]) != Verdict::Success
+                && self.cross_node_rejection(cluster, node, &[], &[]).is_some()
     }
 
     /// Tries the preemption of a pod on a node. Returns `None` if no victims make enough room.
@@ -165,7 +165,7 @@ impl TemplateCache {
     ) -> Verdict {
         let own = self.own_verdict(profile, cluster, node, removed, added);
         if own == Verdict::Success {
-            return self.cross_node_verdict(cluster, node, removed, added);
+            return worst(self.cross_node_rejection(cluster, node, removed, added).as_slice());
         }
         own
     }
@@ -183,40 +183,77 @@ impl TemplateCache {
         if self.statics.is_out(node) {
             return Verdict::UnschedulableAndUnresolvable;
         }
+        worst(&self.room_rejections(profile, cluster, node, removed, added))
+    }
+
+    /// Returns why a node that the pod's own rules allow rejects it even without the pods in `removed`.
+    pub(crate) fn reasons_without(
+        &self,
+        profile: &Profile,
+        cluster: &Cluster,
+        node: NodeIndex,
+        pod: PodIndex,
+        removed: &[PodIndex],
+    ) -> Vec<Reason> {
+        let with = |added: &[PodIndex]| -> Vec<Reason> {
+            let of_room = self.room_rejections(profile, cluster, node, removed, added);
+            if !of_room.is_empty() {
+                return of_room.into_iter().map(Reason::Plugin).collect();
+            }
+            let by_others =
+                || self.cross_node_rejection(cluster, node, removed, added).map(Reason::Plugin);
+            volumes::filter(&cluster.template_of(pod).volumes, cluster.node(node))
+                .or_else(by_others)
+                .into_iter()
+                .collect()
+        };
+        let reasons =
+            with(&Vec::from_iter(cluster.nominated_before(node, self.priority, Some(pod))));
+        if reasons.is_empty() { with(&[]) } else { reasons }
+    }
+
+    /// Returns the rejections for host ports, or else for resources.
+    fn room_rejections(
+        &self,
+        profile: &Profile,
+        cluster: &Cluster,
+        node: NodeIndex,
+        removed: &[PodIndex],
+        added: &[PodIndex],
+    ) -> Vec<Rejection> {
         let template = &cluster.templates[self.template];
         let mut others =
             cluster.pods_on(node).iter().filter(|pod| !removed.contains(pod)).chain(added);
         let taken =
             |&pod: &PodIndex| node_ports::conflict(&template.pod, &cluster.template_of(pod).pod);
         if self.local.wants_ports && others.any(taken) {
-            return Verdict::Unschedulable;
+            return vec![Rejection::Ports];
         }
         if !self.local.has_fit_filter {
-            return Verdict::Success;
+            return Vec::new();
         }
         let mut used = cluster.nodes[node].used.clone();
         for (pods, sign) in [(removed, -1), (added, 1)] {
             pods.iter().for_each(|&pod| used.change(cluster.template_of(pod), sign));
         }
-        worst(&fit::filter(profile, cluster, template, node, &used))
+        fit::filter(profile, cluster, template, node, &used)
     }
 
-    fn cross_node_verdict(
+    fn cross_node_rejection(
         &self,
         cluster: &Cluster,
         node: NodeIndex,
         removed: &[PodIndex],
         added: &[PodIndex],
-    ) -> Verdict {
+    ) -> Option<Rejection> {
         if removed.is_empty() && added.is_empty() {
-            let rejection = self.counts.iter().find_map(|counts| {
+            return self.counts.iter().find_map(|counts| {
                 self.role_rejection(
                     counts,
                     counts.domain(node).map(|domain| counts.sums[domain]),
                     Some((node, 0, 0)),
                 )
             });
-            return rejection.map_or(Verdict::Success, |rejection| rejection.verdict());
         }
         let mut changes = vec![0; self.counts.len()];
         for (pods, sign) in [(removed, -1), (added, 1)] {
@@ -237,11 +274,10 @@ impl TemplateCache {
             .filter(|(counts, _)| counts.role == Role::Near && counts.domain(node).is_some())
             .map(|(_, &change)| change)
             .sum();
-        let rejection = self.counts.iter().zip(changes).find_map(|(counts, change)| {
+        self.counts.iter().zip(changes).find_map(|(counts, change)| {
             let sum = counts.domain(node).map(|domain| counts.sums[domain] + change);
             self.role_rejection(counts, sum, Some((node, change, near)))
-        });
-        rejection.map_or(Verdict::Success, |rejection| rejection.verdict())
+        })
     }
 
     /// Whether preemption might help on a node where the pod does not fit at present. Nodes need not

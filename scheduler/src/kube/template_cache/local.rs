@@ -54,6 +54,7 @@ pub(super) struct Local {
     plain: [f64; 2],
     non_zero: [f64; 2],
     skips_balance: bool,
+    scores_balance_change: bool,
     fit_weight: f64,
     balance_weight: f64,
     pub(super) has_fit_filter: bool,
@@ -96,6 +97,7 @@ impl Local {
             plain: [template.cpu as f64, template.memory as f64],
             non_zero: [template.non_zero[0] as f64, template.non_zero[1] as f64],
             skips_balance: balanced_allocation::skips(profile, cluster, template),
+            scores_balance_change: cluster.release().scores_balance_change(),
             fit_weight: profile.weight(Plugin::NodeResourcesFit) as f64,
             balance_weight: profile.weight(Plugin::NodeResourcesBalancedAllocation) as f64,
             has_fit_filter,
@@ -164,8 +166,16 @@ impl Local {
             used[r] = if part < 1.0 { part } else { 1.0 };
         }
         let balance = truncate((1.0 - (used[0] - used[1]).abs() / 2.0) * 100.0);
-        let relative = balanced_allocation::relative(balance, row.balance_before);
-        (half(left[0] + left[1]), relative)
+        (half(left[0] + left[1]), self.balance_score(balance, row))
+    }
+
+    #[inline(always)]
+    fn balance_score(&self, after: f64, row: &NodeRow) -> f64 {
+        if self.scores_balance_change {
+            balanced_allocation::relative(after, row.balance_before)
+        } else {
+            after
+        }
     }
 
     fn scores(&self, row: &NodeRow) -> (f64, f64) {
@@ -176,7 +186,7 @@ impl Local {
             Version::V1_36 => {
                 let used = [0, 1].map(|r| row.capacity[r] - row.free[r] + self.plain[r]);
                 let after = balanced_allocation::balance_two(used, row.capacity);
-                balanced_allocation::relative(after, row.balance_before)
+                self.balance_score(after, row)
             }
             Version::V1_20 => {
                 if row.capacity[0] == 0.0 || row.capacity[1] == 0.0 {

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use cell::kube::Pod;
+use cell::kube::{Pod, Volume};
 
 use super::super::cluster::{Cluster, NodeIndex, RuleIndex, Template};
 use super::super::profile::{Plugin, Profile};
 use super::super::status::Rejection;
-use super::super::{framework, node_affinity, taint_toleration};
+use super::super::{framework, node_affinity, taint_toleration, volumes};
 
 /// Rejections and raw scores of all nodes that never change for a template.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Statics {
 }
 
 /// The inputs on which [`Statics`] depend.
-pub(crate) type StaticsKey = (Pod, Option<RuleIndex>);
+pub(crate) type StaticsKey = (Pod, Option<RuleIndex>, Vec<Volume>);
 
 /// Returns the part of a template that [`Statics`] read, with everything else at its default.
 pub(crate) fn statics_key(template: &Template) -> StaticsKey {
@@ -36,12 +36,19 @@ pub(crate) fn statics_key(template: &Template) -> StaticsKey {
         tolerations: template.pod.tolerations.clone(),
         ..Pod::default()
     };
-    (pod, template.rule)
+    (pod, template.rule, template.volumes.clone())
 }
 
 impl Statics {
-    pub(crate) fn of(profile: &Profile, cluster: &Cluster, (pod, rule): &StaticsKey) -> Self {
-        let rejections = framework::filter_alone(profile, cluster, pod, *rule);
+    pub(crate) fn of(
+        profile: &Profile,
+        cluster: &Cluster,
+        (pod, rule, bound): &StaticsKey,
+    ) -> Self {
+        let mut rejections = framework::filter_alone(profile, cluster, pod, *rule);
+        for (node, rejection) in rejections.iter_mut().enumerate().filter(|it| it.1.is_none()) {
+            *rejection = volumes::filter(bound, cluster.node(node)).map(Rejection::from);
+        }
         let is_out: Vec<bool> = rejections.iter().map(Option::is_some).collect();
         let raw_of = |index: NodeIndex| {
             let node = cluster.node(index);

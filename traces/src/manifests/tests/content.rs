@@ -20,7 +20,7 @@ fn nodes_are_machines() {
     assert_eq!(said(&trace, FindingKind::NodeWithoutPods), "Node n1");
     assert_eq!(kube.nodes[1].allocatable.scalar["nvidia.com/gpu"], 2);
     assert_eq!(kube.nodes[1].taints[0].key, "own");
-    assert_eq!(trace.doctor.count(FindingKind::UnseenTaint), 1);
+    assert_eq!(trace.doctor.count(FindingKind::UnseenTaint), 0);
     assert_eq!(trace.doctor.row_count(), 3);
     assert_eq!(kube.namespaces["default"]["kubernetes.io/metadata.name"], "default");
 }
@@ -66,8 +66,8 @@ spec:
     assert!(trace.cell.jobs[0].different_machines);
     let count = |kind| trace.doctor.count(kind);
     assert_eq!(count(FindingKind::UnmodelledVolume), 1);
-    assert_eq!(count(FindingKind::UnseenResource), 1); // huge pages
-    assert_eq!(count(FindingKind::UnseenRule), 1); // host ports
+    // Every policy counts huge pages and host ports.
+    assert_eq!([FindingKind::UnseenResource, FindingKind::UnseenRule].map(count), [0, 0]);
 
     let nothing = read(&[pod_without_requests("p", "")]);
     let limit = nothing.cell.jobs[0].tasks[0].limit;
@@ -177,7 +177,7 @@ fn affinities_and_spread_constraints_are_read_with_their_defaults() {
     let unseen = trace.doctor.findings.iter().find(|f| f.kind == FindingKind::UnseenRule).unwrap();
     assert_eq!(
         unseen.example.detail,
-        "Pod/default/p: preferred node affinity, pod affinity, topology spread constraints"
+        "Pod/default/p: preferred node affinity, preferred pod affinity, topology spread with ScheduleAnyway"
     );
 }
 
@@ -243,8 +243,8 @@ fn allowed_disruptions_come_from_the_status_or_are_computed() {
 }
 
 #[test]
-fn rules_without_an_exact_constraint_are_reported_instead() {
-    let check = |expression: &str, constraints: usize, unseen: u64| {
+fn rules_without_an_exact_constraint_are_left_to_the_filters() {
+    let check = |expression: &str, constraints: usize| {
         let spec = format!(
             "  affinity: {{nodeAffinity: {{requiredDuringSchedulingIgnoredDuringExecution: \
              {{nodeSelectorTerms: [{{matchExpressions: [{expression}]}}]}}}}}}\n"
@@ -253,16 +253,15 @@ fn rules_without_an_exact_constraint_are_reported_instead() {
         let text = format!("{node}---\n{}", pod("p", "", &spec));
         let trace = load_files(&[("a.yaml", text.as_bytes())], STRICT).unwrap();
         assert_eq!(trace.cell.jobs[0].constraints.len(), constraints, "{expression}");
-        assert_eq!(trace.doctor.count(FindingKind::UnseenRule), unseen, "{expression}");
     };
-    check("{key: disk, operator: NotIn, values: [a, b]}", 2, 0);
-    check("{key: disk, operator: DoesNotExist}", 1, 0);
+    check("{key: disk, operator: NotIn, values: [a, b]}", 2);
+    check("{key: disk, operator: DoesNotExist}", 1);
     // A node has this label with an empty value.
-    check("{key: master, operator: DoesNotExist}", 0, 1);
-    check("{key: master, operator: Exists}", 1, 0);
-    check("{key: disk, operator: In, values: ['not a value!']}", 0, 1);
-    check("", 0, 1);
-    check("{key: disk, operator: Exists}]}, {matchExpressions: [{key: x, operator: Exists}", 0, 1);
+    check("{key: master, operator: DoesNotExist}", 0);
+    check("{key: master, operator: Exists}", 1);
+    check("{key: disk, operator: In, values: ['not a value!']}", 0);
+    check("", 0);
+    check("{key: disk, operator: Exists}]}, {matchExpressions: [{key: x, operator: Exists}", 0);
 }
 
 #[test]

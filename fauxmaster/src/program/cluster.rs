@@ -1,0 +1,134 @@
+//! `fauxmaster fits` and `fauxmaster removable`: questions about a Kubernetes cluster as it stands in its dump.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use scheduler::Policy;
+use terminal::{counted, grouped, table};
+use traces::{ReadOptions, Trace};
+
+use super::NAME;
+use crate::cli::{json, say};
+use crate::kube::capacity::capacity;
+use crate::kube::config::policy_by_name;
+use crate::kube::release_of;
+use crate::kube::scale_down::scale_down;
+use crate::table::table_of_reasons;
+use crate::{Start, notes};
+
+#[derive(Args, Debug)]
+struct ClusterArgs {
+    /// A folder or file of Kubernetes objects, as `kubectl get -o yaml` writes them, or - for standard input.
+    #[arg(long, value_name = "DIR")]
+    manifests: String,
+    /// Seed of the choice among equal nodes.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Skip and count wrong objects instead of stopping at the first.
+    #[arg(long)]
+    lenient: bool,
+    /// Do not print warnings about the dump on stderr.
+    #[arg(long)]
+    quiet: bool,
+    /// Print JSON instead of tables.
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct FitsArgs {
+    /// A manifest with one pod, or with one Deployment, Job or other controller.
+    #[arg(long, value_name = "FILE")]
+    pod: String,
+    /// The policy that places the replicas [default: kube-scheduler of the cluster's version]
+    #[arg(long)]
+    policy: Option<String>,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct RemovableArgs {
+    /// The policy that places the evicted pods.
+    #[arg(long, default_value = "best-fit")]
+    policy: String,
+    /// Also move pods without a controller, which you would have to create again.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+impl ClusterArgs {
+    /// Returns a policy, and prints the warnings that concern it.
+    fn policy(&self, name: &str, trace: &Trace) -> anyhow::Result<Policy> {
+        let policy = policy_by_name(name)?;
+        if !self.quiet {
+            notes::tell(NAME, trace, &[&policy], Start::Recorded);
+        }
+        Ok(policy)
+    }
+}
+
+fn of_pending(count: usize) -> String {
+    if count == 0 {
+        String::new()
+    } else {
+        format!("\nnot placed for this answer: {}", counted(count, "pending pod"))
+    }
+}
+
+pub(super) fn fits(FitsArgs { pod, policy, cluster }: &FitsArgs) -> anyhow::Result<ExitCode> {
+    let trace = traces::manifests::load_with_pod(
+        &cluster.manifests,
+        pod,
+        ReadOptions { lenient: cluster.lenient },
+    )?;
+    let own = release_of(&trace.cell).filter(|it| it.is_modelled()).unwrap_or_default();
+    let policy = cluster.policy(policy.as_ref().unwrap_or(&format!("kube-{own}")), &trace)?;
+    let found = capacity(&trace.cell, &policy, cluster.seed);
+    let mut text = format!(
+        "room for {} under {}, without preemption",
+        counted(found.count, "more pod"),
+        found.policy
+    );
+    if found.count > 0 {
+        let mut nodes = table(["node", "pods"]);
+        nodes.add_rows(found.nodes.iter().map(|(node, count)| [node.clone(), grouped(*count)]));
+        text += &format!("\n{nodes}");
+    }
+    text += &match found.ruled_out.is_empty() {
+        true => "\nno more were tried".to_owned(),
+        false => format!("\nthe next one fits nowhere:\n{}", table_of_reasons(&found.ruled_out, 0)),
+    };
+    say(NAME, &if cluster.json { json(&found)? } else { text + &of_pending(found.pending_count) });
+    Ok(ExitCode::from(u8::from(found.count == 0)))
+}
+
+pub(super) fn removable(
+    RemovableArgs { policy, force, cluster }: &RemovableArgs,
+) -> anyhow::Result<ExitCode> {
+    let trace = traces::load(
+        &format!("manifests:{}", cluster.manifests),
+        ReadOptions { lenient: cluster.lenient },
+    )?;
+    let plan = scale_down(&trace.cell, &cluster.policy(policy, &trace)?, cluster.seed, *force);
+    let mut text = format!(
+        "{} of {} could be removed, with {} by {policy}",
+        grouped(plan.removable.len()),
+        counted(trace.cell.machines.len(), "node"),
+        counted(plan.moves.len(), "move")
+    );
+    for node in &plan.removable {
+        text += &format!("\nremove {node}");
+        text.extend(
+            plan.moves
+                .iter()
+                .filter(|it| it.from == *node)
+                .map(|it| format!("\n    {} to {}", it.pod, it.to)),
+        );
+    }
+    text.extend(plan.kept.iter().map(|(node, reason)| format!("\nkeep {node}: {reason}")));
+    say(NAME, &if cluster.json { json(&plan)? } else { text + &of_pending(plan.pending_count) });
+    Ok(ExitCode::from(u8::from(plan.removable.is_empty())))
+}
