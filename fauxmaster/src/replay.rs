@@ -539,7 +539,9 @@ pub fn of_replay(report: &Report) -> String {
         held = grouped(tasks.held),
         shortages = report.memory_shortages.map_or(String::new(), |count| {
             format!("OOM events of machines: {} five-minute periods\n", grouped(count))
-        }),
+        }) + &report
+            .migrations
+            .map_or(String::new(), |count| format!("migrations: {}\n", grouped(count))),
     )
 }
 

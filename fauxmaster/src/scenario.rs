@@ -307,12 +307,37 @@ impl ScenarioArgs {
         );
         real::check_cell(&name, &work.recording.cell)?;
         self.schedulers.check(&options, has_gangs)?;
+        self.check_hooks(&options)?;
         self.batch.check(&options, &work.recording, self.schedulers.schedulers.is_some())?;
         options.queue = queue.for_policy(&options.policy);
         if !self.band_ratio.is_empty() {
             options.accounting = Accounting::Recorded;
         }
         Ok(options)
+    }
+
+    fn check_hooks(&self, options: &Options) -> anyhow::Result<()> {
+        let Some(hooks) = options.policy.hooks() else { return Ok(()) };
+        ensure!(
+            self.schedulers.schedulers.is_none()
+                && options.search_steps.is_none()
+                && options.autoscaling.is_none(),
+            "{}: hooks do not go with --schedulers, --scale, --auto-limits and the optimizer",
+            options.name()
+        );
+        if let Some(place) = hooks.first_of(&["order", "schedule"]) {
+            ensure!(
+                self.batch.discipline.0.is_none(),
+                "{place} takes the place of a --queue discipline"
+            );
+        }
+        if let Some(place) = hooks.first_of(&["reserve", "peak"]) {
+            ensure!(
+                options.reclaim.is_some(),
+                "{place} needs --reclaim, with which reservations follow usage"
+            );
+        }
+        Ok(())
     }
 
     /// Changes the workload as all options ask, for policies with these adapted options. `ratio` is

@@ -35,7 +35,7 @@ pub(crate) fn compact(
         let (trace, of_worker) = (Arc::clone(trace), Arc::clone(&meter));
         return apart(py, &meter, move || compacted(&trace, &options, &of_worker))?;
     };
-    options.policy = wish.policy(&judge);
+    options.policy = wish.policy(&judge)?;
     let trials = || compacted(trace, &options, &meter);
     py.detach(|| judge.run(|| ALONE.with(|alone| alone.install(trials))))?
 }

@@ -43,7 +43,7 @@ fn add(py: Python<'_>, wishes: &[Wish], meter: &Arc<Meter>) -> PyResult<Vec<Arc<
     for wish in wishes {
         wish.check()?;
         if let Some(judge) = wish.judge(py, None, meter)? {
-            add_policy(wish.policy(&judge)).map_err(wrong)?;
+            add_policy(wish.policy(&judge)?).map_err(wrong)?;
             judges.push(judge);
         }
     }

@@ -11,6 +11,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use scheduler::own::{Asked, Judge, Scene, Stopped, Wanted};
 
+use crate::lens::{Lens, Source};
 use crate::machines::{Asker, Machines};
 use crate::memo::Memo;
 use crate::meter::Meter;
@@ -32,6 +33,10 @@ pub(crate) struct Function {
     clock: Option<Arc<Clock>>,
     /// Earlier answers, if the function is asked by class and does not want to know the time.
     memo: Option<Memo>,
+    /// Whether it is a method of a class, which also gets the cell.
+    pub sees_cell: bool,
+    /// As [`Judge::reads_time`].
+    pub reads_time: bool,
     meter: Arc<Meter>,
     failure: Mutex<Option<PyErr>>,
     refused: Mutex<Refused>,
@@ -72,6 +77,8 @@ impl Function {
             memo: has_memo.then(Memo::default),
             meter,
             failure: Mutex::default(),
+            sees_cell: false,
+            reads_time: false,
             refused: Mutex::default(),
         }
     }
@@ -109,6 +116,14 @@ impl Function {
         }
     }
 
+    /// Returns the answer of a hook, unless it has failed, or another one that it has caused to be asked.
+    pub(crate) fn or_fail<T>(&self, answer: PyResult<T>) -> T {
+        if lock(&self.failure).is_some() {
+            resume_unwind(Box::new(Failed))
+        }
+        answer.unwrap_or_else(|error| self.fail(error))
+    }
+
     /// Ends the run with an error.
     fn fail(&self, error: PyErr) -> ! {
         lock(&self.failure).get_or_insert(error);
@@ -133,7 +148,7 @@ impl Function {
             let wanted = Task::of(task, scene);
             let is_class = matches!(self.asked, Asked::EachClass);
             let wanted = if is_class { wanted.for_class() } else { wanted };
-            let answer = self.call(py, wanted, machines)?;
+            let answer = self.call(py, wanted, machines, (&[task], scene))?;
             Ok((self.numbers(&answer, rows.len())?, machines.get().are_told_apart()))
         })
     }
@@ -143,8 +158,15 @@ impl Function {
         py: Python<'py>,
         wanted: impl IntoPyObject<'py>,
         machines: &Bound<'py, Machines>,
+        (tasks, scene): (&[Wanted<'_>], Scene<'_>),
     ) -> PyResult<Bound<'py, PyAny>> {
         let function = self.function.bind(py);
+        if self.sees_cell {
+            let ids = crate::columns::ids(py, &tasks.iter().map(|it| it.id).collect::<Vec<_>>())?;
+            return Lens::lend(py, Source::Cell(scene.snapshot), |lens| {
+                function.call1((wanted, machines, lens, ids))
+            });
+        }
         match &self.clock {
             None => function.call1((wanted, machines)),
             Some(clock) => function.call1((wanted, machines, clock.now(py)?)),
@@ -216,7 +238,7 @@ impl Function {
         let queue = Queue::of(tasks, scene);
         let answered_count = tasks.len().min(self.batch);
         let answer = Machines::lend(py, scene, &rows, Asker::Queue, |machines| {
-            let answer = self.call(py, queue, machines)?;
+            let answer = self.call(py, queue, machines, (tasks, scene))?;
             self.positions(&answer, answered_count)
         })?;
         let chosen = |(at, position): (usize, i64)| match usize::try_from(position) {
@@ -270,6 +292,10 @@ fn note(py: Python<'_>, error: PyErr, text: &str) -> PyErr {
 }
 
 impl Judge for Function {
+    fn reads_time(&self) -> bool {
+        self.reads_time
+    }
+
     fn asked(&self) -> Asked {
         self.asked
     }

@@ -5,19 +5,23 @@
 //! for each call of a user's function.
 //!
 //! - `cell`: a cell that was read.
-//! - `pack`, `compact`, `replay`, `compare` and `study`: what the functions of the package do.
+//! - `pack`, `compact`, `replay`, `compare`, `study` and `serve`: what the functions of the package do.
 //! - `records`: the jobs, tasks and events of a replay.
 //! - `policy`: policies as Python names them.
 //! - `judge` and `memo`: calls a function, checks its answers and remembers them.
 //! - `machines`, `task` and `now`: what a function sees.
+//! - `hooks`, `lens` and `columns`: the same for the methods of a class.
 //! - `options`: options with the checks of the command line.
 //! - `meter` and `apart`: progress and Ctrl-C.
 
 mod apart;
 mod cell;
+mod columns;
 mod compact;
 mod compare;
+mod hooks;
 mod judge;
+mod lens;
 mod machines;
 mod memo;
 mod meter;
@@ -27,6 +31,8 @@ mod pack;
 mod policy;
 mod records;
 mod replay;
+#[cfg(target_os = "linux")]
+mod serve;
 mod study;
 mod task;
 
@@ -39,6 +45,8 @@ mod _native {
     #[pymodule_export]
     use crate::cell::Cell;
     #[pymodule_export]
+    use crate::lens::Lens;
+    #[pymodule_export]
     use crate::machines::Machines;
     #[pymodule_export]
     use crate::now::{Events, Now};
@@ -46,6 +54,9 @@ mod _native {
     use crate::options::OptionError;
     #[pymodule_export]
     use crate::replay::Recording;
+    #[cfg(target_os = "linux")]
+    #[pymodule_export]
+    use crate::serve::serve;
     #[pymodule_export]
     use crate::study::{study_gather, study_run, study_verify, study_work};
     #[pymodule_export]

@@ -40,7 +40,7 @@ pub(crate) fn pack(
         let trace = Arc::clone(trace);
         return apart(py, &meter, move || packed(&trace, &options, Refused::default()))?;
     };
-    options.policy = wish.policy(&judge);
+    options.policy = wish.policy(&judge)?;
     meter.expect(trace.cell.task_count(|_, _| true) as u64);
     let packing = py.detach(|| judge.run(|| packed(trace, &options, Refused::default())))??;
     let Refused { count, names } = judge.refused();

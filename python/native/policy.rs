@@ -24,6 +24,9 @@ pub(crate) struct Wish {
     ahead: usize,
     by_class: bool,
     takes_now: bool,
+    /// Whether a plan is asked again about what it holds back.
+    retries: bool,
+    methods: Option<crate::hooks::Methods>,
 }
 
 impl Wish {
@@ -48,15 +51,18 @@ impl Wish {
             (batch, _) => Asked::Queue(batch + self.ahead),
         };
         let clock = clock.filter(|_| self.takes_now).cloned();
-        let (function, place) = (function.clone_ref(py), self.place.clone());
-        Ok(Some(Arc::new(Function::new(
-            function,
-            place,
+        let function = self.methods.as_ref().and_then(|it| it.judge.as_ref()).unwrap_or(function);
+        let mut function = Function::new(
+            function.clone_ref(py),
+            self.place.clone(),
             asked,
             self.batch,
             clock,
             Arc::clone(meter),
-        ))))
+        );
+        function.sees_cell = self.methods.is_some() && !self.by_class;
+        function.reads_time = self.retries;
+        Ok(Some(Arc::new(function)))
     }
 
     /// Whether the function takes the time as a third parameter.
@@ -65,8 +71,12 @@ impl Wish {
     }
 
     /// Returns the policy that asks a judge.
-    pub(crate) fn policy(&self, judge: &Arc<Function>) -> Policy {
-        Policy::judged(self.name.clone(), "a Python function", judge.clone())
+    pub(crate) fn policy(&self, judge: &Arc<Function>) -> PyResult<Policy> {
+        let judged = Policy::judged(self.name.clone(), "a Python function", judge.clone());
+        match &self.methods {
+            Some(methods) => methods.policy(judged, judge),
+            None => Ok(judged),
+        }
     }
 
     /// Returns the option that names a built-in policy.

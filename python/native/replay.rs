@@ -167,7 +167,7 @@ pub(crate) fn replay(
             replayed(records, &work, options, &of_worker, None)
         })?;
     };
-    let options = shape.options(Some(wish.policy(&judge))).map_err(wrong)?;
+    let options = shape.options(Some(wish.policy(&judge)?)).map_err(wrong)?;
     let of_worker = shape.clone();
     let (work, options) = apart(py, &meter, move || load(&of_worker, recorded, options))??;
     let asked = Some((&*judge, wish.takes_now().then_some(&*clock)));

@@ -95,7 +95,7 @@ impl Host for Embedded {
         let mut onlooker =
             Onlooker::new(&meter, Some(&judge), clock.as_deref().filter(|_| wish.takes_now()));
         let mut measured = judge
-            .run(|| run(Some(wish.policy(&judge)), &mut onlooker))
+            .run(|| run(Some(wish.policy(&judge)?), &mut onlooker))
             .map_err(|error| described(&error))??;
         if let count @ 1.. = judge.refused().count {
             measured

@@ -1,5 +1,6 @@
 """A small cell for the tests."""
 
+import importlib
 import json
 from collections.abc import Callable
 from pathlib import Path
@@ -40,3 +41,20 @@ def cell(make_cell: MakeCell) -> fm.Cell:
         {"name": "batch", "user": "bob", "priority": 100, "count": 2, "limit": {"cpu": 2, "ram": "1GiB"}},
     ]
     return make_cell(machines, jobs)
+
+
+@pytest.fixture
+def example(monkeypatch):
+    """Return a function that imports an example, from the root of the repository."""
+    root = Path(__file__).parents[2]
+    monkeypatch.chdir(root)
+    monkeypatch.syspath_prepend(root / "python" / "examples")
+    return importlib.import_module
+
+
+@pytest.fixture
+def shared():
+    folder = Path(__file__).parents[3] / "shared"
+    if not folder.is_dir():
+        pytest.skip("needs the folder `shared` beside the repository")
+    return folder

@@ -154,3 +154,21 @@ def test_wrong_cells_are_named() -> None:
         PackEnv([CELL, "part:10:google-2011-t0"])
     with pytest.raises(RuntimeError, match="reset"):
         PackEnv(CELL).step(0)
+
+
+@pytest.mark.parametrize(
+    ("name", "ends"), [("Replay-v0", (True, False)), ("Replay-v1", (False, True)), ("Pack-v1", (True, False))]
+)
+def test_only_v1_truncates_and_all_take_a_render_mode(name, ends):
+    options = (
+        {"cells": "part:10:google-2011-t0"}
+        if "Pack" in name
+        else {"trace": "part:20:google-2011-4h", "until": "20m", "warm_up": "0s"}
+    )
+    with pytest.raises(TypeError, match="nothing is rendered"), pytest.warns(UserWarning):
+        gymnasium.make(f"fauxmaster/{name}", render_mode="rgb_array", **options)
+    env = gymnasium.make(f"fauxmaster/{name}", render_mode=None, **options)
+    env.reset(seed=1)
+    while not any(found := env.step(env.unwrapped.action_masks().argmax())[2:4]):
+        pass
+    assert found == ends and env.unwrapped.action_masks().sum() == 1

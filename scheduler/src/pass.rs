@@ -23,6 +23,7 @@
 
 mod backlog;
 mod cluster;
+mod hooked;
 mod judged;
 mod options;
 mod rows;
@@ -79,6 +80,11 @@ pub fn pass_on<'c>(
     tasks: &[TaskId],
     options: &PassOptions<'_>,
 ) -> Plan<'c> {
+    if let Some(hooks) = options.policy.hooks()
+        && let Some(place) = hooks.needs_replay()
+    {
+        hooks.fail(format!("{place} needs a replay"));
+    }
     if let Some(limit) = options.pending_limit
         && snapshot.cluster.as_ref().is_some_and(|it| it.may_wait_for_each_other(tasks))
     {
@@ -167,6 +173,8 @@ pub(crate) struct Pass<'a, 'c, S: RowScore> {
     pub(crate) desk: Desk,
     /// Whether such a judge ended the pass.
     pub(crate) is_stopped: bool,
+    /// Tasks that wait only because a plan which reads the time said so, or a hook spared their victims.
+    held_back: Vec<TaskId>,
     backlog: Backlog,
     pub(crate) freed: Freed,
     /// Whether a class that fits nowhere can come to fit only on the rows of `freed`.
@@ -215,6 +223,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             preempts: true,
             desk: Desk::default(),
             is_stopped: false,
+            held_back: Vec::new(),
             backlog: Backlog::default(),
             freed: Freed::default(),
             has_local_rules: false,
@@ -260,7 +269,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         }
         let mut retried_at = self.news_count;
         while let Some(task) =
-            queue.pop().or_else(|| self.retry(&mut retried_at, &mut pending, &mut queue))
+            self.next(&mut queue).or_else(|| self.retry(&mut retried_at, &mut pending, &mut queue))
         {
             self.decision_count += 1;
             let class = self.class_of(task);
@@ -276,19 +285,19 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             };
             let known = decisions.evicted.len();
             self.assign(task, row, victims, &mut decisions);
-            if !self.requeues {
-                continue;
-            }
-            for &(_, evicted) in &decisions.evicted[known..] {
-                if self.snapshot.is_terminating(evicted) {
-                    continue;
-                }
-                let class = self.class_of(evicted);
-                self.waiting[class] += 1;
-                queue.push(cell, evicted);
-            }
+            self.requeue(&decisions.evicted[known..], &mut queue);
         }
         Decisions { pending, is_complete, ..decisions }
+    }
+
+    fn requeue(&mut self, victims: &[(usize, TaskId)], queue: &mut Queue) {
+        for &(_, victim) in victims {
+            if self.requeues && !self.snapshot.is_terminating(victim) {
+                let class = self.class_of(victim);
+                self.waiting[class] += 1;
+                queue.push(self.snapshot.cell, victim);
+            }
+        }
     }
 
     /// Evicts the victims and places the task.
@@ -317,17 +326,29 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         if let Some(best) = self.choose(class, task) {
             return Some((best.row, Vec::new()));
         }
+        self.preempt(class, task).map(|eviction| (eviction.row, eviction.victims))
+    }
+
+    /// Returns the best preemption for a task that fits nowhere.
+    fn preempt(&mut self, class: ClassIndex, task: TaskId) -> Option<preempt::Eviction> {
+        let priority = self.snapshot.cell.job(task.job).priority;
+        let machines = 0..self.snapshot.machine_count();
         let eviction = if self.is_stopped || !self.preempts {
             None
         } else if self.snapshot.cluster.is_some() {
-            self.preempt_in_cluster(class, task)
+            self.preempt_in_cluster(class, task, machines.clone(), &own::Costs::default())
         } else {
             preempt::choose(self, class, task)
         };
         if eviction.is_none() {
             self.hopeless[class] = Some((priority, self.news_count));
+        } else if self.options.policy.hooks().is_some_and(|it| it.victims.is_some()) {
+            let rows = self.few_rows(class, task).unwrap_or_else(|| machines.collect());
+            let cheapest = self.preempt_by_cost(class, task, rows);
+            self.held_back.extend(cheapest.is_none().then_some(task).filter(|_| self.is_standing));
+            return cheapest;
         }
-        eviction.map(|eviction| (eviction.row, eviction.victims))
+        eviction
     }
 
     fn gives_up(&self, pending: &[TaskId]) -> bool {

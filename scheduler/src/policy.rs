@@ -54,6 +54,7 @@ pub struct Policy {
     pub(crate) release: Release,
     /// The scheduler that decides in place of the model of [`Base::Kube`].
     pub(crate) external: Option<Arc<dyn External>>,
+    pub(crate) hooks: Option<Arc<own::Hooks>>,
     /// The base score.
     pub base: Base,
     /// Weights of the base score and of the terms beside it.
@@ -129,6 +130,7 @@ impl Policy {
             base,
             release: Release::default(),
             external: None,
+            hooks: None,
             weights: Weights::BASE_ONLY,
             examine: Examine::All,
             queue: QueueOrder::RoundRobin,
@@ -208,7 +210,7 @@ impl Policy {
     /// Whether the policy comes from outside of this workspace ([`crate::own`]).
     #[must_use]
     pub fn is_own(&self) -> bool {
-        matches!(self.base, Base::Own(_))
+        matches!(self.base, Base::Own(_)) || self.hooks.is_some()
     }
 
     /// Whether the policy comes from a system or paper other than Borg and Kubernetes.

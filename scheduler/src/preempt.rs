@@ -25,6 +25,7 @@ use crate::equivalence::ClassIndex;
 use crate::evictable::{Evictable, Evictables};
 use crate::feasible::shortfall;
 use crate::offers::{KeptOffers, NO_OFFER, Offers, Rank, Seen};
+use crate::own::{Costs, Hooks};
 use crate::pass::Pass;
 use crate::score::RowScore;
 use crate::snapshot::{Amounts, Demand, Gpus, HostInfo, Snapshot};
@@ -171,6 +172,39 @@ pub(crate) fn choose<S: RowScore>(
     });
     pass.ledger_mut().evictables = evictables;
     eviction
+}
+
+/// Does the same as [`choose`] on some rows, with the costs of a hook before all other criteria.
+pub(crate) fn cheapest<S: RowScore>(
+    pass: &mut Pass<'_, '_, S>,
+    hooks: Option<&Hooks>,
+    class: ClassIndex,
+    task: TaskId,
+    mut rows: Vec<usize>,
+) -> Option<Eviction> {
+    let priority = pass.snapshot.cell.job(task.job).priority;
+    let mut evictables = std::mem::take(&mut pass.ledger_mut().evictables);
+    rows.retain(|&row| {
+        bound(pass, &mut evictables, class, priority, row) != NO_OFFER
+            && pass.obeys_rules(pass.class(class), row)
+    });
+    let lists: Vec<Vec<Evictable>> = rows
+        .iter()
+        .map(|&row| evictables.on(&pass.snapshot, row).below(priority).to_vec())
+        .collect();
+    pass.ledger_mut().evictables = evictables;
+    let costs = Costs::of(hooks, &pass.snapshot, task, lists.iter().flatten().map(|it| it.task));
+    let mut chosen = Vec::new();
+    let offers = rows.into_iter().zip(lists).filter_map(|(row, mut all)| {
+        costs.arrange(&mut all, |it| std::slice::from_ref(&it.task));
+        choose_victims(pass, &pass.class(class).demand, row, &all, &mut chosen).then_some(())?;
+        chosen.sort_by_key(|&at| all[at].importance);
+        let rank =
+            rank_of(all[*chosen.last()?].importance, chosen.len() as u64, pass.tie(class, row));
+        let victims: Vec<TaskId> = chosen.iter().map(|&at| all[at].task).collect();
+        Some(((costs.key(&victims), rank), Eviction { row, victims }))
+    });
+    offers.min_by_key(|it| it.0).map(|it| it.1)
 }
 
 /// Returns the offers of all machines to a class: the kept ones, updated for machines
@@ -364,7 +398,7 @@ fn search_within_limits(
     let mut search = Search { demand, all, left, tries_left: TRIES_MAX };
     let mut end = 0;
     while let Some(next) = all.get(end) {
-        end += all[end..].partition_point(|of| of.importance == next.importance);
+        end += all[end..].iter().take_while(|of| of.importance == next.importance).count();
         search.all = &all[..end];
         if search.finds(0, room, victims) {
             return;

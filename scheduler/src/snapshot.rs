@@ -12,6 +12,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
+use std::sync::{Arc, RwLock};
 
 use cell::{
     Bytes, Capacity, Cell, Host, JobKind, MachineId, MilliCpu, Resources, TaskId, TaskState,
@@ -23,6 +24,7 @@ pub use crate::gpus::{GpuTally, Gpus};
 pub(crate) use crate::host::{Demand, HostInfo};
 use crate::kube::hard_rules::ClusterRules;
 use crate::occupancy::Occupancy;
+use crate::own::view::Timeline;
 
 /// A machine of a snapshot. Cell compaction also packs onto copies of a cell's machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +59,7 @@ pub struct Placement {
 pub struct Snapshot<'c> {
     pub(crate) cell: &'c Cell,
     occupancy: Occupancy,
+    pub(crate) timeline: Option<Arc<RwLock<Timeline>>>,
 }
 
 impl Deref for Snapshot<'_> {
@@ -99,7 +102,7 @@ impl<'c> Snapshot<'c> {
             let shape = *shapes.entry((amounts.cpu, amounts.ram)).or_insert(known);
             occupancy.push_host(row, slot, None, amounts, capacity.gpu_count, shape);
         }
-        let snapshot = Self { cell, occupancy };
+        let snapshot = Self { cell, occupancy, timeline: None };
         // Failure domains that jobs need are computed here, so that clones of the snapshot share
         // the work.
         for spread in cell.jobs.iter().flat_map(|job| &job.spread) {
@@ -144,7 +147,12 @@ impl<'c> Snapshot<'c> {
     /// nothing.
     #[must_use]
     pub fn resume(cell: &'c Cell, occupancy: Occupancy) -> Self {
-        Self { cell, occupancy }
+        Self { cell, occupancy, timeline: None }
+    }
+
+    /// Lets hooks see the past of the cell.
+    pub fn set_timeline(&mut self, timeline: Arc<RwLock<Timeline>>) {
+        self.timeline = Some(timeline);
     }
 
     /// Returns the occupancy, to be kept while the cell changes. Copies nothing.

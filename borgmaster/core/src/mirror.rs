@@ -6,6 +6,7 @@
 
 use cell::live::{Assignment, Choice, DisruptionsLeft, Op, Proposal, State, Target, Timestamp};
 use cell::{Cell, Host, JobKind, MachineId, TaskId};
+use scheduler::own::view::{FinishedJob, Past, Timeline};
 use scheduler::{Base, Draft, Occupancy, PassOptions, Snapshot};
 
 use crate::plan::{Origin, PASS_TASK_COUNT_MAX, pass_options, policy_of};
@@ -147,6 +148,39 @@ impl Mirror {
             options: pass_options(policy, scheduler::mix(state.index())),
             origin: Origin::of(state, 0),
         })
+    }
+
+    /// Returns the past that the hooks of a policy see. The log has no usage.
+    #[must_use]
+    pub fn timeline(&self, now: Timestamp) -> Timeline {
+        let (state, mut timeline) = (&self.state, Timeline::default());
+        let seconds = |at: Timestamp| at.since_ms(Timestamp::default()) as f64 / 1e3;
+        timeline.now = seconds(now.max(state.now()));
+        for (slot, record) in state.jobs() {
+            let (job, mut past) = (state.cell().job(slot), Past::default());
+            past.submitted = seconds(record.submitted_at);
+            past.requested = record.spec.run.time_limit_seconds.map(f64::from);
+            if let Some((at, end)) = record.ended {
+                let mut ended = FinishedJob::default();
+                (ended.job, ended.user) =
+                    (job.name.clone(), state.cell().user(job.user).to_owned());
+                (ended.submitted, ended.finished) = (past.submitted, seconds(at));
+                (ended.requested, ended.success) =
+                    (past.requested, end == cell::live::JobEnd::Finished);
+                timeline.finished.push(ended);
+            }
+            for (position, task) in (0..).zip(record.tasks.iter()) {
+                let id = TaskId { job: slot, position };
+                past.start = task.phase.place().map(|it| (seconds(it.since), it.machine.index()));
+                if past.start.is_some()
+                    || state.has_task(id) && state.is_eligible(state.key(id), now.max(state.now()))
+                {
+                    timeline.tasks.insert(id, past);
+                }
+            }
+        }
+        timeline.finished.sort_by(|a, b| a.finished.total_cmp(&b.finished));
+        timeline
     }
 
     /// Returns the proposals for those assignments of a plan that are still possible.

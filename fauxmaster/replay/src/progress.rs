@@ -10,7 +10,7 @@ pub struct Progress {
     /// Position of the present act among those of the task's life.
     act: u32,
     /// Running time in the present act that counts.
-    ran_us: u64,
+    pub(crate) ran_us: u64,
     /// Running time in all runs.
     pub(crate) ran_in_all_us: u64,
     /// Running time that preemptions have added to the present act.

@@ -134,6 +134,12 @@ pub struct Report {
     /// memory than it has. Only if reservations follow usage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_shortages: Option<u64>,
+    /// The same for CPU.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu_shortages: Option<u64>,
+    /// Number of migrations, if the policy has a timer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migrations: Option<u64>,
     /// Figures beside those of the same work as submitted. Only under the autoscaler.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<Autoscaled>,
@@ -447,6 +453,8 @@ pub(crate) fn report(
         ),
         bands: bands.map(|band| of_band(band, &tallies[band], largest.unwrap_or(1))).collect(),
         autoscaling: None,
+        cpu_shortages: None,
+        migrations: None,
         memory_shortages,
         tasks,
         samples,

@@ -99,6 +99,13 @@ pub(super) fn of_replay(report: &Report) -> Measured {
     }
     report.offered_load.into_iter().for_each(|load| all.add("offered_load", load.value));
     all.add("placed_by_policy", report.placed_by_policy);
+    for (name, count) in [
+        ("cpu_shortages", report.cpu_shortages),
+        ("memory_shortages", report.memory_shortages),
+        ("migrations", report.migrations),
+    ] {
+        count.into_iter().for_each(|count| all.add(name, count as f64));
+    }
     for is_prod in [true, false] {
         let bands = || report.bands.iter().filter(|it| it.band.is_prod() == is_prod);
         let weeks: f64 = bands().map(|it| it.task_weeks).sum();

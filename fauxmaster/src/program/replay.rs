@@ -80,6 +80,12 @@ fn prepare(args: &mut Arguments) -> anyhow::Result<(Work, Options, Option<RealSc
     );
     let real = RealScheduler::for_replay(&shape.policy)?;
     anyhow::ensure!(
+        args.checkpoint.is_none()
+            || !scheduler::Policy::by_name(&shape.policy.policy)
+                .is_ok_and(|it| it.hooks().is_some()),
+        "--checkpoint does not keep the state of hooks"
+    );
+    anyhow::ensure!(
         args.checkpoint.is_none() || real.is_none(),
         "--checkpoint does not keep the state of a real kube-scheduler"
     );

@@ -13,7 +13,7 @@ A policy is the name of a built-in one (`policies()`) or a function:
 - `plan(queue, machines)`, under `@plan(batch=1000)`, returns for each task of the queue the position
   of a machine, or -1 for none. What does not fit is refused, counted and named.
 
-In a replay either may take a third parameter, `now`.
+In a replay either may take a third parameter, `now`. A subclass of `Policy` can make every other decision.
 
 `help(Machines)`, `help(Task)` and `help(Queue)` describe the columns with their units.
 """
@@ -21,28 +21,37 @@ In a replay either may take a third parameter, `now`.
 from ._cell import Cell, load
 from ._compact import Compaction, compact
 from ._compare import Comparison, Verification, compare, verify
+from ._hooks import Policy
 from ._native import Events, Machines, Now, Queue, Task
 from ._pack import Packing, pack
 from ._policy import PolicyLike, by_class, plan, policies
 from ._refused import Refused
 from ._replay import Replay, replay
+from ._serve import serve
 from ._study import Study, gather, study
 from ._traces import jobs
+from ._view import BatchQueue, CellMachines, CellView, FinishedJobs, Tasks
 
 __all__ = [
+    "BatchQueue",
     "Cell",
+    "CellMachines",
+    "CellView",
     "Compaction",
     "Comparison",
     "Events",
+    "FinishedJobs",
     "Machines",
     "Now",
     "Packing",
+    "Policy",
     "PolicyLike",
     "Queue",
     "Refused",
     "Replay",
     "Study",
     "Task",
+    "Tasks",
     "Verification",
     "by_class",
     "compact",
@@ -54,6 +63,7 @@ __all__ = [
     "plan",
     "policies",
     "replay",
+    "serve",
     "study",
     "verify",
 ]

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from . import _native
+from . import _hooks, _native
 from ._cell import Cell, as_cell
 from ._host import Host, describe, language, restored, version
 from ._options import named_in_python, written
@@ -96,7 +96,7 @@ def compare(
     uses, and the versions of Python and of the packages.
     """
     cell = as_cell(cell)
-    all_policies = [policies] if isinstance(policies, str) or callable(policies) else policies
+    all_policies = [policies] if isinstance(policies, str | _hooks.Policy) or callable(policies) else policies
     wanted = [resolve(policy) for policy in all_policies]
     functions = [policy for policy in wanted if policy.function]
     options = written(

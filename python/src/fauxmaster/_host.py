@@ -8,6 +8,7 @@ import secrets
 import sys
 import warnings
 from collections.abc import Mapping, Sequence
+from copy import deepcopy
 from importlib import metadata
 from json import dumps
 from typing import Any
@@ -40,7 +41,8 @@ def describe(functions: Sequence[Policy], consequence: str) -> dict[str, Any]:
     for policy in functions:
         assert policy.function
         if not re.fullmatch(r"[A-Za-z_]\w*", policy.name):
-            raise ValueError(f"{policy.place} needs a name for its row: define it with `def`")
+            advice = "use letters, digits and _" if policy.methods else "define it with `def`"
+            raise ValueError(f"{policy.place} needs a name for its row: {advice}")
         script = script_of(policy.function, policy.name)
         modules |= script.modules
         if script.missing:
@@ -96,7 +98,10 @@ class Host:
 
     def make(self, name: str) -> Policy:
         """Return a policy for one run: made anew from its source, so that no state passes between runs."""
-        return self._given.get(name) or restored(name, self._own[name])
+        given = self._given.get(name)
+        if given and given.methods and given.function:
+            return resolve(deepcopy(given.function))
+        return given or restored(name, self._own[name])
 
     def note(self, text: str) -> None:
         """Show a line at once."""

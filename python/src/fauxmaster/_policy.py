@@ -7,12 +7,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias, TypeVar
 
-from . import _native
+from . import _hooks, _native
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 
-PolicyLike: TypeAlias = str | Callable[..., Any]
-"""The name of a built-in policy, or a function that scores machines or plans a queue."""
+PolicyLike: TypeAlias = str | Callable[..., Any] | _hooks.Policy
+"""The name of a built-in policy, a function that scores machines or plans a queue, or a `Policy`."""
 
 _MODE = "__fauxmaster_mode__"
 
@@ -37,6 +37,8 @@ class Policy:
     ahead: int
     by_class: bool
     takes_now: bool
+    retries: bool = False
+    methods: _hooks.Bound | None = None
 
 
 def by_class(function: Function) -> Function:
@@ -93,6 +95,10 @@ def resolve(policy: PolicyLike, asked: str | None = None) -> Policy:
     """Describe a policy for the native part. `asked` overrides how the function says that it is asked."""
     if isinstance(policy, str):
         return Policy(policy, None, policy, 0, 0, False, False)
+    if _hooks.is_class_policy(policy):
+        return _of_class(policy)
+    if isinstance(policy, type):
+        raise TypeError(f"{policy.__name__} has to inherit from fm.Policy")
     if not callable(policy):
         raise TypeError(f"a policy is a name or a function, not {policy!r}")
     mode: Mode = _mode(asked) if asked else getattr(policy, _MODE, Mode())
@@ -100,19 +106,25 @@ def resolve(policy: PolicyLike, asked: str | None = None) -> Policy:
     return Policy(
         name=name,
         function=policy,
-        place=_place(policy, name),
+        place=_hooks.place_of(policy, name),
         batch=mode.batch,
         ahead=mode.ahead,
         by_class=mode.by_class,
         takes_now=_takes_now(policy, name),
+        retries=_takes_now(policy, name) and getattr(policy, "_retries", True),
     )
 
 
-def _place(function: Callable[..., Any], name: str) -> str:
-    """Return name, file and line of a function."""
-    plain = inspect.unwrap(function)
-    code = getattr(plain, "__code__", None) or getattr(type(plain).__call__, "__code__", None)
-    return f"{name} ({code.co_filename}, line {code.co_firstlineno})" if code else name
+def _of_class(policy: Any) -> Policy:
+    instance = policy() if isinstance(policy, type) else policy
+    name = getattr(instance, "__name__", type(instance).__name__)
+    hook = "plan" if getattr(instance, "plan", None) else "score"
+    mode: Mode = getattr(getattr(instance, hook, None), _MODE, Mode(batch=1000 if hook == "plan" else 0))
+    if bool(mode.batch) != (hook == "plan"):
+        raise TypeError(f"{name}.{hook}: @fm.by_class is for score, and @fm.plan is for plan")
+    methods = _hooks.Bound(instance, name, mode.by_class)
+    place = methods.places.get(hook, name)
+    return Policy(name, policy, place, mode.batch, mode.ahead, mode.by_class, False, True, methods)
 
 
 def _takes_now(function: Callable[..., Any], name: str) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import dis
 import inspect
+import linecache
 import sys
 import sysconfig
 import textwrap
@@ -16,6 +17,8 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 import numpy as np
+
+from ._hooks import Policy
 
 _ARRAY_SIZE_MAX = 100_000
 """Larger arrays would make a manifest that nobody can open."""
@@ -41,10 +44,20 @@ class Script:
         )
 
 
-def script_of(function: Callable[..., Any], name: str) -> Script:
+def script_of(function: Callable[..., Any] | Policy, name: str) -> Script:
     """Write down a function that is to be called `name`."""
     script = Script()
-    _add(script, name, function)
+    if not isinstance(function, Policy):
+        _add(script, name, function)
+        return script
+    # An instance is its class and its attributes.
+    of = type(function).__name__
+    _add(script, of, type(function))
+    script.parts["_instance"] = f"_instance = object.__new__({of})"
+    for attribute, value in vars(function).items():
+        _add(script, f"_self_{attribute}", value.item() if isinstance(value, np.generic) else value)
+        script.parts[f"_instance.{attribute}"] = f"vars(_instance)[{attribute!r}] = _self_{attribute}"
+    script.missing = [it.replace("_self_", "self.") for it in script.missing]
     return script
 
 
@@ -54,7 +67,7 @@ def run(text: str, name: str) -> Callable[..., Any]:
     module = ModuleType(f"fauxmaster_policy_{name}")
     sys.modules[module.__name__] = module
     exec(compile(text, f"<policy {name}>", "exec"), module.__dict__)
-    function: Callable[..., Any] = getattr(module, name)
+    function: Callable[..., Any] = getattr(module, "_instance" if hasattr(module, "_instance") else name)
     return function
 
 
@@ -95,7 +108,7 @@ def _add_import(script: Script, module: str, line: str) -> None:
 
 def _add_definition(script: Script, name: str, value: FunctionType | type) -> None:
     try:
-        text = textwrap.dedent(inspect.getsource(value))
+        text = textwrap.dedent(_source(value))
         [definition] = ast.parse(text).body
     except (OSError, TypeError, SyntaxError, ValueError):
         script.missing.append(name)
@@ -110,6 +123,31 @@ def _add_definition(script: Script, name: str, value: FunctionType | type) -> No
     del script.parts[name]
     alias = "" if definition.name == name else f"\n\n{name} = {definition.name}"
     script.parts[name] = text.rstrip() + alias
+    if isinstance(value, type) and issubclass(value, Policy):
+        _add_attributes(script, name, value, definition)
+
+
+def _add_attributes(script: Script, name: str, of: type, definition: ast.AST) -> None:
+    """Add the present attributes of a class, which may have been set after its definition."""
+    defined = {getattr(it, "name", None) or getattr(it, "id", None) for it in ast.walk(definition)}
+    for attribute, value in vars(of).items():
+        value = value.item() if isinstance(value, np.generic) else value
+        if not attribute.startswith(("__", "_abc_")) and (attribute not in defined or _written(value)):
+            _add(script, f"_{name}_{attribute}", value)
+            script.parts[f"{name}.{attribute}"] = f"{name}.{attribute} = _{name}_{attribute}"
+
+
+def _source(value: FunctionType | type) -> str:
+    """Return the text of a definition. In a notebook, only its methods say where a class is."""
+    for method in _methods(value) if isinstance(value, type) else []:
+        code = method.__code__
+        lines = linecache.getlines(code.co_filename)
+        for node in ast.walk(ast.parse("".join(lines))):
+            if isinstance(node, ast.ClassDef) and node.name == value.__name__:
+                first = min([node.lineno, *(it.lineno for it in node.decorator_list)])
+                if first <= code.co_firstlineno <= (node.end_lineno or first):
+                    return "".join(lines[first - 1 : node.end_lineno])
+    return inspect.getsource(value)
 
 
 def _used(
@@ -117,10 +155,20 @@ def _used(
 ) -> Iterator[tuple[str, Any]]:
     """Return the names from outside that a definition uses, with their values."""
     functions = [value] if isinstance(value, FunctionType) else _methods(value)
+    if isinstance(value, type):
+        # The body of a class runs in its module: attributes, and the decorators and defaults of methods.
+        known = functions[0].__globals__ if functions else vars(sys.modules[value.__module__])
+        known = known | {it.__name__: it for it in value.__bases__}
+        code = compile(ast.Module([definition], []), "<class>", "exec")
+        yield from (
+            (name, known[name])
+            for name in sorted(_globals(code) - {"__name__", "__annotations__"})
+            if name in known
+        )
     for function in functions:
         cells = zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)
         known = function.__globals__ | {name: cell.cell_contents for name, cell in cells}
-        outside = _globals(function.__code__) | set(function.__code__.co_freevars)
+        outside = _globals(function.__code__) | set(function.__code__.co_freevars) - {"__class__"}
         # Decorators, defaults and base classes are evaluated outside of the body.
         around = [*definition.decorator_list]
         if isinstance(definition, ast.FunctionDef):
@@ -134,7 +182,14 @@ def _used(
 
 
 def _methods(of: type) -> list[FunctionType]:
-    return [value for value in vars(of).values() if isinstance(value, FunctionType)]
+    """Return the methods, without those that a decorator such as `dataclass` has made."""
+    functions = [value for value in vars(of).values() if isinstance(value, FunctionType)]
+    return [
+        it
+        for it in functions
+        if not it.__name__.startswith("__")
+        or it.__code__.co_qualname.endswith(f"{of.__name__}.{it.__name__}")
+    ]
 
 
 def _globals(code: CodeType) -> set[str]:
@@ -165,6 +220,8 @@ def _written(value: Any) -> str | None:
     """Return a value as an expression; `None` if there is none."""
     if isinstance(value, np.ndarray) and value.dtype.kind in "biufU" and value.size <= _ARRAY_SIZE_MAX:
         return f"numpy.array({value.tolist()!r}, dtype={value.dtype.str!r})"
+    if type(value) is float and not np.isfinite(value):
+        return f'float("{value}")'
     text = repr(value)
     try:
         return text if ast.literal_eval(text) == value else None

@@ -17,6 +17,7 @@ from pyarrow import csv
 
 from . import _native
 from ._cell import Cell
+from ._hooks import is_class_policy
 from ._host import Host
 from ._options import named_in_python, written
 from ._policy import Policy, PolicyLike, resolve
@@ -170,7 +171,7 @@ def _plain(value: Any, functions: dict[str, Policy], key: str = "") -> Any:
         return os.fspath(value)
     if isinstance(value, Mapping):
         return {str(name): _plain(part, functions, str(name)) for name, part in value.items()}
-    if callable(value):
+    if callable(value) or is_class_policy(value):
         policy = resolve(value)
         if policy.name in dict(_native.policies()) or policy.name == "recorded":
             raise ValueError(f"{policy.place} has the name of a built-in policy: choose another one")

@@ -10,10 +10,10 @@ run, and what does not fit is refused.
     while True:
         action = env.action_space.sample(env.action_masks().astype("int8"))
         observation, reward, terminated, truncated, info = env.step(action)
-        if terminated:
+        if terminated or truncated:
             break
 
-Many environments at once are gymnasium's: `gymnasium.make_vec("fauxmaster/Pack-v0", 8, "async",
+Many environments at once are gymnasium's: `gymnasium.make_vec("fauxmaster/Pack-v1", 8, "async",
 cells="part:200:google-2011-t0")` runs eight of them in processes of their own.
 """
 
@@ -63,6 +63,7 @@ class _Env(gymnasium.Env):
     """An environment in which an agent gives tasks their machines."""
 
     metadata = {"render_modes": []}  # noqa: RUF012  (gymnasium wants it so)
+    _truncates = False
 
     def __init__(
         self, machine_count: int, reward: Reward, ahead: int, **spaces: gymnasium.Space[Any]
@@ -71,6 +72,7 @@ class _Env(gymnasium.Env):
         self._run: _Run | None = None
         self._stop: Callable[[], Any] = lambda: None
         self._seen: Observation | None = None
+        self._mask: np.ndarray | None = None
         self.action_space = gymnasium.spaces.Discrete(machine_count + 1)
         self.observation_space = gymnasium.spaces.Dict(
             {
@@ -99,6 +101,7 @@ class _Env(gymnasium.Env):
         if isinstance(question, _End):
             raise ValueError("no task ever fits on any machine: there is nothing to decide")
         self._seen, info = question
+        self._mask = self._seen["mask"]
         return self._seen, info
 
     def step(self, action: int) -> tuple[Observation, float, bool, bool, dict[str, Any]]:
@@ -121,13 +124,17 @@ class _Env(gymnasium.Env):
             self._seen = after
         info["placed"] = is_placed
         is_over = "report" in info
-        return after, float(self._reward(before, action, after, info)), is_over, False, info
+        is_cut = (
+            is_over and self._truncates and any(info["report"]["tasks"][it] for it in ("running", "waiting"))
+        )
+        self._mask = after["mask"]
+        return after, float(self._reward(before, action, after, info)), is_over and not is_cut, is_cut, info
 
     def action_masks(self) -> np.ndarray:
         """Return the mask of the last observation, under the name that `sb3-contrib` looks for."""
-        if self._seen is None:
-            raise RuntimeError("call reset() first: there is no episode, or it is over")
-        return self._seen["mask"].astype(bool)
+        if self._mask is None:
+            raise RuntimeError("call reset() first: there is no episode")
+        return self._mask.astype(bool)
 
     def close(self) -> None:
         """End the episode. Another one may follow."""
@@ -145,6 +152,7 @@ class PackEnv(_Env):
             `part:200,seed=S:google-2011-t0` is a small one with the mix of tasks of a real cell.
         reward: Called as `reward(before, action, after, info)`.
         ahead: Number of tasks that the agent sees behind the one that it places.
+        render_mode: Passed on by `gymnasium.make`. Nothing is rendered, so it has to be `None`.
         options: Those of `fauxmaster.pack`, such as `accounting` and `machines`.
 
     An observation has these arrays, with a column each for CPU in cores, RAM and disk in GiB, and GPUs:
@@ -161,8 +169,10 @@ class PackEnv(_Env):
         *,
         reward: Reward = placed,
         ahead: int = 15,
+        render_mode: str | None = None,
         **options: Any,
     ) -> None:
+        _refuse_rendering(render_mode)
         cells = [cells] if isinstance(cells, (str, fm.Cell)) else cells
         self._cells = [fm.load(cell) if isinstance(cell, str) else cell for cell in cells]
         counts = {len(cell.machines) for cell in self._cells}
@@ -189,6 +199,8 @@ class ReplayEnv(_Env):
             `part:200,seed=S:...` has other machines.
         reward: Called as `reward(before, action, after, info)`.
         ahead: Number of tasks that the agent sees behind the one that it places.
+        render_mode: Passed on by `gymnasium.make`. Nothing is rendered, so it has to be `None`.
+        truncates: Whether an end with tasks left is `truncated` and not `terminated`, as in `Replay-v1`.
         options: Those of `fauxmaster.replay`, such as `until`, `load` and `machines_fail`.
 
     An observation has the arrays of `PackEnv`, and `hour`, the time on the trace's clock. `info["events"]`
@@ -203,9 +215,13 @@ class ReplayEnv(_Env):
         *,
         reward: Reward = placed,
         ahead: int = 15,
+        render_mode: str | None = None,
+        truncates: bool = False,
         **options: Any,
     ) -> None:
+        _refuse_rendering(render_mode)
         self._recording = Recording(trace, **options)
+        self._truncates = truncates
         hour = gymnasium.spaces.Box(0, _HOURS_MAX, (1,), np.float32)
         super().__init__(self._recording.machine_count, reward, ahead, hour=hour)
 
@@ -214,6 +230,12 @@ class ReplayEnv(_Env):
         return _Run(
             lambda policy: recording.replay(policy, seed), self._machine_count, self._ahead, has_time=True
         )
+
+
+def _refuse_rendering(render_mode: str | None) -> None:
+    # Stable-Baselines3 asks for images, and tries again without them after a TypeError.
+    if render_mode is not None:
+        raise TypeError(f"render_mode is {render_mode!r}, but nothing is rendered")
 
 
 def _amounts(rows: int) -> gymnasium.spaces.Box:
@@ -273,6 +295,8 @@ class _Run:
         def agent_in_time(tasks: fm.Queue, machines: fm.Machines, now: fm.Now) -> list[int]:
             return [self._decide(tasks, machines, now)]
 
+        # An agent that lets a task wait is asked again when room becomes free, and not every second.
+        vars(agent_in_time)["_retries"] = False
         try:
             self._questions.put(_End(begin(mark(agent_in_time if self._has_time else agent))))
         except _Stopped:
@@ -328,3 +352,5 @@ def _last(before: Observation, row: int | None) -> Observation:
 
 gymnasium.register("fauxmaster/Pack-v0", entry_point="fauxmaster.gym:PackEnv")
 gymnasium.register("fauxmaster/Replay-v0", entry_point="fauxmaster.gym:ReplayEnv")
+gymnasium.register("fauxmaster/Pack-v1", entry_point="fauxmaster.gym:PackEnv")
+gymnasium.register("fauxmaster/Replay-v1", entry_point="fauxmaster.gym:ReplayEnv", kwargs={"truncates": True})

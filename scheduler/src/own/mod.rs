@@ -9,12 +9,16 @@
 //! [`add_policy`] makes a policy known by its name.
 //!
 //! - [`score`]: the easiest way, one function from a task and a machine to a number.
+//! - [`hooks`]: all other decisions. `answers` checks what hooks say, and [`view`] is what they see.
 //! - `columns`: machines as columns.
 //! - `desk`: the part of a pass that asks a judge.
 //! - `ranking`: the scores that a class keeps.
 
+pub mod hooks;
 pub mod score;
+pub mod view;
 
+mod answers;
 mod columns;
 mod desk;
 mod ranking;
@@ -25,8 +29,11 @@ use std::sync::{Arc, RwLock};
 
 use cell::{Job, Task, TaskId};
 
+pub(crate) use self::answers::Costs;
 pub use self::columns::Machines;
 pub(crate) use self::desk::{Answer, Desk, choose};
+pub use self::hooks::{HookError, Hooks, Move};
+pub use self::view::View;
 use crate::pass::{AnyPass, Pass, PassOptions};
 use crate::policy::{Base, Policy, builtin};
 use crate::score::{Ask, HostView, RowScore};
@@ -123,6 +130,12 @@ pub trait Judge: Send + Sync {
 
     /// Is told when a task did not fit on the row that [`Judge::plan`] chose.
     fn refused(&self, task: Wanted<'_>, row: u32);
+
+    /// Whether a plan depends on the time, so that a task which it holds back has to be offered again although nothing
+    /// has happened.
+    fn reads_time(&self) -> bool {
+        false
+    }
 }
 
 /// A policy from outside: something that begins a pass.

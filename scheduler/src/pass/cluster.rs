@@ -9,6 +9,7 @@ use super::Pass;
 use crate::equivalence::ClassIndex;
 use crate::evictable;
 use crate::kube::hard_rules::{Broken, ClusterRules};
+use crate::own::Costs;
 use crate::preempt::{Eviction, fits_without};
 use crate::queue::Queue;
 use crate::score::RowScore;
@@ -52,25 +53,32 @@ impl<S: RowScore> Pass<'_, '_, S> {
             self.waiting[class] += 1;
         }
         *queue = Queue::new(self.snapshot.cell, &again, self.options.queue);
-        queue.pop()
+        self.next(queue)
     }
 
     /// Chooses as [`crate::preempt`] does, whose bounds do not hold here: victims also free pod slots, host ports
     /// and domains.
-    pub(super) fn preempt_in_cluster(&self, class: ClassIndex, task: TaskId) -> Option<Eviction> {
+    pub(super) fn preempt_in_cluster(
+        &self,
+        class: ClassIndex,
+        task: TaskId,
+        rows: impl Iterator<Item = usize>,
+        costs: &Costs,
+    ) -> Option<Eviction> {
         let (cell, cluster) = (self.snapshot.cell, self.snapshot.cluster.as_ref()?);
         if cell.kube.as_ref()?.pod_of(task).preemption == PreemptionPolicy::Never {
             return None;
         }
         let rules = self.rules_of(self.class(class));
-        let rows = (0..self.snapshot.machine_count()).filter(|&row| {
+        let rows = rows.filter(|&row| {
             rules.of_job(&self.snapshot, row).next().is_none()
                 && cluster.by_node(task, row).is_none()
         });
-        rows.filter_map(|row| self.victims_on(cluster, task, row)).min_by_key(
+        rows.filter_map(|row| self.victims_on(cluster, task, row, costs)).min_by_key(
             |Eviction { row, victims }| {
                 let harmed = || victims.iter().filter(|&&it| !self.snapshot.is_terminating(it));
                 (
+                    costs.key(victims),
                     harmed().map(|it| cell.job(it.job).priority).max(),
                     harmed().count(),
                     cluster.nomination(task) != Some(*row),
@@ -80,7 +88,13 @@ impl<S: RowScore> Pass<'_, '_, S> {
         )
     }
 
-    fn victims_on(&self, cluster: &ClusterRules, task: TaskId, row: usize) -> Option<Eviction> {
+    fn victims_on(
+        &self,
+        cluster: &ClusterRules,
+        task: TaskId,
+        row: usize,
+        costs: &Costs,
+    ) -> Option<Eviction> {
         let (snapshot, demand) = (&self.snapshot, self.snapshot.demand(task));
         let priority = snapshot.cell.job(task.job).priority;
         let is_enough = |victims: &[TaskId]| {
@@ -93,6 +107,7 @@ impl<S: RowScore> Pass<'_, '_, S> {
             .take_while(|it| it.importance < priority)
             .map(|it| it.task)
             .collect();
+        costs.arrange(&mut lower, std::slice::from_ref);
         lower.sort_by_key(|&it| !snapshot.is_terminating(it));
         for next in lower {
             victims.push(next);

@@ -5,26 +5,28 @@ use std::collections::VecDeque;
 
 use cell::TaskId;
 
-use super::{Assignment, Decisions, Pass};
+use super::{Decisions, Pass};
 use crate::equivalence::ClassIndex;
 use crate::own::{Answer, Judge};
+use crate::preempt::Eviction;
 use crate::queue::Queue;
 use crate::score::RowScore;
 use crate::score_cache::Fresh;
 
 impl<S: RowScore> Pass<'_, '_, S> {
-    /// Lets a judge plan the queue, so many tasks at a time. Such a plan evicts nobody.
+    /// Lets a judge plan the queue, so many tasks at a time. Only under a policy with hooks does it preempt.
     pub(super) fn decide_in_parts(
         &mut self,
         queue: &mut Queue,
         judge: &dyn Judge,
         size: usize,
     ) -> Decisions {
-        let (mut assignments, mut pending) = (Vec::new(), Vec::new());
+        let mut decisions = Decisions::default();
+        let preempts = self.preempts && self.options.policy.hooks.is_some();
         let mut part: VecDeque<TaskId> = VecDeque::new();
         while !self.is_stopped {
             let missing = size.max(1) - part.len();
-            part.extend(std::iter::from_fn(|| queue.pop()).take(missing));
+            part.extend(std::iter::from_fn(|| self.next(queue)).take(missing));
             if part.is_empty() {
                 break;
             }
@@ -38,22 +40,37 @@ impl<S: RowScore> Pass<'_, '_, S> {
             for (task, answer) in part.drain(..answers.len()).zip(answers) {
                 let class = self.class_of(task);
                 self.waiting[class] -= 1;
-                let row = match answer {
-                    Answer::Alloc => self.choose(class, task).map(|best| best.row),
-                    Answer::Row(row) => self.checked(judge, class, task, row),
-                    Answer::Nowhere => None,
+                let is_machine = |row: u32| (row as usize) < self.snapshot.machine_count();
+                let fits_somewhere =
+                    || (0..self.snapshot.machine_count()).any(|row| self.key(class, row) != 0);
+                let free = |row| Eviction { row, victims: Vec::new() };
+                let place = match answer {
+                    Answer::Alloc => self.choose(class, task).map(|best| free(best.row)),
+                    Answer::Row(row) => {
+                        let needs_victims =
+                            preempts && is_machine(row) && self.key(class, row as usize) == 0;
+                        let eviction = needs_victims
+                            .then(|| self.preempt_by_cost(class, task, vec![row as usize]));
+                        eviction
+                            .flatten()
+                            .or_else(|| self.checked(judge, class, task, row).map(free))
+                    }
+                    Answer::Nowhere if (preempts || judge.reads_time()) && fits_somewhere() => {
+                        self.held_back.extend(judge.reads_time().then_some(task));
+                        None
+                    }
+                    Answer::Nowhere => preempts.then(|| self.preempt(class, task)).flatten(),
                 };
-                let Some(row) = row else {
-                    pending.push(task);
+                let Some(Eviction { row, victims }) = place else {
+                    decisions.pending.push(task);
                     continue;
                 };
-                self.place(task, row);
-                let placement = self.snapshot.placement(task);
-                let gpu_devices = placement.map_or(0, |placement| placement.gpu_devices);
-                assignments.push(Assignment { task, row, gpu_devices, victims: Vec::new() });
+                let known = decisions.evicted.len();
+                self.assign(task, row, victims, &mut decisions);
+                self.requeue(&decisions.evicted[known..], queue);
             }
         }
-        Decisions { assignments, evicted: Vec::new(), pending, is_complete: !self.is_stopped }
+        Decisions { is_complete: !self.is_stopped, ..decisions }
     }
 
     /// Returns the machines on which tasks of a class fit, in the order of their rows.

@@ -39,6 +39,9 @@ pub(crate) trait AnyPass<'c> {
     fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes);
     /// Opens or closes a machine to new tasks.
     fn set_open(&mut self, row: usize, is_open: bool);
+    /// Returns the tasks that a plan has held back since the last call.
+    fn take_held_back(&mut self) -> Vec<TaskId>;
+
     /// Leaves victims to the caller.
     fn keep_victims_out(&mut self);
     /// Gives every job its full disruption budget again.
@@ -64,7 +67,16 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
         let Speed { cache, equivalence, .. } = self.options.speed;
         self.has_local_rules = cache && equivalence && has_local_rules(self.snapshot.cell);
         let draws = matches!(self.options.policy.examine, Examine::Shuffled(_));
-        self.has_local_rules && self.requeues && !S::IS_JUDGED && (restores_shuffle || !draws)
+        let asks = self
+            .options
+            .policy
+            .hooks()
+            .is_some_and(|it| it.order.is_some() || it.victims.is_some());
+        self.has_local_rules
+            && self.requeues
+            && !asks
+            && !S::IS_JUDGED
+            && (restores_shuffle || !draws)
     }
 
     fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool) {
@@ -131,6 +143,10 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
             self.snapshot.close(row);
         }
         self.changed(row);
+    }
+
+    fn take_held_back(&mut self) -> Vec<TaskId> {
+        std::mem::take(&mut self.held_back)
     }
 
     fn keep_victims_out(&mut self) {

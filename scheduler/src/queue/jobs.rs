@@ -102,6 +102,7 @@ pub struct JobQueue {
     /// Lowest priority of a job that may be a victim.
     pub(super) lowest: Option<Priority>,
     pub(crate) preempts: bool,
+    pub(crate) hooks: Option<Arc<crate::own::Hooks>>,
     pub(super) wakes_at_ms: Option<u64>,
     /// Jobs whose turn it was in the last pass, and for which the policy found no room.
     pub(super) refused: BTreeSet<TaskId>,
@@ -134,6 +135,7 @@ impl JobQueue {
             slot: None,
             lowest: None,
             preempts: true,
+            hooks: None,
             wakes_at_ms: None,
             refused: BTreeSet::new(),
             protected: BTreeMap::new(),
@@ -287,7 +289,10 @@ impl JobQueue {
 
     /// Lets the discipline go through all queues.
     pub(crate) fn pass(&mut self, placer: &mut Placer<'_, '_>, steps: &mut Vec<Step>) {
-        self.visit(placer, steps, |discipline, round| discipline.schedule(round));
+        match self.hooks.clone().filter(|it| it.order.is_some() || it.schedules()) {
+            Some(hooks) => self.visit(placer, steps, |_, round| round.schedule_by(&hooks)),
+            None => self.visit(placer, steps, |discipline, round| discipline.schedule(round)),
+        }
     }
 
     pub(super) fn visit(

@@ -30,6 +30,8 @@ pub(crate) struct Queue {
     /// Tasks by [`level`]. The last entry is popped first.
     levels: BTreeMap<(Priority, bool), VecDeque<TaskId>>,
     highest_inside: OnceCell<HighestInside>,
+    /// The last level that a hook has ordered.
+    sorted: Option<(Priority, bool)>,
 }
 
 impl Queue {
@@ -49,7 +51,17 @@ impl Queue {
                 (level, ordered)
             })
             .collect();
-        Self { levels, highest_inside }
+        Self { levels, highest_inside, sorted: None }
+    }
+
+    /// Returns the tasks of the next level, once: when its turn comes, and its victims have joined it.
+    pub(crate) fn unsorted(&mut self) -> &mut [TaskId] {
+        match self.levels.iter_mut().next_back() {
+            Some((&level, tasks)) if self.sorted.replace(level) != Some(level) => {
+                tasks.make_contiguous()
+            }
+            _ => &mut [],
+        }
     }
 
     pub(crate) fn pop(&mut self) -> Option<TaskId> {

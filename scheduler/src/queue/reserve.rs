@@ -19,6 +19,9 @@ impl Round<'_, '_, '_> {
     ///
     /// Beyond the [limit](super::JobQueue::limit_reservations) a job keeps what it has, or is told to try now.
     pub fn reserve(&mut self, job: Queued) -> Option<u64> {
+        if self.is_running(job) {
+            return None;
+        }
         self.queue.reserve_count += 1;
         if self.queue.reserve_count > self.queue.reserve_count_max {
             return self.reserved_ms(job).or(Some(self.now_ms()));
@@ -45,7 +48,7 @@ impl Round<'_, '_, '_> {
     /// Gives a waiting job a reservation for this pass alone, unless an earlier call has given one to another job of
     /// the queue. Its machines may change, as long as its time stays.
     pub fn protect(&mut self, job: Queued) {
-        if self.protected().is_none() {
+        if self.protected().is_none() && !self.is_running(job) {
             self.to_protect.push(job);
         }
     }
@@ -65,6 +68,7 @@ impl Round<'_, '_, '_> {
         if std::mem::take(&mut self.protects_first) {
             jobs.extend(self.level().heads.iter().take(PROTECTED_TRIES_MAX).map(|turn| turn.3));
         }
+        jobs.retain(|&job| self.reserved_ms(job).is_none());
         let found = jobs.into_iter().find_map(|id| Some((id, self.earliest(id, 0)?)));
         if let Some((id, reservation)) = found {
             self.book(id, Some(reservation));

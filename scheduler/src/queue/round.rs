@@ -79,7 +79,26 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
         self.is_blocked.then_some(self.key.1)
     }
 
-    pub(super) fn snapshot(&self) -> &Snapshot<'c> {
+    /// Lets hooks take the place of the discipline. With an order alone, whatever fits starts.
+    pub(super) fn schedule_by(&mut self, hooks: &crate::own::Hooks) {
+        let mut jobs = self.waiting();
+        jobs.retain(|&job| self.is_possible(job));
+        hooks.sort(self.snapshot(), &mut jobs, |job| self.tasks(job)[0]);
+        match &hooks.schedule {
+            Some(schedule) if !jobs.is_empty() => schedule(self, &jobs),
+            _ => jobs.into_iter().for_each(|job| _ = self.start(job)),
+        }
+    }
+
+    /// Returns the tasks of a job, the largest first.
+    #[must_use]
+    pub fn tasks(&self, job: Queued) -> &[cell::TaskId] {
+        &self.queue.entry(job).tasks
+    }
+
+    /// Returns the machines, and the tasks on them.
+    #[must_use]
+    pub fn snapshot(&self) -> &Snapshot<'c> {
         self.placer.snapshot()
     }
 

@@ -30,7 +30,7 @@ impl<'c> Round<'_, '_, 'c> {
         if is_gang || self.is_one_pool() {
             self.sum_free_room();
         }
-        if self.is_blocked || !self.may_fit(job) {
+        if self.is_blocked || !self.may_fit(job) || self.is_running(job) {
             return false;
         }
         self.settle_protection();

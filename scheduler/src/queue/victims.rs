@@ -11,6 +11,7 @@ use cell::{JobId, JobKind, TaskId};
 use super::fit::{Room, Rooms, free, holds, minus, open_rows, plus, times};
 use super::jobs::Queued;
 use super::round::{Known, Round};
+use crate::own::Costs;
 use crate::session::Step;
 
 impl Round<'_, '_, '_> {
@@ -94,7 +95,7 @@ impl Round<'_, '_, '_> {
         if plan.is_some() || !preempts {
             return plan.zip(Some(Vec::new()));
         }
-        let mut victims = self.possible_victims();
+        let mut victims = self.possible_victims(entry.tasks[0]);
         fit(&with(&victims))?;
         let counts: Vec<usize> = (0..victims.len()).collect();
         victims.truncate(counts.partition_point(|&count| fit(&with(&victims[..count])).is_none()));
@@ -114,7 +115,7 @@ impl Round<'_, '_, '_> {
     }
 
     /// Returns the gangs and single tasks that may be preempted, the first to go first.
-    fn possible_victims(&self) -> Vec<Vec<TaskId>> {
+    fn possible_victims(&self, preemptor: TaskId) -> Vec<Vec<TaskId>> {
         let snapshot = self.snapshot();
         let (mut seen, mut all) = (BTreeSet::new(), Vec::new());
         for &task in open_rows(snapshot).flat_map(|row| snapshot.tasks_on(row)) {
@@ -130,6 +131,10 @@ impl Round<'_, '_, '_> {
             }
         }
         all.sort_unstable();
+        let mut all: Vec<Vec<TaskId>> =
+            all.into_iter().map(|it| it.1.into_iter().map(|it| it.0).collect()).collect();
+        Costs::of(self.queue.hooks.as_deref(), snapshot, preemptor, all.iter().flatten().copied())
+            .arrange(&mut all, Vec::as_slice);
         // A disruption budget holds within its band, as for single tasks.
         let mut taken: BTreeMap<JobId, usize> = BTreeMap::new();
         let is_within_budget = |tasks: &Vec<TaskId>| {
@@ -139,9 +144,6 @@ impl Round<'_, '_, '_> {
             job.priority.band() < self.view.priority.band()
                 || job.max_disrupted.is_none_or(|it| *count <= it as usize)
         };
-        all.into_iter()
-            .map(|it| it.1.into_iter().map(|it| it.0).collect())
-            .filter(is_within_budget)
-            .collect()
+        all.into_iter().filter(is_within_budget).collect()
     }
 }

@@ -9,12 +9,17 @@
 //!
 //! With a [`JobQueue`], tasks that come with a [`Ticket`] wait there instead. A pass places the others first.
 
+mod admission;
 mod placer;
+
+use std::sync::Arc;
 
 use cell::{Bytes, MilliCpu, TaskId};
 
+use self::admission::{Admission, Held};
 pub(crate) use self::placer::Placer;
 use self::placer::Standing;
+use crate::own::{Hooks, View};
 use crate::pass::{Assignment, PassOptions};
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
 use crate::snapshot::{Placement, Snapshot};
@@ -45,6 +50,8 @@ pub struct Session<'a, 'c> {
     jobs: Option<Box<JobQueue>>,
     /// Number of submissions so far, if every job is a gang.
     gang_turn: Option<u64>,
+    hooks: Option<Arc<Hooks>>,
+    admission: Admission,
 }
 
 impl std::fmt::Debug for Session<'_, '_> {
@@ -59,7 +66,13 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// `options.pending_limit` has no effect.
     #[must_use]
     pub fn new(snapshot: Snapshot<'c>, options: &'a PassOptions<'a>) -> Self {
-        Self { placer: Placer::new(snapshot, options), jobs: None, gang_turn: None }
+        Self {
+            placer: Placer::new(snapshot, options),
+            jobs: None,
+            gang_turn: None,
+            hooks: options.policy.hooks.clone(),
+            admission: Admission::default(),
+        }
     }
 
     /// Begins a session for which there is always room: every task gets a place in the next pass,
@@ -67,7 +80,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     #[must_use]
     pub fn unlimited(snapshot: Snapshot<'c>) -> Self {
         let placer = Placer::Unlimited(Box::new(Unlimited::new(snapshot)));
-        Self { placer, jobs: None, gang_turn: None }
+        Self { placer, jobs: None, gang_turn: None, hooks: None, admission: Admission::default() }
     }
 
     /// Makes the session give all waiting tasks of a job their places at once, or none: jobs of
@@ -95,6 +108,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// queues.
     pub fn set_job_queue(&mut self, mut queue: JobQueue) {
         queue.jobs_changed(self.snapshot().cell);
+        queue.hooks.clone_from(&self.hooks);
         self.placer.keep_victims_out();
         self.jobs = (!matches!(self.placer, Placer::Unlimited(_))).then(|| Box::new(queue));
     }
@@ -125,6 +139,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Adds a task to the batch queue: one that waits, or one that has had its place since a time. Without such a
     /// queue, the first is [submitted](Self::submit).
     pub fn enqueue(&mut self, task: TaskId, ticket: Ticket, since_ms: u64) {
+        if self.needs_admission(task) {
+            return self.admission.hold(task, Some(ticket));
+        }
         let snapshot = self.placer.snapshot();
         match (&mut self.jobs, snapshot.placement(task)) {
             (Some(jobs), Some(_)) => jobs.adopt(snapshot, task, ticket, since_ms),
@@ -160,10 +177,19 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Adds a task without a place to the queue.
     pub fn submit(&mut self, task: TaskId, now_ms: u64) {
+        if self.gang_turn.is_none() && self.needs_admission(task) {
+            return self.admission.hold(task, None);
+        }
         let Some(turn) = &mut self.gang_turn else { return self.placer.submit(task, now_ms) };
         *turn += 1;
         let ticket = Ticket { submitted: *turn, gang: Some(Gang::default()), ..Ticket::default() };
         self.enqueue(task, ticket, now_ms);
+    }
+
+    fn needs_admission(&self, task: TaskId) -> bool {
+        self.hooks.as_ref().is_some_and(|it| it.admit.is_some())
+            && self.snapshot().placement(task).is_none()
+            && !View::of(self.snapshot()).past(task).has_run
     }
 
     /// Takes a task out of the queue.
@@ -171,7 +197,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// # Panics
     /// If the task is not in the queue.
     pub fn withdraw(&mut self, task: TaskId) {
-        if self.jobs.as_mut().and_then(|jobs| jobs.forget(task)).is_none() {
+        if !self.admission.withdraw(task)
+            && self.jobs.as_mut().and_then(|jobs| jobs.forget(task)).is_none()
+        {
             self.placer.withdraw(task);
         }
     }
@@ -228,11 +256,14 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     /// Returns the next time at which a pass may place a task although nothing has happened: when a
-    /// pause of kube-scheduler ends, or the discipline has something to do.
+    /// pause of kube-scheduler ends, the discipline has something to do, or a task that was held back is due.
     #[must_use]
     pub fn wakes_at_ms(&self) -> Option<u64> {
         let own = if let Placer::Kube(it) = &self.placer { it.wakes_at_ms() } else { None };
-        own.into_iter().chain(self.job_queue().and_then(JobQueue::wakes_at_ms)).min()
+        own.into_iter()
+            .chain(self.job_queue().and_then(JobQueue::wakes_at_ms))
+            .chain(self.admission.wakes_at_ms())
+            .min()
     }
 
     /// Returns where the policy would place tasks that are not in the queue, without preemption. The
@@ -265,6 +296,33 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Tries to place the tasks in the queue. Those that find no place stay in it.
     pub fn pass(&mut self, now_ms: u64) -> Vec<Step> {
+        if let Some(hooks) = &self.hooks {
+            for Held { task, ticket, .. } in
+                self.admission.release(hooks, self.placer.snapshot(), now_ms)
+            {
+                match self.jobs.as_mut().zip(ticket) {
+                    Some((jobs, ticket)) => jobs.enqueue(task, ticket),
+                    None => self.placer.submit(task, now_ms),
+                }
+            }
+        }
+        let steps = self.place_admitted(now_ms);
+        if let Placer::Borg(standing) = &mut self.placer {
+            self.admission.pass_over(standing.pass.take_held_back(), now_ms);
+        }
+        if !steps.is_empty() {
+            self.admission.tasks_started(now_ms);
+        }
+        steps
+    }
+
+    /// Returns the number of tasks that [`Hooks::admit`] holds back.
+    #[must_use]
+    pub fn unadmitted_count(&self) -> usize {
+        self.admission.len()
+    }
+
+    fn place_admitted(&mut self, now_ms: u64) -> Vec<Step> {
         let Some(jobs) = &mut self.jobs else { return self.placer.pass(now_ms) };
         jobs.advance(now_ms);
         let (mut steps, mut known) = (self.placer.pass(now_ms), 0);

@@ -7,7 +7,7 @@ use cell::Cell;
 use cell::spec::{CellBuilder, JobSpec, MachineSpec};
 use proptest::prelude::*;
 use scheduler::own::score::{Machine, Prefers, Score, Task};
-use scheduler::own::{Asked, Judge, Scene, Stopped, Wanted, add_policy};
+use scheduler::own::{Asked, Hooks, Judge, Scene, Stopped, Wanted, add_policy};
 use scheduler::score::best_fit::BestFit;
 use scheduler::score::terms::Weights;
 use scheduler::{Accounting, PassOptions, Plan, Policy, Slot, Snapshot, Speed, UsageRatio, pass};
@@ -283,4 +283,36 @@ fn tasks_of_an_alloc_set_run_in_its_allocs_under_a_plan() {
         place(&cell, Policy::judged("ahead", "", Arc::new(Ahead::default())), Accounting::Limits);
     // The alloc holds two of the three tasks, though the machines have room for all.
     assert_eq!((plan.assignments.len(), plan.pending.len()), (3, 1));
+}
+
+#[test]
+fn cheap_victims_stay_within_their_disruption_budget() {
+    let mut cell = cell(&[4], &[(100, 1, 2, false), (101, 1, 2, false), (102, 2, 1, false)]);
+    let tasks: Vec<_> = cell.tasks().map(|it| it.0).collect();
+    let hooks = Hooks::default()
+        .victims(|_, _, tasks| tasks.iter().map(|it| f64::from(9 - it.job.0)).collect());
+    let policy = Policy::by_name("best-fit").unwrap().with_hooks("mine", hooks).unwrap();
+    let options = PassOptions {
+        queue: policy.queue,
+        policy,
+        seed: 1,
+        speed: Speed::default(),
+        pending_limit: None,
+    };
+    for (budget, jobs) in [(None, [1, 1]), (Some(1), [0, 1])] {
+        cell.jobs[1].max_disrupted = budget;
+        let mut full = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Limits);
+        tasks[..4].iter().for_each(|&task| full.place(task, 0));
+        let plan = pass(&full, &tasks[4..], &options);
+        assert_eq!(plan.assignments[0].victims.iter().map(|it| it.job.0).collect::<Vec<_>>(), jobs);
+    }
+}
+
+#[test]
+#[should_panic(expected = "returned 1 numbers for 2 tasks, from j0/0 on")]
+fn a_wrong_answer_of_a_hook_names_the_task() {
+    let policy = Policy::by_name("best-fit")
+        .unwrap()
+        .with_hooks("mine", Hooks::default().order(|_, _| vec![0.0]));
+    place(&cell(&[4], &[(100, 1, 2, false)]), policy.unwrap(), Accounting::Limits);
 }

@@ -57,7 +57,7 @@ pub(crate) const FIELDS: &[Field] = &[
     field("gang", Kind::Text, "gang isgang"),
     field("user", Kind::Text, "user username userid owner"),
     field("priority", Kind::Text, "priority"),
-    field("requested", Kind::Duration, "requestedtime timelimit walltime estimate"),
+    field("requested", Kind::Duration, "requestedtime timelimit walltime estimate requested"),
     field("partition", Kind::Text, "partition vc virtualcluster"),
     field("after", Kind::Text, "after dependencies dependson dependency deps"),
     field("state", Kind::Text, "state status finalstate"),

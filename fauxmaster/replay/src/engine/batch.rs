@@ -7,7 +7,7 @@ use scheduler::queue::{Gang, JobQueue, Named, Ticket, discipline_of};
 use traces::history::{History, TaskNumber};
 
 use super::Engine;
-use crate::options::AfterEviction;
+use crate::options::{AfterEviction, Options};
 use crate::scenario::{Queueing, Scenario};
 use crate::what_if::original_job;
 
@@ -15,21 +15,27 @@ use crate::what_if::original_job;
 pub(super) fn set_up<'a>(
     session: &mut Session<'a, 'a>,
     history: &History,
-    scenario: &Scenario,
+    (options, scenario): (&Options, &Scenario),
     usages: &[(u32, PastUsage)],
 ) {
     let Queueing { settings, rack, .. } = &scenario.queueing;
     if history.gangs {
         session.lift_pod_limit();
-    } else if settings.discipline.is_none() {
+    } else if !has_discipline(options, scenario) {
         return;
     }
     let mut queue = JobQueue::new((named(scenario).make)(settings), settings.clone());
-    if rack.is_none() && settings.discipline.is_some() {
+    if rack.is_none() && has_discipline(options, scenario) {
         queue.pool_if_alike(session.snapshot());
     }
     usages.iter().for_each(|&(user, past)| queue.set_usage(UserId(user), past));
     session.set_job_queue(queue);
+}
+
+/// Whether a discipline is chosen, or a hook is one.
+pub(super) fn has_discipline(options: &Options, scenario: &Scenario) -> bool {
+    scenario.queueing.settings.discipline.is_some()
+        || options.policy.hooks().is_some_and(|it| it.schedules())
 }
 
 pub(super) fn named(scenario: &Scenario) -> &'static Named {
@@ -40,6 +46,7 @@ impl Engine<'_, '_> {
     /// Hands a waiting task to the scheduler.
     pub(super) fn hand_over(&mut self, number: TaskNumber, since_us: u64) {
         let id = self.id(number);
+        self.show(number);
         match self.ticket(number) {
             Some(ticket) => self.session.enqueue(id, ticket, since_us / 1000),
             None => self.session.submit(id, since_us / 1000),
@@ -83,13 +90,20 @@ impl Engine<'_, '_> {
             let true_us = task.progress.left_within(life, &self.history.acts, limit_us);
             self.record.is_oracle |= requested_us.is_none() && true_us.is_some();
             ticket.left_ms = requested_us.or(true_us).map(|us| us.div_ceil(1000));
+        } else if self.hooks.is_some_and(|it| it.schedules()) {
+            let requested_us = self.limit_us(number).map(|it| task.progress.left_of(it));
+            ticket.left_ms =
+                self.foreseen_us(number).unwrap_or(requested_us).map(|us| us.div_ceil(1000));
         }
         Some(ticket)
     }
 
     /// Returns the time limit of a task's acts: its requested time, under a discipline.
     pub(super) fn limit_us(&self, number: TaskNumber) -> Option<u64> {
-        self.scenario.queueing.settings.discipline.as_ref()?;
+        has_discipline(self.options, &self.scenario).then(|| self.requested_us(number))?
+    }
+
+    pub(super) fn requested_us(&self, number: TaskNumber) -> Option<u64> {
         let job = original_job(self.history.lives[number as usize].key.job);
         self.history.requested_us.get(&job).copied().filter(|&us| us > 0)
     }

@@ -53,13 +53,17 @@ impl<'a, 'w> Engine<'a, 'w> {
             packing_us: [0; 5],
             large_task: (!options.is_unlimited).then(|| large_task(&snapshot)),
             jobs: Jobs {
-                timeout_count: scenario.queueing.settings.discipline.as_ref().map(|_| 0),
+                timeout_count: super::batch::has_discipline(options, scenario).then_some(0),
                 ..Jobs::default()
             },
             start_count: 0,
             scheduler_work: Default::default(),
             is_oracle: false,
             usages: Vec::new(),
+            cpu_shortages: 0,
+            migrations: 0,
+            refused_moves: None,
+            finished: Vec::new(),
         };
         let mut engine = Self::assemble(
             stretch,
@@ -127,6 +131,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             let id = engine.id(number);
             engine.session.put(id, on.index(), devices.get(&number).copied(), since / 1000);
             engine.adopt(number, since);
+            engine.show(number);
             engine.charge(number, 1);
             if options.reclaim.is_some() && engine.session.reclaims() {
                 engine.reserve(number, engine.tasks[number as usize].reserved);
@@ -163,8 +168,14 @@ impl<'a, 'w> Engine<'a, 'w> {
         (mut snapshot, pass_options): (Snapshot<'a>, &'a PassOptions<'a>),
         watch: &'w mut dyn Watch,
         is_up: Vec<bool>,
-        record: Record,
+        mut record: Record,
     ) -> Self {
+        let hooks = options.policy.hooks().filter(|_| !options.is_unlimited);
+        let timeline = hooks.map(|_| {
+            super::timeline::begin(history, options.seed, std::mem::take(&mut record.finished))
+        });
+        timeline.iter().cloned().for_each(|it| snapshot.set_timeline(it));
+        record.is_oracle |= hooks.is_some_and(|it| it.noise().is_some());
         (0..is_up.len()).filter(|&row| !is_up[row]).for_each(|row| snapshot.close(row));
         let mut children: BTreeMap<TaskNumber, Children> = BTreeMap::new();
         let mut tasks = Vec::with_capacity(history.lives.len());
@@ -217,7 +228,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         if scenario.start == Start::Empty {
             session.shuffle_independently();
         }
-        super::batch::set_up(&mut session, history, scenario, &record.usages);
+        super::batch::set_up(&mut session, history, (options, scenario), &record.usages);
         session.advance(history.begin_us / 1000);
         let budget = Budget::Steps(options.search_steps.unwrap_or(0));
         let session = optimizer_search::session::Session::new(session, budget);
@@ -235,6 +246,8 @@ impl<'a, 'w> Engine<'a, 'w> {
             charged: [0; 6],
             drain: Default::default(),
             dependencies: Default::default(),
+            hooks,
+            timeline,
             history,
             end_us: until_us,
             options,

@@ -20,11 +20,16 @@ pub(super) struct Drain {
     awaited: Option<Due>,
     /// Since when no finite task has run.
     idle_since_us: Option<u64>,
+    /// Number of calls of the timer that moved tasks since a task last ended.
+    pub(super) futile_tick_count: u32,
 }
 
 /// Longest time that a drain waits for the scheduler while no finite task runs. Endless tasks that
 /// fail again and again could keep it busy for ever.
 const IDLE_US_MAX: u64 = 86_400_000_000;
+
+/// The same while a hook keeps tasks out of the queue.
+const UNADMITTED_US_MAX: u64 = 31 * IDLE_US_MAX;
 
 impl Engine<'_, '_> {
     /// Whether nothing arrives any more and no finite task runs or can start. `scheduler_at` is the
@@ -47,9 +52,13 @@ impl Engine<'_, '_> {
         }
         let idle_us = self.now_us - *self.drain.idle_since_us.get_or_insert(self.now_us);
         let has_queue = self.record.tallies.0.iter().any(|tally| tally.waiting.count > 0);
+        let (scheduler_at, idle_us_max) = match self.session.unadmitted_count() {
+            0 => (scheduler_at, IDLE_US_MAX),
+            _ => (scheduler_at.min(self.next_tick()), UNADMITTED_US_MAX),
+        };
         // A machine may still join.
         let may_start =
-            self.next_outside().is_some() || scheduler_at < u64::MAX && idle_us < IDLE_US_MAX;
+            self.next_outside().is_some() || scheduler_at < u64::MAX && idle_us < idle_us_max;
         !(has_queue && may_start)
     }
 
@@ -87,7 +96,13 @@ impl Engine<'_, '_> {
                 Some(_) => Accounting::Limits.name(),
                 None => self.options.accounting.name(),
             },
-            queue: if is_fifo { self.discipline.name } else { "round-robin" },
+            queue: if self.hooks.is_some_and(|it| it.first_of(&["order", "schedule"]).is_some()) {
+                "custom"
+            } else if is_fifo {
+                self.discipline.name
+            } else {
+                "round-robin"
+            },
             oracle: self.record.is_oracle,
             scenario: self.scenario.clone(),
             charged: [(0, 0), (1, 1), (3, 2), (4, 0), (5, 1)].map(|(account, resource)| {
@@ -101,6 +116,8 @@ impl Engine<'_, '_> {
         let job_slowdowns = jobs.outcomes.iter().map(|job| job.slowdown()).collect();
         Ok(Report {
             warnings: self.warnings(&report),
+            cpu_shortages: self.options.reclaim.map(|_| self.record.cpu_shortages),
+            migrations: self.timing_us().map(|_| self.record.migrations),
             job_slowdowns,
             schedule: jobs.schedule(),
             ..report
@@ -148,7 +165,29 @@ impl Engine<'_, '_> {
                     .to_owned(),
             );
         }
-        if report.oracle {
+        if let Some((count, first)) = &self.record.refused_moves
+            && let Some(place) = self.hooks.and_then(|it| it.first_of(&["timer"]))
+        {
+            warnings.push(format!(
+                "{place}: {count} of its moves were refused, first that of task {first}"
+            ));
+        }
+        for (hook, is_so, what) in [
+            ("timer", self.is_timer_off(), "kept the last tasks from ending, and was switched off"),
+            ("admit", self.session.unadmitted_count() > 0, "still held tasks back at the end"),
+        ] {
+            let place = self.hooks.and_then(|it| it.first_of(&[hook])).filter(|_| is_so);
+            warnings.extend(place.map(|place| format!("{place} {what}")));
+        }
+        if let Some(noise) = self.hooks.and_then(|it| it.noise()) {
+            let noise = if noise > 0.0 {
+                format!(", with log-normal noise of σ = {noise}")
+            } else {
+                String::new()
+            };
+            warnings
+                .push(format!("{} is an oracle: it saw the true run times{noise}", report.policy));
+        } else if report.oracle {
             let jobs = if self.scenario.queueing.is_oracle {
                 ""
             } else {

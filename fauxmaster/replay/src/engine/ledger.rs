@@ -253,6 +253,7 @@ impl Engine<'_, '_> {
             let (sum, count) = &mut jobs.spreads[job.band];
             (*sum, *count) = (*sum + spread, *count + 1);
         }
+        self.show_finished(key, &job);
         if self.watch.wants_records() {
             self.watch.job_ended(job.record(key, self.history));
         }

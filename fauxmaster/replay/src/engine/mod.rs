@@ -18,12 +18,17 @@ mod recorded;
 mod shared_state;
 mod stretches;
 mod tasks;
+mod timeline;
+mod timer;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::sync::{Arc, RwLock};
 
 use cell::{MachineId, TaskId};
 use optimizer_search::session::Session;
+use scheduler::own::Hooks;
+use scheduler::own::view::{FinishedJob, Timeline};
 use serde::{Deserialize, Serialize};
 use traces::events::{Happened, TaskEventKind};
 use traces::history::{History, Outside, TaskNumber, What};
@@ -128,6 +133,9 @@ struct Engine<'a, 'w> {
     charged: [i64; 6],
     drain: finish::Drain,
     dependencies: dependencies::Dependencies,
+    /// The hooks of the policy, unless there is always room.
+    hooks: Option<&'a Hooks>,
+    timeline: Option<Arc<RwLock<Timeline>>>,
 }
 
 /// The figures of a replay so far.
@@ -169,6 +177,17 @@ struct Record {
     /// Past usage by user, at the end of the last stretch.
     #[serde(default)]
     usages: Vec<(u32, cell::queue::PastUsage)>,
+    #[serde(default)]
+    cpu_shortages: u64,
+    // Replays with hooks are not saved.
+    #[serde(skip)]
+    migrations: u64,
+    /// Number of the timer's moves that were refused, and the first one.
+    #[serde(skip)]
+    refused_moves: Option<(u64, String)>,
+    /// [`Timeline::finished`] between two stretches.
+    #[serde(skip)]
+    finished: Vec<FinishedJob>,
 }
 
 impl<'a> Engine<'a, '_> {
@@ -180,13 +199,14 @@ impl<'a> Engine<'a, '_> {
         let is_first = self.now_us == self.record.began_us;
         let mut sample_at = if is_first { self.now_us } else { next_sample(self.now_us) };
         let mut review_at = self.next_review();
+        let mut tick_at = self.next_tick();
         let drains = self.scenario.drains && self.end_us >= self.history.end_us;
         loop {
             let next = self.next_event();
             let event_at = next.map_or(u64::MAX, |(at, _)| at);
             let pass_at = self.pass_at.unwrap_or(u64::MAX);
             let decide_at = self.decider.next_at.or(self.shared.next_at).unwrap_or(u64::MAX);
-            let timer_at = pass_at.min(sample_at).min(review_at);
+            let timer_at = pass_at.min(sample_at).min(review_at).min(tick_at);
             let goes_on = drains && !self.is_drained(pass_at.min(decide_at));
             // Endless tasks run at least to the end of the history.
             let is_idle = self.record.tallies.0.iter().all(|tally| tally.running.count == 0);
@@ -202,10 +222,14 @@ impl<'a> Engine<'a, '_> {
                 if self.scenario.schedulers.is_some() && self.watch.is_over() {
                     return true;
                 }
-            } else if review_at < event_at && review_at <= pass_at.min(sample_at) {
+            } else if review_at < event_at && review_at <= timer_at {
                 self.advance(review_at);
                 self.review();
                 review_at = self.next_review();
+            } else if tick_at < event_at && tick_at <= timer_at {
+                self.advance(tick_at);
+                self.tick();
+                tick_at = self.next_tick();
             } else if pass_at < event_at && pass_at <= sample_at {
                 self.advance(pass_at);
                 self.pass();
@@ -274,6 +298,9 @@ impl<'a> Engine<'a, '_> {
             }
         }
         self.now_us = to_us;
+        if let Some(mut timeline) = self.timeline() {
+            timeline.now = crate::records::seconds(to_us);
+        }
         self.session.advance(to_us / 1000);
     }
 

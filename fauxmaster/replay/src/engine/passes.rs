@@ -67,6 +67,7 @@ impl Engine<'_, '_> {
         let tally = &mut self.record.tallies[task.band];
         tally.waiting += task.load;
         tally.counts.submitted += weight;
+        self.show(number);
     }
 
     pub(super) fn placed(&mut self, number: TaskNumber, row: usize) {

@@ -28,12 +28,18 @@ impl Engine<'_, '_> {
     /// Gives the tasks that run at the beginning the reservations of tasks that have run for long.
     pub(super) fn reserve_at_beginning(&mut self) {
         if let Some(estimator) = self.options.reclaim.filter(|_| self.reclaims()) {
+            self.advance(self.now_us);
+            let given =
+                self.hooks.map(|it| it.reservations(self.session.snapshot())).unwrap_or_default();
             for number in self.running() {
                 let used = self.usage_of(number, self.now_us);
                 let limit = self.limit_of(number);
                 let estimate = [0, 1].map(|resource| {
                     let (used, limit) = (used[resource], limit[resource]);
-                    estimator.next(0, used, limit, estimator.hold_ms, 0)
+                    given
+                        .get(&self.id(number))
+                        .and_then(|it| it[resource])
+                        .unwrap_or_else(|| estimator.next(0, used, limit, estimator.hold_ms, 0))
                 });
                 self.reserve(number, estimate);
             }
@@ -50,6 +56,8 @@ impl Engine<'_, '_> {
     pub(super) fn review_by(&mut self, usage_of: impl Fn(&Self, TaskNumber) -> [u64; 2]) {
         let Some(estimator) = self.options.reclaim else { return };
         let mut used_on = vec![[0; 2]; self.is_up.len()];
+        let given =
+            self.hooks.map(|it| it.reservations(self.session.snapshot())).unwrap_or_default();
         let mut has_risen: Vec<MachineId> = Vec::new();
         for number in self.running() {
             let Phase::Running { since, on } = self.tasks[number as usize].phase else { continue };
@@ -70,9 +78,15 @@ impl Engine<'_, '_> {
                 let (used, limit) = (used[resource], limit[resource]);
                 estimator.next(current, used, limit, age_ms, WINDOW_US / 1000)
             });
-            if (0..2)
-                .any(|resource| is_due(estimate[resource], reserved[resource], limit[resource]))
-            {
+            let own = given.get(&self.id(number)).copied().unwrap_or_default();
+            let estimate = [0, 1].map(|resource| own[resource].unwrap_or(estimate[resource]));
+            let changes = |at: usize| {
+                own[at].map_or_else(
+                    || is_due(estimate[at], reserved[at], limit[at]),
+                    |it| it != reserved[at],
+                )
+            };
+            if (0..2).any(changes) {
                 self.reserve(number, estimate);
                 if estimate[0] > reserved[0] || estimate[1] > reserved[1] {
                     has_risen.push(on);
@@ -82,6 +96,7 @@ impl Engine<'_, '_> {
         if self.is_warm() {
             for (machine, used) in used_on.iter().enumerate() {
                 let capacity = &self.history.cell.machines[machine].capacity;
+                self.record.cpu_shortages += u64::from(used[0] > capacity.cpu.0);
                 self.record.memory_shortages += u64::from(used[1] > capacity.ram.0);
             }
         }

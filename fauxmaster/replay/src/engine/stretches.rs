@@ -182,6 +182,8 @@ pub fn replay_scenario(
 
 impl Engine<'_, '_> {
     pub(super) fn pause(mut self) -> Paused {
+        self.record.finished =
+            self.timeline().map_or(Vec::new(), |mut it| std::mem::take(&mut it.finished));
         let usages = self.session.job_queue().into_iter().flat_map(|queue| queue.usages());
         self.record.usages = usages.map(|(user, past)| (user.0, past)).collect();
         let is_running = |number: &TaskNumber| {

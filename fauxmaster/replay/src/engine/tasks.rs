@@ -102,6 +102,7 @@ pub(super) enum Stop {
     OutOfRoom,
     /// The task wanted more memory than the limit that the autoscaler gave it.
     OutOfMemory,
+    Migrated,
 }
 
 impl Engine<'_, '_> {
@@ -205,6 +206,7 @@ impl Engine<'_, '_> {
         }
         self.charge(number, 1);
         self.foresee_submissions(number);
+        self.show(number);
     }
 
     /// Foresees when a running task submits others next.
@@ -231,6 +233,8 @@ impl Engine<'_, '_> {
 
     /// Takes a running task off its machine, except in the scheduler's view.
     pub(super) fn stop(&mut self, number: TaskNumber, why: Stop) -> MachineId {
+        self.hide(number);
+        let [_, migration_us] = self.timing_us().unwrap_or_default();
         self.charge(number, -1);
         let is_warm = self.is_warm();
         let task = &mut self.tasks[number as usize];
@@ -257,6 +261,9 @@ impl Engine<'_, '_> {
         } else if why == Stop::Preempted {
             lost_us = self.scenario.queueing.preemption_us;
             task.progress.added_us += lost_us;
+        } else if why == Stop::Migrated {
+            lost_us = migration_us;
+            task.progress.added_us += lost_us;
         }
         task.log.lost_us += lost_us;
         if is_warm {
@@ -264,6 +271,7 @@ impl Engine<'_, '_> {
                 u128::from(lost_us) * u128::from(task.load.milli_cpu);
             match why {
                 Stop::Ended => {}
+                Stop::Migrated => self.record.migrations += 1,
                 Stop::Killed => tally.counts.killed_running += task.load.count,
                 Stop::Preempted => tally.counts.preempted += task.load.count,
                 Stop::MachineLeft => tally.counts.machine_left += task.load.count,
@@ -348,6 +356,9 @@ impl Engine<'_, '_> {
     /// Follows up the end of a task that does not come back.
     pub(super) fn is_gone(&mut self, number: TaskNumber, state: FinalState) {
         self.close_task(number, state);
+        if !self.is_timer_off() {
+            self.drain.futile_tick_count = 0;
+        }
         let task = &mut self.tasks[number as usize];
         task.phase = Phase::Gone;
         task.stamp += 1;
@@ -390,6 +401,7 @@ impl Engine<'_, '_> {
                 tally.waiting -= task.load;
                 tally.counts.killed_waiting += weight;
                 self.log_wait(number, since, false);
+                self.hide(number);
                 if !std::mem::take(&mut self.tasks[number as usize].is_undecided) {
                     self.session.withdraw(id);
                 }
@@ -408,6 +420,7 @@ impl Engine<'_, '_> {
     /// Gives a task other limits or another priority: those of its version `to`.
     pub(super) fn update(&mut self, number: TaskNumber, to: TaskNumber) {
         let old = self.id(number);
+        self.hide(number);
         self.charge(number, -1);
         let Task { band, load, .. } = self.tasks[to as usize];
         let task = &mut self.tasks[number as usize];
@@ -450,6 +463,7 @@ impl Engine<'_, '_> {
                 self.session.remove(old);
                 self.session.put(new, on.index(), devices, self.now_ms());
                 self.adopt(number, since);
+                self.show(number);
                 self.tasks[number as usize].reserved = [load.milli_cpu, load.bytes];
                 self.charge(number, 1);
                 self.gauge.changed(on.index());

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use cell::live::estimate::Estimator;
 use cell::{MachineId, TaskId};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use replay::{AfterEviction, Away, NeverRan, Options, Watch, replay};
+use scheduler::own::{Hooks, View};
 use scheduler::{Accounting, Policy};
 use traces::ReadOptions;
 use traces::events::{Happened, TableWriter, TaskEventKind};
@@ -332,4 +334,70 @@ fn the_trace_s_own_table_of_usage_is_read() {
         replay(&history, &options, &mut ()).unwrap().memory_shortages
     };
     assert_eq!((shortages(true), shortages(false)), (Some(1), Some(0)));
+}
+
+/// Returns a number from 0 to 9 for each task, which changes with the time.
+fn noise(view: &View<'_>, tasks: &[TaskId]) -> Vec<f64> {
+    let of =
+        |it: &TaskId| scheduler::mix(view.now().to_bits() ^ u64::from(it.job.0 << 8 | it.position));
+    tasks.iter().map(|it| (of(it) % 10) as f64).collect()
+}
+
+proptest! {
+    #![proptest_config(seeded(100))]
+
+    #[test]
+    fn random_hooks_lose_nothing_and_overfill_nothing(drawn in drawn(), schedules in any::<bool>()) {
+        let folder = tempfile::tempdir().unwrap();
+        drawn.write(folder.path());
+        let mut hooks = Hooks::default()
+            .order(noise)
+            .admit(|view, tasks| noise(view, tasks).iter().map(|it| view.now() + it - 4.0).collect())
+            .victims(|view, _, tasks| noise(view, tasks))
+            .timer(Duration::from_secs(13), Duration::from_secs(1), |view| {
+                let rows = (0..view.snapshot.machine_count()).map(Some).chain([None]);
+                view.running().into_iter().rev().zip(rows.cycle()).collect()
+            });
+        if schedules {
+            hooks = hooks.schedule(|round, jobs| {
+                for &job in jobs.iter().chain(jobs) {
+                    round.start(job);
+                    round.protect(job);
+                    round.reserve(job);
+                }
+            });
+        }
+        let policy = Policy::by_name("borg-hybrid").unwrap().with_hooks("random", hooks).unwrap();
+        let (history, options) = (read(folder.path()), Options::new(policy, Accounting::Limits));
+        let [first, second] = ["1", "2"].map(|name| run(&history, &options, &folder.path().join(name)));
+        prop_assert_eq!(first, second);
+    }
+}
+
+#[test]
+fn a_timer_keeps_to_disruption_budgets() {
+    let folder = tempfile::tempdir().unwrap();
+    save(folder.path(), "machine_events", [1, 2].map(|id| (0, format!("0,{id},0,p,1,1"))).into());
+    let rows = |index| {
+        [(0, "", 0), (0, "1", 1), (700 * SECOND, "1", 4)]
+            .map(|(at, on, kind)| (at, format!("{at},,1,{index},{on},{kind},u,0,9,0.1,0.1,0,0")))
+    };
+    save(folder.path(), "task_events", (0..3).flat_map(rows).collect());
+    let mut history = read(folder.path());
+    history.cell.jobs[0].max_disrupted = Some(2);
+    let hooks = Hooks::default().timer(Duration::from_secs(650), Duration::ZERO, |view| {
+        view.running().into_iter().map(|it| (it, Some(1))).collect()
+    });
+    let policy = Policy::by_name("best-fit").unwrap().with_hooks("drain", hooks).unwrap();
+    let report = replay(
+        &history,
+        &Options { warm_up_us: 0, ..Options::new(policy, Accounting::Limits) },
+        &mut (),
+    )
+    .unwrap();
+    assert_eq!(report.migrations, Some(2));
+    assert!(
+        report.warnings[0].contains("conservation.rs, line")
+            && report.warnings[0].contains("disruption budget")
+    );
 }

@@ -1,0 +1,95 @@
+//! Keeps the past that the hooks of a policy see. Without hooks there is none.
+
+use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+
+use scheduler::mix;
+use scheduler::own::view::{FinishedJob, Past, Timeline};
+use traces::events::TaskKey;
+use traces::history::{History, TaskNumber};
+
+use super::Engine;
+use super::tasks::Phase;
+use crate::metrics::jobs::JobLog;
+use crate::records::seconds;
+use crate::usage::{self, WINDOW_US};
+use crate::what_if::{original, original_job};
+
+pub(super) fn begin(
+    history: &History,
+    seed: u64,
+    finished: Vec<FinishedJob>,
+) -> Arc<RwLock<Timeline>> {
+    let (mut timeline, measured) = (Timeline::default(), history.usage.clone());
+    timeline.finished = finished;
+    timeline.usage = Some(Box::new(move |(job, index), limit, window| {
+        let (key, at_us) = (TaskKey { job, index }, window * WINDOW_US);
+        measured
+            .as_ref()
+            .and_then(|it| it.of(original(key), at_us))
+            .unwrap_or_else(|| usage::of(seed, key, limit, at_us))
+    }));
+    Arc::new(RwLock::new(timeline))
+}
+
+impl Engine<'_, '_> {
+    pub(super) fn timeline(&self) -> Option<RwLockWriteGuard<'_, Timeline>> {
+        self.timeline.as_ref().map(|it| it.write().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Shows a task that has begun to wait or to run.
+    pub(super) fn show(&self, number: TaskNumber) {
+        let Some(mut timeline) = self.timeline() else { return };
+        let (task, key) = (&self.tasks[number as usize], self.history.lives[number as usize].key);
+        let mut past = Past::default();
+        past.submitted = seconds(task.arrived_us);
+        if let Phase::Running { since, on } = task.phase {
+            past.start = Some((seconds(since), on.index()));
+        }
+        past.has_run = task.log.started_us.is_some();
+        past.is_initial = task.log.is_initial;
+        past.progress = seconds(task.progress.ran_us);
+        past.requested = self.requested_us(number).map(seconds);
+        past.run_time = self.foreseen_us(number).map(|us| us.map_or(f64::INFINITY, seconds));
+        past.logical_name = self.history.kinship.name_of(original_job(key.job));
+        past.key = (key.job, key.index);
+        timeline.tasks.insert(self.id(number), past);
+    }
+
+    /// Takes a task out that neither waits nor runs any more.
+    pub(super) fn hide(&self, number: TaskNumber) {
+        if let Some(mut timeline) = self.timeline() {
+            timeline.tasks.remove(&self.id(number));
+        }
+    }
+
+    /// Returns what the policy's oracle says about a task's run, if it has one: its length, unless it is endless.
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a positive factor"
+    )]
+    pub(super) fn foreseen_us(&self, number: TaskNumber) -> Option<Option<u64>> {
+        let life = &self.history.lives[number as usize];
+        // All tasks of a job err alike: else their mean would give the truth away.
+        let factor = self.hooks?.oracle_factor(mix(!self.options.seed) ^ life.key.job)?;
+        let left_us = self.tasks[number as usize].progress.left_within(
+            life,
+            &self.history.acts,
+            self.limit_us(number),
+        );
+        Some(left_us.map(|us| (us as f64 * factor) as u64))
+    }
+
+    pub(super) fn show_finished(&self, key: u64, log: &JobLog) {
+        let Some(mut timeline) = self.timeline() else { return };
+        let record = log.clone().record(key, self.history);
+        let Some(finished) = record.finish_time else { return };
+        let mut job = FinishedJob::default();
+        (job.job, job.user) = (record.job_id, record.user);
+        job.logical_name = self.history.kinship.name_of(original_job(key));
+        (job.submitted, job.finished) = (record.submission_time, finished);
+        job.started = record.starting_time.filter(|_| !record.initial);
+        (job.requested, job.success) = (record.requested_time, record.success == 1);
+        timeline.finished.push(job);
+    }
+}

@@ -1,0 +1,110 @@
+//! The timer of a policy: checks its migrations and evictions, and carries them out.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cell::{JobId, MachineId, TaskId};
+use scheduler::Placement;
+use scheduler::own::Hooks;
+use traces::events::TaskEventKind;
+use traces::history::TaskNumber;
+
+use super::Engine;
+use super::tasks::{Phase, Stop};
+
+/// A drain gives up on a timer after so many calls with moves in which no task has ended. Our choice.
+const FUTILE_TICK_COUNT_MAX: u32 = 10_000;
+
+impl Engine<'_, '_> {
+    pub(super) fn is_timer_off(&self) -> bool {
+        self.drain.futile_tick_count >= FUTILE_TICK_COUNT_MAX
+    }
+
+    /// Counts the tasks of a job that wait after an eviction.
+    fn down_count(&self, job: JobId) -> usize {
+        let tasks = (0..)
+            .take(self.history.cell.job(job).tasks.len())
+            .map(|position| &self.tasks[self.number(TaskId { job, position }) as usize]);
+        tasks.filter(|it| it.log.evictions > 0 && matches!(it.phase, Phase::Waiting { .. })).count()
+    }
+
+    /// Returns the period of the timer and the cost of a migration.
+    pub(super) fn timing_us(&self) -> Option<[u64; 2]> {
+        let times: [Duration; 2] = self.hooks.and_then(Hooks::timing)?.into();
+        Some(times.map(|it| u64::try_from(it.as_micros()).expect("at most a year")))
+    }
+
+    pub(super) fn next_tick(&self) -> u64 {
+        self.timing_us()
+            .filter(|_| !self.is_timer_off())
+            .map_or(u64::MAX, |[every_us, _]| (self.now_us / every_us + 1) * every_us)
+    }
+
+    pub(super) fn tick(&mut self) {
+        let Some(hooks) = self.hooks else { return };
+        let mut disrupted = BTreeMap::new();
+        let moves = hooks.moves(self.session.snapshot());
+        self.drain.futile_tick_count += u32::from(self.now_us > self.end_us && !moves.is_empty());
+        for (task, to) in moves {
+            if let Err(reason) = self.carry_out(task, to, &mut disrupted) {
+                let first =
+                    || (0, format!("{}, because {reason}", self.history.cell.task_name(task)));
+                self.record.refused_moves.get_or_insert_with(first).0 += 1;
+            }
+        }
+        // The policy may also have changed its mind about tasks that it holds back.
+        self.frees_room();
+    }
+
+    fn carry_out(
+        &mut self,
+        task: TaskId,
+        to: Option<usize>,
+        disrupted: &mut BTreeMap<JobId, usize>,
+    ) -> Result<(), &'static str> {
+        let (number, cell, snapshot) =
+            (self.number(task), &self.history.cell, self.session.snapshot());
+        let (job, count) = (
+            cell.job(task.job),
+            disrupted.entry(task.job).or_insert_with(|| self.down_count(task.job)),
+        );
+        let size = if self.history.gangs { job.tasks.len() } else { 1 };
+        match to {
+            _ if to == snapshot.placement(task).map(|at| at.row) => return Ok(()),
+            _ if job.tied_to_machines => return Err("it is pinned"),
+            _ if job.max_disrupted.is_some_and(|most| *count + size > most as usize) => {
+                return Err("its disruption budget is used up");
+            }
+            None if job.priority.band().is_prod() => return Err("production is never evicted"),
+            None => self.evict(number, Stop::Preempted),
+            Some(_) if size > 1 => {
+                return Err("a gang does not migrate");
+            }
+            Some(row) => {
+                let is_open = !snapshot.is_closed(row) && self.session.leaves_open(task, row);
+                let at = snapshot
+                    .gpus(row)
+                    .choose(cell.task(task).limit.gpu)
+                    .map(|gpu_devices| Placement { row, gpu_devices });
+                let at = at.filter(|&at| is_open && self.session.admits(task, at));
+                self.migrate(number, at.ok_or("it does not fit there")?);
+            }
+        }
+        *count += size;
+        Ok(())
+    }
+
+    /// Traces have no event for a migration, so it is an eviction, a submission and a start in one instant.
+    fn migrate(&mut self, number: TaskNumber, to: Placement) {
+        let (id, on) = (self.id(number), MachineId::from_index(to.row));
+        let from = self.stop(number, Stop::Migrated);
+        self.session.remove(id);
+        self.session.put(id, to.row, Some(to.gpu_devices), self.now_ms());
+        self.record.begun_count += self.weight(number);
+        self.count(number, TaskEventKind::Evict, Some(from));
+        self.count(number, TaskEventKind::Submit, None);
+        self.count(number, TaskEventKind::Schedule, Some(on));
+        self.tasks[number as usize].is_placed = true;
+        self.runs(number, on);
+    }
+}

@@ -1,0 +1,112 @@
+//! The methods of a `fauxmaster.Policy` as the scheduler's hooks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cell::TaskId;
+use numpy::{Element, PyArray1, PyArrayMethods};
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use scheduler::Policy;
+use scheduler::own::{Hooks, View};
+
+use crate::columns;
+use crate::judge::Function;
+use crate::lens::{Lens, Source};
+use crate::options::wrong;
+
+/// A policy's methods, as `_hooks.Bound` has them.
+#[derive(FromPyObject)]
+pub(crate) struct Methods {
+    base: String,
+    /// Its `score` or `plan`.
+    pub judge: Option<Py<PyAny>>,
+    /// Calls a method with a [`Lens`] and the ids of tasks, and returns a flat array.
+    call: Py<PyAny>,
+    /// Name, file and line of each method.
+    places: BTreeMap<String, String>,
+    noise: Option<f64>,
+    timing: (Duration, Duration),
+}
+
+/// One method.
+struct Method {
+    name: String,
+    call: Py<PyAny>,
+    function: Arc<Function>,
+}
+
+impl Method {
+    fn ask<T: Element>(&self, source: Source<'_, '_, '_, '_>, tasks: &[TaskId]) -> Vec<T> {
+        self.function.look_up();
+        self.function.or_fail(Python::attach(|py| {
+            Lens::lend(py, source, |lens| {
+                let answer =
+                    self.call.bind(py).call1((&self.name, lens, columns::ids(py, tasks)?))?;
+                Ok(answer.cast::<PyArray1<T>>()?.to_vec()?)
+            })
+        }))
+    }
+
+    fn numbers(&self, view: &View<'_>, tasks: &[TaskId]) -> Vec<f64> {
+        self.ask(Source::Cell(view.snapshot), tasks)
+    }
+
+    fn pairs<T: Element + Copy>(&self, view: &View<'_>, tasks: &[TaskId]) -> Vec<[T; 2]> {
+        self.ask(Source::Cell(view.snapshot), tasks)
+            .chunks_exact(2)
+            .map(|it| [it[0], it[1]])
+            .collect()
+    }
+}
+
+impl Methods {
+    /// Returns the base with these hooks. `judged` is the policy that asks `function` for machines.
+    pub(crate) fn policy(&self, mut judged: Policy, function: &Arc<Function>) -> PyResult<Policy> {
+        let name = judged.name().to_owned();
+        let bad_base = |problem: &str| PyValueError::new_err(format!("{name}.base: {problem}"));
+        let base = Policy::by_name(&self.base).map_err(|error| bad_base(&error.to_string()))?;
+        if base.is_own() {
+            return Err(bad_base("it is not built in: inherit from a custom policy instead"));
+        }
+        if base.is_kubernetes() && self.judge.is_some() {
+            return Err(bad_base("a Kubernetes base takes only `admit` and `schedule`"));
+        }
+        judged.queue = base.queue;
+        let mut hooks = self.noise.into_iter().fold(Hooks::default(), Hooks::oracle);
+        for name in self.places.keys() {
+            let it = Method {
+                name: name.clone(),
+                call: Python::attach(|py| self.call.clone_ref(py)),
+                function: Arc::clone(function),
+            };
+            hooks = match name.as_str() {
+                "order" => hooks.order(move |view, tasks| it.numbers(view, tasks)),
+                "admit" => hooks.admit(move |view, tasks| it.numbers(view, tasks)),
+                "victims" => hooks.victims(move |view, preemptor, tasks| {
+                    it.numbers(view, &[&[preemptor], tasks].concat())
+                }),
+                "reserve" => hooks.reserve(move |view, tasks| it.pairs(view, tasks)),
+                "peak" => hooks.peak(move |view| it.pairs(view, &[])),
+                "timer" => hooks.timer(self.timing.0, self.timing.1, move |view| {
+                    it.pairs(view, &[])
+                        .into_iter()
+                        .map(|[id, row]| (columns::task(id), usize::try_from(row).ok()))
+                        .collect()
+                }),
+                "schedule" => hooks.schedule(move |round, jobs| {
+                    let tasks: Vec<TaskId> = jobs.iter().map(|&job| round.tasks(job)[0]).collect();
+                    it.ask::<f64>(Source::Queue(round, jobs), &tasks);
+                }),
+                _ => hooks,
+            };
+        }
+        let function = Arc::clone(function);
+        let place =
+            |hook: &str| self.places.get(hook).cloned().unwrap_or_else(|| format!("{name}.{hook}"));
+        let hooks =
+            hooks.foreign(place, move |text| function.or_fail(Err(PyValueError::new_err(text))));
+        if self.judge.is_some() { judged } else { base }.with_hooks(name, hooks).map_err(wrong)
+    }
+}

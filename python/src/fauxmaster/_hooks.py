@@ -1,0 +1,163 @@
+"""Policies as classes, whose methods replace single decisions of a built-in policy."""
+
+from __future__ import annotations
+
+import difflib
+import inspect
+from collections.abc import Callable
+from datetime import timedelta
+from numbers import Real
+from typing import Any
+
+import numpy as np
+
+from . import _native
+from ._view import BatchQueue, CellView, Joined, Tasks
+
+_PARAMETERS = {
+    "order": "waiting, cell",
+    "admit": "waiting, cell",
+    "schedule": "queue, cell",
+    "score": "task, machines, cell",
+    "plan": "queue, machines, cell",
+    "victims": "task, running, cell",
+    "reserve": "running, cell",
+    "peak": "cell",
+    "timer": "cell",
+}
+
+
+class Policy:
+    """A custom policy. Define any of these methods; `base` decides the rest.
+
+    - `order(waiting, cell)`: a key for each task of a priority; the least goes first.
+    - `admit(waiting, cell)`: for each task that has never run, the time before which it is held back.
+    - `schedule(queue, cell)`: starts jobs of a `BatchQueue`, as a queue discipline does.
+    - `score(task, machines, cell)` or `plan(queue, machines, cell)`: as the functions of these kinds.
+    - `victims(task, running, cell)`: the cost of evicting each possible victim; infinity spares it.
+    - `reserve(running, cell)`: `(cpu, ram)`, with a reservation for each task.
+    - `peak(cell)`: `(cpu, ram)`, with a predicted peak for each machine.
+    - `timer(cell)`: `{id of a task: row of its new machine, or -1 to evict it}`.
+
+    `cell` is a `CellView`; `waiting` and `running` are `Tasks`, whose columns `task` and `queue` have too.
+    """
+
+    base: str = "borg-hybrid"
+    """The built-in policy that makes all other decisions."""
+    oracle: bool = False
+    """Whether the policy may read `Tasks.remaining`. The report then says so."""
+    noise: float = 0
+    """The sigma of a seeded log-normal factor by which the oracle errs for each job."""
+    every: float = 300
+    """Seconds between two calls of `timer`."""
+    migration_cost: float | None = None
+    """Seconds that a migration adds to a task's run time. A policy with a timer has to state it."""
+
+
+def is_class_policy(value: Any) -> bool:
+    """Return whether a value is a subclass of `Policy`, or an instance of one."""
+    return issubclass(value if isinstance(value, type) else type(value), Policy)
+
+
+def place_of(function: Callable[..., Any], name: str) -> str:
+    """Return name, file and line of a function."""
+    plain = inspect.unwrap(function)
+    code = getattr(plain, "__code__", None) or getattr(type(plain).__call__, "__code__", None)
+    return f"{name} ({code.co_filename}, line {code.co_firstlineno})" if code else name
+
+
+class Bound:
+    """The methods of an instance in the form that the native part reads."""
+
+    def __init__(self, policy: Policy, name: str, by_class: bool) -> None:
+        self._methods = {hook: it for hook in _PARAMETERS if (it := getattr(policy, hook, None)) is not None}
+        self.places = {hook: place_of(it, f"{name}.{hook}") for hook, it in self._methods.items()}
+        self._check(policy, name, by_class)
+        self.base = policy.base
+        self.noise = float(policy.noise) if policy.oracle else None
+        self.timing = tuple(timedelta(seconds=float(it or 0)) for it in (policy.every, policy.migration_cost))
+        self._choose: Any = self._methods.get("score") or self._methods.get("plan")
+        self.judge = self._judge if self._choose and not by_class else self._choose
+
+    def _check(self, policy: Policy, name: str, by_class: bool) -> None:
+        for other in dir(type(policy)):
+            meant = difflib.get_close_matches(other, _PARAMETERS, 1, 0.8)
+            if (
+                meant
+                and meant[0] not in self._methods
+                and other[0] != "_"
+                and callable(getattr(policy, other))
+            ):
+                raise TypeError(
+                    f"{name}.{other} is no hook: call it {meant[0]}, or _{other} if it is a helper"
+                )
+        for hook, method in self._methods.items():
+            parameters = "task, machines" if by_class and hook == "score" else _PARAMETERS[hook]
+            try:
+                inspect.signature(method).bind(*parameters.split())
+            except TypeError:
+                raise TypeError(f"{self.places[hook]} has to be a method of (self, {parameters})") from None
+        if {"score", "plan"} <= self._methods.keys():
+            raise TypeError(f"{name} has both score and plan, but only one can choose machines")
+        if not isinstance(policy.base, str):
+            raise TypeError(f"{name}.base is {policy.base!r}: the name of a built-in policy is needed")
+        if policy.noise and not policy.oracle:
+            raise ValueError(f"{name}.noise needs `oracle = True`")
+        for setting in ["noise", "every", *(["migration_cost"] if "timer" in self._methods else [])]:
+            value = getattr(policy, setting)
+            if not (isinstance(value, Real) and 0 <= float(value) < 1e9):
+                raise ValueError(f"{name}.{setting} is {value!r}: a number of at least 0 is needed")
+
+    def _judge(self, wanted: Any, machines: _native.Machines, lens: _native.Lens, ids: np.ndarray) -> Any:
+        return self._choose(Joined(wanted, Tasks(lens, ids)), machines, CellView(lens))
+
+    def call(self, hook: str, lens: _native.Lens, ids: np.ndarray) -> np.ndarray:
+        """Ask a method, and return its answer as a flat array."""
+        tasks, cell = Tasks(lens, ids), CellView(lens)
+        try:
+            return self._ask(hook, tasks, cell)
+        except Exception as error:
+            # This raises if a hook inside has failed, whose exception then wins.
+            about = f" about task {tasks.job[0]}/{tasks.index[0]}" if len(tasks) else ""
+            more = f" and {len(tasks) - 1} more" if len(tasks) > 1 else ""
+            error.add_note(f"This happened when {self.places[hook]} was asked{about}{more}, at {cell.now} s.")
+            raise
+
+    def _ask(self, hook: str, tasks: Tasks, cell: CellView) -> np.ndarray:
+        method = self._methods[hook]
+        match hook:
+            case "victims":
+                return self._numbers(hook, method(Joined(None, tasks[0]), tasks[1:], cell), len(tasks) - 1)
+            case "reserve":
+                return self._amounts(hook, method(tasks, cell), len(tasks))
+            case "peak":
+                return self._amounts(hook, method(cell), len(cell.machines))
+            case "timer":
+                return self._moves(method(cell))
+            case "schedule":
+                if method(BatchQueue(tasks, cell), cell) is not None:
+                    raise ValueError(f"{self.places[hook]} returned something: it acts by queue.start(job)")
+                return np.empty(0)
+        return self._numbers(hook, method(tasks, cell), len(tasks))
+
+    def _numbers(self, hook: str, answer: Any, count: int) -> np.ndarray:
+        array = np.asarray(answer)
+        # A mask is a fine key or cost, but as times it would admit everything.
+        if array.dtype.kind not in ("iuf" if hook == "admit" else "biuf") or array.shape != (count,):
+            got = "None" if answer is None else f"an array of {array.dtype} with shape {array.shape}"
+            raise ValueError(f"{self.places[hook]} returned {got}: {count} numbers are needed")
+        return np.ascontiguousarray(array, np.float64)
+
+    def _amounts(self, hook: str, answer: Any, count: int) -> np.ndarray:
+        if not isinstance(answer, tuple) or len(answer) != 2:
+            raise ValueError(f"{self.places[hook]} has to return (cpu, ram); None leaves one to the base")
+        both = [np.full(count, np.nan) if it is None else self._numbers(hook, it, count) for it in answer]
+        return np.column_stack(both).ravel()
+
+    def _moves(self, answer: Any) -> np.ndarray:
+        moves = {} if answer is None else answer
+        if isinstance(moves, dict):
+            flat = [it for move in moves.items() for it in move]
+            if all(isinstance(it, int | np.integer) and it >= -1 for it in flat):
+                return np.array(flat, np.int64)
+        raise ValueError(f"{self.places['timer']} has to return {{id of a task: row of a machine, or -1}}")

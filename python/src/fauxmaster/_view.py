@@ -1,0 +1,224 @@
+"""The cell as a hook sees it: tables whose columns are made when they are first read."""
+
+from __future__ import annotations
+
+import math
+from functools import cached_property
+from typing import Any, Self
+
+import numpy as np
+
+from . import _native
+
+_WINDOW_SECONDS = 300
+
+
+class _Column:
+    def __init__(self, about: str) -> None:
+        self.__doc__ = about
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._name = name
+
+    def __get__(self, table: _Table | None, owner: type) -> Any:
+        if table is None:
+            return self
+        column = vars(table)[self._name] = table._lens.column(table._kind, self._name, table._rows)
+        return column
+
+
+class _Table:
+    _kind = "tasks"
+
+    def __init__(self, lens: _native.Lens, rows: np.ndarray) -> None:
+        self._lens, self._rows = lens, rows
+
+    def __len__(self) -> int:
+        return len(self._rows)
+
+    def __getitem__(self, chosen: Any) -> Self:
+        """Return some rows, by a mask, a slice or positions."""
+        return type(self)(self._lens, np.atleast_1d(self._rows[chosen]))
+
+    def __repr__(self) -> str:
+        return f"<fauxmaster.{type(self).__name__}: {len(self)} rows>"
+
+
+class Tasks(_Table):
+    """Tasks as read-only numpy columns. Times are seconds, CPU is in cores, RAM and disk are in GiB."""
+
+    job = _Column("Name of the job.")
+    index = _Column("Number of the task in its job.")
+    user = _Column("Name of the user.")
+    logical_name = _Column("A number that jobs share which run the same program; -1 if unknown.")
+    priority = _Column("Priority, 0 to 450; larger is more important.")
+    band = _Column("free, batch, mid, production or monitoring.")
+    tasks_in_job = _Column("Size of the job in the trace, with tasks that are still to come.")
+    pinned = _Column("Whether the task is tied to its machine.")
+    cpu = _Column("CPU that the task is charged: its limit or its reservation.")
+    ram = _Column("RAM that it is charged.")
+    disk = _Column("Disk that it is charged.")
+    gpu = _Column("GPUs in devices.")
+    cpu_limit = _Column("CPU that it asked for.")
+    ram_limit = _Column("RAM that it asked for.")
+    machine = _Column("Row of its machine in `cell.machines`; -1 while it waits.")
+    initial = _Column("Whether it was there at the beginning, from which its times then count.")
+    submitted = _Column("Time of its first submission.")
+    requested = _Column("The user's estimate of its run time; NaN without one.")
+    age = _Column("Length of its present run.")
+    progress = _Column("Running time that a restart would repeat.")
+    remaining = _Column("Run time that is left; infinite if it runs until killed. Needs `oracle = True`.")
+
+    @property
+    def id(self) -> np.ndarray:
+        """Names the task in the answer of a timer. Across calls, `job` and `index` identify it."""
+        return self._rows
+
+    def cpu_usage(self, seconds: float) -> np.ndarray:
+        """Return a row for each task, with a column for each complete five minutes of the last `seconds`.
+
+        The latest is last, and those before the present run are NaN. Usage that a trace lacks is modelled.
+        """
+        return self._usage(False, seconds)
+
+    def ram_usage(self, seconds: float) -> np.ndarray:
+        """Return the same as `cpu_usage` for RAM."""
+        return self._usage(True, seconds)
+
+    def _usage(self, of_ram: bool, seconds: float) -> np.ndarray:
+        if not 0 < seconds <= 31 * 86_400:
+            raise ValueError(f"usage of {seconds} seconds: the look-back is above 0 and at most 31 days")
+        count = math.ceil(seconds / _WINDOW_SECONDS)
+        return self._lens.usage(self._rows, of_ram, count).reshape(len(self), count)[:, ::-1]
+
+
+class CellMachines(_Table):
+    """All machines as read-only numpy columns, in the order of their rows."""
+
+    _kind = "machines"
+    row = _Column("Number of the machine, as in `tasks.machine` and the `machines.row` of a score.")
+    name = _Column("Its name in the trace.")
+    up = _Column("Whether it takes tasks now.")
+    tasks = _Column("Number of tasks on it.")
+    cpu = _Column("Capacity in cores.")
+    ram = _Column("Capacity in GiB.")
+    disk = _Column("Capacity in GiB; 0 if it is not stated.")
+    gpu = _Column("Number of GPU devices.")
+    free_cpu = _Column("Cores that are not charged to a task.")
+    free_ram = _Column("The same for RAM.")
+    free_disk = _Column("The same for disk.")
+    free_gpu = _Column("The same for GPUs.")
+
+
+class FinishedJobs(_Table):
+    """Jobs that have ended, the latest last, as read-only numpy columns."""
+
+    _kind = "finished"
+    job = _Column("Name of the job.")
+    user = _Column("Name of the user.")
+    logical_name = _Column("As in `Tasks`.")
+    submitted = _Column("Time of its submission.")
+    started = _Column("First start of a task; NaN if there was none, or it was not seen.")
+    finished = _Column("End of its last task.")
+    requested = _Column("As in `Tasks`.")
+    success = _Column("Whether it did its work.")
+
+
+class CellView:
+    """The cell during the call of a hook. Columns may be kept afterwards, but no new ones are made."""
+
+    def __init__(self, lens: _native.Lens) -> None:
+        self._lens = lens
+
+    @cached_property
+    def now(self) -> float:
+        """Seconds on the trace's clock, or since 1970 in a live cell; 0 in a packing."""
+        return self._lens.now()
+
+    @cached_property
+    def running(self) -> Tasks:
+        """The running tasks, the initial ones too."""
+        return Tasks(self._lens, self._lens.ids(True))
+
+    @cached_property
+    def waiting(self) -> Tasks:
+        """The waiting tasks of all priorities, admitted or not."""
+        return Tasks(self._lens, self._lens.ids(False))
+
+    @cached_property
+    def machines(self) -> CellMachines:
+        """All machines."""
+        return CellMachines(self._lens, np.arange(self._lens.counts()[0]))
+
+    @cached_property
+    def finished(self) -> FinishedJobs:
+        """The jobs that have ended."""
+        return FinishedJobs(self._lens, np.arange(self._lens.counts()[1]))
+
+
+class BatchQueue:
+    """The waiting jobs of one priority, which are named by their positions: gangs, and single tasks."""
+
+    def __init__(self, jobs: Tasks, cell: CellView) -> None:
+        self._jobs, self._cell, self._lens = jobs, cell, cell._lens
+
+    def __len__(self) -> int:
+        return len(self._jobs)
+
+    @property
+    def jobs(self) -> Tasks:
+        """The largest task of each job."""
+        return self._jobs
+
+    @cached_property
+    def size(self) -> np.ndarray:
+        """The number of tasks that start together."""
+        return np.array([self._lens.size(job) for job in range(len(self))])
+
+    def start(self, job: int) -> bool:
+        """Start a job if all of it fits and it delays no reservation. Return whether it did."""
+        has_started = self._lens.start(job)
+        if has_started:
+            for table in ("running", "waiting", "machines"):
+                vars(self._cell).pop(table, None)
+        return has_started
+
+    def protect(self, job: int) -> None:
+        """Reserve the earliest gap for a job during this call, unless another job is protected already."""
+        self._lens.protect(job)
+
+    def reserve(self, job: int) -> float | None:
+        """Reserve the earliest gap for a job until it starts. Return its time, or `None` without a gap."""
+        return self._lens.reserve(job)
+
+    def block(self) -> None:
+        """Let nothing else start now, not even jobs of lower priorities."""
+        self._lens.block()
+
+    def wake_at(self, seconds: float) -> None:
+        """Ask for another call at a later time, even if nothing happens."""
+        if not self._cell.now < seconds < 1e12:
+            raise ValueError(f"wake_at({seconds}) needs a time after now, which is {self._cell.now}")
+        self._lens.wake_at(math.ceil(seconds * 1000))
+
+
+class Joined:
+    """A `Task` or a `Queue` that also has the columns of `Tasks`."""
+
+    def __init__(self, native: Any, tasks: Tasks) -> None:
+        self._native, self._tasks = native, tasks
+
+    def __getattr__(self, name: str) -> Any:
+        if hasattr(type(self._native), name):
+            return getattr(self._native, name)
+        column = getattr(self._tasks, name)
+        return column if isinstance(self._native, _native.Queue) or callable(column) else column[0].item()
+
+    def __dir__(self) -> list[str]:
+        return sorted({*dir(self._native), *dir(self._tasks)})
+
+    def __len__(self) -> int:
+        return len(self._tasks)
+
+    def __getitem__(self, position: int) -> Joined:
+        return Joined(self._native[position], self._tasks[position])

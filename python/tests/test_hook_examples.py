@@ -1,0 +1,48 @@
+"""The examples of hooks do on small cells what they are for."""
+
+from pathlib import Path
+
+import pytest
+
+import fauxmaster as fm
+
+
+@pytest.mark.parametrize("name", ["drf", "easy"])
+def test_a_discipline_equals_the_built_in_one_job_by_job(example, shared, name):
+    mine = getattr(example(name), name.title())
+    for log, until in (
+        ("examples/table/jobs.swf", None),
+        (shared / "traces/swf/HPC2N-2002-first3170.swf.gz", "500h"),
+    ):
+        ways = ({"policy": mine}, {"queue": name}, {"queue": "fifo"})
+        ours, theirs, other = (fm.replay(f"swf:{log}", drain=True, until=until, **way).jobs for way in ways)
+        assert ours == theirs
+        assert ours["starting_time"] != other["starting_time"]
+
+
+SMALL = {"trace": "part:100:google-2011-4h"}
+
+
+@pytest.mark.parametrize(
+    ("name", "options", "metric", "sign"),
+    [
+        ("drf", {}, "wait_s.mean", -1),
+        ("easy", {}, "wait_s.mean", -1),
+        ("lifetime", SMALL, "empty_machines", 1),
+        ("lost_work", SMALL, "lost_work_core_hours", -1),
+        ("defragment", SMALL, "empty_machines", 1),
+        ("overcommit", {}, "cpu_shortages", -1),
+    ],
+)
+def test_an_example_beats_its_baseline_at_its_aim(example, request, tmp_path, name, options, metric, sign):
+    module = example(name)
+    assert len(Path(module.__file__).read_text().splitlines()) <= 60
+    options = module.STUDY["options"] | options
+    if name == "overcommit":
+        options["trace"] = f"opendc:{request.getfixturevalue('shared')}/traces/opendc/bitbrains-small"
+    study = fm.study(
+        module.STUDY, run="replay", options=options, metrics=[metric], seeds=2, out=tmp_path / "out"
+    )
+    assert study.failures == {}
+    [difference] = study.differences["mean"].to_pylist()
+    assert difference * sign > 0

@@ -1,0 +1,111 @@
+"""A policy places a local cell."""
+
+import json
+import os
+import socket
+import subprocess
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+
+import fauxmaster as fm
+
+
+def free_port():
+    """Return a first port for a local cell, below those that the kernel hands out."""
+    for port in range(17_000, 19_000, 7):
+        with ExitStack() as sockets, suppress(OSError):
+            for offset in (0, 53, 100, 200, 201):
+                sockets.enter_context(socket.socket()).bind(("127.0.0.1", port + offset))
+            return port
+    raise OSError("no port is free")
+
+
+def until(find):
+    deadline = time.monotonic() + 60
+    while not (found := find()):
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+    return found
+
+
+@pytest.fixture
+def borgcfg(tmp_path, monkeypatch):
+    program = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).parents[2] / "target")) / "debug/borgcfg"
+    if not program.exists():
+        pytest.skip("needs the programs that `make test` builds")
+    port = free_port()
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+
+    def run(*words):
+        return subprocess.run(
+            [program, *map(str, words)], stdout=subprocess.PIPE, text=True, check=True
+        ).stdout
+
+    try:
+        run(
+            "dev",
+            "up",
+            "--masters=1",
+            "--borglets=2",
+            "--cpu=1",
+            "--ram=1GiB",
+            f"--port={port}",
+            f"--prefix=py{port}",
+        )
+        monkeypatch.setenv("BORGCFG_CELL", f"127.0.0.1:{port}")
+        yield run
+    finally:
+        monkeypatch.delenv("BORGCFG_CELL", raising=False)
+        run("dev", "down")
+
+
+def test_order_score_and_victims_hold_until_the_policy_dies(borgcfg, example, tmp_path, capfd):
+    class Mine(example("lost_work").LeastLostWork):
+        def order(self, waiting, cell):
+            return -waiting.index
+
+        def score(self, task, machines, cell):
+            if task.job == "fatal":
+                raise KeyError(task.job)
+            return cell.machines.name[machines.row] == max(cell.machines.name)
+
+    def submit(name, priority, cpu, count=1):
+        run = {"command": ["sleep", "600"], "grace_seconds": 1}
+        job = {
+            "name": name,
+            "priority": priority,
+            "count": count,
+            "limit": {"cpu": cpu, "ram": "32MiB"},
+            "run": run,
+        }
+        (tmp_path / "job.json").write_text(json.dumps(job))
+        borgcfg("submit", tmp_path / "job.json")
+        return until(lambda: places(name))
+
+    def places(name):
+        tasks = json.loads(borgcfg("status", name, "--json"))["tasks"]
+        return {int(it["name"][-1]): it["machine"][-1] for it in tasks if it.get("machine")}
+
+    stop = threading.Event()
+    with ThreadPoolExecutor() as pool, ExitStack() as at_end:
+        at_end.callback(stop.set)
+        served = pool.submit(fm.serve, Mine, patience=5, stop=stop)
+        until(lambda: served.result() if served.done() else "places the waiting" in capfd.readouterr().err)
+        assert submit("old", 10, "500m", 3) == {2: "1", 1: "1", 0: "0"}
+        assert submit("young", 20, "400m") == {0: "0"}
+        # The master itself would evict the lowest priority.
+        submit("urgent", 30, "400m")
+        assert "preempt" in borgcfg("events", "young")
+        assert submit("fatal", 10, "50m")
+        assert isinstance(served.exception(60), KeyError)
+
+
+def test_hooks_that_a_live_cell_does_not_ask_are_refused(example):
+    with pytest.raises(ValueError, match=r"Defragment\.timer .* needs a replay"):
+        fm.serve(example("defragment").Defragment, "127.0.0.1:1")

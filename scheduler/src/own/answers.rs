@@ -1,0 +1,217 @@
+//! Asks hooks, and checks their answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::TaskId;
+
+use super::columns::UNITS;
+use super::{Hooks, Move, View};
+use crate::equivalence::mix;
+use crate::snapshot::Snapshot;
+
+/// What the numbers of an answer have to be, in words and as a test.
+type Rule = (&'static str, fn(f64) -> bool);
+const NUMBER: Rule = ("a number", |it| !it.is_nan());
+const COST: Rule = ("a cost of at least 0", |it| it >= 0.0);
+const AMOUNT: Rule = ("an amount of at least 0", |it| it >= 0.0 || it.is_nan());
+
+/// The costs of possible victims. Without a hook all cost nothing, and the built-in order decides.
+#[derive(Debug, Default)]
+pub(crate) struct Costs(BTreeMap<TaskId, f64>);
+
+impl Costs {
+    /// Returns the cost of some victims as a key: the bits of floats from 0 up are in their order.
+    pub(crate) fn key(&self, victims: &[TaskId]) -> u64 {
+        victims.iter().filter_map(|it| self.0.get(it)).sum::<f64>().abs().to_bits()
+    }
+
+    /// Drops the victims that are spared, and puts the cheapest first.
+    pub(crate) fn arrange<T>(&self, victims: &mut Vec<T>, tasks: impl Fn(&T) -> &[TaskId]) {
+        if !self.0.is_empty() {
+            victims.retain(|it| self.key(tasks(it)) < f64::INFINITY.to_bits());
+            victims.sort_by_cached_key(|it| self.key(tasks(it)));
+        }
+    }
+
+    /// Asks the hook, if there is one.
+    pub(crate) fn of(
+        hooks: Option<&Hooks>,
+        snapshot: &Snapshot<'_>,
+        preemptor: TaskId,
+        tasks: impl Iterator<Item = TaskId>,
+    ) -> Self {
+        let Some((hooks, hook)) = hooks.and_then(|it| Some((it, it.victims.as_ref()?))) else {
+            return Self::default();
+        };
+        let tasks: Vec<TaskId> = tasks.collect();
+        if tasks.is_empty() {
+            return Self::default();
+        }
+        let costs = hook(&View::of(snapshot), preemptor, &tasks);
+        hooks.check_tasks("victims", costs.iter().copied(), COST, snapshot, &tasks);
+        Self(tasks.into_iter().zip(costs).collect())
+    }
+}
+
+impl Hooks {
+    fn mistake(&self, hook: &str, what: &str) -> ! {
+        self.fail(format!("{} {what}", self.first_of(&[hook]).unwrap_or(hook)))
+    }
+
+    fn check(
+        &self,
+        hook: &str,
+        values: impl ExactSizeIterator<Item = f64>,
+        (needed, is_right): Rule,
+        (count, kind): (usize, &str),
+        name: impl Fn(usize) -> String,
+    ) {
+        if values.len() != count {
+            self.mistake(
+                hook,
+                &format!(
+                    "returned {} numbers for {count} {kind}s, from {} on: one for each is needed",
+                    values.len(),
+                    name(0)
+                ),
+            );
+        }
+        if let Some((at, value)) = values.enumerate().find(|it| !is_right(it.1)) {
+            self.mistake(
+                hook,
+                &format!("returned {value} for {kind} {}: {needed} is needed", name(at)),
+            );
+        }
+    }
+
+    fn check_tasks(
+        &self,
+        hook: &str,
+        values: impl ExactSizeIterator<Item = f64>,
+        rule: Rule,
+        snapshot: &Snapshot<'_>,
+        tasks: &[TaskId],
+    ) {
+        self.check(hook, values, rule, (tasks.len(), "task"), |at| {
+            snapshot.cell.task_name(tasks[at])
+        });
+    }
+
+    /// Brings tasks or jobs into the hook's order.
+    pub(crate) fn sort<T: Copy>(
+        &self,
+        snapshot: &Snapshot<'_>,
+        all: &mut [T],
+        task: impl Fn(T) -> TaskId,
+    ) {
+        let Some(hook) = self.order.as_ref().filter(|_| all.len() > 1) else { return };
+        let tasks: Vec<TaskId> = all.iter().copied().map(task).collect();
+        let keys = hook(&View::of(snapshot), &tasks);
+        self.check_tasks("order", keys.iter().copied(), NUMBER, snapshot, &tasks);
+        let mut keyed: Vec<(f64, T)> = keys.into_iter().zip(all.iter().copied()).collect();
+        keyed.sort_by(|a, b| a.0.partial_cmp(&b.0).expect("no key is NaN"));
+        all.iter_mut().zip(keyed).for_each(|(place, it)| *place = it.1);
+    }
+
+    /// Returns the millisecond until which each task is held; 0 if it is admitted.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "saturates")]
+    pub(crate) fn held_until_ms(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<u64> {
+        let Some(hook) = self.admit.as_ref().filter(|_| !tasks.is_empty()) else {
+            return Vec::new();
+        };
+        let view = View::of(snapshot);
+        let times = hook(&view, tasks);
+        self.check_tasks("admit", times.iter().copied(), NUMBER, snapshot, tasks);
+        // Rounding to the clock's microseconds keeps the error of a sum from costing a millisecond.
+        let us = |seconds: f64| (seconds * 1e6).round();
+        times
+            .into_iter()
+            .map(|it| if us(it) > us(view.now()) { (us(it) / 1e3).ceil() as u64 } else { 0 })
+            .collect()
+    }
+
+    /// Returns the milli-cores and bytes that [`Hooks::reserve`] and [`Hooks::peak`] give to running tasks.
+    #[must_use]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "from 0 to the limit"
+    )]
+    pub fn reservations(&self, snapshot: &Snapshot<'_>) -> BTreeMap<TaskId, [Option<u64>; 2]> {
+        let (view, mut all) = (View::of(snapshot), BTreeMap::<TaskId, [Option<u64>; 2]>::new());
+        let tasks = view.running();
+        if tasks.is_empty() {
+            return all;
+        }
+        let mut set = |task, at: usize, amount: f64| {
+            if !amount.is_nan() {
+                // Rounding down keeps the shares of a peak within it.
+                all.entry(task).or_default()[at] =
+                    Some((amount.min(view.limit(task)[at]) * UNITS[at] + 1e-6) as u64);
+            }
+        };
+        let amounts = self.reserve.as_ref().map(|hook| hook(&view, &tasks));
+        let peaks = self.peak.as_ref().map(|hook| hook(&view));
+        for at in 0..2 {
+            if let Some(amounts) = &amounts {
+                self.check_tasks(
+                    "reserve",
+                    amounts.iter().map(|it| it[at]),
+                    AMOUNT,
+                    snapshot,
+                    &tasks,
+                );
+                tasks.iter().zip(amounts).for_each(|(&task, it)| set(task, at, it[at]));
+            }
+            let Some(peaks) = &peaks else { continue };
+            let name = |row| snapshot.cell.machine(snapshot.slot(row).machine).name.clone();
+            self.check(
+                "peak",
+                peaks.iter().map(|it| it[at]),
+                AMOUNT,
+                (snapshot.machine_count(), "machine"),
+                name,
+            );
+            for (row, peak) in peaks.iter().enumerate() {
+                let limits = || snapshot.tasks_on(row).iter().map(|&it| (it, view.limit(it)[at]));
+                let sum: f64 = limits().map(|it| it.1).sum();
+                limits().for_each(|(task, limit)| set(task, at, peak[at] * limit / sum));
+            }
+        }
+        all
+    }
+
+    /// Returns the moves of [`Hooks::timer`], each of another running task.
+    #[must_use]
+    pub fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move> {
+        let view = View::of(snapshot);
+        let moves = self.timer.as_ref().map_or(Vec::new(), |it| it.2(&view));
+        let mut seen = BTreeSet::new();
+        for &(task, row) in &moves {
+            if !view.has(task) {
+                self.mistake("timer", "returned an id that no task has");
+            }
+            let problem = match row {
+                _ if view.machine(task).is_none() => "it does not run".to_owned(),
+                _ if !seen.insert(task) => "it is named twice".to_owned(),
+                Some(row) if row >= snapshot.machine_count() => format!("there is no row {row}"),
+                _ => continue,
+            };
+            self.mistake(
+                "timer",
+                &format!("moved task {}, but {problem}", snapshot.cell.task_name(task)),
+            );
+        }
+        moves
+    }
+
+    /// Returns the factor by which the oracle errs for a random number; `None` without an oracle.
+    #[must_use]
+    pub fn oracle_factor(&self, draw: u64) -> Option<f64> {
+        let noise = self.noise()?;
+        let [u, v] =
+            [mix(draw), mix(!draw)].map(|it| ((it >> 11) + 1) as f64 / (1_u64 << 53) as f64);
+        // The Box-Muller transform.
+        Some(libm::exp(noise * (-2.0 * libm::log(u)).sqrt() * libm::cos(std::f64::consts::TAU * v)))
+    }
+}

@@ -1,0 +1,256 @@
+//! Hooks: each replaces one decision of a policy, and leaves the others to it.
+//!
+//! ```
+//! use scheduler::Policy;
+//! use scheduler::own::{Hooks, add_policy};
+//!
+//! let hooks = Hooks::default()
+//!     .order(|cell, waiting| waiting.iter().map(|&it| cell.charged(it)[0]).collect())
+//!     .victims(|cell, _preemptor, running| running.iter().map(|&it| cell.progress(it)).collect());
+//! add_policy(Policy::by_name("borg-hybrid")?.with_hooks("thrifty", hooks)?)?;
+//! assert!(Policy::by_name("thrifty")?.is_own());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::panic::Location;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cell::TaskId;
+
+use super::View;
+use crate::policy::Policy;
+use crate::queue::{Queued, Round};
+
+type OfTasks<T> = Box<dyn Fn(&View<'_>, &[TaskId]) -> Vec<T> + Send + Sync>;
+type OfCell<T> = Box<dyn Fn(&View<'_>) -> Vec<T> + Send + Sync>;
+type OfVictims = Box<dyn Fn(&View<'_>, TaskId, &[TaskId]) -> Vec<f64> + Send + Sync>;
+type OfQueue = Box<dyn Fn(&mut Round<'_, '_, '_>, &[Queued]) + Send + Sync>;
+
+/// A running task, and the row to which it migrates; `None` evicts it.
+pub type Move = (TaskId, Option<usize>);
+
+/// The decisions that a policy leaves to functions. A wrong answer ends the run with a panic that names the hook,
+/// its line and the task.
+#[derive(Default)]
+pub struct Hooks {
+    pub(crate) order: Option<OfTasks<f64>>,
+    pub(crate) admit: Option<OfTasks<f64>>,
+    pub(crate) schedule: Option<OfQueue>,
+    pub(crate) victims: Option<OfVictims>,
+    pub(super) reserve: Option<OfTasks<[f64; 2]>>,
+    pub(super) peak: Option<OfCell<[f64; 2]>>,
+    pub(super) timer: Option<(Duration, Duration, OfCell<Move>)>,
+    noise: Option<f64>,
+    /// Name, file and line of each hook that is set.
+    places: BTreeMap<&'static str, String>,
+    on_mistake: Option<Box<dyn Fn(String) + Send + Sync>>,
+}
+
+impl fmt::Debug for Hooks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.places.keys()).finish()
+    }
+}
+
+/// Two are equal if they are the same one.
+impl PartialEq for Hooks {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+    }
+}
+
+impl Hooks {
+    /// Orders the waiting tasks of a priority by a key for each, the least first. Ties keep the policy's order. A gang
+    /// is represented by its largest task.
+    #[must_use]
+    #[track_caller]
+    pub fn order(
+        self,
+        hook: impl Fn(&View<'_>, &[TaskId]) -> Vec<f64> + Send + Sync + 'static,
+    ) -> Self {
+        Self { order: Some(Box::new(hook)), ..self }.here("order")
+    }
+
+    /// Gives each task that has never run the time before which it stays out of the queue. At that time the hook is
+    /// asked again; after infinity, in every pass. A gang waits for its latest task.
+    #[must_use]
+    #[track_caller]
+    pub fn admit(
+        self,
+        hook: impl Fn(&View<'_>, &[TaskId]) -> Vec<f64> + Send + Sync + 'static,
+    ) -> Self {
+        Self { admit: Some(Box::new(hook)), ..self }.here("admit")
+    }
+
+    /// Takes the place of [`Discipline::schedule`](crate::queue::Discipline::schedule). It gets the waiting jobs in
+    /// their order, without those that the empty cell would not hold.
+    #[must_use]
+    #[track_caller]
+    pub fn schedule(
+        self,
+        hook: impl Fn(&mut Round<'_, '_, '_>, &[Queued]) + Send + Sync + 'static,
+    ) -> Self {
+        Self { schedule: Some(Box::new(hook)), ..self }.here("schedule")
+    }
+
+    /// Gives each possible victim of a preemptor a cost: at least 0, or infinity to spare it. On each machine the
+    /// cheapest go first, and the machine with the least sum wins.
+    #[must_use]
+    #[track_caller]
+    pub fn victims(
+        self,
+        hook: impl Fn(&View<'_>, TaskId, &[TaskId]) -> Vec<f64> + Send + Sync + 'static,
+    ) -> Self {
+        Self { victims: Some(Box::new(hook)), ..self }.here("victims")
+    }
+
+    /// Gives each running task its reservation of CPU and RAM every five minutes. It is capped at the limit, and NaN
+    /// leaves it to the built-in estimator.
+    #[must_use]
+    #[track_caller]
+    pub fn reserve(
+        self,
+        hook: impl Fn(&View<'_>, &[TaskId]) -> Vec<[f64; 2]> + Send + Sync + 'static,
+    ) -> Self {
+        Self { reserve: Some(Box::new(hook)), ..self }.here("reserve")
+    }
+
+    /// Predicts the peak CPU and RAM of each machine, which its tasks then reserve in proportion to their limits.
+    /// NaN leaves it to [`Hooks::reserve`].
+    #[must_use]
+    #[track_caller]
+    pub fn peak(self, hook: impl Fn(&View<'_>) -> Vec<[f64; 2]> + Send + Sync + 'static) -> Self {
+        Self { peak: Some(Box::new(hook)), ..self }.here("peak")
+    }
+
+    /// Migrates or evicts tasks at regular times. A migration adds `cost` to the task's run time. Moves that would
+    /// break a rule are refused and counted.
+    #[must_use]
+    #[track_caller]
+    pub fn timer(
+        self,
+        every: Duration,
+        cost: Duration,
+        hook: impl Fn(&View<'_>) -> Vec<Move> + Send + Sync + 'static,
+    ) -> Self {
+        Self { timer: Some((every, cost, Box::new(hook))), ..self }.here("timer")
+    }
+
+    /// Declares that the policy sees true run times, each multiplied by a seeded log-normal factor with this σ.
+    #[must_use]
+    #[track_caller]
+    pub fn oracle(self, noise: f64) -> Self {
+        Self { noise: Some(noise), ..self }.here("oracle")
+    }
+
+    /// For hooks in another language: says where each was written, and who hears of a mistake before the panic.
+    #[must_use]
+    pub fn foreign(
+        mut self,
+        place: impl Fn(&str) -> String,
+        on_mistake: impl Fn(String) + Send + Sync + 'static,
+    ) -> Self {
+        self.places.iter_mut().for_each(|(name, it)| *it = place(name));
+        Self { on_mistake: Some(Box::new(on_mistake)), ..self }
+    }
+
+    #[track_caller]
+    fn here(mut self, name: &'static str) -> Self {
+        let at = Location::caller();
+        self.places.insert(name, format!("{name} ({}, line {})", at.file(), at.line()));
+        self
+    }
+
+    /// Returns name, file and line of the first of these hooks that is set.
+    #[must_use]
+    pub fn first_of(&self, names: &[&str]) -> Option<&str> {
+        names.iter().find_map(|&name| self.places.get(name)).map(String::as_str)
+    }
+
+    /// Returns the same for the hooks that only a replay asks.
+    #[must_use]
+    pub fn needs_replay(&self) -> Option<&str> {
+        self.first_of(&["admit", "schedule", "reserve", "peak", "timer", "oracle"])
+    }
+
+    /// Whether a hook is the discipline of the batch queue.
+    #[must_use]
+    pub fn schedules(&self) -> bool {
+        self.schedule.is_some()
+    }
+
+    /// Returns the period of the timer, and the cost of a migration.
+    #[must_use]
+    pub fn timing(&self) -> Option<(Duration, Duration)> {
+        self.timer.as_ref().map(|it| (it.0, it.1))
+    }
+
+    /// Returns the σ of the oracle, if there is one.
+    #[must_use]
+    pub fn noise(&self) -> Option<f64> {
+        self.noise
+    }
+
+    pub(crate) fn fail(&self, text: String) -> ! {
+        self.on_mistake.iter().for_each(|tell| tell(text.clone()));
+        panic!("{text}")
+    }
+}
+
+/// The error for hooks that a policy cannot honour.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct HookError(String);
+
+impl Policy {
+    /// Makes a policy that decides as this one does, except where it has a hook.
+    ///
+    /// # Errors
+    /// If a setting is out of range, or a hook would replace a part of kube-scheduler's model.
+    pub fn with_hooks(
+        self,
+        name: impl Into<Cow<'static, str>>,
+        hooks: Hooks,
+    ) -> Result<Self, HookError> {
+        const YEAR: Duration = Duration::from_secs(365 * 86_400);
+        let is_odd =
+            |(every, cost)| !(Duration::from_secs(1)..=YEAR).contains(&every) || cost > YEAR;
+        for (is_wrong, names, problem) in [
+            (
+                self.is_kubernetes(),
+                &["order", "victims", "reserve", "peak", "timer"][..],
+                "a Kubernetes base takes only `admit` and `schedule`",
+            ),
+            (
+                hooks.timing().is_some_and(is_odd),
+                &["timer"],
+                "the period is from a second to a year, and the cost at most a year",
+            ),
+            (
+                hooks.noise.is_some_and(|it| !(0.0..=10.0).contains(&it)),
+                &["oracle"],
+                "the noise is from 0 to 10",
+            ),
+        ] {
+            if let Some(place) = hooks.first_of(names).filter(|_| is_wrong) {
+                return Err(HookError(format!("{place}: {problem}")));
+            }
+        }
+        Ok(Self {
+            name: name.into(),
+            about: "a custom policy with hooks",
+            hooks: Some(Arc::new(hooks)),
+            ..self
+        })
+    }
+
+    /// Returns the hooks.
+    #[must_use]
+    pub fn hooks(&self) -> Option<&Hooks> {
+        self.hooks.as_deref()
+    }
+}
