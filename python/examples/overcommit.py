@@ -36,6 +36,7 @@ STUDY = {
     },
     "vary": {"policy": ["borg-hybrid", NSigma]},
     "metrics": ["cpu_allocation", "cpu_shortages"],
+    "resample": True,
 }
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+import pyarrow as pa
 import pytest
 
 import fauxmaster as fm
@@ -104,6 +105,14 @@ def test_order_score_and_victims_hold_until_the_policy_dies(borgcfg, example, tm
         assert "preempt" in borgcfg("events", "young")
         assert submit("fatal", 10, "50m")
         assert isinstance(served.exception(60), KeyError)
+
+
+def test_a_replay_of_the_same_jobs_has_the_same_victim(example):
+    jobs = {"id": ["old", "young", "urgent"], "submit": [0, 1, 2], "priority": [10, 20, 30]}
+    jobs |= {"cpu": [0.5, 0.4, 0.4], "tasks": [3, 1, 1], "duration": [600] * 3}
+    for policy, victims in ((example("lost_work").LeastLostWork, "young"), ("borg-hybrid", "old")):
+        events = fm.replay(pa.table(jobs), policy, cluster="2:cpu=1,ram=1Gi").events.to_pylist()
+        assert next(it["job_id"] for it in events if it["kind"] == "evict") == victims
 
 
 def test_hooks_that_a_live_cell_does_not_ask_are_refused(example):
