@@ -8,7 +8,9 @@ features() { cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed 's/
 all=$(features --workspace --exclude benches)
 # Below `proposer` only the generator of the wire's code differs, which costs the Python package three small crates.
 for package in cell scheduler traces replay fauxmaster experiments fauxmaster-python; do
-    own=$(features --package "$package" --edges no-dev --prune proposer)
+    pruned=()
+    [[ $package != fauxmaster-python ]] || pruned=(--prune proposer)
+    own=$(features --package "$package" --edges no-dev "${pruned[@]}")
     different=$(comm -23 <(echo "$own") <(echo "$all"))
     [[ -n $different ]] || continue
     echo "\`$package\` alone lacks some of these features; add them to cell/features/Cargo.toml:" >&2
