@@ -79,7 +79,8 @@ async fn a_running_cell_and_its_file_give_the_same_answers() {
     })
     .await;
     assert_eq!((why.host_count, why.feasible_count, &why.next_pass), (2, 0, &None));
-    let said = "0/2 nodes are available: 2 Insufficient cpu.";
+    let said = "0/2 nodes are available: 2 Insufficient cpu. no new claims to deallocate, \
+                preemption: 0/2 nodes are available: 2 Preemption is not helpful for scheduling.";
     assert_eq!(why.kubernetes.as_deref(), Some(said));
     let counts = fits(&address, huge).await.unwrap();
     assert_eq!(counts.stopped_by.iter().map(|it| it.host_count).collect::<Vec<_>>(), [2]);
