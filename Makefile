@@ -65,7 +65,7 @@ replay: setup ## compare Borg's and Kubernetes' placement over four hours, at th
 	$(BUILD)
 	$(EXPERIMENTS) replay --trace part:2000:google-2011-4h --start empty --offered-load 0.9,0.95,0.98 \
 	  --policies borg-hybrid,kube-default,kube-most-allocated,random-fit \
-	  --accounting limits --queue fifo --seeds 10 --out out/replay
+	  --accounting limits --queue fifo --seeds 10 --explore --out out/replay
 
 .PHONY: papers
 papers: build ## repeat the Borg and Omega papers in their quick versions: out/borg and out/omega

@@ -61,8 +61,9 @@ pub fn names() -> Vec<String> {
     let fixed = [MANIFEST, PAGE, RESULTS_JSON, RESULTS_CSV, UTILISATION_CSV, FREE_CSV, TIMINGS_CSV];
     let figures = FigureKind::ALL.iter().map(|kind| kind.file_name());
     let of_gpu = crate::plot::arrivals::Measure::ALL.iter().map(|measure| measure.file_name());
-    let of_replay =
-        crate::plot::over_time::captions().into_keys().chain([crate::replay::output::METRICS_CSV]);
+    let of_replay = crate::plot::over_time::captions()
+        .into_keys()
+        .chain([crate::replay::output::METRICS_CSV, crate::replay::explore::EXPLORE_HTML]);
     let all = fixed
         .into_iter()
         .chain(TABLES)

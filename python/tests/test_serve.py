@@ -1,14 +1,12 @@
 """A policy places a local cell."""
 
 import json
-import os
 import socket
 import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from pathlib import Path
 
 import pyarrow as pa
 import pytest
@@ -35,10 +33,8 @@ def until(find):
 
 
 @pytest.fixture
-def borgcfg(tmp_path, monkeypatch):
-    program = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).parents[2] / "target")) / "debug/borgcfg"
-    if not program.exists():
-        pytest.skip("needs the programs that `make test` builds")
+def borgcfg(program, tmp_path, monkeypatch):
+    program = program("borgcfg")
     port = free_port()
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))

@@ -201,7 +201,8 @@ pub fn replay_with(settings: ReplaySettings, report: &ReportArgs) -> anyhow::Res
     }
     let run = with_progress("replays", |progress| replay::run(&plan, &work, *threads, progress))?;
     let results = ReplayResults::of(&run, &work.recording);
-    let (figures, outputs) = replay::output::all(&run, &results);
+    let (figures, mut outputs) = replay::output::all(&run, &results);
+    outputs.extend(replay::explore::output(&plan, &work, *threads)?);
     let (seeds, threads) = (plan.seeds(), thread_count(*threads));
     let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
     let trace = TraceEntry::new(source, sha256, doctor);

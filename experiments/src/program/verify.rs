@@ -97,7 +97,8 @@ fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result
         );
     }
     let run = with_progress("replays", |progress| replay::run(&plan, &work, threads, progress))?;
-    let (_, outputs) = replay::output::all(&run, &ReplayResults::of(&run, &work.recording));
+    let (_, mut outputs) = replay::output::all(&run, &ReplayResults::of(&run, &work.recording));
+    outputs.extend(replay::explore::output(&plan, &work, threads)?);
     judge(folder, &manifest, &outputs)
 }
 

@@ -10,6 +10,7 @@
 
 mod autoscaling;
 pub mod effects;
+pub(crate) mod explore;
 pub mod output;
 pub mod page;
 pub mod results;
@@ -89,11 +90,15 @@ pub struct ReplaySettings {
     #[arg(long, value_enum)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueName>,
+    /// Also write explore.html: two policies side by side under a time slider, with their machines, queues and preemptions
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub explore: bool,
 }
 
 impl From<ReplayFlags> for ReplaySettings {
     fn from(flags: ReplayFlags) -> Self {
-        Self { scenario: ScenarioArgs::default(), flags, queue: None }
+        Self { scenario: ScenarioArgs::default(), flags, queue: None, explore: false }
     }
 }
 
@@ -146,6 +151,7 @@ pub struct ReplayPlan {
     options: Vec<Options>,
     scenario: ScenarioArgs,
     queue: Option<QueueName>,
+    explore: bool,
 }
 
 impl ReplayPlan {
@@ -163,7 +169,12 @@ impl ReplayPlan {
     /// # Errors
     /// As [`ReplayPlan::new`].
     pub fn of(settings: ReplaySettings) -> Result<Self, ReplayError> {
-        let ReplaySettings { mut scenario, flags, queue } = settings;
+        let ReplaySettings { mut scenario, flags, queue, explore } = settings;
+        if explore && flags.replay.autoscaling().is_some() {
+            return Err(
+                anyhow::anyhow!("--explore does not go with --scale and --auto-limits").into()
+            );
+        }
         scenario.offered_load.sort_by_key(|load| load.0.0);
         scenario.offered_load.dedup();
         if flags.seeds > SEEDS_MAX {
@@ -189,7 +200,7 @@ impl ReplayPlan {
             )
             .into());
         }
-        Ok(Self { flags, options, scenario, queue })
+        Ok(Self { flags, options, scenario, queue, explore })
     }
 
     pub(crate) fn settings(&self) -> ReplaySettings {
@@ -197,6 +208,7 @@ impl ReplayPlan {
             scenario: self.scenario.clone(),
             flags: self.flags.clone(),
             queue: self.queue,
+            explore: self.explore,
         }
     }
 

@@ -51,7 +51,8 @@ pub use engine::autoscale::{
     replay_autoscaled_scenario,
 };
 pub use engine::{
-    Paused, Stretch, Stretches, Watch, Whole, replay, replay_in_stretches, replay_scenario,
+    Paused, SampledCell, Stretch, Stretches, Watch, Whole, replay, replay_in_stretches,
+    replay_scenario,
 };
 pub use options::{AfterEviction, Away, BackOff, NeverRan, Options};
 pub use progress::Progress;

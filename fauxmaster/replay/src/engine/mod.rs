@@ -80,6 +80,17 @@ pub trait Watch {
         false
     }
 
+    /// Is called when a pass takes a task off a machine for another one, or for its discipline or gang.
+    fn preempted(&mut self, _task: TaskId, _by: TaskId, _on: MachineId, _history: &History) {}
+
+    /// Says whether [`Watch::cell_sampled`] is to be called.
+    fn wants_cell(&self) -> bool {
+        false
+    }
+
+    /// Is called for each sample, with every machine and task.
+    fn cell_sampled(&mut self, _cell: &SampledCell<'_>) {}
+
     /// Is called for each sample. To break ends the replay there.
     fn sampled(&mut self, _point: &Point) -> ControlFlow<()> {
         ControlFlow::Continue(())
@@ -87,6 +98,20 @@ pub trait Watch {
 }
 
 impl Watch for () {}
+
+/// The cell at a sample.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct SampledCell<'a> {
+    /// The sample.
+    pub point: &'a Point,
+    /// The machines, and the tasks on them.
+    pub snapshot: &'a scheduler::Snapshot<'a>,
+    /// The waiting tasks, each with the time at which it began to wait.
+    pub waiting: Vec<(TaskId, u64)>,
+    /// Stranded milli-cores, bytes and milli-GPUs of each machine.
+    pub stranded: Vec<[i64; 3]>,
+}
 
 struct Engine<'a, 'w> {
     history: &'a History,
@@ -396,6 +421,18 @@ impl<'a> Engine<'a, '_> {
         );
         let packing = self.packing().map(|share| share as f64);
         point.packing = (self.keeps_ledger && self.knows_machines).then(|| Packing::of(packing));
+        if self.watch.wants_cell() {
+            let waiting = self.tasks.iter().filter_map(|task| {
+                let tasks::Phase::Waiting { since } = task.phase else { return None };
+                Some((self.ids[task.version as usize], since))
+            });
+            self.watch.cell_sampled(&SampledCell {
+                point: &point,
+                snapshot: self.session.snapshot(),
+                waiting: waiting.collect(),
+                stranded: self.gauge.stranded(),
+            });
+        }
         let flow = self.watch.sampled(&point);
         self.record.points.push(point);
         flow

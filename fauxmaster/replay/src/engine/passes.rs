@@ -35,10 +35,11 @@ impl Engine<'_, '_> {
         let mut victims = BTreeSet::new();
         for step in self.session.pass(self.now_ms()) {
             match step {
-                Step::Evicted { task, .. } => {
+                Step::Evicted { task, by } => {
                     let number = self.number(task);
                     let on = self.stop(number, Stop::Preempted);
                     self.count(number, TaskEventKind::Evict, Some(on));
+                    self.watch.preempted(task, by, on, self.history);
                     self.waits_again(number);
                     victims.insert(task);
                 }

@@ -104,6 +104,11 @@ impl Gauge {
         [cpu, memory, gpu, share(pooled - fitting, pooled), share(empty, machines)]
     }
 
+    /// Returns what was stranded on each machine at the last reading.
+    pub(crate) fn stranded(&self) -> Vec<[i64; 3]> {
+        self.of_row.iter().map(|it| it.stranded).collect()
+    }
+
     fn terms(&self, snapshot: &Snapshot<'_>, row: usize) -> Terms {
         if snapshot.is_closed(row) {
             return Terms::default();

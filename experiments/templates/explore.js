@@ -1,0 +1,133 @@
+// The page of `experiments replay --explore`. `replay/explore.rs` describes the data. Names only become text nodes.
+
+const byId = (id) => document.getElementById(id);
+const runs = JSON.parse(byId("data").textContent);
+const [slider, colour, order] = ["time", "colour", "order"].map(byId);
+// Policies drain at different times.
+const times = [...new Set(runs.flatMap((run) => run.samples.map((it) => it.time)))].sort((a, b) => a - b);
+const resources = ["CPU", "memory", "GPU"].slice(0, runs[0].machines.some((it) => it.capacity[2]) ? 3 : 2);
+let chosen = -1;
+
+const number = new Intl.NumberFormat("en", { maximumFractionDigits: 2 }).format;
+const percent = (share) => `${(100 * share).toFixed(1)}\u00a0%`;
+const twoDigits = (it) => String(Math.floor(it) % 60).padStart(2, "0");
+const clock = (seconds) => `${Math.floor(seconds / 3600)}:${twoDigits(seconds / 60)}:${twoDigits(seconds)}`;
+const stateAt = (machine, at) => machine.states.findLast((it) => it[0] <= at)[1];
+
+function element(name, ...children) {
+  const made = document.createElement(name);
+  made.append(...children);
+  return made;
+}
+
+function table(caption, columns, rows) {
+  const line = (kind, cells) => element("tr", ...cells.map((it) => element(kind, it)));
+  const head = rows.length ? [element("thead", line("th", columns))] : [];
+  return element("table", element("caption", caption), ...head, element("tbody", ...rows.map((it) => line("td", it))));
+}
+
+function counted(what, count, listed) {
+  const sum = listed.reduce((a, b) => a + b, 0);
+  return `${what}: ${number(count)}${sum < count ? `, of which ${number(sum)} are listed` : ""}`;
+}
+
+function choose(row) {
+  chosen = row;
+  sides.forEach((side) => side.showMachines());
+}
+
+class Side {
+  constructor(section, index) {
+    this.part = (selector) => section.querySelector(selector);
+    this.part("select").selectedIndex = Math.min(index, runs.length - 1);
+    this.map = new MachineMap(this.part(".map"), choose);
+    this.openJobs = new Set();
+  }
+
+  show(time) {
+    this.run = runs[this.part("select").selectedIndex];
+    this.at = this.run.samples.findLastIndex((it) => it.time <= time);
+    const sample = this.run.samples[this.at];
+    const { packing } = sample;
+    const stranded = resources.map((it) => `${percent(packing[`stranded_${it.toLowerCase()}`])} of ${it}`);
+    const age = sample.time < time ? `As of ${clock(sample.time)}. ` : "";
+    this.part(".totals").textContent = `${age}Stranded: ${stranded.join(", ")}. Empty machines: ${percent(packing.empty_machines)}.`;
+    this.showMachines();
+    this.showQueue(sample);
+    this.showPreemptions(sample);
+  }
+
+  showMachines() {
+    const { machines, texts } = this.run;
+    const column = Number(colour.value);
+    const shares = machines.map((it) => stateAt(it, this.at)).map((it) => it && it[column] / 1000);
+    const rows = [...shares.keys()];
+    if (order.selectedIndex) rows.sort((a, b) => (shares[b] ?? -1) - (shares[a] ?? -1));
+    this.map.draw(shares, rows, chosen);
+    const machine = machines[chosen];
+    this.part(".machine").textContent = machine ? this.describe(machine) : "Choose a machine to see its tasks.";
+    if (!machine) return;
+    const tasks = machine.tasks.filter(([, first, last]) => first <= this.at && this.at <= last);
+    const cells = ([[job, index, priority, cpu, ram, gpu]]) => [
+      `${texts[job]}/${index}`,
+      priority,
+      ...[cpu / 1000, ram / 1024, gpu / 1000].slice(0, resources.length).map(number),
+    ];
+    const columns = ["task", "priority", "cores", "GiB", "GPUs"].slice(0, 2 + resources.length);
+    this.part(".tasks").replaceChildren(table(`Its tasks, with their limits: ${tasks.length}`, columns, tasks.map(cells)));
+  }
+
+  describe(machine) {
+    const state = stateAt(machine, this.at);
+    if (!state) return `Machine ${machine.name} is down.`;
+    const [cpu, ram, gpu] = machine.capacity;
+    const sizes = [`${number(cpu / 1000)} cores`, `${number(ram / 2 ** 30)} GiB`, `${gpu / 1000} GPUs`];
+    const part = (_, at) => `${sizes[at]}, ${percent(state[at] / 1000)} allocated and ${percent(state[at + 3] / 1000)} stranded`;
+    return `Machine ${machine.name}: ${resources.map(part).join("; ")}.`;
+  }
+
+  showQueue({ queue, waiting }) {
+    const { texts } = this.run;
+    const rows = queue.map(([job, priority, count, seconds, reason]) => {
+      const why = element("details", element("summary", texts[job]), texts[reason]);
+      why.open = this.openJobs.has(texts[job]);
+      why.addEventListener("toggle", () => this.openJobs[why.open ? "add" : "delete"](texts[job]));
+      return [why, priority, number(count), clock(seconds)];
+    });
+    const caption = counted("Waiting tasks", waiting, queue.map((it) => it[2]));
+    this.part(".queue").replaceChildren(table(caption, ["job, and why", "priority", "tasks", "waited"], rows));
+  }
+
+  showPreemptions({ preemptions, preempted }) {
+    const { machines, texts } = this.run;
+    const rows = preemptions.map(([[job, by, row], count]) => {
+      const button = element("button", machines[row].name);
+      button.addEventListener("click", () => choose(row));
+      return [texts[job], texts[by] ?? "its gang or discipline", button, count];
+    });
+    const caption = counted("Preemptions since the last sample", preempted, preemptions.map((it) => it[1]));
+    this.part(".preemptions").replaceChildren(table(caption, ["job", "for", "machine", "tasks"], rows));
+  }
+}
+
+function show() {
+  const time = times[slider.value];
+  slider.ariaValueText = byId("clock").textContent = clock(time);
+  const pen = byId("legend").getContext("2d");
+  for (let x = 0; x < 100; x++) {
+    pen.fillStyle = shade(x / 99);
+    pen.fillRect(x, 0, 1, 12);
+  }
+  sides.forEach((side) => side.show(time));
+}
+
+for (const [kind, first] of [["allocated", 0], ["stranded", 3]]) {
+  resources.forEach((name, at) => colour.add(new Option(`${kind} ${name}`, first + at)));
+}
+const sides = [...document.querySelectorAll("section")].map((section, index) => new Side(section, index));
+slider.max = times.length - 1;
+slider.value = Math.floor(times.length / 2);
+addEventListener("input", show);
+addEventListener("resize", show);
+darkScheme.addEventListener("change", show);
+show();
