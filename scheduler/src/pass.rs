@@ -23,9 +23,9 @@
 
 mod backlog;
 mod cluster;
-mod hooked;
 mod judged;
 mod options;
+mod preemption;
 mod rows;
 mod score_blocks;
 mod standing;
@@ -290,14 +290,12 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         Decisions { pending, is_complete, ..decisions }
     }
 
-    fn requeue(&mut self, victims: &[(usize, TaskId)], queue: &mut Queue) {
-        for &(_, victim) in victims {
-            if self.requeues && !self.snapshot.is_terminating(victim) {
-                let class = self.class_of(victim);
-                self.waiting[class] += 1;
-                queue.push(self.snapshot.cell, victim);
-            }
+    /// Takes the next task, in the order of the hook if there is one.
+    fn next(&self, queue: &mut Queue) -> Option<TaskId> {
+        if let Some(hooks) = self.options.policy.hooks() {
+            hooks.sort(&self.snapshot, queue.unsorted(), |task| task);
         }
+        queue.pop()
     }
 
     /// Evicts the victims and places the task.
@@ -327,28 +325,6 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             return Some((best.row, Vec::new()));
         }
         self.preempt(class, task).map(|eviction| (eviction.row, eviction.victims))
-    }
-
-    /// Returns the best preemption for a task that fits nowhere.
-    fn preempt(&mut self, class: ClassIndex, task: TaskId) -> Option<preempt::Eviction> {
-        let priority = self.snapshot.cell.job(task.job).priority;
-        let machines = 0..self.snapshot.machine_count();
-        let eviction = if self.is_stopped || !self.preempts {
-            None
-        } else if self.snapshot.cluster.is_some() {
-            self.preempt_in_cluster(class, task, machines.clone(), &own::Costs::default())
-        } else {
-            preempt::choose(self, class, task)
-        };
-        if eviction.is_none() {
-            self.hopeless[class] = Some((priority, self.news_count));
-        } else if self.options.policy.hooks().is_some_and(|it| it.victims.is_some()) {
-            let rows = self.few_rows(class, task).unwrap_or_else(|| machines.collect());
-            let cheapest = self.preempt_by_cost(class, task, rows);
-            self.held_back.extend(cheapest.is_none().then_some(task).filter(|_| self.is_standing));
-            return cheapest;
-        }
-        eviction
     }
 
     fn gives_up(&self, pending: &[TaskId]) -> bool {

@@ -6,6 +6,7 @@
 
 use scheduler::mix;
 use traces::events::TaskKey;
+use traces::events::Usage;
 
 /// Share of the limits that each job of the usage sample of clusterdata-2011-2 (677 tasks, the first
 /// five minutes) used on average, in thousandths: CPU and memory. The data is Google's, under CC-BY
@@ -100,6 +101,19 @@ const RHYTHM_PERMILLE: u64 = 200;
 /// Largest deviation of a task from its job in one window, in thousandths, for CPU and for memory.
 /// Our guesses: CPU changes quickly, and memory hardly.
 const SCATTER_PERMILLE: [u64; 2] = [300, 20];
+
+/// Returns what the trace says that a task uses at a time, or else what the model says.
+pub(crate) fn measured_or_modelled(
+    measured: Option<&Usage>,
+    seed: u64,
+    task: TaskKey,
+    limit: [u64; 2],
+    time_us: u64,
+) -> [u64; 2] {
+    measured
+        .and_then(|it| it.of(crate::what_if::original(task), time_us))
+        .unwrap_or_else(|| of(seed, task, limit, time_us))
+}
 
 /// Returns the CPU and the memory that a task uses at a time. Memory is at most the limit: a task that
 /// wants more is killed.

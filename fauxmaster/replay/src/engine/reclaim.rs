@@ -11,7 +11,6 @@ use traces::history::TaskNumber;
 use super::Engine;
 use super::tasks::{Phase, Stop};
 use crate::usage::{self, WINDOW_US};
-use crate::what_if;
 
 impl Engine<'_, '_> {
     /// Returns the time of the next comparison; `u64::MAX` if reservations are a fixed share, or if the
@@ -178,9 +177,12 @@ impl Engine<'_, '_> {
         at_us: u64,
     ) -> [u64; 2] {
         let key = self.history.lives[number as usize].key;
-        let measured = self.history.usage.as_ref();
-        measured
-            .and_then(|usage| usage.of(what_if::original(key), at_us))
-            .unwrap_or_else(|| usage::of(self.options.seed, key, submitted, at_us))
+        usage::measured_or_modelled(
+            self.history.usage.as_deref(),
+            self.options.seed,
+            key,
+            submitted,
+            at_us,
+        )
     }
 }

@@ -12,7 +12,7 @@ use super::tasks::Phase;
 use crate::metrics::jobs::JobLog;
 use crate::records::seconds;
 use crate::usage::{self, WINDOW_US};
-use crate::what_if::{original, original_job};
+use crate::what_if::original_job;
 
 pub(super) fn begin(
     history: &History,
@@ -23,10 +23,7 @@ pub(super) fn begin(
     timeline.finished = finished;
     timeline.usage = Some(Box::new(move |(job, index), limit, window| {
         let (key, at_us) = (TaskKey { job, index }, window * WINDOW_US);
-        measured
-            .as_ref()
-            .and_then(|it| it.of(original(key), at_us))
-            .unwrap_or_else(|| usage::of(seed, key, limit, at_us))
+        usage::measured_or_modelled(measured.as_deref(), seed, key, limit, at_us)
     }));
     Arc::new(RwLock::new(timeline))
 }

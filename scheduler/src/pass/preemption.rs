@@ -1,0 +1,67 @@
+//! Preemption in a pass: which search chooses the victims, and their way back into the queue.
+
+use cell::TaskId;
+
+use super::Pass;
+use crate::equivalence::ClassIndex;
+use crate::evictable;
+use crate::own::Costs;
+use crate::preempt::{self, Eviction};
+use crate::queue::Queue;
+use crate::score::RowScore;
+
+impl<S: RowScore> Pass<'_, '_, S> {
+    /// Returns the best preemption for a task that fits nowhere.
+    pub(super) fn preempt(&mut self, class: ClassIndex, task: TaskId) -> Option<Eviction> {
+        let priority = self.snapshot.cell.job(task.job).priority;
+        let machines = 0..self.snapshot.machine_count();
+        let eviction = if self.is_stopped || !self.preempts {
+            None
+        } else if self.snapshot.cluster.is_some() {
+            self.preempt_in_cluster(class, task, machines.clone(), &Costs::default())
+        } else {
+            preempt::choose(self, class, task)
+        };
+        if eviction.is_none() {
+            self.hopeless[class] = Some((priority, self.news_count));
+        } else if self.options.policy.hooks().is_some_and(|it| it.victims.is_some()) {
+            let rows = self.few_rows(class, task).unwrap_or_else(|| machines.collect());
+            let cheapest = self.preempt_by_cost(class, task, rows);
+            self.held_back.extend(cheapest.is_none().then_some(task).filter(|_| self.is_standing));
+            return cheapest;
+        }
+        eviction
+    }
+
+    pub(super) fn requeue(&mut self, victims: &[(usize, TaskId)], queue: &mut Queue) {
+        for &(_, victim) in victims {
+            if self.requeues && !self.snapshot.is_terminating(victim) {
+                let class = self.class_of(victim);
+                self.waiting[class] += 1;
+                queue.push(self.snapshot.cell, victim);
+            }
+        }
+    }
+
+    /// Returns the cheapest preemption on some rows.
+    pub(super) fn preempt_by_cost(
+        &mut self,
+        class: ClassIndex,
+        task: TaskId,
+        rows: Vec<usize>,
+    ) -> Option<Eviction> {
+        let hooks = self.options.policy.hooks();
+        if self.snapshot.cluster.is_none() {
+            return preempt::cheapest(self, hooks, class, task, rows);
+        }
+        let priority = self.snapshot.cell.job(task.job).priority;
+        let all = rows.iter().flat_map(|&row| evictable::on(&self.snapshot, row));
+        let costs = Costs::of(
+            hooks,
+            &self.snapshot,
+            task,
+            all.filter(|it| it.importance < priority).map(|it| it.task),
+        );
+        self.preempt_in_cluster(class, task, rows.into_iter(), &costs)
+    }
+}
