@@ -10,7 +10,7 @@
 //!   existing name that the user may have meant.
 //! - `jsonnet`: job files that compute.
 //! - `node`: client of a machine's borglet, for `logs`, `exec` and `top`.
-//! - `output`, `show`: printing, and tables that are plain when a pipe reads them.
+//! - `output`: printing. The words for amounts, times and states are those of `client::show`.
 //!
 //! The tests start `borgmaster` and `loadgen` from their own target folder, and a master that
 //! answers by a script.
@@ -23,11 +23,10 @@ mod nearest;
 mod node;
 mod options;
 mod output;
-mod show;
 
 use std::process::ExitCode;
 
-use client::{self, Client, login};
+use client::{self, Client, login, show};
 
 use crate::args::{Cli, Command};
 use crate::failure::Failure;

@@ -4,9 +4,9 @@ use cell::live::Rejected;
 use cell::live::view::{Filter, JobStatus, MachineStatus, PhaseKind};
 use client::{Client, Error};
 
-use crate::command::status::ended;
 use crate::failure::Failure;
 use crate::options::duration;
+use crate::show::ended;
 
 /// Maximum number of existing names to compare.
 const NAME_COUNT_MAX: usize = 10_000;

@@ -4,53 +4,24 @@
 //! In: a machine's address, as the master has it. Out: a client of the borglet's service, or a
 //! failure in words.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use callers::Server;
 use cell::live::Health;
 use cell::live::view::{Filter, MachineStatus, TaskStatus};
 use client::Client;
-use proto::limits::MESSAGE_BYTES_MAX;
-use proto::wire::node_client::NodeClient;
-use tonic::transport::{Channel, Endpoint};
+pub(crate) use client::node::Node;
+use client::node::Unconnected;
 use tonic::{Code, Status};
 
 use crate::failure::Failure;
 use crate::login;
 
-/// gRPC client of a borglet.
-pub(crate) type Node = NodeClient<Channel>;
-
-/// Maximum time to connect to a borglet.
-const CONNECT_MAX: Duration = Duration::from_secs(2);
-
-/// Time without a sign of life after which a borglet is asked for one, and then the time that it has for
-/// that. A machine that loses its power or its network says no goodbye.
-const SILENT_MAX: Duration = Duration::from_secs(5);
-
 /// Connects to the borglet of a machine.
 pub(crate) async fn connect(machine: &MachineStatus) -> Result<Node, Failure> {
-    let MachineStatus { name, address, .. } = machine;
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|_| {
-        Failure::Failed(format!("the address of machine {name} is {address:?} and not HOST:PORT"))
-    })?;
-    let endpoint = endpoint
-        .connect_timeout(CONNECT_MAX)
-        .http2_keep_alive_interval(SILENT_MAX)
-        .keep_alive_timeout(SILENT_MAX);
-    let borglet = Server::Machines(Arc::new([name.clone()].into()));
-    let channel = endpoint.connect_with_connector(login::connector().to(borglet)).await;
-    let channel = channel.map_err(|error| {
-        let source = std::error::Error::source(&error).map(ToString::to_string);
-        let why = source.unwrap_or_else(|| error.to_string());
-        Failure::Unanswered(format!(
-            "the borglet of machine {name} does not answer at {address}: {why}"
-        ))
-    })?;
-    Ok(NodeClient::new(channel)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    client::node::connect(machine, &login::connector()).await.map_err(|error| match error {
+        Unconnected::Address { .. } => Failure::Failed(error.to_string()),
+        Unconnected::Silent { .. } => Failure::Unanswered(error.to_string()),
+    })
 }
 
 /// Waits for a machine's answer, for at most `most`: a machine that is frozen accepts connections, and

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cell::live::view::{Filter, MachineStatus, Room};
-use cell::live::{Health, Member, Op};
+use cell::live::view::{Filter, MachineStatus};
+use cell::live::{Member, Op};
 use clap::{Args, Subcommand};
 use client::{Client, Session};
 use jobfile::read_machines;
@@ -250,46 +250,13 @@ fn machines_text(list: &Machines) -> String {
         let [limits, reservations] = [&machine.free_by_limits, &machine.free_by_reservations];
         vec![
             machine.name.clone(),
-            state(machine, now),
+            show::machine_state(machine, now),
             show::grouped(machine.task_count),
-            room(&machine.capacity),
-            room(&least(limits, reservations)),
-            room(reservations),
+            show::room(&machine.capacity),
+            show::room(&show::least(limits, reservations)),
+            show::room(reservations),
             machine.address.clone(),
         ]
     });
     format!("{}{}", table(&columns, rows), more(*has_more))
-}
-
-fn state(machine: &MachineStatus, now: cell::live::Timestamp) -> String {
-    match (machine.health, machine.is_drained) {
-        (Health::Down { since }, _) => format!("down for {}", show::since(since, now)),
-        (Health::Unknown, _) => "not heard yet".to_owned(),
-        (Health::Up, true) if !machine.held_by.is_empty() => {
-            format!("draining, held by max_disrupted of {}", machine.held_by.join(", "))
-        }
-        (Health::Up, true) if machine.task_count > 0 => "draining".to_owned(),
-        (Health::Up, true) => "drained".to_owned(),
-        (Health::Up, false) => "up".to_owned(),
-    }
-}
-
-/// Takes the smaller amount of each resource. A production task has to fit beside the limits of
-/// production and beside the reservations of all (Borg §5.5).
-fn least(a: &Room, b: &Room) -> Room {
-    Room {
-        cpu_milli: a.cpu_milli.min(b.cpu_milli),
-        ram_bytes: a.ram_bytes.min(b.ram_bytes),
-        disk_bytes: a.disk_bytes.min(b.disk_bytes),
-        gpu_milli: a.gpu_milli.min(b.gpu_milli),
-    }
-}
-
-fn room(room: &Room) -> String {
-    let mut parts = vec![show::amount("cpu", room.cpu_milli), show::bytes(room.ram_bytes)];
-    parts.extend(room.disk_bytes.map(|disk| format!("{} disk", show::bytes(disk))));
-    if room.gpu_milli > 0 {
-        parts.push(show::amount("gpu", room.gpu_milli));
-    }
-    parts.join(", ")
 }

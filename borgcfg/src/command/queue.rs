@@ -38,8 +38,6 @@ fn text(queue: &Queue) -> String {
         let or_dash = |text: Option<String>| {
             text.filter(|it| !it.is_empty()).unwrap_or_else(|| "-".to_owned())
         };
-        let start =
-            |at| if at > now { format!("in {}", show::since(now, at)) } else { "now".to_owned() };
         vec![
             job.job.clone(),
             job.user.clone(),
@@ -47,7 +45,7 @@ fn text(queue: &Queue) -> String {
             or_dash(job.partition.clone()),
             show::grouped(job.task_count),
             job.reason.clone(),
-            or_dash(job.expected_start.map(start)),
+            or_dash(job.expected_start.map(|at| show::until(at, now))),
             or_dash(Some(job.reserved.join(","))),
         ]
     };

@@ -3,11 +3,10 @@
 use std::cmp::Reverse;
 
 use cell::JobKind;
+use cell::live::Rejected;
 use cell::live::view::{
-    CellStatus, Filter, JobStatus, MachineStatus, PhaseCounts, PhaseKind, PlanningStatus,
-    TaskStatus,
+    CellStatus, Filter, JobStatus, MachineStatus, PhaseKind, PlanningStatus, TaskStatus,
 };
-use cell::live::{JobEnd, Rejected, Timestamp};
 use clap::Args;
 use client::Client;
 use proto::operate::ReplicaRole;
@@ -172,12 +171,12 @@ fn cell_text(report: &CellReport) -> String {
             format!("{}{}", job.name, kind(job)),
             job.user.clone(),
             format!("{} {}", job.priority.get(), job.band().name()),
-            state(job),
+            show::job_state(job),
             show::grouped(job.counts.total()),
-            show::grouped(placed(&job.counts)),
+            show::grouped(show::placed(&job.counts)),
             show::grouped(job.counts.get(PhaseKind::Pending)),
             job.waiting_since.map_or_else(String::new, |since| show::since(since, now)),
-            show::grouped(ended(job)),
+            show::grouped(show::ended(job)),
             show::since(job.submitted_at, now),
         ]
     });
@@ -246,57 +245,6 @@ const fn kind(job: &JobStatus) -> &'static str {
     }
 }
 
-/// Counts the tasks that are on a machine.
-fn placed(counts: &PhaseCounts) -> u32 {
-    let phases =
-        [PhaseKind::Assigned, PhaseKind::Starting, PhaseKind::Running, PhaseKind::Stopping];
-    phases.into_iter().map(|phase| counts.get(phase)).sum()
-}
-
-pub(crate) fn ended(job: &JobStatus) -> u32 {
-    let phases = [PhaseKind::Finished, PhaseKind::Failed, PhaseKind::Killed];
-    phases.into_iter().map(|phase| job.counts.get(phase)).sum()
-}
-
-/// Returns whether all tasks of a scheduled job wait for their next time.
-pub(crate) fn is_asleep(job: &JobStatus) -> bool {
-    job.next_run.is_some() && job.backing_off_count == job.counts.total() - ended(job)
-}
-
-/// Describes the state of a job in a word or two.
-fn state(job: &JobStatus) -> String {
-    match (job.ended, job.rollout) {
-        (Some((_, JobEnd::Finished)), _) => "finished".to_owned(),
-        (Some((_, JobEnd::Failed)), _) => "failed".to_owned(),
-        (Some((_, JobEnd::Killed)), _) => "killed".to_owned(),
-        (None, Some(_)) if !job.waits_for.is_empty() => {
-            format!("updates after {}", job.waits_for.join(", "))
-        }
-        (None, None) if !job.waits_for.is_empty() => format!("after {}", job.waits_for.join(", ")),
-        (None, Some(rollout)) => {
-            let progress = format!("updating {}/{}", rollout.done, rollout.total);
-            match rollout.failed_task {
-                Some(index) => format!("{progress}, stopped: {}/{index} fails", job.name),
-                None if rollout.needs_promotion => {
-                    format!("{progress}, waits for `borgcfg promote`")
-                }
-                None if rollout.is_held => format!("{progress}, held by max_disrupted"),
-                None => progress,
-            }
-        }
-        (None, None) if job.counts.total() == 0 => "without tasks".to_owned(),
-        (None, None) if is_asleep(job) => match job.next_run {
-            Some(at) => format!("next run {}", show::minute(at)),
-            None => "waits for its next time".to_owned(),
-        },
-        (None, None) if job.counts.get(PhaseKind::Pending) == 0 => "running".to_owned(),
-        (None, None) if job.backing_off_count == job.counts.get(PhaseKind::Pending) => {
-            "backing off".to_owned()
-        }
-        (None, None) => "pending".to_owned(),
-    }
-}
-
 fn job_text(report: &JobReport) -> String {
     let JobReport { job, tasks, has_more } = report;
     let now = show::now();
@@ -312,7 +260,7 @@ fn job_text(report: &JobReport) -> String {
         job.band().name(),
         job.version,
         show::since(job.submitted_at, now),
-        state(job),
+        show::job_state(job),
         phases.join(", "),
     );
     let head = match job.rollout {
@@ -353,7 +301,7 @@ fn job_text(report: &JobReport) -> String {
             show::grouped(task.placed_count),
             show::grouped(task.failures),
             ports(task),
-            remarks(task, job, now),
+            show::remarks(task, job, now),
         ]
     });
     format!("{head}\n{}{}", table(&columns, rows), more(*has_more))
@@ -372,25 +320,4 @@ fn ports(task: &TaskStatus) -> String {
     let host = task.host.as_deref().unwrap_or_default();
     let ports = task.ports.iter().map(|(name, port)| format!("{name} {host}:{port}"));
     ports.collect::<Vec<String>>().join(", ")
-}
-
-fn remarks(task: &TaskStatus, job: &JobStatus, now: Timestamp) -> String {
-    let (version, is_scheduled) = (job.version, job.next_run.is_some());
-    let mut remarks = Vec::new();
-    if !task.is_healthy {
-        remarks.push("not healthy".to_owned());
-    }
-    remarks.extend(task.last_cause.clone().filter(|cause| cause != task.phase.name()));
-    if let Some(until) = task.not_before.filter(|until| *until > now) {
-        remarks.push(match is_scheduled && task.failures == 0 {
-            true => format!("runs next at {}", show::minute(until)),
-            false => format!("not tried again for {} s", until.since_ms(now).div_ceil(1000)),
-        });
-    }
-    let has_ended =
-        matches!(task.phase, PhaseKind::Finished | PhaseKind::Failed | PhaseKind::Killed);
-    if task.version != version && !has_ended {
-        remarks.push(format!("still on version {}", task.version));
-    }
-    remarks.join("; ")
 }

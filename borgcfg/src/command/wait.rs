@@ -10,11 +10,11 @@ use client::{Client, Error};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
-use super::status::is_asleep;
 use crate::failure::Failure;
 use crate::options::duration;
 use crate::output::note;
 use crate::show;
+use client::show::is_asleep;
 
 /// Option of commands that change jobs.
 #[derive(Args, Debug)]

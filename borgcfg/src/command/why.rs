@@ -4,7 +4,6 @@ use cell::live::view::Why;
 use clap::Args;
 use proto::explain::WhyQuery;
 use proto::wire;
-use terminal::counted;
 
 use crate::client::{Client, Repeat, answer};
 use crate::failure::Failure;
@@ -36,14 +35,5 @@ pub(crate) async fn run(
             async move { answer(service.why(message).await) }
         })
         .await?;
-    output::answer(options.json, &why, why_text)
-}
-
-/// Returns the explanation with every change that would place the task. Its own text lacks some if
-/// it is very long, or comes from a master of an early version.
-fn why_text(why: &Why) -> String {
-    let missing = why.changes.iter().filter(|change| !why.text.contains(&change.text));
-    let lines =
-        missing.map(|it| format!("\nwould open {}: {}", counted(it.host_count, "host"), it.text));
-    why.text.clone() + &lines.collect::<String>()
+    output::answer(options.json, &why, client::show::why)
 }

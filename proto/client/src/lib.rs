@@ -4,14 +4,17 @@
 //!
 //! In: requests. Out: answers, or an [`Error`] once it is clear that there will be none. Changes are
 //! made in a [`Session`]. New members of a cell join by a [`Ticket`]. [`Services`] follows where tasks listen,
-//! and a [`Log`] the whole cell. [`login`] keeps a user's key.
+//! and a [`Log`] the whole cell. [`login`] keeps a user's key. [`node`] connects to a borglet, and [`show`] puts
+//! answers into words.
 
 mod error;
 mod follow;
 pub mod login;
 mod membership;
+pub mod node;
 mod services;
 mod session;
+pub mod show;
 
 use std::time::Duration;
 

@@ -1,7 +1,10 @@
-//! Amounts and times as people read them.
+//! Amounts, times and states as people read them, the same in `borgcfg` and on the web page.
+
+mod status;
 
 use cell::live::{Amounts, Timestamp};
-pub(crate) use terminal::{Column, bytes, counted as count, grouped, list as table};
+pub use status::{ended, is_asleep, job_state, least, machine_state, placed, remarks, room, why};
+pub use terminal::{Column, bytes, counted as count, grouped, list as table};
 
 /// Formats thousandths of a thing without trailing zeros: `0.5 cores`, `16 cores`.
 fn thousandths(n: u64, noun: &str) -> String {
@@ -11,7 +14,7 @@ fn thousandths(n: u64, noun: &str) -> String {
 }
 
 /// Formats an amount of a resource; `resource` is its name in a rejection, such as `cpu`.
-pub(crate) fn amount(resource: &str, amount: u64) -> String {
+pub fn amount(resource: &str, amount: u64) -> String {
     match resource {
         "cpu" => thousandths(amount, "core"),
         "gpu" => thousandths(amount, "GPU"),
@@ -20,7 +23,7 @@ pub(crate) fn amount(resource: &str, amount: u64) -> String {
 }
 
 /// Formats the amounts that are not zero.
-pub(crate) fn amounts(amounts: &Amounts) -> String {
+pub fn amounts(amounts: &Amounts) -> String {
     let Amounts { cpu_milli, ram_bytes, disk_bytes, gpu_milli } = *amounts;
     let all = [("cpu", cpu_milli), ("ram", ram_bytes), ("disk", disk_bytes), ("gpu", gpu_milli)];
     let some: Vec<String> = all
@@ -35,7 +38,7 @@ pub(crate) fn amounts(amounts: &Amounts) -> String {
 }
 
 /// Formats a time in UTC.
-pub(crate) fn time(at: Timestamp) -> String {
+pub fn time(at: Timestamp) -> String {
     let ms = i64::try_from(at.0).ok();
     match ms.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok()) {
         Some(time) => format!("{time:.3}"),
@@ -44,7 +47,7 @@ pub(crate) fn time(at: Timestamp) -> String {
 }
 
 /// Formats a time in UTC to the minute.
-pub(crate) fn minute(at: Timestamp) -> String {
+pub fn minute(at: Timestamp) -> String {
     let text = time(at);
     match (text.get(..16), text.get(10..11)) {
         (Some(minute), Some("T")) => format!("{} UTC", minute.replace('T', " ")),
@@ -53,12 +56,12 @@ pub(crate) fn minute(at: Timestamp) -> String {
 }
 
 /// Returns the time now, in milliseconds since 1970.
-pub(crate) fn now() -> Timestamp {
+pub fn now() -> Timestamp {
     Timestamp(u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0))
 }
 
 /// Formats how long ago something was, roughly: `3 min`.
-pub(crate) fn since(at: Timestamp, now: Timestamp) -> String {
+pub fn since(at: Timestamp, now: Timestamp) -> String {
     let seconds = now.since_ms(at) / 1000;
     match seconds {
         0..120 => format!("{seconds} s"),
@@ -66,6 +69,11 @@ pub(crate) fn since(at: Timestamp, now: Timestamp) -> String {
         7_200..172_800 => format!("{} h", seconds / 3_600),
         _ => format!("{} d", seconds / 86_400),
     }
+}
+
+/// Formats how soon something is expected: `in 3 min`, or `now`.
+pub fn until(at: Timestamp, now: Timestamp) -> String {
+    if at > now { format!("in {}", since(now, at)) } else { "now".to_owned() }
 }
 
 #[cfg(test)]
