@@ -296,26 +296,9 @@ pub(crate) fn class(colour: Colour) -> String {
     }
 }
 
-/// Writes the figures' colours as CSS variables, for light and dark colour schemes.
-pub(crate) fn colour_variables() -> String {
-    let mut colours = vec![
-        ("ground".to_owned(), Colour::Ground),
-        ("ink".to_owned(), Colour::Ink),
-        ("muted".to_owned(), Colour::Muted),
-        ("rule".to_owned(), Colour::Grid),
-        ("shade".to_owned(), Colour::Shade),
-    ];
-    colours.extend((0..POLICY_COLOUR_COUNT).map(|i| (format!("c{i}"), Colour::Policy(i))));
-    let (mut light, mut dark, mut classes) = (String::new(), String::new(), String::new());
-    for (name, colour) in &colours {
-        let (on_light, on_dark) = colour.values();
-        let _ = write!(light, "--{name}:{on_light};");
-        let _ = write!(dark, "--{name}:{on_dark};");
-    }
-    for i in 0..POLICY_COLOUR_COUNT {
-        let _ = write!(classes, ".c{i}{{--own:var(--c{i})}}");
-    }
-    format!(":root{{{light}}}\n@media (prefers-color-scheme:dark){{:root{{{dark}}}}}\n{classes}")
+/// Returns the figures' colours as CSS variables, for light and dark colour schemes. The live page reads the same file.
+pub(crate) fn colour_variables() -> &'static str {
+    include_str!("../templates/colours.css").trim_end()
 }
 
 /// Returns the command that reproduces the report, with every flag that decides its results.
@@ -407,6 +390,29 @@ mod tests {
             page(run, &results, &figures(&results), &manifest, "out/demo", Some(&gpu_report()));
         // The template engine escapes slashes, too.
         (results, page.replace("&#x2f;", "/"))
+    }
+
+    #[test]
+    fn the_style_sheet_has_the_colours_of_the_figures() {
+        let mut colours = vec![
+            ("ground".to_owned(), Colour::Ground),
+            ("ink".to_owned(), Colour::Ink),
+            ("muted".to_owned(), Colour::Muted),
+            ("rule".to_owned(), Colour::Grid),
+            ("shade".to_owned(), Colour::Shade),
+        ];
+        colours.extend((0..POLICY_COLOUR_COUNT).map(|i| (format!("c{i}"), Colour::Policy(i))));
+        let (mut light, mut dark, mut classes) = (String::new(), String::new(), String::new());
+        for (name, colour) in &colours {
+            let (on_light, on_dark) = colour.values();
+            let _ = write!(light, "--{name}:{on_light};");
+            let _ = write!(dark, "--{name}:{on_dark};");
+        }
+        for i in 0..POLICY_COLOUR_COUNT {
+            let _ = write!(classes, ".c{i}{{--own:var(--c{i})}}");
+        }
+        let dark = format!("@media (prefers-color-scheme:dark){{:root{{{dark}}}}}");
+        assert_eq!(colour_variables(), format!(":root{{{light}}}\n{dark}\n{classes}"));
     }
 
     #[test]

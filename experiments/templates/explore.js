@@ -62,7 +62,7 @@ class Side {
     const column = Number(colour.value);
     const shares = machines.map((it) => stateAt(it, this.at)).map((it) => it && it[column] / 1000);
     const rows = [...shares.keys()];
-    if (order.selectedIndex) rows.sort((a, b) => (shares[b] ?? -1) - (shares[a] ?? -1));
+    if (order.selectedIndex) sortByValue(rows, shares);
     this.map.draw(shares, rows, chosen);
     const machine = machines[chosen];
     this.part(".machine").textContent = machine ? this.describe(machine) : "Choose a machine to see its tasks.";
@@ -113,11 +113,7 @@ class Side {
 function show() {
   const time = times[slider.value];
   slider.ariaValueText = byId("clock").textContent = clock(time);
-  const pen = byId("legend").getContext("2d");
-  for (let x = 0; x < 100; x++) {
-    pen.fillStyle = shade(x / 99);
-    pen.fillRect(x, 0, 1, 12);
-  }
+  drawLegend(byId("legend"));
   sides.forEach((side) => side.show(time));
 }
 

@@ -1,4 +1,4 @@
-// A map of machines on a canvas: a square for each, chosen by a click or the arrow keys.
+// A map of machines on a canvas: a square for each, chosen by a click or the arrow keys. Replays and the live page share it.
 
 const darkScheme = matchMedia("(prefers-color-scheme: dark)");
 
@@ -7,6 +7,16 @@ function shade(share) {
   const value = Math.min(Math.max(share, 0), 1);
   return `hsl(210 70% ${darkScheme.matches ? 16 + 66 * value : 94 - 70 * value}%)`;
 }
+
+function drawLegend(canvas) {
+  const pen = canvas.getContext("2d");
+  for (let x = 0; x < canvas.width; x++) {
+    pen.fillStyle = shade(x / (canvas.width - 1));
+    pen.fillRect(x, 0, 1, canvas.height);
+  }
+}
+
+const sortByValue = (rows, shares) => rows.sort((a, b) => (shares[b] ?? -1) - (shares[a] ?? -1));
 
 class MachineMap {
   constructor(canvas, choose) {
@@ -25,10 +35,12 @@ class MachineMap {
   }
 
   // `shares` has a value for each machine, or null if it is down; `rows` is their order.
-  draw(shares, rows, chosen) {
+  draw(shares, rows, chosen, isDrained = () => false) {
     const { canvas } = this;
     const width = Math.round(canvas.clientWidth * devicePixelRatio);
-    const size = Math.max(4, Math.floor(width / Math.max(12, Math.sqrt(2 * rows.length))));
+    // Twice as wide as high, but no higher than the room that a table below it leaves.
+    const fits = Math.sqrt((width * Math.min(width / 2, 360 * devicePixelRatio)) / rows.length);
+    const size = Math.max(4, Math.floor(Math.min(fits, 56 * devicePixelRatio)));
     const columns = Math.floor(width / size);
     Object.assign(this, { rows, size, columns, chosenAt: rows.indexOf(chosen) });
     Object.assign(canvas, { width, height: size * Math.ceil(rows.length / columns) });
@@ -38,19 +50,22 @@ class MachineMap {
     const shades = Array.from({ length: 101 }, (_, it) => shade(it / 100));
     rows.forEach((row, at) => {
       const [x, y] = corner(at);
-      if (shares[row] === null) {
-        for (const [from, to] of [[x, x + side], [x + side, x]]) {
-          pen.moveTo(from, y);
-          pen.lineTo(to, y + side);
-        }
+      const isDown = shares[row] === null;
+      if (isDown) {
+        pen.moveTo(x, y);
+        pen.lineTo(x + side, y + side);
       } else {
         pen.fillStyle = shades[Math.min(Math.round(100 * shares[row]), 100)];
         pen.fillRect(x, y, side, side);
       }
+      if (isDown || isDrained(row)) {
+        pen.moveTo(x + side, y);
+        pen.lineTo(x, y + side);
+      }
     });
-    pen.strokeStyle = "gray";
+    Object.assign(pen, { strokeStyle: "#d55e00", lineWidth: 1.5 * devicePixelRatio });
     pen.stroke();
-    Object.assign(pen, { strokeStyle: "#d55e00", lineWidth: 3 * devicePixelRatio });
+    pen.lineWidth = 3 * devicePixelRatio;
     if (this.chosenAt >= 0) pen.strokeRect(...corner(this.chosenAt), side, side);
   }
 }

@@ -221,7 +221,7 @@ pub(crate) fn output(
         .join(",")
         .replace('<', "\\u003c");
     let context = json!({
-        "style": format!("{}\n{STYLE}{}", colour_variables(), include_str!("../../templates/explore.css")),
+        "style": format!("{}\n{STYLE}{}", colour_variables(), concat!(include_str!("../../templates/map.css"), include_str!("../../templates/explore.css"))),
         "script": concat!(include_str!("../../templates/map.js"), include_str!("../../templates/explore.js")),
         // The same on every run, and yet no name in the data can hold it.
         "nonce": Sha256::digest(&data).iter().map(u8::to_string).collect::<String>(),
