@@ -30,4 +30,4 @@ else
 fi
 cargo build --release --locked -p borgmaster -p borgcfg -p borglet "${options[@]}"
 scripts/static-init.sh
-"${CARGO_TARGET_DIR:-target}/release/borgcfg" dev up
+"${CARGO_TARGET_DIR:-target}/release/borgcfg" dev up --web

@@ -101,7 +101,8 @@ if [[ ${1:-} == test && -e /etc/debian_version ]]; then
     lacks=()
     for need in ip:iproute2 nsenter:util-linux mount:mount ps:procps python3:python3 runc:runc crun:crun \
         containerd:containerd busybox:busybox-static nft:nftables faketime:faketime curl:curl ssh:openssh-client \
-        slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge pdffonts:poppler-utils chromium:chromium; do
+        slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge pdffonts:poppler-utils chromium:chromium \
+        prometheus:prometheus openssl:openssl; do
         # Search the `PATH` that tasks have.
         PATH=/usr/sbin:/usr/bin:/sbin:/bin command -v "${need%%:*}" >/dev/null || lacks+=("${need##*:}")
     done

@@ -5,7 +5,7 @@ use clap::{Parser, Subcommand};
 use crate::command::{
     apply, capabilities, change, completions, dev, events, exec, export, file, fits, history,
     import, logs, machines, members, quota, render, repack, replicas, restart, scale, schema,
-    security, services, settings, status, top, wait_for, why,
+    security, services, settings, status, top, wait_for, web, why,
 };
 use crate::options::Options;
 
@@ -174,6 +174,14 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg top --job hello
     Top(top::TopArgs),
+    /// Open the cell's web page in a browser, logged in as you
+    ///
+    /// The page only reads, and shows what you may see with borgcfg. Masters serve it with --web.
+    ///
+    /// Example: borgcfg web
+    ///
+    /// Example: borgcfg web --metrics-token > /etc/prometheus/cell.token
+    Web(web::WebArgs),
     /// Start or stop a local cell on this machine
     ///
     /// Its tasks are real: this needs Linux, and root or cgroups that were delegated to you.

@@ -10,6 +10,7 @@ use callers::Security;
 use cell::borglet::MachineCapacity;
 use cell::{Bytes, MilliCpu};
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use monitoring::{http, logs};
 
 /// Runs the tasks that a cell's master assigns to this machine.
 ///
@@ -200,6 +201,14 @@ pub(crate) struct RunArgs {
     /// /run/containerd/containerd.sock]
     #[arg(long, value_name = "SOCKET")]
     pub cri: Option<PathBuf>,
+    /// Serve /metrics at this address; `borgcfg web --metrics-token` prints the token for Prometheus
+    #[arg(id = "http", long = "metrics", value_name = "IP:PORT")]
+    metrics: Option<SocketAddr>,
+    #[command(flatten)]
+    http: http::Options,
+    /// Format of the log on standard error
+    #[arg(long, value_enum, value_name = "FORMAT", default_value_t)]
+    pub log_format: logs::Format,
 }
 
 /// Whether a borglet needs cgroups.
@@ -278,6 +287,11 @@ impl RunArgs {
             "--cgroups optional is for a borglet without root"
         );
         Ok(())
+    }
+
+    /// Returns the server of metrics, if one is asked for.
+    pub(crate) fn metrics(&self) -> anyhow::Result<Option<http::Config>> {
+        self.metrics.map(|address| self.http.at(address)).transpose().context("--metrics")
     }
 
     /// Returns the resources that the machine offers to tasks.

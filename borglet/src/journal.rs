@@ -17,9 +17,11 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use anyhow::{Context, bail};
 use cell::borglet::{Fence, Incarnation};
+use monitoring::metrics::{Histogram, latencies};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -41,6 +43,8 @@ static ROOM: [u8; 64 << 10] = [0; 64 << 10];
 pub(crate) struct Journal {
     path: PathBuf,
     kept: Mutex<Kept>,
+    /// Times of writes, with their sync.
+    pub writes: Histogram,
 }
 
 /// The current state, and the file that it is written to.
@@ -204,11 +208,18 @@ impl Journal {
         if !path.with_extension("next").try_exists().with_context(path_text)? {
             kept.write(path)?;
         }
-        Ok(Self { path: path.to_owned(), kept: Mutex::new(kept) })
+        Ok(Self { path: path.to_owned(), kept: Mutex::new(kept), writes: latencies() })
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn append(&self, kept: &mut Kept, entry: &Entry) -> anyhow::Result<()> {
+        let began = Instant::now();
+        let done = kept.keep(&self.path, entry);
+        self.writes.observe(began.elapsed().as_secs_f64());
+        done
     }
 
     /// Returns the highest fence that was accepted.
@@ -229,7 +240,7 @@ impl Journal {
             return Ok(());
         }
         kept.fence = fence;
-        let done = kept.keep(&self.path, &Entry::Fence(fence));
+        let done = self.append(&mut kept, &Entry::Fence(fence));
         if done.is_err() {
             kept.fence = before;
         }
@@ -240,14 +251,14 @@ impl Journal {
     pub(crate) fn keep(&self, record: Arc<Record>) -> anyhow::Result<()> {
         let mut kept = self.kept();
         kept.records.insert(record.task.incarnation, Arc::clone(&record));
-        kept.keep(&self.path, &Entry::Record(record))
+        self.append(&mut kept, &Entry::Record(record))
     }
 
     /// Deletes the record of a task.
     pub(crate) fn forget(&self, incarnation: Incarnation) -> anyhow::Result<()> {
         let mut kept = self.kept();
         match kept.records.remove(&incarnation) {
-            Some(_) => kept.keep(&self.path, &Entry::Forgotten(incarnation)),
+            Some(_) => self.append(&mut kept, &Entry::Forgotten(incarnation)),
             None => Ok(()),
         }
     }

@@ -25,6 +25,7 @@ use crate::grants::{Granter, is_port_free};
 use crate::health;
 use crate::kept;
 use crate::limits;
+use crate::metrics::Metrics;
 use crate::names::Names;
 use crate::oom::{self, Candidate, Expected};
 use crate::packages::Packages;
@@ -94,6 +95,7 @@ pub(crate) struct Host {
     pub spares: Spares,
     /// Limits how many containers are set up at the same time.
     pub setups: tokio::sync::Semaphore,
+    pub metrics: Metrics,
 }
 
 /// The state of the event loop.
@@ -304,6 +306,9 @@ impl Machine {
     }
 
     fn take(&mut self, event: Event) {
+        if matches!(event, Event::Master(_)) {
+            self.host.metrics.heard_master();
+        }
         match event {
             Event::Master(MasterMessage::Wanted(wanted)) => self.step(Input::Wanted(wanted)),
             Event::Master(MasterMessage::Poll(poll)) => self.step(Input::Poll(poll)),
@@ -331,6 +336,7 @@ impl Machine {
                 }
                 TaskEvent::Exited(cause) => {
                     tracing::info!(incarnation = incarnation.0, ?cause, "task ended");
+                    self.host.metrics.exited(cause);
                     self.live.remove(incarnation);
                     if *cause == ExitCause::OutOfMemory {
                         self.lend_ram(0);
@@ -573,6 +579,7 @@ impl Machine {
                 continue;
             };
             let before = live.sampled.replace((at, sample));
+            before.inspect(|(_, before)| self.host.metrics.sampled(before, &sample));
             let (since, used_us) = match before {
                 Some((since, before)) => (since, sample.cpu_us.saturating_sub(before.cpu_us)),
                 None => (live.since, sample.cpu_us),
@@ -690,6 +697,7 @@ impl Machine {
     fn started(&mut self, incarnation: Incarnation) {
         if let Some(live) = self.live.get_mut(&incarnation) {
             live.is_running = true;
+            self.host.metrics.started(live.since.elapsed());
             live.since = Instant::now();
             if live.is_over.load(Ordering::Acquire)
                 && let Some(contained) = live.contained.clone()

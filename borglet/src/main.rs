@@ -37,6 +37,7 @@
 //! - `enter`: runs commands inside containers, for users and health checks; `pty` makes terminals for
 //!   them.
 //! - `service`: the gRPC services for masters and users.
+//! - `metrics`: what Prometheus scrapes.
 //! - `clean`: ends what a borglet has left.
 //! - `config`: the command line.
 
@@ -57,6 +58,7 @@ mod kept;
 mod limits;
 mod machine;
 mod members;
+mod metrics;
 mod names;
 mod oom;
 mod packages;
@@ -70,7 +72,6 @@ mod task_lifecycle;
 mod users;
 
 use std::collections::BTreeSet;
-use std::io::IsTerminal;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -83,6 +84,7 @@ use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE, TASK_ADDRESS_ATTRIBUTE};
 use cell::quantity::Scalar;
 use cell::spec::MachineSpec;
 use cell::{Bytes, MilliCpu};
+use monitoring::http;
 use proto::limits::MESSAGE_BYTES_MAX;
 use proto::wire::borglet_server::BorgletServer;
 use proto::wire::node_server::NodeServer;
@@ -126,25 +128,27 @@ const SPARES_AGAIN: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
     let cli: Cli = terminal::parse();
-    let filter = tracing_subscriber::EnvFilter::try_from_default_env()
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
+    let format = cli.run.log_format;
     // The proxy's standard error is a pipe to the borglet that started it, and a log line after that one's end
     // would panic. Its problems reach the borglet through the control socket.
     if !matches!(cli.command, Some(Command::Proxy { .. })) {
-        tracing_subscriber::fmt()
-            .with_env_filter(filter)
-            .with_writer(std::io::stderr)
-            .with_ansi(std::io::stderr().is_terminal())
-            .init();
+        format.start();
     }
+    let fail = |error: &anyhow::Error, code: u8| {
+        format.fatal("borglet", error);
+        ExitCode::from(code)
+    };
     let done = match &cli.command {
         Some(Command::Hash { path }) => packages::hash(path).map(|hash| say(&hash)),
         Some(Command::Proxy { folder }) => names::proxy::run(folder),
         Some(Command::Clean { place, cri }) => clean::run(place, cri),
         None => {
-            match cli.run.check().and_then(|()| Ok((cli.run.place()?, Gpus::named(&cli.run.gpus)?)))
-            {
-                Ok((place, gpus)) => run(cli.run, place, gpus),
+            let args = cli.run;
+            let checked = args
+                .check()
+                .and_then(|()| Ok((args.place()?, Gpus::named(&args.gpus)?, args.metrics()?)));
+            match checked {
+                Ok((place, gpus, http)) => run(args, place, gpus, http),
                 Err(error) => return fail(&error, BAD_INPUT),
             }
         }
@@ -158,12 +162,6 @@ fn main() -> ExitCode {
 #[allow(clippy::print_stdout, reason = "what was asked for")]
 fn say(what: &str) {
     println!("{what}");
-}
-
-#[allow(clippy::print_stderr, reason = "what a person at a terminal reads")]
-fn fail(error: &anyhow::Error, code: u8) -> ExitCode {
-    eprintln!("borglet: {error:#}");
-    ExitCode::from(code)
 }
 
 fn init(args: &RunArgs) -> anyhow::Result<PathBuf> {
@@ -188,22 +186,28 @@ fn in_path(names: &[&str]) -> Option<PathBuf> {
     candidates.into_iter().find(|it| it.is_file())
 }
 
-fn run(args: RunArgs, place: Place, gpus: Gpus) -> anyhow::Result<()> {
+fn run(args: RunArgs, place: Place, gpus: Gpus, http: Option<http::Config>) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .worker_threads(1)
         .max_blocking_threads(8)
         .build()
         .context("cannot start threads")?;
-    let done = runtime.block_on(serve(args, place, gpus));
+    let done = runtime.block_on(serve(args, place, gpus, http));
     // Work that is cut off here is repeated by the next borglet.
     runtime.shutdown_timeout(Duration::from_secs(1));
     done
 }
 
-async fn serve(args: RunArgs, place: Place, gpus: Gpus) -> anyhow::Result<()> {
+async fn serve(
+    args: RunArgs,
+    place: Place,
+    gpus: Gpus,
+    http: Option<http::Config>,
+) -> anyhow::Result<()> {
     let ticket = args.invitation.as_deref().map(members::read_ticket).transpose()?;
     let name = members::name(&place, ticket.as_ref())?;
+    monitoring::logs::set_source(&format!("machine/{name}"));
     let capacity = args.capacity(gpus.count())?;
     let folder = Folder::open(&place.data, &name)?;
     let members = Members::open(&place.data, &name, args.security, ticket.as_ref()).await?;
@@ -221,6 +225,10 @@ async fn serve(args: RunArgs, place: Place, gpus: Gpus) -> anyhow::Result<()> {
     let address = match &args.address {
         Some(address) => address.clone(),
         None => listener.address()?.to_string(),
+    };
+    let http = match http {
+        Some(config) => Some(config.bind().await.context("--metrics")?),
+        None => None,
     };
     let settings = Settings {
         init: init.clone(),
@@ -268,6 +276,7 @@ async fn serve(args: RunArgs, place: Place, gpus: Gpus) -> anyhow::Result<()> {
         init,
         setups: Semaphore::new(SETUP_COUNT_MAX),
         folder,
+        metrics: metrics::Metrics::default(),
     };
     let machine = Machine::recover(surroundings, granter, events.clone()).await?;
     let host = machine.host();
@@ -289,6 +298,15 @@ async fn serve(args: RunArgs, place: Place, gpus: Gpus) -> anyhow::Result<()> {
     let (trust, audit) = (Arc::clone(&members.trust), members.audit.clone());
     let service = Service::new(events, Arc::clone(&host), args.user.clone(), members.clone());
     tokio::spawn(machine.run(receiver));
+    if let Some(server) = http {
+        tracing::info!(url = server.url(), "serving metrics");
+        tokio::spawn(metrics::serve(
+            server,
+            service.clone(),
+            Arc::clone(&host),
+            Arc::clone(&trust),
+        ));
+    }
     let keep = Duration::from_secs(args.log_keep_seconds);
     tokio::spawn(drop_old_logs(Arc::clone(&host), Retention::new(keep, args.log_keep_size.0)));
     tokio::spawn(keep_spares(Arc::clone(&host)));

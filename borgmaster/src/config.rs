@@ -9,6 +9,7 @@ use callers::Security;
 use cell::live::{Member, Settings};
 use clap::{Parser, Subcommand};
 use client::Ticket;
+use monitoring::{http, logs};
 use serde::Deserialize;
 
 use crate::identity::Identity;
@@ -66,6 +67,14 @@ pub(crate) struct Args {
     /// Callers that are answered [default: what this folder was last started with, at first warn]
     #[arg(long, value_enum)]
     security: Option<Security>,
+    /// Serve the web page and /metrics at this address; `borgcfg web` logs in
+    #[arg(id = "http", long = "web", value_name = "IP:PORT")]
+    web: Option<SocketAddr>,
+    #[command(flatten)]
+    http: http::Options,
+    /// Format of the log on standard error
+    #[arg(long, value_enum, value_name = "FORMAT", default_value_t)]
+    pub log_format: logs::Format,
 }
 
 /// What to do instead of running a replica.
@@ -133,6 +142,8 @@ pub(crate) struct Config {
     pub scheduler_count: u32,
     /// Callers that are answered.
     pub security: Option<Security>,
+    /// Server of the web page and of metrics.
+    pub web: Option<http::Config>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -181,7 +192,11 @@ impl Config {
             schedulers,
             insecure,
             security,
+            web,
+            http,
+            log_format: _,
         } = args;
+        let web = web.map(|address| http.at(address)).transpose().context("--web")?;
         let ticket = invitation.as_deref().map(read_ticket).transpose()?;
         let id = ticket.as_ref().map_or(id, |(id, _)| Some(*id));
         let join = join.or_else(|| Some(ticket.as_ref()?.1.replicas.first()?.0.clone()));
@@ -239,6 +254,7 @@ impl Config {
                     settings,
                     scheduler_count: 1,
                     security,
+                    web: None,
                 }
             }
             _ => bail!("--config and --replica go together"),
@@ -265,7 +281,7 @@ impl Config {
         check_settings(&config.settings)?;
         let store = Store::choose(&config.data.join("db"), store)?;
         let ticket = ticket.map(|(_, ticket)| ticket);
-        Ok(Self { scheduler_count: schedulers, store, security, ticket, ..config })
+        Ok(Self { scheduler_count: schedulers, store, security, ticket, web, ..config })
     }
 
     fn from_file(text: &str, id: u64, data: Option<&Path>) -> anyhow::Result<Self> {
@@ -318,6 +334,7 @@ impl Config {
             settings,
             scheduler_count: 1,
             security: None,
+            web: None,
         })
     }
 }

@@ -14,6 +14,7 @@ use borgmaster_replica::Write;
 use borgmaster_replica::engine::{Engine, StorageError};
 use borgmaster_replica::replica::Input;
 use crossbeam_channel::Sender;
+use monitoring::metrics::Histogram;
 
 use crate::replica_thread::Message;
 
@@ -21,8 +22,13 @@ use crate::replica_thread::Message;
 ///
 /// The writes come by the standard library's channel, which sleeps at once when it is empty. That of crossbeam first
 /// gives the core away, which on a busy machine delays the next write by milliseconds.
-pub(crate) fn run(mut engine: impl Engine, writes: &Receiver<Write>, replica: &Sender<Message>) {
-    let mut disk = Disk::default();
+pub(crate) fn run(
+    mut engine: impl Engine,
+    writes: &Receiver<Write>,
+    replica: &Sender<Message>,
+    syncs: Histogram,
+) {
+    let mut disk = Disk { syncs: Some(syncs), ..Disk::default() };
     while let Ok(first) = writes.recv() {
         let batch = std::iter::once(first).chain(writes.try_iter()).collect();
         let inputs = match disk.take(&mut engine, batch) {
@@ -50,6 +56,8 @@ struct Disk {
     missing: Option<u64>,
     /// Whether the failure was logged.
     is_failing: bool,
+    /// Times of syncs.
+    syncs: Option<Histogram>,
 }
 
 impl Disk {
@@ -78,7 +86,11 @@ impl Disk {
         }
         let mut inputs = Vec::new();
         if let (Some(first), Some(last)) = (first, last) {
+            let began = Instant::now();
             let synced = if must_sync { engine.sync() } else { Ok(()) };
+            if let Some(syncs) = self.syncs.as_ref().filter(|_| must_sync) {
+                syncs.observe(began.elapsed().as_secs_f64());
+            }
             if let Err(error) = synced {
                 self.fail(first, error)?;
                 return Ok(vec![Input::PersistFailed { number: first }]);

@@ -18,6 +18,7 @@
 //! - [`links`]: while this replica leads, two shards of machines, each with a stream to each
 //!   address.
 //! - [`rpc`]: the service for clients. A thread of low priority serves a user's connections beyond the first 128.
+//! - [`web`]: the web page and [`metrics`], on threads of low priority.
 //!
 //! Start:
 //! - [`config`]: the command line and `cell.toml`.
@@ -32,6 +33,7 @@ mod convert;
 mod disk;
 mod identity;
 mod links;
+mod metrics;
 mod peers;
 mod planners;
 mod priority;
@@ -39,11 +41,11 @@ mod replica_thread;
 mod rpc;
 mod store;
 mod time_zones;
+mod web;
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::hash::{BuildHasher, RandomState};
-use std::io::IsTerminal;
 use std::os::unix::fs::PermissionsExt;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -53,6 +55,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use borgmaster_replica::node;
 use borgmaster_replica::replica::{Replica, first_write};
+use borgmaster_web::Logins;
 use callers::{Audit, Connector, Door, Fair, Incoming, Key, Listener, Security, Trust};
 use cell::live::Roster;
 use client::Membership;
@@ -75,6 +78,7 @@ use tonic::transport::Endpoint;
 use crate::config::{Args, Command, Config, Place, is_unspecified};
 use crate::identity::{Identity, KEY, MEMBERSHIP, ROSTER};
 use crate::links::Links;
+use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::replica_thread::{Message, ReplicaThread, Surroundings};
 
@@ -88,15 +92,17 @@ const BAD_INPUT: u8 = 2;
 /// Longest wait for the replica that `--join` names: a handshake and some elections.
 const JOIN_MAX: Duration = Duration::from_secs(10);
 
+/// Number of threads that render pages: one long page does not hold up the others.
+const WEB_THREAD_COUNT: usize = 2;
+
 fn main() -> ExitCode {
     let args: Args = terminal::parse();
-    let filter = tracing_subscriber::EnvFilter::try_from_default_env()
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal())
-        .init();
+    let format = args.log_format;
+    format.start();
+    let fail = |error: &anyhow::Error, code: u8| {
+        format.fatal("borgmaster", error);
+        ExitCode::from(code)
+    };
     if let Some(Command::Convert { data, to }) = args.command {
         return match convert::convert(&data, to) {
             Ok(done) => say(&done),
@@ -119,12 +125,6 @@ fn say(done: &str) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-#[allow(clippy::print_stderr, reason = "for people at a terminal")]
-fn fail(error: &anyhow::Error, code: u8) -> ExitCode {
-    eprintln!("borgmaster: {error:#}");
-    ExitCode::from(code)
-}
-
 fn run(config: Config) -> anyhow::Result<()> {
     let Config {
         id,
@@ -137,7 +137,9 @@ fn run(config: Config) -> anyhow::Result<()> {
         settings,
         scheduler_count,
         security,
+        web,
     } = config;
+    monitoring::logs::set_source(&format!("replica/{id}"));
     // Each machine takes a connection, and a shell's soft limit is usually 1,024.
     let most = getrlimit(Resource::Nofile).maximum;
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most }) {
@@ -224,11 +226,17 @@ fn run(config: Config) -> anyhow::Result<()> {
     // The sockets are bound before another thread gets the engine: after that, an error here could
     // end the process in the middle of a write.
     let listeners = runtime.block_on(Listeners::bind(&place, &trust))?;
+    let web = web.map(|config| {
+        let threads = priority::low_runtime("web", WEB_THREAD_COUNT)?;
+        let server = threads.block_on(config.bind()).context("--web")?;
+        anyhow::Ok((Arc::new(Logins::new(server.url())), server, threads))
+    });
+    let (web, metrics) = (web.transpose()?, Metrics::new(id));
     let (to_replica, messages) = crossbeam_channel::unbounded();
     let (to_hear, heard) = crossbeam_channel::unbounded();
     let (to_disk, writes) = std::sync::mpsc::channel();
     let (to_planners, requests) = crossbeam_channel::unbounded();
-    planners::start(scheduler_count, &requests, &to_replica)?;
+    planners::start(scheduler_count, &requests, &to_replica, &metrics.pass)?;
     let (to_checkpoints, requests) = crossbeam_channel::unbounded();
     checkpoints::start(requests, to_replica.clone())?;
     let surroundings = Surroundings {
@@ -242,22 +250,34 @@ fn run(config: Config) -> anyhow::Result<()> {
         checkpoints: to_checkpoints,
         known,
         settings: Some(settings),
+        metrics: Arc::clone(&metrics),
     };
     let thread = ReplicaThread::new(replica, surroundings);
     let disk = {
-        let to_replica = to_replica.clone();
+        let (to_replica, syncs) = (to_replica.clone(), metrics.disk_sync.clone());
         thread::Builder::new()
             .name("disk".to_owned())
-            .spawn(move || disk::run(engine, &writes, &to_replica))?
+            .spawn(move || disk::run(engine, &writes, &to_replica, syncs))?
     };
 
     let peers = peers::Service::new(cell.clone(), id, to_replica.clone());
     let audit = Audit::open(&data.join("audit.jsonl")).context("audit.jsonl")?;
     let clients = rpc::Service::new(to_replica.clone(), Arc::clone(&trust), audit.clone());
+    let clients = clients.with_logins(web.as_ref().map(|(logins, ..)| Arc::clone(logins)));
     // Whoever gets an answer may ask the replica to stop, so signals are heard first.
     let stop = stop_signal(runtime.handle()).context("cannot listen for signals")?;
-    listeners.serve(runtime.handle(), crowd.handle(), clients, peers, &audit);
+    listeners.serve(runtime.handle(), crowd.handle(), clients.clone(), peers, &audit, &metrics);
     tracing::info!(cell, id, clients = place.client, peers = place.peer, "listening");
+    let web = web.map(|(logins, server, threads)| {
+        tracing::info!(url = logins.url(), "serving the web page and metrics");
+        let (trust, data, heard) = (Arc::clone(&trust), data.clone(), Default::default());
+        web::Source { service: clients, metrics, trust, data, heard }.serve(
+            threads.handle(),
+            server,
+            logins,
+        );
+        threads
+    });
     if !trust.needs_proof() {
         tracing::warn!(
             "whoever reaches this replica may act as any user, tasks of this machine included, until the cell \
@@ -278,6 +298,7 @@ fn run(config: Config) -> anyhow::Result<()> {
         ended.join().map_err(|_| anyhow::anyhow!("a bug: the replica's thread panicked"))?;
     links.shutdown_background();
     crowd.shutdown_background();
+    web.into_iter().for_each(tokio::runtime::Runtime::shutdown_background);
     runtime.shutdown_timeout(Duration::from_millis(200));
     // The disk's queue has ended with the replica. Waiting for the thread puts the rest of it on
     // disk.
@@ -327,6 +348,7 @@ impl Listeners {
         clients: rpc::Service,
         peers: peers::Service,
         audit: &Audit,
+        metrics: &Metrics,
     ) {
         let (entrance, turns) = (EntranceServer::new(clients.clone()), clients.turns());
         let clients = CellServer::new(clients)
@@ -336,6 +358,7 @@ impl Listeners {
         let entrance = Fair::new(entrance, Arc::clone(&trust), Arc::default(), rpc::busy().into());
         let clients = Fair::new(clients, Arc::clone(&trust), turns, rpc::busy().into());
         let clients = InterceptedService::new(clients, Door::for_users(trust, audit.clone()));
+        let clients = metrics.requests.measure(clients);
         let peers = ReplicaServer::new(peers).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let peers = InterceptedService::new(peers, Door::for_programs(self.trust, audit.clone()));
         let server = || {

@@ -20,6 +20,7 @@ use crossbeam_channel::{Receiver, Sender, TryRecvError, select};
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 
 use crate::links::Links;
+use crate::metrics::Metrics;
 use crate::peers::Peers;
 
 /// Tick of the log. An election takes 10 to 20 ticks.
@@ -75,6 +76,8 @@ pub(crate) enum Message {
 /// Receivers of an answer.
 enum Waiting {
     Answer(oneshot::Sender<Answer>),
+    /// A change, with the time at which it was proposed.
+    Change(oneshot::Sender<Answer>, Instant),
     Read(Question),
     Nobody,
 }
@@ -108,6 +111,7 @@ pub(crate) struct ReplicaThread {
     replacing: BTreeMap<u64, u64>,
     /// Index of the last applied entry when outputs were last carried out.
     applied: u64,
+    metrics: Arc<Metrics>,
 }
 
 /// Recent events, in order.
@@ -185,6 +189,7 @@ pub(crate) struct Surroundings {
     pub trust: Arc<Trust>,
     pub known_at: u64,
     pub note: PathBuf,
+    pub metrics: Arc<Metrics>,
 }
 
 impl ReplicaThread {
@@ -216,6 +221,7 @@ impl ReplicaThread {
             gone: BTreeSet::new(),
             replacing: BTreeMap::new(),
             applied,
+            metrics: surroundings.metrics,
         }
     }
 
@@ -264,6 +270,7 @@ impl ReplicaThread {
                 self.replica.input(now(), Input::Tick, &mut out);
                 self.promote(&mut out);
                 self.trust.set_overseers(self.replica.state().overseers());
+                self.metrics.tick(&self.replica, now());
             }
             has_more = self.replica.advance(now(), &mut out);
             self.follow(&mut out)?;
@@ -306,7 +313,7 @@ impl ReplicaThread {
                 return;
             }
             Message::Mutate { request, op, reply, _permit } => {
-                let token = self.token(Waiting::Answer(reply));
+                let token = self.token(Waiting::Change(reply, Instant::now()));
                 Input::Mutate { token, request, op }
             }
             Message::Membership { change, reply, _permit } => {
@@ -351,13 +358,23 @@ impl ReplicaThread {
                 Output::Send { to, bytes } => self.peers.send(to, bytes),
                 Output::Answer { token, answer } => match self.waiting.remove(&token) {
                     Some(Waiting::Answer(reply)) => drop(reply.send(answer)),
+                    Some(Waiting::Change(reply, proposed_at)) => {
+                        if matches!(answer, Answer::Outcome(_)) {
+                            self.metrics.commit.observe(proposed_at.elapsed().as_secs_f64());
+                        }
+                        drop(reply.send(answer));
+                    }
                     Some(Waiting::Read(question)) if answer == Answer::Readable => {
                         question(Ok(self));
                     }
                     Some(Waiting::Read(question)) => question(Err(answer)),
                     Some(Waiting::Nobody) | None => {}
                 },
-                Output::Event(event) => self.events.push(event),
+                Output::Event(event) => {
+                    let is_leader = self.replica.core().term().is_some();
+                    self.metrics.count(&event, self.replica.state(), is_leader);
+                    self.events.push(event);
+                }
                 Output::Wanted(wanted) => self.links.wanted(wanted),
                 Output::Plan(request) => drop(self.planners.send(request)),
                 Output::Checkpoint(request) => self

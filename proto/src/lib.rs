@@ -16,6 +16,7 @@
 //! - [`event`]: events of the cell.
 //! - [`operate`]: cell files, and the replicas of the master.
 //! - [`members`]: who belongs to the cell; also how new members join (`Entrance`).
+//! - [`web`]: logins to the web page and to metrics.
 //! - [`reply`]: every reply is an answer, a rejection, or the reason why this replica does not
 //!   serve.
 //!
@@ -48,6 +49,7 @@ pub mod plan;
 pub mod propose;
 pub mod reply;
 pub mod status;
+pub mod web;
 
 mod error;
 mod field;

@@ -2,7 +2,6 @@
 
 import importlib
 import json
-import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -51,17 +50,6 @@ def example(monkeypatch):
     monkeypatch.chdir(root)
     monkeypatch.syspath_prepend(root / "python" / "examples")
     return importlib.import_module
-
-
-@pytest.fixture
-def program():
-    """Return a function that finds a program of the test build."""
-
-    def find(name):
-        path = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).parents[2] / "target")) / "debug" / name
-        return path if path.exists() else pytest.skip("needs the programs that `make test` builds")
-
-    return find
 
 
 @pytest.fixture

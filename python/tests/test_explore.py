@@ -1,13 +1,12 @@
 """The page of `experiments replay --explore`, in headless Chromium, by keyboard and accessibility tree."""
 
 import csv
-import shutil
 import subprocess
 
 import pytest
+from support import chromium, program, watched
 
-playwright = pytest.importorskip("playwright.sync_api")
-expect = playwright.expect
+expect = pytest.importorskip("playwright.sync_api").expect
 
 NAME = '<!--<script>"onfocus="x()'
 JOBS = [
@@ -20,7 +19,7 @@ JOBS = [
 
 
 @pytest.fixture
-def replay(program, tmp_path):
+def replay(tmp_path):
     with (tmp_path / "jobs.csv").open("w") as file:
         csv.writer(file).writerows(JOBS)
     words = "replay --trace jobs.csv --cluster 2:cpu=4,ram=8Gi --policies best-fit,e-pvm,kube-1.34"
@@ -32,13 +31,9 @@ def replay(program, tmp_path):
 
 @pytest.fixture
 def page():
-    if not (chromium := shutil.which("chromium")):
-        pytest.skip("needs chromium")
-    with playwright.sync_playwright() as driver, driver.chromium.launch(executable_path=chromium) as browser:
-        page, problems = browser.new_page(), []
-        page.on("console", lambda it: problems.append(it.text))
-        page.on("pageerror", lambda it: problems.append(it))
-        page.on("request", lambda it: it.url.startswith("file:") or problems.append(it.url))
+    with chromium() as browser:
+        page = browser.new_page()
+        problems = watched(page, lambda url: url.startswith("file:"))
         yield page
         assert problems == []
 
@@ -78,7 +73,7 @@ def test_keys_lead_to_machines_reasons_and_preemptions(replay, page, tmp_path):
     expect(left.get_by_role("table", name="Its tasks")).to_contain_text("urgent/0")
 
 
-def test_the_page_is_verified_and_goes_with_its_report(replay, program, tmp_path):
+def test_the_page_is_verified_and_goes_with_its_report(replay, tmp_path):
     replay("--explore")
     assert b"explore.html" in subprocess.check_output([program("experiments"), "verify", "out"], cwd=tmp_path)
     replay()

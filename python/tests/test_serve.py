@@ -1,65 +1,23 @@
 """A policy places a local cell."""
 
 import json
-import socket
-import subprocess
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 
 import pyarrow as pa
 import pytest
+from support import LocalCell, until
 
 import fauxmaster as fm
 
 
-def free_port():
-    """Return a first port for a local cell, below those that the kernel hands out."""
-    for port in range(17_000, 19_000, 7):
-        with ExitStack() as sockets, suppress(OSError):
-            for offset in (0, 53, 100, 200, 201):
-                sockets.enter_context(socket.socket()).bind(("127.0.0.1", port + offset))
-            return port
-    raise OSError("no port is free")
-
-
-def until(find):
-    deadline = time.monotonic() + 60
-    while not (found := find()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return found
-
-
 @pytest.fixture
-def borgcfg(program, tmp_path, monkeypatch):
-    program = program("borgcfg")
-    port = free_port()
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-
-    def run(*words):
-        return subprocess.run(
-            [program, *map(str, words)], stdout=subprocess.PIPE, text=True, check=True
-        ).stdout
-
-    try:
-        run(
-            "dev",
-            "up",
-            "--masters=1",
-            "--borglets=2",
-            "--cpu=1",
-            "--ram=1GiB",
-            f"--port={port}",
-            f"--prefix=py{port}",
-        )
-        monkeypatch.setenv("BORGCFG_CELL", f"127.0.0.1:{port}")
-        yield run
-    finally:
-        monkeypatch.delenv("BORGCFG_CELL", raising=False)
-        run("dev", "down")
+def borgcfg(tmp_path, monkeypatch):
+    with LocalCell(tmp_path, "--masters=1") as cell:
+        monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+        monkeypatch.setenv("BORGCFG_CELL", f"127.0.0.1:{cell.port}")
+        yield cell
 
 
 def test_order_score_and_victims_hold_until_the_policy_dies(borgcfg, example, tmp_path, capfd):

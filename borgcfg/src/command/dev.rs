@@ -104,6 +104,10 @@ struct UpArgs {
     /// Let the optimizer place tasks, also in a cell that runs already; `make optimizer` builds it
     #[arg(long)]
     optimize: bool,
+    /// Serve the web page from 10 ports above --port on, and the borglets' metrics from 120 above it. In a cell
+    /// that runs without them, this restarts masters and borglets, but no task
+    #[arg(long)]
+    web: bool,
 }
 
 fn cpu(text: &str) -> Result<MilliCpu, String> {
@@ -121,6 +125,12 @@ struct Local {
     masters: Vec<String>,
     borglets: Vec<Machine>,
     processes: Vec<Process>,
+    /// Addresses of the replicas' web pages and metrics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    web: Vec<String>,
+    /// Addresses of the borglets' metrics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    metrics: Vec<String>,
 }
 
 /// Machine of a local cell.
@@ -188,16 +198,19 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
     let &UpArgs { masters, borglets, port, .. } = &args;
     let folder = args.at.folder()?;
     let optimizer = args.optimize.then(|| program(OPTIMIZER)).transpose()?;
-    if let Some(local) = Local::read(&folder)? {
+    if let Some(mut local) = Local::read(&folder)? {
+        if args.web && local.web.is_empty() {
+            local.add_web(&folder).await?;
+        }
         return up_again(&folder, local, optimizer, options).await;
     }
     for first in [port, port + 100, port + 200] {
         let count = if first == port + 200 { borglets } else { masters };
-        for port in first..first + count {
-            TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
-                Failure::Failed(format!("port {port}: {error}; --port PORT begins at another one"))
-            })?;
-        }
+        free_addresses(first, count.into())?;
+    }
+    let mut local = Local::default();
+    if args.web {
+        local.choose_web_addresses(port, masters.into(), borglets.into())?;
     }
     let programs = [program("borgmaster")?, program("borglet")?];
     program("borglet-init")?;
@@ -206,7 +219,6 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
         .mode(0o700)
         .create(folder.join("logs"))
         .map_err(failed(folder.display()))?;
-    let mut local = Local::default();
     let user = options.user()?;
     let started = local
         .start(&folder, user, &programs, &args)
@@ -221,6 +233,17 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
         return Err(failure.and(&said));
     }
     answer(options.json, &local, |local| local.describe(&folder))
+}
+
+/// Returns loopback addresses from a port on, if all are free.
+fn free_addresses(first: u16, count: usize) -> Result<Vec<String>, Failure> {
+    let free = |port: u16| match TcpListener::bind(("127.0.0.1", port)) {
+        Ok(_) => Ok(format!("127.0.0.1:{port}")),
+        Err(error) => {
+            Err(Failure::Failed(format!("port {port}: {error}; --port PORT begins at another one")))
+        }
+    };
+    (first..=u16::MAX).take(count).map(free).collect()
 }
 
 /// Restarts the processes of a local cell that have ended. The cell works without its optimiser, so that one comes
@@ -291,9 +314,11 @@ impl Local {
         let notes = self.borglets.iter().map(|it| fs::read_to_string(it.data.join("unenforced")));
         let unenforced = notes.flatten().next().map(|it| format!("without root, {it}\n"));
         let unenforced = unenforced.unwrap_or_default();
+        let page = self.web.first().map(|address| format!("web page: http://{address}\n"));
+        let (page, opens) = page.map_or((String::new(), ""), |page| (page, "borgcfg web\n"));
         format!(
-            "a local cell is running: masters at {masters}{optimizer}\n{unenforced}machines: {}\nlogs: {}\nnext:\n{export}borgcfg submit \
-             examples/hello.yaml --wait\nborgcfg top\nborgcfg dev down{at}",
+            "a local cell is running: masters at {masters}{optimizer}\n{unenforced}machines: {}\nlogs: {}\n{page}next:\n{export}borgcfg submit \
+             examples/hello.yaml --wait\nborgcfg top\n{opens}borgcfg dev down{at}",
             borglets.join(", "),
             folder.join("logs").display()
         )
@@ -348,6 +373,7 @@ impl Local {
             let mut command = Command::new(borgmaster);
             command.arg("--config").arg(&config).args(["--replica", &id.to_string()]);
             command.args(["--security", "required"]);
+            command.args(self.web_options(self.processes.len()));
             self.spawn(folder, self.processes.len(), &format!("master-{id}"), command)?;
         }
         let (cpu_milli, ram_bytes) = machine()?;
@@ -375,8 +401,57 @@ impl Local {
                 // The machines share one computer, and the first has its GPUs.
                 command.args(["--gpus", "none"]);
             }
+            command.args(self.web_options(self.processes.len()));
             self.borglets.push(Machine { name: name.clone(), address, data });
             self.spawn(folder, self.processes.len(), &name, command)?;
+        }
+        Ok(())
+    }
+
+    fn choose_web_addresses(
+        &mut self,
+        port: u16,
+        masters: usize,
+        borglets: usize,
+    ) -> Result<(), Failure> {
+        self.web = free_addresses(port.saturating_add(10), masters)?;
+        self.metrics = free_addresses(port.saturating_add(120), borglets)?;
+        Ok(())
+    }
+
+    /// Returns the options for `--web` of the process at a position: masters come first, then borglets.
+    fn web_options(&self, at: usize) -> Vec<String> {
+        let web = self.web.iter().map(|address| ("--web", address));
+        let found = web.chain(self.metrics.iter().map(|address| ("--metrics", address))).nth(at);
+        found.map_or_else(Vec::new, |(option, address)| vec![option.to_owned(), address.clone()])
+    }
+
+    /// Gives the masters and borglets of an existing cell the options of `--web`, and ends them for their restart.
+    async fn add_web(&mut self, folder: &Path) -> Result<(), Failure> {
+        let port = self.masters.first().and_then(|it| it.rsplit_once(':')?.1.parse().ok());
+        let port = port.ok_or_else(|| Failure::Failed("dev.json names no master".to_owned()))?;
+        self.choose_web_addresses(port, self.masters.len(), self.borglets.len())?;
+        let programs = [program("borgmaster")?, program("borglet")?];
+        for at in 0..self.processes.len() {
+            let options = self.web_options(at);
+            let process = &mut self.processes[at];
+            if options.is_empty() {
+                continue;
+            }
+            let give_up = Instant::now() + END_MAX;
+            if process.is_alive(folder) {
+                signal_all(Pid::from_raw(process.pid).into_iter().collect(), Signal::TERM);
+                while process.is_there() {
+                    if Instant::now() >= give_up {
+                        return Err(Failure::Failed(format!("{} does not end", process.name)));
+                    }
+                    sleep(AGAIN).await;
+                }
+            }
+            // The program that it was started with may be older than these options.
+            let program = programs[usize::from(at >= self.masters.len())].to_string_lossy();
+            process.command.splice(..process.command.len().min(1), [program.into_owned()]);
+            process.command.extend(options);
         }
         Ok(())
     }

@@ -35,6 +35,7 @@ pub(crate) mod status;
 pub(crate) mod top;
 pub(crate) mod wait;
 pub(crate) mod wait_for;
+pub(crate) mod web;
 pub(crate) mod why;
 
 use client::Client;
@@ -76,6 +77,7 @@ pub(crate) async fn run(
         Command::Logs(args) => logs::run(&args, options, client).await,
         Command::Exec(args) => exec::run(args, options, client).await,
         Command::Top(args) => top::run(&args, options, client).await,
+        Command::Web(args) => web::run(&args, options, client).await,
         Command::Dev(args) => dev::run(args, options).await,
         Command::Checkpoint(args) => file::checkpoint(&args, options, client).await,
         Command::Export(args) => export::run(&args, options, client).await,

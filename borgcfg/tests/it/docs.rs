@@ -187,7 +187,8 @@ fn identifiers_are_in_the_sources() {
         known.extend(identifiers(&text).map(str::to_owned));
     }
     let mut missing = Vec::new();
-    for page in pages() {
+    // Names of metrics are put together when they are scraped: a test with a real cell checks that page.
+    for page in pages().into_iter().filter(|page| !page.path.ends_with("monitoring.md")) {
         for span in page.spans() {
             let is_commit = span.len() == 7 && span.chars().all(|c| c.is_ascii_hexdigit());
             let is_identifier = span.len() > 3

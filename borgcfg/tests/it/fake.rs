@@ -111,6 +111,20 @@ impl Cell for Fake {
         not_scripted()
     }
 
+    async fn web_login(
+        &self,
+        _: Request<wire::WebLoginRequest>,
+    ) -> Result<Response<wire::WebLoginReply>, Status> {
+        not_scripted()
+    }
+
+    async fn web_peer(
+        &self,
+        _: Request<wire::WebPeerRequest>,
+    ) -> Result<Response<wire::WebPeerReply>, Status> {
+        not_scripted()
+    }
+
     async fn why_scale(
         &self,
         _: Request<wire::JobRequest>,

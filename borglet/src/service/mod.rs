@@ -54,7 +54,7 @@ impl Service {
 
     /// Runs a closure on the machine's current state, inside the event loop, and returns its
     /// answer.
-    async fn ask<T: Send + 'static>(
+    pub(crate) async fn ask<T: Send + 'static>(
         &self,
         question: impl FnOnce(&Machine) -> T + Send + 'static,
     ) -> Result<T, Status> {

@@ -88,6 +88,11 @@ impl Estimates {
     pub(crate) fn used(&self, incarnation: Incarnation) -> Option<Usage> {
         self.of.get(&incarnation).map(|estimate| estimate.used)
     }
+
+    /// Lists what each placement used when its machine last reported.
+    pub(crate) fn all_used(&self) -> Vec<(Incarnation, Usage)> {
+        self.of.iter().map(|(&incarnation, estimate)| (incarnation, estimate.used)).collect()
+    }
 }
 
 impl Estimate {

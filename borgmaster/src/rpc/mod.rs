@@ -22,12 +22,15 @@
 //! - `services`: streams the directory of services.
 //! - `members`: lists who belongs to the cell, and lets new members in.
 //! - `replicas`: lists and changes the set of replicas. Without a leader it fails at once.
+//! - `web`: gives out logins to the web page and tokens for metrics.
+//! - `measured`: counts and times all calls.
 
 mod checkpoint;
 mod deed;
 mod events;
 mod explain;
 mod follow;
+mod measured;
 mod members;
 mod replicas;
 mod restore;
@@ -35,12 +38,14 @@ mod rights;
 mod services;
 #[cfg(test)]
 mod tests;
+mod web;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use borgmaster_replica::replica::Answer;
+use borgmaster_web::Logins;
 use callers::{Audit, Caller, Connector, PLACE_COUNT_MAX, Refusals, Trust, Turn, Turns, caller_of};
 use cell::live::{Member, MemberChange, Rejected};
 use crossbeam_channel::Sender;
@@ -61,6 +66,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status, Streaming};
 
+pub(crate) use self::measured::Requests;
 use self::rights::{check_reader, was_passed_on};
 use crate::config::Place;
 use crate::replica_thread::{Held, Message, ReplicaThread};
@@ -136,6 +142,8 @@ pub(crate) struct Service {
     followers: Arc<Semaphore>,
     watches: Arc<services::Watches>,
     channels: Arc<Mutex<BTreeMap<String, Channel>>>,
+    /// `None` without a web page.
+    logins: Option<Arc<Logins>>,
 }
 
 fn malformed(error: proto::WireError) -> Status {
@@ -181,7 +189,12 @@ impl Service {
             rosters: places(ROSTER_COUNT_MAX),
             watches: Arc::default(),
             channels: Arc::default(),
+            logins: None,
         }
+    }
+
+    pub(crate) fn with_logins(self, logins: Option<Arc<Logins>>) -> Self {
+        Self { logins, ..self }
     }
 
     pub(crate) fn turns(&self) -> Arc<Turns> {
@@ -195,7 +208,7 @@ impl Service {
     }
 
     /// Asks the replica's thread about the state as it is now.
-    async fn peek<T: Send + 'static>(
+    pub(crate) async fn peek<T: Send + 'static>(
         &self,
         ask: impl FnOnce(&mut ReplicaThread) -> T + Send + 'static,
     ) -> Result<T, Status> {
@@ -556,6 +569,20 @@ impl Cell for Service {
         let query = MembersQuery::try_from(request.into_inner()).map_err(malformed)?;
         let list = Ok(Ok(self.list_members(query).await?));
         wire::MembersReply::try_from(list).map(Response::new).map_err(too_large)
+    }
+
+    async fn web_login(
+        &self,
+        request: Request<wire::WebLoginRequest>,
+    ) -> Result<Response<wire::WebLoginReply>, Status> {
+        self.log_in(request).await?.try_into().map(Response::new).map_err(too_large)
+    }
+
+    async fn web_peer(
+        &self,
+        request: Request<wire::WebPeerRequest>,
+    ) -> Result<Response<wire::WebPeerReply>, Status> {
+        self.tell_peer(&caller_of(&request)).await?.try_into().map(Response::new).map_err(too_large)
     }
 }
 

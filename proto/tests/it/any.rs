@@ -886,6 +886,20 @@ pub(crate) fn runs() -> BoxedStrategy<proto::node::Runs> {
     vec(run, 0..4).prop_map(|runs| proto::node::Runs { runs }).boxed()
 }
 
+pub(crate) fn web_login_query() -> BoxedStrategy<proto::web::WebLoginQuery> {
+    let query = |(user, for_metrics)| proto::web::WebLoginQuery { user, for_metrics };
+    (name(), any::<bool>()).prop_map(query).boxed()
+}
+
+pub(crate) fn web_peer() -> BoxedStrategy<proto::web::WebPeer> {
+    let usage =
+        (any::<u64>(), amount(), amount()).prop_map(|(incarnation, cpu_milli, ram_bytes)| {
+            proto::web::PlacementUsage { incarnation, cpu_milli, ram_bytes }
+        });
+    let peer = |(url, is_leader, usage)| proto::web::WebPeer { url, is_leader, usage };
+    (option::of(words()), any::<bool>(), vec(usage, 0..4)).prop_map(peer).boxed()
+}
+
 pub(crate) fn logs_query() -> BoxedStrategy<LogsQuery> {
     let incarnations = (option::of(incarnation()), option::of(incarnation()));
     let numbers = proptest::array::uniform4(option::of(any::<u64>()));

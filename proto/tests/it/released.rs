@@ -71,7 +71,7 @@ const REQUIRED: &str = "\
      WhyReply.why WhyRequest.consistency WhyRequest.task";
 
 /// Fields without which a message is refused that `bf1e54f` did not know.
-const REQUIRED_LATER: [&str; 77] = [
+const REQUIRED_LATER: [&str; 78] = [
     "Admit.member",
     "Assignment.choice",
     "Assignment.task",
@@ -146,6 +146,7 @@ const REQUIRED_LATER: [&str; 77] = [
     "Stranger.address",
     "Version.spec",
     "Victim.task",
+    "WebLoginRequest.user",
     "WhyScaleReply.rejected",
     "WhyScaleReply.unserved",
     "WhyScaleReply.why_scale",

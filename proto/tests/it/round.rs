@@ -60,6 +60,8 @@ round_trips! {
     members_reply: any::reply(any::member_list()) => wire::MembersReply,
     join_query: any::join_query() => wire::JoinRequest,
     join_reply: any::reply(any::joined()) => wire::JoinReply,
+    web_login_query: any::web_login_query() => wire::WebLoginRequest,
+    web_peer: any::web_peer() => wire::WebPeerReply,
     runs: any::runs() => wire::RunsReply,
     machine_usage: any::machine_usage() => wire::UsageReply,
     logs_query: any::logs_query() => wire::LogsRequest,

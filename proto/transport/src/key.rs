@@ -37,9 +37,7 @@ impl Key {
     }
 
     fn read(private: PrivatePkcs8KeyDer<'static>) -> io::Result<Self> {
-        let wrong = |error| io::Error::new(ErrorKind::InvalidData, format!("no key: {error}"));
-        let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(private.secret_pkcs8_der());
-        let public = pair.map_err(wrong)?.public_key().as_ref().to_vec();
+        let public = pair_of(&private)?.public_key().as_ref().to_vec();
         Ok(Self { private, public })
     }
 
@@ -85,6 +83,11 @@ impl Key {
     pub(crate) fn info(&self) -> Vec<u8> {
         [&INFO, self.public.as_slice()].concat()
     }
+}
+
+pub(crate) fn pair_of(private: &PrivatePkcs8KeyDer<'_>) -> io::Result<Ed25519KeyPair> {
+    Ed25519KeyPair::from_pkcs8_maybe_unchecked(private.secret_pkcs8_der())
+        .map_err(|error| io::Error::new(ErrorKind::InvalidData, format!("no key: {error}")))
 }
 
 /// Returns the text of a public key that the other end of a connection sent.

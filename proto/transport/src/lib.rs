@@ -15,6 +15,7 @@
 //! - `account`: the names of this machine's users.
 //! - `key`, `tls`: a program's key, and encrypted connections by which both ends prove theirs.
 //! - `trust`: the members that this program knows.
+//! - `token`: bearer tokens, by which browsers and Prometheus act for a caller.
 //! - `socket`: a connection of any kind.
 //! - `listener`: the port of a server, and its socket in the file system.
 //! - `incoming`, `connection`: the connections that a server accepts, and what each one proves.
@@ -37,6 +38,7 @@ mod place;
 mod security;
 mod socket;
 mod tls;
+mod token;
 mod trust;
 mod turns;
 
@@ -51,13 +53,15 @@ pub use listener::Listener;
 pub use place::shared_socket_folders;
 pub use security::Security;
 pub use socket::{Connector, Socket};
+pub use token::{Bearer, Scope};
 pub use trust::{Proof, Server, Trust};
 pub use turns::{PLACE_COUNT_MAX, Turn, Turns};
 
+use serde::{Deserialize, Serialize};
 use tonic::Status;
 
 /// The program at the other end of a connection.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Caller {
     /// Nobody knows who it is.
     Unknown,

@@ -8,13 +8,16 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cell::live::{Member, Overseers, Roster, Timestamp};
+use ring::signature::Ed25519KeyPair;
 use rustls::pki_types::ServerName;
+use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 use tonic::Extensions;
 
+use crate::key::pair_of;
 use crate::tls::Tls;
 use crate::{Caller, Key, Security, key};
 
@@ -40,7 +43,7 @@ pub enum Server {
 }
 
 /// Proof of who the program at the other end of a connection is.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Proof {
     /// Nothing. The connection comes from this address.
     Nothing(IpAddr),
@@ -55,6 +58,8 @@ pub enum Proof {
 pub struct Trust {
     public: String,
     pub(crate) tls: Tls,
+    /// Signs bearer tokens.
+    pub(crate) signer: Ed25519KeyPair,
     /// Choice of the command line; the cell may demand more.
     security: Security,
     roster: RwLock<Arc<Roster>>,
@@ -74,6 +79,7 @@ impl Trust {
         Ok(Arc::new(Self {
             public: key.public(),
             tls: Tls::new(key)?,
+            signer: pair_of(&key.private)?,
             security,
             roster: RwLock::default(),
             told: watch::Sender::new(Arc::default()),

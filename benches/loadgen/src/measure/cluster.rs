@@ -94,11 +94,21 @@ pub(super) struct Cluster {
     pub addresses: Vec<String>,
     pub replicas: Vec<Process>,
     borglets: Option<Process>,
+    /// Further options of the replicas.
+    options: &'static [&'static str],
 }
 
 impl Cluster {
     /// Starts three replicas in a folder, and waits for a leader.
     pub(super) async fn start(folder: &Path) -> anyhow::Result<Self> {
+        Self::start_with(folder, &[]).await
+    }
+
+    /// Does the same with further options for the replicas.
+    pub(super) async fn start_with(
+        folder: &Path,
+        options: &'static [&'static str],
+    ) -> anyhow::Result<Self> {
         let own = std::env::current_exe().context("cannot find the path of this program")?;
         let program = own.with_file_name("borgmaster");
         if !program.exists() {
@@ -119,6 +129,7 @@ impl Cluster {
             addresses,
             replicas: Vec::new(),
             borglets: None,
+            options,
         };
         for number in 0..3 {
             let replica = cluster.replica(number)?;
@@ -137,6 +148,7 @@ impl Cluster {
         let id = (number + 1).to_string();
         let mut command = Command::new(&self.program);
         command.arg("--config").arg(self.folder.join("cell.toml")).args(["--replica", &id]);
+        command.args(self.options);
         command.stderr(self.log(&format!("replica-{id}"))?).stdout(Stdio::null());
         Process::start(&mut command)
     }

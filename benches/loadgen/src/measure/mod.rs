@@ -17,6 +17,7 @@ mod report;
 mod services;
 mod submit;
 mod sustain;
+mod web;
 
 use std::path::PathBuf;
 
@@ -43,7 +44,7 @@ pub(crate) struct Args {
     /// Number of clients that ask at the same time
     #[arg(long, default_value_t = 64)]
     clients: u32,
-    /// Number of rounds of `rate` and `submit`
+    /// Number of rounds of `rate`, `submit` and `web`
     #[arg(long, default_value_t = 5)]
     rounds: u32,
     /// Duration of the steady load, in seconds; a round of `rate` takes at most ten
@@ -82,6 +83,8 @@ enum What {
     Services,
     /// A nearly full cell without the optimizer and with it. Runs only if it is named
     Optimizer,
+    /// The web page of a cell with 100,000 tasks, and what eight viewers cost. Runs only if it is named
+    Web,
 }
 
 const ALL: [What; 3] = [What::Rate, What::Submit, What::Sustain];
@@ -108,6 +111,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
             What::Borglet => borglet::run(&args, &folder, &mut report).await,
             What::Services => services::run(&args, &folder, &mut report).await,
             What::Optimizer => optimizer::run(&args, &folder, &mut report).await,
+            What::Web => web::run(&args, &folder, &mut report).await,
             What::Sustain => sustain::run(&args, &folder, &mut report).await,
         }
         .with_context(|| format!("{what:?}").to_lowercase())?;

@@ -1,5 +1,6 @@
 //! Answers questions about the status of a running cell.
 
+use cell::borglet::{Incarnation, Usage};
 use cell::live::Rejected;
 use cell::live::view::{Answer, OptimizerStatus, PlanningStatus, Question};
 
@@ -35,5 +36,18 @@ impl Core {
             | Answer::Spec(_) => {}
         }
         Ok(answer)
+    }
+
+    /// Lists the usage of all placements, by ascending number; `None` unless this replica leads. Placements that
+    /// ended a moment ago may be among them.
+    #[must_use]
+    pub fn usage(&self) -> Option<Vec<(Incarnation, Usage)>> {
+        self.leader.as_ref().map(|leader| leader.estimates.all_used())
+    }
+
+    /// Returns the counts of passes and assignments since this replica leads; `None` unless it does.
+    #[must_use]
+    pub fn planning(&self) -> Option<PlanningStatus> {
+        self.leader.as_ref().map(|leader| leader.stats)
     }
 }

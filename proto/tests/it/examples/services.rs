@@ -10,6 +10,7 @@ use proto::explain::JobQuery;
 use proto::plan::{PlanQuery, PlannedJob};
 use proto::reply::{Reply, Unserved};
 use proto::status::Consistency;
+use proto::web::{PlacementUsage, WebLogin, WebLoginQuery, WebPeer};
 use proto::wire;
 use serde_json::json;
 
@@ -132,5 +133,13 @@ pub(super) fn all() -> Vec<Example> {
         "queue": QueueReply = Reply::Ok(Ok(queue)),
         "queue-rejected": QueueReply = rejected::<Queue>(),
         "queue-unserved": QueueReply = Reply::<Queue>::Err(Unserved::DiskFull),
+        "ask-web-login": WebLoginRequest = WebLoginQuery { user: text("ann"), for_metrics: true },
+        "web-login": WebLoginReply = WebLogin { credential: text("a.b") },
+        "ask-web-peer": WebPeerRequest = wire::WebPeerRequest {},
+        "web-peer": WebPeerReply = WebPeer {
+            url: some("http://127.0.0.1:7110"),
+            is_leader: true,
+            usage: vec![PlacementUsage { incarnation: 9, cpu_milli: 250, ram_bytes: 1 << 20 }],
+        },
     ]
 }

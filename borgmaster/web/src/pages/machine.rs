@@ -1,0 +1,135 @@
+//! `/machine/NAME`: what is wrong with this machine?
+
+use cell::live::view::{MachineStatus, describe};
+use cell::live::{Amounts, Health};
+use cell::{MachineId, TaskId};
+use client::show::{self, count};
+use maud::{Markup, Render as _, html};
+
+use super::events::{self, Kind};
+use super::{Page, View, tasks};
+use crate::parts::{Resource, badge, command, commands, facts, job_link, meter, task_link};
+use crate::query::{Problem, address};
+use crate::table::{self, Column, row};
+
+/// Usage from which on a resource counts as short, in percent of capacity. Our choice.
+const SHORT_PERCENT: u64 = 90;
+
+pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
+    view.query.allow(&["sort", "page"])?;
+    let state = &view.snapshot.state;
+    let found = state.machine(name).zip(state.machine_status(name));
+    let (id, machine) = found.ok_or_else(|| Problem::not_found("machine", name))?;
+    let record = state.machine_at(id);
+    let mut ids: Vec<TaskId> = record.tasks().iter().map(|&(_, id)| id).collect();
+    ids.sort_by_key(|id| (state.job_at(id.job).name(), id.position));
+    let attributes =
+        record.spec.attributes.iter().map(|(name, value)| format!("{name}={}", value.0));
+    let (limits, reservations) = (&machine.free_by_limits, &machine.free_by_reservations);
+    let findings = findings(view, id, &machine);
+    let when = |is_useful, words| {
+        if is_useful {
+            command(words, &[name])
+        } else {
+            html! {}
+        }
+    };
+    let body = html! {
+        div.heading { h1 { "Machine " bdi { (name) } } (badge(&show::machine_state(&machine, view.now))) }
+        @if findings.is_empty() {
+            p.no { "It reports to the master and takes tasks; none has failed here " (view.snapshot.events.recent_span(view.now)) "." }
+        } @else {
+            ul.findings aria-label="Needs attention" { @for it in findings { li { (it) } } }
+        }
+        (resources(view, id))
+        (facts([
+            ("Free for production", show::room(&show::least(limits, reservations)).render()),
+            ("Free for others", show::room(reservations).render()),
+            ("Borglet", machine.address.render()),
+            ("Rack", record.spec.rack.clone().unwrap_or_default().render()),
+            ("Power domain", record.spec.power.clone().unwrap_or_default().render()),
+            ("Attributes", attributes.collect::<Vec<_>>().join(", ").render()),
+        ]))
+        h2 { "Tasks" }
+        (tasks::list(view, ids.into_iter())?)
+        h2 { "Latest events" }
+        (events::latest(view, &[("machine", name)], |event| events::machine_of(event) == Some(id)))
+        (commands([
+            ("Drain", when(!machine.is_drained, "machines drain")),
+            ("Put into service", when(machine.is_drained, "machines open")),
+            ("Remove", when(machine.task_count == 0, "machines remove")),
+        ]))
+    };
+    Ok(Page { title: format!("Machine {name}"), section: "/machines", body })
+}
+
+fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Markup> {
+    let (state, summary) = (&view.snapshot.state, &view.snapshot.summary);
+    let mut all = Vec::new();
+    match machine.health {
+        Health::Up => {}
+        Health::Unknown => all.push(html! { "No borglet has answered at " (machine.address) " since the machine was added." }),
+        Health::Down { since } => all.push(html! {
+            "Its borglet at " (machine.address) " has been silent for " (show::since(since, view.now))
+            ": the machine, the borglet or the network is down. "
+            @if summary.cell.is_mass_loss { "So many machines are down that no task is moved." }
+            @else { "Its tasks are placed elsewhere where they can be." }
+        }),
+    }
+    if machine.is_drained {
+        all.push(html! {
+            "It is drained, and takes no tasks. "
+            @for job in &machine.held_by { (job_link(job)) " keeps tasks here by its max_disrupted. " }
+        });
+    }
+    let (load, capacity) =
+        (summary.machines[id.index()], Amounts::of_capacity(&state.cell().machine(id).capacity));
+    for resource in Resource::all_of(&capacity) {
+        let [used, reserved] =
+            [load.usage, load.reservation].map(|it| resource.percent(&it, &capacity));
+        if used >= SHORT_PERCENT {
+            all.push(html! { (resource.title) " is short: tasks use " (used) "\u{a0}% of it." });
+        } else if reserved > 100 {
+            all.push(html! { (resource.title) " is overcommitted: reservations are " (reserved) "\u{a0}% of it." });
+        }
+    }
+    let is_here =
+        |task: &&TaskId| state.task_place(**task).is_some_and(|place| place.machine == id);
+    let mut unhealthy = summary.unhealthy.iter().filter(is_here);
+    if let Some(first) = unhealthy.next() {
+        let link = task_link(state.job_at(first.job).name(), first.position);
+        all.push(html! { "Not healthy: " (count(1 + unhealthy.count(), "task")) ", such as " (link) "." });
+    }
+    for (kind, noun) in [(Kind::Failures, "failure"), (Kind::Evictions, "eviction")] {
+        let recent = view.snapshot.events.recent(view.now);
+        let mut found = recent.filter(|it| events::machine_of(it) == Some(id) && kind.has(it));
+        if let Some(last) = found.next() {
+            let href = address("/events", [("machine", &*machine.name), ("kind", kind.name())]);
+            all.push(html! {
+                a href=(href) { (count(1 + found.count(), noun)) } " here " (view.snapshot.events.recent_span(view.now)) ". The latest: "
+                (events::linked(state, last, &describe(state, last))) "."
+            });
+        }
+    }
+    all
+}
+
+fn resources(view: &View<'_>, id: MachineId) -> Markup {
+    let snapshot = view.snapshot;
+    let capacity = Amounts::of_capacity(&snapshot.state.cell().machine(id).capacity);
+    let load = snapshot.summary.machines[id.index()];
+    let is_heard = snapshot.has_usage() && snapshot.state.machine_at(id).health == Health::Up;
+    let columns = [
+        Column::text("resource"),
+        Column::number("capacity"),
+        Column::number("limits").minor(),
+        Column::number("reservations"),
+        Column::number("usage"),
+    ];
+    let of_resource = |it: Resource| {
+        let share = |part| html! { (it.text(&part)) span.minor { " " (meter(it.percent(&part, &capacity))) } };
+        let usage = if is_heard && it.is_measured { share(load.usage) } else { "–".render() };
+        row![it.title, it.text(&capacity), share(load.limit), share(load.reservation), usage]
+    };
+    table::plain("Resources", &columns, Resource::all_of(&capacity).map(of_resource))
+}
