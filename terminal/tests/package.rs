@@ -42,6 +42,8 @@ fn packages_hold_programs_with_pages_completions_units_and_licences() {
         "/lib/systemd/system/borgmaster.service",
         "/etc/cell-manager/cell.toml",
         "/share/doc/cell-manager/examples/hello.yaml",
+        "/share/doc/cell-manager/prometheus/alerts.yaml",
+        "/share/doc/cell-manager/grafana/cell.json",
         "/share/doc/cell-manager/copyright",
     ] {
         assert!(tarball.lines().any(|line| line.ends_with(path)), "{path} is not in\n{tarball}");
