@@ -93,12 +93,11 @@ impl Metrics {
             (node.term(), node.committed(), replica.state().index());
         (it.has_no_space, it.planning) = (node.has_no_space(), replica.core().planning());
         it.leadership.leader = node.leader();
-        if node.leader().is_some() {
-            it.leadership.led_at = Some(now);
-            if it.led_term.replace(node.term()).is_some_and(|before| before != node.term()) {
-                it.leadership.changed_at = Some(now);
-                self.leader_changes.inc();
-            }
+        if node.leader().is_some()
+            && it.led_term.replace(node.term()).is_some_and(|before| before != node.term())
+        {
+            it.leadership.changed_at = Some(now);
+            self.leader_changes.inc();
         }
     }
 

@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use borgmaster_web::{Leadership, Logins, Reading, Replica, Site};
 use callers::Trust;
+use cell::live::Timestamp;
 use monitoring::http::{self, Request, Response, Server};
+use proto::status::Consistency;
 use proto::web::{PlacementUsage, WebPeer};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -26,6 +28,9 @@ const ROUND_FOR_TASK: Duration = Duration::from_micros(80);
 
 /// Number of rounds for which usage stands if no leader tells a newer one.
 const USAGE_ROUND_COUNT: u32 = 3;
+
+/// Time between two checks whether the state is current.
+const PROBE_EVERY: Duration = Duration::from_millis(500);
 
 /// This replica, as its page sees it.
 #[derive(Debug)]
@@ -44,6 +49,8 @@ pub(crate) struct Heard {
     pages: BTreeMap<u64, String>,
     /// The leader's usage, and until when it stands.
     usage: Option<(Arc<[PlacementUsage]>, Instant)>,
+    /// Start of the last linearizable read that succeeded.
+    current_at: Option<Timestamp>,
 }
 
 impl Source {
@@ -53,6 +60,8 @@ impl Source {
         let site = Arc::new(Site::new(Arc::clone(&source) as _, Arc::clone(&source.trust), logins));
         let (follower, sampler) = (Arc::clone(&source), Arc::clone(&site));
         runtime.spawn(async move { follower.follow_replicas().await });
+        let prober = Arc::clone(&source);
+        runtime.spawn(async move { prober.probe().await });
         runtime.spawn(async move { sampler.keep_history().await });
         runtime.spawn(server.serve(move |request| {
             let (source, site) = (Arc::clone(&source), Arc::clone(&site));
@@ -81,6 +90,19 @@ impl Source {
 
     fn heard(&self) -> MutexGuard<'_, Heard> {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Finds out how current the state is. Knowing a leader does not tell: a follower may be far behind it.
+    async fn probe(&self) {
+        loop {
+            let began = now();
+            match self.service.ask(Consistency::Linearizable, |_| ()).await {
+                Ok(Ok(())) => self.heard().current_at = Some(began),
+                Ok(Err(_)) => {}
+                Err(_) => return,
+            }
+            tokio::time::sleep(PROBE_EVERY).await;
+        }
     }
 
     async fn follow_replicas(&self) {
@@ -129,7 +151,7 @@ impl Replica for Source {
     }
 
     fn leadership(&self) -> Leadership {
-        self.metrics.leadership()
+        Leadership { current_at: self.heard().current_at, ..self.metrics.leadership() }
     }
 
     fn other_pages(&self) -> Vec<String> {

@@ -77,6 +77,8 @@ def test_borgcfg_opens_the_page_logged_in_and_its_link_works_once(cell, browser,
     assert first.url == f"{cell.origin}/" and first.context.cookies() == []
     second.goto(link)
     expect(second.get_by_role("status")).to_contain_text("used already")
+    first.goto(f"{cell.origin}/jobs#token=junk")
+    expect(first.get_by_role("heading", name="Jobs")).to_be_visible()
     first.get_by_role("button", name="Log out").click()
     for page in (first, second):
         page.reload()
@@ -136,6 +138,9 @@ def test_the_numbers_are_those_of_borgcfg(cell, visit):
     expect(column(page, "Jobs", 6)).to_have_text([str(it["counts"]["running"]) for it in status["jobs"]])
     page.get_by_role("combobox", name="With tasks").select_option("pending")
     expect(column(page, "Jobs")).to_have_text(["huge"])
+    page.get_by_role("combobox", name="With tasks").focus()
+    page.go_back()
+    expect(page.get_by_role("combobox", name="With tasks")).to_have_value("")
 
 
 def test_the_page_updates_itself_and_its_commands_work(cell, visit):
@@ -150,6 +155,24 @@ def test_the_page_updates_itself_and_its_commands_work(cell, visit):
     expect(page.get_by_role("row", name="short;lived/0 killed", exact=False).first).to_be_visible()
     expect(spec).to_be_focused()
     expect(page.get_by_text('"exec sleep 1000"')).to_be_visible()
+
+
+def test_an_alloc_lists_its_tasks_and_a_removed_machine_its_events(cell, visit, tmp_path):
+    limit = {"cpu": "50m", "ram": "64MiB"}
+    alloc_sets = {"alloc_sets": [{"name": "pod", "priority": 50, "limit": limit}]}
+    cell("submit", "-", "--user", "ann", input=json.dumps(alloc_sets))
+    cell.submit("inside", alloc_set="pod", run={"restart": "always"})
+    (tmp_path / "gone.json").write_text(json.dumps({"machines": [{"name": "gone", "cpu": 1, "ram": "1GiB"}]}))
+    cell("machines", "add", tmp_path / "gone.json", "--address", "127.0.0.1:1")
+    cell("machines", "remove", "gone")
+    page = visit("ann", "/events?machine=gone")
+    page.get_by_role("row", name="removed").get_by_role("link").first.click()
+    expect(page.get_by_role("heading", name="Machine gone")).to_be_visible()
+    page.goto(f"{cell.origin}/task/inside/0")
+    page.get_by_role("link", name="pod/0").click()
+    expect(page.get_by_role("heading", name="Alloc pod/0")).to_be_visible()
+    expect(page.get_by_role("table", name="Tasks: 1")).to_contain_text("inside/0")
+    cell("kill", "inside", "pod", "--user", "ann", "--wait")
 
 
 def test_users_text_stays_text(cell, visit):
@@ -260,7 +283,7 @@ def test_the_map_and_its_table_with_many_machines(browser, tmp_path):
             expect(page.get_by_role("row", name="wide/0 running")).to_be_visible()
         cell.kill(f"py{cell.port}-1")
         page.goto(f"{page.url.split('/machine/')[0]}/machine/py{cell.port}-1")
-        expect(page.get_by_role("list", name="Needs attention")).to_contain_text("has been silent for")
+        expect(page.get_by_role("list", name="Needs attention")).to_contain_text("was declared down")
         page.context.close()
 
 
@@ -289,6 +312,9 @@ def test_the_page_is_off_until_asked_for_and_survives_a_failover(browser, tmp_pa
         here = int(re.search(r":(\d+)/", page.url)[1]) - cell.port - 9
         cell.kill(f"master-{6 - leader - here}")
         expect(page.get_by_role("status")).to_contain_text("knows no leader")
+        until(lambda: fetch(f"http://127.0.0.1:{cell.port + 9 + here}/healthz")[0] == 503)
+        page.get_by_role("button", name="Log out").click()
+        assert not any(it["localStorage"] for it in page.context.storage_state()["origins"])
         page.context.close()
 
 

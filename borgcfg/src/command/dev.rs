@@ -6,6 +6,8 @@
 //! if its program is `borgmaster` or `borglet` and its command line names the cell's folder, or if it
 //! is `optimizer` and works in that folder.
 
+mod web;
+
 use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::fs::{self, DirBuilder, File};
@@ -404,54 +406,6 @@ impl Local {
             command.args(self.web_options(self.processes.len()));
             self.borglets.push(Machine { name: name.clone(), address, data });
             self.spawn(folder, self.processes.len(), &name, command)?;
-        }
-        Ok(())
-    }
-
-    fn choose_web_addresses(
-        &mut self,
-        port: u16,
-        masters: usize,
-        borglets: usize,
-    ) -> Result<(), Failure> {
-        self.web = free_addresses(port.saturating_add(10), masters)?;
-        self.metrics = free_addresses(port.saturating_add(120), borglets)?;
-        Ok(())
-    }
-
-    /// Returns the options for `--web` of the process at a position: masters come first, then borglets.
-    fn web_options(&self, at: usize) -> Vec<String> {
-        let web = self.web.iter().map(|address| ("--web", address));
-        let found = web.chain(self.metrics.iter().map(|address| ("--metrics", address))).nth(at);
-        found.map_or_else(Vec::new, |(option, address)| vec![option.to_owned(), address.clone()])
-    }
-
-    /// Gives the masters and borglets of an existing cell the options of `--web`, and ends them for their restart.
-    async fn add_web(&mut self, folder: &Path) -> Result<(), Failure> {
-        let port = self.masters.first().and_then(|it| it.rsplit_once(':')?.1.parse().ok());
-        let port = port.ok_or_else(|| Failure::Failed("dev.json names no master".to_owned()))?;
-        self.choose_web_addresses(port, self.masters.len(), self.borglets.len())?;
-        let programs = [program("borgmaster")?, program("borglet")?];
-        for at in 0..self.processes.len() {
-            let options = self.web_options(at);
-            let process = &mut self.processes[at];
-            if options.is_empty() {
-                continue;
-            }
-            let give_up = Instant::now() + END_MAX;
-            if process.is_alive(folder) {
-                signal_all(Pid::from_raw(process.pid).into_iter().collect(), Signal::TERM);
-                while process.is_there() {
-                    if Instant::now() >= give_up {
-                        return Err(Failure::Failed(format!("{} does not end", process.name)));
-                    }
-                    sleep(AGAIN).await;
-                }
-            }
-            // The program that it was started with may be older than these options.
-            let program = programs[usize::from(at >= self.masters.len())].to_string_lossy();
-            process.command.splice(..process.command.len().min(1), [program.into_owned()]);
-            process.command.extend(options);
         }
         Ok(())
     }

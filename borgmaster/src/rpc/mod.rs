@@ -223,7 +223,7 @@ impl Service {
     }
 
     /// Asks the replica's thread about a state that is as recent as `consistency` demands.
-    async fn ask<T: Send + 'static>(
+    pub(crate) async fn ask<T: Send + 'static>(
         &self,
         consistency: Consistency,
         ask: impl FnOnce(&mut ReplicaThread) -> T + Clone + Send + 'static,

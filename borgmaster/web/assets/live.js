@@ -6,7 +6,13 @@ const byId = (id) => document.getElementById(id);
 const main = byId("main");
 const replicas = document.body.dataset.replicas;
 const maps = new WeakMap();
-let [timer, request, currentAt, pointedAt, isPaused, told] = [0, null, null, -Infinity, false, ""];
+const logouts = new BroadcastChannel("logout");
+let token = localStorage.getItem("token");
+let [timer, request, isPaused] = [0, null, false];
+// The address that is shown, the time of its state, and a message for the user beside the server's.
+let [shown, currentAt, told] = [null, 0, ""];
+let pointedAt = -Infinity;
+history.scrollRestoration = "manual";
 
 const write = (node, text) => node.textContent === text || (node.textContent = text);
 const here = () => location.pathname + location.search;
@@ -16,22 +22,25 @@ async function logIn() {
   const given = new URLSearchParams(location.hash.slice(1));
   if (!given.has("code") && !given.has("token")) return;
   history.replaceState(null, "", here());
-  if (given.has("token")) {
-    told = "Failover: the page has moved to this replica.";
-    return localStorage.setItem("token", given.get("token"));
-  }
-  const headers = { Authorization: `Bearer ${encodeURIComponent(given.get("code"))}` };
-  const answer = await fetch("/login", { method: "POST", headers }).catch(() => null);
-  if (answer?.ok) localStorage.setItem("token", await answer.text());
-  else told = "That link was used already, or is too old.";
+  const isCode = given.has("code");
+  const headers = { Authorization: `Bearer ${encodeURIComponent(given.get(isCode ? "code" : "token"))}` };
+  const answer = await fetch(isCode ? "/login" : "/", { method: isCode ? "POST" : "HEAD", headers }).catch(() => null);
+  if (!answer?.ok) return (told = "That link was used already, is too old, or is for another replica.");
+  told = isCode ? "" : "Failover: the page has moved to this replica.";
+  localStorage.setItem("token", (token = isCode ? await answer.text() : given.get("token")));
+}
+
+function logOut() {
+  [token, told] = [null, ""];
+  load();
 }
 
 function showLogin() {
-  if (byId("session").hidden && main.querySelector("h1")) return;
-  [byId("session").hidden, document.title] = [true, "Log in"];
+  write(byId("notice"), told);
+  if (!shown && main.querySelector("h1")) return;
+  [shown, byId("session").hidden, document.title] = [null, true, "Log in"];
   byId("top").replaceChildren();
   main.replaceChildren(byId("login").content.cloneNode(true));
-  write(byId("notice"), told);
 }
 
 // Makes a node like another, and keeps what the user has done to it: focus, selection, typing, open details.
@@ -63,7 +72,10 @@ function wouldShift(old, fresh) {
   return performance.now() - pointedAt < POLL_MS && old.matches(":hover") && links(old) !== links(fresh);
 }
 
-function show(page, isNew) {
+function show(page) {
+  const [before, now] = [shown, (shown = new URL(location))];
+  const isNew = before && before.pathname !== now.pathname;
+  const values = [...page.querySelectorAll("form [name]")].map((it) => [it.name, it.value]);
   const focused = document.activeElement;
   const href = main.contains(focused) && focused.getAttribute("href");
   if (isNew) main.replaceChildren();
@@ -73,9 +85,10 @@ function show(page, isNew) {
   byId("session").hidden = false;
   currentAt = performance.now() - Number(main.dataset.ageMs);
   write(byId("notice"), `${told} ${main.dataset.notice}`.trim());
+  if (before?.search !== now.search) values.forEach(([name, value]) => (main.querySelector("form").elements[name].value = value));
   if (isNew) {
     main.focus({ preventScroll: true });
-    scrollTo(0, 0);
+    scrollTo(0, history.state?.scrollY ?? 0);
   } else if (href && (!focused.isConnected || focused.getAttribute("href") !== href)) {
     [...main.querySelectorAll("a")].find((it) => it.getAttribute("href") === href)?.focus({ preventScroll: true });
   }
@@ -116,20 +129,24 @@ function changed(pairs) {
 }
 
 // Moves to the first other replica that knows a leader. Only the navigation carries the token, in its fragment.
-async function failOver(token) {
+async function failOver() {
   for (const origin of replicas.split(" ").filter(Boolean)) {
     const answer = await fetch(`${origin}/healthz`, { signal: AbortSignal.timeout(POLL_MS) }).catch(() => null);
-    if (answer?.ok) return location.replace(`${origin}${here()}#token=${token}`);
+    if (!answer?.ok) continue;
+    // A copy that stayed here would outlive a logout there. Other tabs have theirs in memory.
+    localStorage.removeItem("token");
+    return location.replace(`${origin}${here()}#token=${token}`);
   }
 }
 
-let shownPath = null;
-
-async function load() {
+function stop() {
   clearTimeout(timer);
   request?.abort();
+}
+
+async function load() {
+  stop();
   const own = (request = new AbortController());
-  const token = localStorage.getItem("token");
   if (!token) return showLogin();
   try {
     const signal = AbortSignal.any([own.signal, AbortSignal.timeout(ANSWER_MS)]);
@@ -137,21 +154,18 @@ async function load() {
     // The token stays: a replica that has just started may not know its issuer yet.
     if (answer.status === 401) {
       showLogin();
-      shownPath = null;
     } else {
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       if (!page.getElementById("main")) throw new Error(answer.statusText);
       // The content security policy names the replicas, and is fixed when the document loads.
       if (page.body.dataset.replicas !== replicas) return location.reload();
-      const isNew = shownPath !== null && shownPath !== location.pathname;
-      shownPath = location.pathname;
-      show(page, isNew);
-      if (Number(main.dataset.ageMs) > STALE_MS) await failOver(token);
+      show(page);
+      if (Number(main.dataset.ageMs) > STALE_MS) await failOver();
     }
   } catch {
     if (own.signal.aborted) return;
     write(byId("notice"), "This replica does not answer. The page keeps trying, here and at the other replicas.");
-    await failOver(token);
+    await failOver();
   }
   if (own.signal.aborted || document.hidden) return;
   const isComing = main.querySelector(".coming");
@@ -160,6 +174,7 @@ async function load() {
 
 function go(url) {
   [told, pointedAt] = ["", -Infinity];
+  history.replaceState({ scrollY }, "");
   if (String(url) !== location.href) history.pushState(null, "", url);
   return load();
 }
@@ -183,19 +198,20 @@ addEventListener("keydown", (event) => {
 });
 addEventListener("pointermove", () => (pointedAt = performance.now()));
 addEventListener("popstate", () => logIn().then(load));
-addEventListener("storage", load);
+addEventListener("storage", (event) => event.key === "token" && event.newValue && (token = event.newValue) && load());
+logouts.addEventListener("message", logOut);
 addEventListener("resize", drawMap);
 darkScheme.addEventListener("change", drawMap);
 document.addEventListener("visibilitychange", () => document.hidden || isPaused || load());
 byId("pause").addEventListener("click", () => {
   isPaused = !isPaused;
   write(byId("pause"), isPaused ? "Resume" : "Pause");
-  load();
+  isPaused ? stop() : load();
 });
 byId("logout").addEventListener("click", () => {
   localStorage.removeItem("token");
-  [told, shownPath] = ["", null];
-  load();
+  logouts.postMessage(null);
+  logOut();
 });
 setInterval(showAge, 500);
 logIn().then(load);

@@ -58,8 +58,8 @@ pub struct Leadership {
     pub replica: u64,
     /// Number of the leader; `None` during an election, and without a majority.
     pub leader: Option<u64>,
-    /// Last time at which this replica knew a leader, and so had a current state.
-    pub led_at: Option<Timestamp>,
+    /// Last time at which a linearizable read succeeded, so that the state had all that was committed by then.
+    pub current_at: Option<Timestamp>,
     /// Time of the last failover that this replica saw.
     pub changed_at: Option<Timestamp>,
 }

@@ -72,7 +72,7 @@ pub(crate) fn badge(state: &str) -> Markup {
     let class = match state.split([' ', ',']).next().unwrap_or_default() {
         "running" | "up" => "good",
         "failed" | "down" | "backing" => "bad",
-        "finished" | "killed" | "drained" | "next" | "without" => "over",
+        "finished" | "killed" | "drained" | "removed" | "next" | "without" => "over",
         _ => "waits",
     };
     html! { span class={ "state " (class) } { (state) } }

@@ -37,6 +37,9 @@ const SCRIPT: &str = concat!(
 /// Maximum number of borglets that are asked for logs at the same time.
 const OUTPUT_COUNT_MAX: usize = 8;
 
+/// Age up to which a state counts as current: longer than an election.
+const CURRENT_MS: u64 = 3_000;
+
 /// The web page of one replica.
 #[derive(Debug)]
 pub struct Site {
@@ -74,7 +77,7 @@ impl Site {
     /// Samples allocation and usage until the replica stops.
     pub async fn keep_history(&self) {
         while let Some(snapshot) = self.snapshot().await {
-            if self.replica.leadership().leader.is_some() {
+            if self.is_current() {
                 self.history().add(Point::of(&snapshot));
             }
             drop(snapshot);
@@ -135,11 +138,16 @@ impl Site {
         Connector::new(Arc::clone(&self.trust))
     }
 
-    /// Tells whether this replica knows a leader. The pages of other replicas ask that before they fail over.
+    fn is_current(&self) -> bool {
+        let current_at = self.replica.leadership().current_at;
+        current_at.is_some_and(|at| show::now().since_ms(at) < CURRENT_MS)
+    }
+
+    /// Tells whether this replica's state is current. The pages of other replicas ask that before they fail over.
     fn health(&self) -> Response {
-        let mut response = match self.replica.leadership().leader {
-            Some(_) => http::plain(StatusCode::OK, "ok"),
-            None => http::plain(StatusCode::SERVICE_UNAVAILABLE, "no leader"),
+        let mut response = match self.is_current() {
+            true => http::plain(StatusCode::OK, "ok"),
+            false => http::plain(StatusCode::SERVICE_UNAVAILABLE, "no leader, or behind it"),
         };
         let any = HeaderValue::from_static("*");
         response.headers_mut().insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, any);

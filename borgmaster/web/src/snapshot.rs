@@ -31,7 +31,7 @@ pub struct Snapshot {
     pub summary: Summary,
     /// Time of the copy.
     pub at: Timestamp,
-    /// Time up to which the state is known to be current: earlier than `at` without a leader.
+    /// Time up to which the state is known to be current: long before `at` without a leader, or while catching up.
     pub(crate) current_at: Timestamp,
     pub(crate) policy: Policy,
     pub(crate) events: EventLog,
@@ -73,7 +73,7 @@ impl Snapshots {
         let mut events = last.map(|it| it.events.clone()).unwrap_or_default();
         events.extend(newer, oldest_event_index);
         let summary = Summary::new(&state, usage.as_deref().unwrap_or_default(), at);
-        let current_at = leadership.led_at.unwrap_or(state.now());
+        let current_at = leadership.current_at.unwrap_or(state.now());
         let snapshot = Arc::new(Snapshot { state, summary, at, current_at, policy, events, usage });
         let fresh = (began.elapsed() * FRESH_FACTOR).clamp(FRESH_MIN, FRESH_MAX);
         *newest = Some((Arc::clone(&snapshot), Instant::now() + fresh));

@@ -33,7 +33,7 @@ pub struct BandSummary {
     /// What they take.
     pub load: Load,
     /// The task that has been eligible for a place for longest, and since when. Tasks that back off, or wait for their
-    /// schedule, for quota or for another job, are not eligible.
+    /// schedule, for quota, for another job or as daemons for their machine, are not eligible.
     pub oldest_pending: Option<(Timestamp, TaskId)>,
 }
 
@@ -106,6 +106,7 @@ impl Summary {
                     let from = since.max(not_before);
                     if band.oldest_pending.is_none_or(|(oldest, _)| from < oldest)
                         && state.is_eligible(state.key(id), now)
+                        && !is_away(state, id)
                     {
                         band.oldest_pending = Some((from, id));
                     }
@@ -131,6 +132,12 @@ impl Summary {
         }
         self.jobs.push(own);
     }
+}
+
+/// Returns whether a task of a job on every machine waits only because its machine is down or drained.
+fn is_away(state: &State, id: TaskId) -> bool {
+    state.job_at(id.job).spec.run.every_machine
+        && state.home(id).is_some_and(|home| !state.machine_at(home).is_open())
 }
 
 /// Looks up a running task's usage. The last report of a machine that is down says nothing about the present.

@@ -115,7 +115,7 @@ fn changes(job: &JobStatus) -> Markup {
             "Promote",
             if_active(job.rollout.is_some_and(|it| it.needs_promotion), "promote", &[name]),
         ),
-        ("Roll back", if_active(job.version > 1, "update --undo", &[name])),
+        ("Roll back", if_active(job.version > 1, "update --rollback", &[name])),
         ("Scale", if_active(true, "scale", &[name, "COUNT"])),
         (
             "Restart",

@@ -19,7 +19,7 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
     view.query.allow(&["sort", "page"])?;
     let state = &view.snapshot.state;
     let found = state.machine(name).zip(state.machine_status(name));
-    let (id, machine) = found.ok_or_else(|| Problem::not_found("machine", name))?;
+    let Some((id, machine)) = found else { return removed(view, name) };
     let record = state.machine_at(id);
     let mut ids: Vec<TaskId> = record.tasks().iter().map(|&(_, id)| id).collect();
     ids.sort_by_key(|id| (state.job_at(id.job).name(), id.position));
@@ -63,6 +63,17 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
     Ok(Page { title: format!("Machine {name}"), section: "/machines", body })
 }
 
+/// Renders the page of a machine that only events still name.
+fn removed(view: &View<'_>, name: &str) -> Result<Page, Problem> {
+    let found = view.snapshot.state.machines().find(|(_, it)| it.spec.name == name);
+    let (id, _) = found.ok_or_else(|| Problem::not_found("machine", name))?;
+    let body = html! {
+        div.heading { h1 { "Machine " bdi { (name) } } (badge("removed")) }
+        (events::latest(view, &[("machine", name)], |event| events::machine_of(event) == Some(id)))
+    };
+    Ok(Page { title: format!("Machine {name}"), section: "/machines", body })
+}
+
 fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Markup> {
     let (state, summary) = (&view.snapshot.state, &view.snapshot.summary);
     let mut all = Vec::new();
@@ -70,8 +81,8 @@ fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Mark
         Health::Up => {}
         Health::Unknown => all.push(html! { "No borglet has answered at " (machine.address) " since the machine was added." }),
         Health::Down { since } => all.push(html! {
-            "Its borglet at " (machine.address) " has been silent for " (show::since(since, view.now))
-            ": the machine, the borglet or the network is down. "
+            "Its borglet at " (machine.address) " fell silent, and was declared down " (show::since(since, view.now))
+            " ago: the machine, the borglet or the network is down. "
             @if summary.cell.is_mass_loss { "So many machines are down that no task is moved." }
             @else { "Its tasks are placed elsewhere where they can be." }
         }),

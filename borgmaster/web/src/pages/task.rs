@@ -8,17 +8,17 @@ use borgmaster_core::ask;
 use cell::borglet::{Incarnation, TaskKey};
 use cell::live::view::{PhaseKind, TaskStatus, Why, describe_death, describe_exit};
 use cell::live::{Amounts, TaskStep, Timestamp, What};
-use cell::{MachineId, TaskId};
+use cell::{Host, JobKind, MachineId, TaskId};
 use client::show::{self, count, grouped};
 use maud::{Markup, Render as _, html};
 use proto::node::LogsQuery;
 use tokio::task::spawn_blocking;
 
-use super::{Page, SEED, View, events};
+use super::{Page, SEED, View, events, tasks};
 use crate::output::{self, LINE_COUNT, Output};
 use crate::parts::{
     CPU, GPU, RAM, Resource, badge, coming, command, commands, facts, job_link, machine_link,
-    meter, time,
+    meter, task_link, time,
 };
 use crate::query::Problem;
 use crate::table::{self, Column, row};
@@ -58,10 +58,11 @@ impl Run {
 }
 
 pub(super) async fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
-    view.query.allow(&["run"])?;
     let state = &view.snapshot.state;
     let found = state.task_named(name).zip(state.task_status(name));
     let (id, task) = found.ok_or_else(|| Problem::not_found("task", name))?;
+    let is_alloc = state.job_at(id.job).kind == JobKind::AllocSet;
+    view.query.allow(if is_alloc { &["sort", "page"] } else { &["run"] })?;
     let (name, key, runs) = (&*task.name, state.key(id), runs(view, id));
     let shown = match view.query.number("run")? {
         Some(number) => {
@@ -76,21 +77,37 @@ pub(super) async fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
             state.record(id).failed_on.last().map(|&(machine, _)| Run::on(machine, None))
         }),
     };
-    let (why, logs) = tokio::join!(why(view, key, &task), logs(view, id, shown.as_ref()));
+    let inside = async {
+        match is_alloc {
+            true => Ok(
+                html! { h2 { "Tasks in it" } (tasks::list(view, tasks_in(view, id).into_iter())?) },
+            ),
+            false => Ok(html! { h2 { "Logs" } (logs(view, id, shown.as_ref()).await) }),
+        }
+    };
+    let (why, inside) = tokio::join!(why(view, key, &task), inside);
+    let kind = if is_alloc { "Alloc" } else { "Task" };
     let is_own = |what: &What| matches!(what, What::Task { task, .. } if *task == key);
     let job = state.job_at(id.job).name();
     let body = html! {
-        div.heading { h1 { "Task " bdi { (name) } } (badge(task.phase.name())) }
+        div.heading { h1 { (kind) " " bdi { (name) } } (badge(task.phase.name())) }
         section.why aria-label="Why" { (why.as_deref().map_or_else(coming, explanation)) }
         (about(view, id, &task))
-        h2 { "Logs" }
-        (logs)
+        (inside?)
         h2 { "History" }
-        (history(view, &task, &runs, shown.and_then(|run| run.number)))
+        (history(view, &task, &runs, shown.and_then(|run| run.number), is_alloc))
         (events::latest(view, &[("job", job), ("task", &id.position.to_string())], |it| is_own(&it.what)))
-        (changes(&task))
+        (changes(&task, is_alloc))
     };
-    Ok(Page { title: format!("Task {name}"), section: "/jobs", body })
+    Ok(Page { title: format!("{kind} {name}"), section: "/jobs", body })
+}
+
+fn tasks_in(view: &View<'_>, alloc: TaskId) -> Vec<TaskId> {
+    let state = &view.snapshot.state;
+    let Some(place) = state.record(alloc).phase.place() else { return Vec::new() };
+    let is_inside =
+        |id: &TaskId| state.record(*id).phase.place().is_some_and(|it| it.on == Host::Alloc(alloc));
+    state.machine_at(place.machine).tasks().iter().map(|it| it.1).filter(is_inside).collect()
 }
 
 async fn why(view: &View<'_>, key: TaskKey, task: &TaskStatus) -> Option<Arc<Why>> {
@@ -125,6 +142,10 @@ fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
     let ports: Vec<String> =
         task.ports.iter().map(|(name, port)| format!("{name} {host}:{port}")).collect();
     let job = view.snapshot.state.job_at(id.job);
+    let alloc = task.alloc.as_deref().and_then(|name| {
+        let (set, index) = name.rsplit_once('/')?;
+        Some(task_link(set, index.parse().ok()?))
+    });
     facts([
         (
             "Job",
@@ -132,7 +153,7 @@ fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
         ),
         ("Since", html! { (time(task.since)) " UTC, " (show::since(task.since, view.now)) " ago" }),
         ("Machine", task.machine.as_deref().map(machine_link).unwrap_or_default()),
-        ("Alloc", task.alloc.clone().unwrap_or_default().render()),
+        ("Alloc", alloc.unwrap_or_default()),
         ("CPU", resource(CPU)),
         ("Memory", resource(RAM)),
         ("GPU", html! { @if limit.gpu_milli > 0 { (GPU.text(&limit)) } }),
@@ -186,7 +207,13 @@ fn runs(view: &View<'_>, id: TaskId) -> Vec<Run> {
     runs.into_values().rev().collect()
 }
 
-fn history(view: &View<'_>, task: &TaskStatus, runs: &[Run], shown: Option<Incarnation>) -> Markup {
+fn history(
+    view: &View<'_>,
+    task: &TaskStatus,
+    runs: &[Run],
+    shown: Option<Incarnation>,
+    is_alloc: bool,
+) -> Markup {
     let columns = [
         Column::text("placement"),
         Column::text("machine"),
@@ -198,7 +225,11 @@ fn history(view: &View<'_>, task: &TaskStatus, runs: &[Run], shown: Option<Incar
         let number = run.number.map(|it| it.0.to_string()).unwrap_or_default();
         let until = run.end.as_ref().map_or(view.now, |(at, _)| *at);
         row![
-            html! { a href={ "?run=" (number) } aria-current=[(run.number == shown).then_some("true")] { "logs of " (number) } },
+            html! {
+                @if is_alloc { (number) } @else {
+                    a href={ "?run=" (number) } aria-current=[(run.number == shown).then_some("true")] { "logs of " (number) }
+                }
+            },
             machine_link(&view.snapshot.state.cell().machine(run.machine).name),
             run.placed_at.map(time).unwrap_or_default(),
             run.placed_at.map(|at| show::since(at, until)).unwrap_or_default(),
@@ -220,6 +251,9 @@ async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
         return html! { p.no { "The logs are for " bdi { (owner) } " and for users with the permission read-all or any-job." } };
     }
     let machine = run.and_then(|run| state.machine_status(&state.cell().machine(run.machine).name));
+    if run.is_some() && machine.is_none() {
+        return html! { p.no { "Its logs were on a machine that was removed." } };
+    }
     let Some((run, machine)) = run.zip(machine) else {
         return match state.record(id).placed_count > u32::from(state.task_place(id).is_some()) {
             true => {
@@ -260,11 +294,11 @@ async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
     }
 }
 
-fn changes(task: &TaskStatus) -> Markup {
+fn changes(task: &TaskStatus, is_alloc: bool) -> Markup {
     let name = &*task.name;
     let has_ended =
         matches!(task.phase, PhaseKind::Finished | PhaseKind::Failed | PhaseKind::Killed);
-    let runs = task.phase == PhaseKind::Running;
+    let runs = task.phase == PhaseKind::Running && !is_alloc;
     let when = |is_useful, words, names: &[&str]| {
         if is_useful {
             command(words, names)
@@ -273,7 +307,7 @@ fn changes(task: &TaskStatus) -> Markup {
         }
     };
     commands([
-        ("All logs", when(task.placed_count > 0, "logs", &[name])),
+        ("All logs", when(task.placed_count > 0 && !is_alloc, "logs", &[name])),
         ("Open a shell", when(runs, "exec -it", &[name, "sh"])),
         ("Explain", command("why", &[name])),
         ("Restart", when(task.phase != PhaseKind::Finished, "restart", &[name])),
