@@ -34,7 +34,7 @@ pub(crate) fn chart(resource: &Resource, points: &[Point]) -> Markup {
     };
     let line_count = if resource.is_measured { LINES.len() } else { LINES.len() - 1 };
     let now = last.values(resource.of);
-    let amount = |value| show::amount(resource.name, value);
+    let amount = |value| resource.amount(value);
     let label = format!("{} over the last {}", resource.title, show::since(first.at, last.at));
     html! {
         figure.chart {

@@ -34,7 +34,16 @@ impl Resource {
     }
 
     pub(crate) fn text(&self, amounts: &Amounts) -> String {
-        show::amount(self.name, (self.of)(amounts))
+        self.amount((self.of)(amounts))
+    }
+
+    /// Formats an amount as `borgcfg` does, but thousands of cores or GPUs without their thousandths.
+    pub(crate) fn amount(&self, amount: u64) -> String {
+        match self.name {
+            "cpu" if amount >= 1_000_000 => show::count(amount / 1000, "core"),
+            "gpu" if amount >= 1_000_000 => show::count(amount / 1000, "GPU"),
+            name => show::amount(name, amount),
+        }
     }
 
     /// Returns a part's share in whole percent.

@@ -133,6 +133,20 @@ mod tests {
         }
     }
 
+    /// Operators keep a token for metrics in a file.
+    #[test]
+    fn a_token_of_version_1_is_still_read() {
+        let token = "eyJpc3N1ZXIiOiJuRUJqYnNTdEhWN29HVm4tUHNrUUg0bDNFMVRkbG12ck1NV2NrcEJHRmkwIiwicHJvb2Yi\
+            OnsiS2VybmVsIjoiVHJ1c3RlZCJ9LCJ1c2VyIjoicm9vdCIsInNjb3BlIjoiTWV0cmljcyJ9.smuCslLDFbs\
+            Bwvy_ylDGbq7J0qJNokJ7yXEJcJ0z_6o8rn8jsip6scCSfH_SohF3jZ6jMx1TI61tMO65jkFtDA";
+        let borglet = program();
+        borglet
+            .learn(&closed(&[("nEBjbsStHV7oGVn-PskQH4l3E1TdlmvrMMWckpBGFi0", Member::Replica(1))]));
+        let expected =
+            Bearer { caller: Caller::Trusted, user: "root".into(), scope: Scope::Metrics };
+        assert_eq!(borglet.bearer(token, NOW), Some(expected));
+    }
+
     #[test]
     fn a_token_without_proof_ends_when_the_cell_requires_authentication() {
         let replica = program();

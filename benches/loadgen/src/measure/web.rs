@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, USER};
-use super::report::{Bar, Report, Times, median, tell};
+use super::report::{Bar, Report, Times, tell};
 use super::{Args, ask};
 use crate::clients::{self, What, Wish};
 
@@ -82,7 +82,7 @@ impl Viewer {
 }
 
 pub(super) async fn run(args: &Args, folder: &Path, report: &mut Report) -> anyhow::Result<()> {
-    let (mut ratios, mut alone, mut under_load) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut means, mut under_load) = ([0.0; 2], Vec::new());
     for round in 0..args.rounds {
         let folder = folder.join(round.to_string());
         std::fs::create_dir(&folder).context("cannot create a folder for a round")?;
@@ -112,11 +112,10 @@ pub(super) async fn run(args: &Args, folder: &Path, report: &mut Report) -> anyh
             "round {round}: {:.0}/s without viewers, {:.0}/s with them",
             rates[0], rates[1]
         ));
-        alone.push(rates[0]);
-        ratios.push(rates[1] / rates[0]);
+        means = [0, 1].map(|at| means[at] + rates[at] / f64::from(args.rounds));
     }
-    report.row("submissions without viewers", median(alone).context("no rounds")?, "/s", None);
-    let ratio = median(ratios).context("no rounds")?;
+    report.row("submissions without viewers", means[0], "/s", None);
+    let ratio = means[1] / means[0];
     report.row("submissions with eight viewers / without", ratio, "x", Some(Bar::AtLeast(0.9)));
     let times = Times::new(under_load)?;
     report.row("first byte beside submitters, p50", times.median_ms(), "ms", None);

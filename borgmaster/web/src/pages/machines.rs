@@ -115,7 +115,7 @@ fn map(view: &View<'_>, measure: &Measure, ids: &[MachineId]) -> Result<Markup, 
                 }
             }
             @if let Some((it, &id)) = status.as_ref().zip(chosen) {
-                " " (badge(&show::machine_state(it, view.now))) " " (count(it.task_count, "task")) " on "
+                " " (badge(&show::machine_state(it, view.now))) ", " (count(it.task_count, "task")) " on "
                 (show::room(&it.capacity))
                 @if measure.is_known(snapshot, id) { "; " (measure.name) " " (measure.percent(snapshot, id)) "\u{a0}%" }
             }
