@@ -33,7 +33,8 @@ struct Page {
 fn pages() -> Vec<Page> {
     let names = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"];
     let mut paths: Vec<PathBuf> = names.iter().map(|name| root().join(name)).collect();
-    paths.extend(files(&root().join("docs")));
+    let is_page = |path: &PathBuf| path.extension().is_some_and(|it| it == "md");
+    paths.extend(files(&root().join("docs")).into_iter().filter(is_page));
     paths.into_iter().map(Page::read).collect()
 }
 
