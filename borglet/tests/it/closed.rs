@@ -192,7 +192,7 @@ fn a_replaced_replica_loses_its_key_and_no_task_stops() {
     };
     let before = until("the task has a process", pid);
 
-    let _second = host.start_replica(&cell);
+    let _second = host.start_replica(&cell, &[]);
     until("the cell takes the new replica", || {
         (cell.borgcfg(&["replicas", "replace", "1", "2", REPLICA]).code == Some(0)).then_some(())
     });

@@ -94,12 +94,12 @@ impl Host {
         ticket
     }
 
-    /// Starts replica 2 with an invitation. It waits to be added.
-    pub(crate) fn start_replica(&self, cell: &Cell) -> Process {
+    /// Starts replica 2 with an invitation, and `more` options. It waits to be added.
+    pub(crate) fn start_replica(&self, cell: &Cell, more: &[&str]) -> Process {
         let ticket = self.write("replica.txt", &cell.borgcfg(&["replicas", "invite", "2"]).out());
         let arguments = ["--join-token", &ticket, "--listen", REPLICA, "--security", "required"];
         let mut master = self.command("borgmaster", "nobody", &arguments);
-        Process::start(master.arg("--data").arg(self.folder.join("replica-2")))
+        Process::start(master.args(more).arg("--data").arg(self.folder.join("replica-2")))
     }
 }
 

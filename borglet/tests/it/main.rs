@@ -35,3 +35,4 @@ mod sharing;
 mod soak;
 mod tasks;
 mod users;
+mod web;

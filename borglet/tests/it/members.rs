@@ -7,7 +7,7 @@ use crate::host::{Host, REPLICA, state};
 
 /// Adds a second replica to the master by an invitation, lets it lead, and removes it.
 fn join_as_replica(cell: &Cell, host: &Host) {
-    let _master = host.start_replica(cell);
+    let _master = host.start_replica(cell, &[]);
     let role = || {
         let list = cell.borgcfg(&["replicas", "--json"]).json();
         let replica = list["replicas"].as_array()?.iter().find(|it| it["id"] == 2)?.clone();
