@@ -4,6 +4,7 @@
 //! costs time for its nodes and not for its processors.
 
 use std::collections::BTreeMap;
+use std::iter::{repeat, repeat_n};
 
 use cell::{Cell, Machine, MilliCpu, Resources, Task, TaskId};
 use optimizer_search::objective::Objective;
@@ -20,8 +21,13 @@ pub(crate) struct Pool {
     has_room: Vec<u64>,
     empty_count: usize,
     /// The nodes of each running job, with its number of processors there.
-    taken: BTreeMap<TaskNumber, Vec<(u32, u32)>>,
+    taken: Shares,
+    /// The same for jobs that have stopped and are not closed yet.
+    given_back: Shares,
 }
+
+/// Nodes by job, each with a number of processors.
+pub(crate) type Shares = BTreeMap<TaskNumber, Vec<(u32, u32)>>;
 
 /// Returns the number of processors that an amount of CPU stands for.
 pub(crate) fn processors(cpu: MilliCpu) -> u32 {
@@ -53,12 +59,16 @@ impl Pool {
             used,
             has_room,
             empty_count,
-            taken: BTreeMap::new(),
+            taken: Shares::new(),
+            given_back: Shares::new(),
         })
     }
 
-    /// Gives a job its processors, and returns its nodes in ascending order.
+    /// Gives a job its processors, unless it has them, and returns its nodes in ascending order.
     pub(crate) fn take(&mut self, job: TaskNumber, mut count: u32) -> &[(u32, u32)] {
+        if self.taken.contains_key(&job) {
+            return &self.taken[&job];
+        }
         let mut taken = Vec::new();
         for (first, bits) in (0_u32..).step_by(64).zip(&mut self.has_room) {
             while *bits != 0 && count > 0 {
@@ -75,11 +85,41 @@ impl Pool {
     }
 
     pub(crate) fn give_back(&mut self, job: TaskNumber) {
-        for (node, count) in self.taken.remove(&job).unwrap_or_default() {
+        let nodes = self.taken.remove(&job).unwrap_or_default();
+        for &(node, count) in &nodes {
             self.used[node as usize] -= count;
             self.empty_count += usize::from(self.used[node as usize] == 0);
             self.has_room[node as usize / 64] |= 1 << (node % 64);
         }
+        self.given_back.insert(job, nodes);
+    }
+
+    /// Forgets a job that does not run again.
+    pub(crate) fn close(&mut self, job: TaskNumber) {
+        self.given_back.remove(&job);
+    }
+
+    /// Returns the node of each of a job's processors in its present or last run, and then `None` for ever.
+    pub(crate) fn nodes_of(&self, job: TaskNumber) -> impl Iterator<Item = Option<usize>> {
+        let nodes = self.taken.get(&job).or(self.given_back.get(&job)).into_iter().flatten();
+        let each = nodes.flat_map(|&(node, count)| repeat_n(Some(node as usize), count as usize));
+        each.chain(repeat(None))
+    }
+
+    /// Returns the nodes of the running jobs, for [`Pool::restore`].
+    pub(crate) fn save(self) -> Shares {
+        self.taken
+    }
+
+    /// Gives the jobs of an unused pool the nodes that they had.
+    pub(crate) fn restore(&mut self, taken: Shares) {
+        for &(node, count) in taken.values().flatten() {
+            let (size, used) = (self.sizes[node as usize], &mut self.used[node as usize]);
+            self.empty_count -= usize::from(*used == 0);
+            *used += count;
+            self.has_room[node as usize / 64] &= !(u64::from(*used == size) << (node % 64));
+        }
+        self.taken = taken;
     }
 
     /// Returns the fields of [`Packing`](crate::metrics::Packing) in millionths. Single processors strand nothing.

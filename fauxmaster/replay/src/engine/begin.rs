@@ -93,7 +93,17 @@ impl<'a, 'w> Engine<'a, 'w> {
         paused: Paused,
     ) -> Self {
         let Paused {
-            now_us, tasks, devices, due, pass_at, is_up, record, deciding, shared, ..
+            now_us,
+            tasks,
+            devices,
+            due,
+            pass_at,
+            is_up,
+            record,
+            deciding,
+            shared,
+            nodes,
+            ..
         } = paused;
         let cell = &stretch.history.cell;
         let snapshot = Snapshot::empty(cell, &Slot::all(cell), options.accounting);
@@ -139,6 +149,9 @@ impl<'a, 'w> Engine<'a, 'w> {
         }
         (engine.decider.next_at, engine.decider.current) = deciding;
         engine.shared = shared;
+        if let Some(pool) = &mut engine.pool {
+            pool.restore(nodes);
+        }
         let current: BTreeSet<&TaskNumber> = engine.decider.current.iter().collect();
         waiting.retain(|(_, number)| !current.contains(number));
         waiting.sort_unstable();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cell::{JobId, MachineId};
 use serde::{Deserialize, Serialize};
+use traces::events::{Happened, TaskEventKind};
 use traces::history::{Arrival, TaskNumber};
 
 use super::Engine;
@@ -179,10 +180,10 @@ impl Engine<'_, '_> {
             self.add_to_job(number, state);
             self.check_placeable(number, state);
             if self.watch.wants_records() {
-                let record = self.task_record(number, state);
-                self.watch.task_ended(record);
+                self.record_task(number, state);
             }
         }
+        self.pool.iter_mut().for_each(|pool| pool.close(number));
         let job = self.history.lives[number as usize].key.job;
         let left = self.index.left.get_mut(&job).expect("every task that has not ended is counted");
         *left -= 1;
@@ -316,6 +317,39 @@ impl Engine<'_, '_> {
         };
         *count += weight
             * u64::from(!*self.index.is_placeable.entry((id.job, charged)).or_insert_with(check));
+    }
+
+    /// Tells the observer of an event, for each processor if it wants that.
+    pub(super) fn record_event(&mut self, number: TaskNumber, event: Happened) {
+        let (history, width) = (self.history, self.width(number));
+        let Some(pool) = self.pool.as_mut().filter(|_| self.watch.wants_processors()) else {
+            let machine = event.machine.map(|id| history.cell.machine(id).name.as_str());
+            let index = history.lives[event.task as usize].key.index;
+            return self.watch.task_event(event, (index, machine), history);
+        };
+        if event.kind == TaskEventKind::Schedule {
+            pool.take(number, width);
+        }
+        for (index, node) in (0..width).zip(pool.nodes_of(number)) {
+            let node = event.machine.and(node).map(|at| history.nodes[at].name.as_str());
+            self.watch.task_event(event, (index, node), history);
+        }
+    }
+
+    /// Does the same for the record of a task.
+    fn record_task(&mut self, number: TaskNumber, state: FinalState) {
+        let (record, width) = (self.task_record(number, state), self.width(number));
+        let Some(pool) = self.pool.as_ref().filter(|_| self.watch.wants_processors()) else {
+            return self.watch.task_ended(record);
+        };
+        for (task_index, node) in (0..width).zip(pool.nodes_of(number)) {
+            self.watch.task_ended(TaskRecord {
+                task_index,
+                machine: node.map(|at| self.history.nodes[at].name.clone()),
+                requested_cpu: 1.0,
+                ..record.clone()
+            });
+        }
     }
 
     fn task_record(&mut self, number: TaskNumber, final_state: FinalState) -> TaskRecord {

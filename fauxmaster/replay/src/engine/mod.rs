@@ -66,6 +66,17 @@ pub trait Watch {
         false
     }
 
+    /// Says whether the job of a [pool](History::nodes) is to be told as a task for each of its processors, on their nodes,
+    /// by [`Watch::task_ended`] and [`Watch::task_event`].
+    #[doc(hidden)]
+    fn wants_processors(&self) -> bool {
+        false
+    }
+
+    /// Is called after [`Watch::happened`] if records are wanted, with the task's index and the name of its machine.
+    #[doc(hidden)]
+    fn task_event(&mut self, _event: Happened, _at: (u32, Option<&str>), _history: &History) {}
+
     /// Is called once for each task that arrived: when it ends for good, or with the replay.
     fn task_ended(&mut self, _record: TaskRecord) {}
 
@@ -405,9 +416,13 @@ impl<'a> Engine<'a, '_> {
         if self.is_held(task) && !self.options.is_unlimited {
             return;
         }
-        let task = self.tasks[task as usize].version;
-        let id = self.ids[task as usize];
-        self.watch.happened(Happened { time_us, task, id, kind, machine }, self.history);
+        let version = self.tasks[task as usize].version;
+        let event =
+            Happened { time_us, task: version, id: self.ids[version as usize], kind, machine };
+        self.watch.happened(event, self.history);
+        if self.watch.wants_records() {
+            self.record_event(task, event);
+        }
     }
 
     fn sample(&mut self) -> ControlFlow<()> {

@@ -11,6 +11,7 @@ use super::tasks::{Phase, Task};
 use super::{Engine, Record, Watch};
 use crate::due::{Due, DueKind};
 use crate::options::Options;
+use crate::pool::{Pool, Shares};
 use crate::report::{Report, Unbalanced};
 use crate::scenario::Scenario;
 
@@ -75,6 +76,9 @@ pub struct Paused {
     pub(super) deciding: (Option<u64>, Vec<TaskNumber>),
     #[serde(default)]
     pub(super) shared: SharedState,
+    /// The nodes of the running jobs of a pool.
+    #[serde(default)]
+    pub(super) nodes: Shares,
     pub(super) is_up: Vec<bool>,
     pub(super) record: Record,
     /// [`Stretches::groups`] at the end of the stretch.
@@ -105,6 +109,8 @@ impl Paused {
         });
         let devices = std::mem::take(&mut self.devices).into_iter();
         self.devices = devices.filter_map(|(task, devices)| Some((new(task)?, devices))).collect();
+        let nodes = std::mem::take(&mut self.nodes).into_iter();
+        self.nodes = nodes.filter_map(|(task, nodes)| Some((new(task)?, nodes))).collect();
         self.deciding.1 = self.deciding.1.iter().filter_map(|&task| new(task)).collect();
         self.shared.renumber(&new);
         self.due.retain_mut(|due| {
@@ -207,6 +213,7 @@ impl Engine<'_, '_> {
         Paused {
             deciding,
             shared,
+            nodes: self.pool.map(Pool::save).unwrap_or_default(),
             now_us,
             tasks,
             devices,
