@@ -100,7 +100,7 @@ impl Runner for Laboratory<'_> {
 }
 
 fn policy(row: &Row) -> Result<Policy, UnknownPolicy> {
-    Policy::by_name(&row.policy)
+    fauxmaster::internal::find_policy(&row.policy)
 }
 
 fn queue(row: &Row) -> QueueChoice {

@@ -34,6 +34,7 @@
 //! - [`fidelity`]: one workload on a real local cell and in a simulated one.
 //!
 //! [`program`]: the command line of all this, also for programs that add a policy of their own.
+//! [`internal`]: what other crates of this workspace need. `compat`: released types that nothing here uses.
 //!
 //! Source: Borg (EuroSys '15) §5.1 (cell compaction, 11 trials, 90th percentile).
 
@@ -42,12 +43,15 @@ pub mod agreement;
 pub mod answer;
 pub mod chart;
 pub mod compare;
+#[doc(hidden)]
+mod compat;
 pub mod fidelity;
 pub mod fill;
 pub mod folder;
 mod gap;
 pub mod gpu;
 pub mod host;
+pub mod internal;
 mod interrupt;
 pub mod manifest;
 pub mod number;

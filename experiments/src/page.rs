@@ -10,11 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use cell::Band;
+use fauxmaster::internal::find_policy;
 use fauxmaster::stats::Verdict;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value};
-use scheduler::{UsageRatio, policies};
+use scheduler::UsageRatio;
 use serde::Serialize;
 
 use crate::agreement::Agreement;
@@ -55,12 +56,10 @@ pub fn page(
         figures.iter().map(|figure| (figure.name.as_str(), figure.svg.as_str())).collect();
     let colours: BTreeMap<&str, String> =
         results.policies().into_iter().map(|name| (name, class(palette.colour(name)))).collect();
-    let known = policies();
     let about: Vec<(&str, &str)> = results
         .policies()
         .into_iter()
-        .filter_map(|name| known.iter().find(|policy| policy.name() == name))
-        .map(|policy| (policy.name(), policy.about()))
+        .filter_map(|name| Some((name, find_policy(name).ok()?.about())))
         .collect();
     let context = Context {
         style: format!("{}\n{STYLE}", colour_variables()),

@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use fauxmaster::PENDING_ALLOWANCE;
 use fauxmaster::args::RatioArg;
+use fauxmaster::internal::find_policy;
 use scheduler::{Accounting, Policy, UnknownPolicy, UsageRatio};
 use serde::{Deserialize, Serialize};
 
@@ -360,7 +361,7 @@ fn find_policies(flag: &'static str, names: &[String]) -> Result<Vec<(String, Sy
     let mut found = Vec::new();
     for name in names {
         let policy =
-            Policy::by_name(name).map_err(|source| PlanError::UnknownPolicy { flag, source })?;
+            find_policy(name).map_err(|source| PlanError::UnknownPolicy { flag, source })?;
         let system = System::of(&policy);
         if !seen.insert(policy.name().to_owned()) {
             return Err(PlanError::Twice { flag, policy: name.clone() });

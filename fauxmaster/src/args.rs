@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use scheduler::{Accounting, Examine, Policy, QueueOrder, Speed, UsageRatio};
 #[doc(hidden)]
@@ -203,17 +203,30 @@ impl From<QueueName> for QueueChoice {
     }
 }
 
+/// Returns the policy of a run: a custom one, or else the named one with `--sample`.
+pub(crate) fn choose_policy(
+    name: &str,
+    sample: Option<u32>,
+    custom: Option<Policy>,
+) -> anyhow::Result<Policy> {
+    ensure!(
+        custom.is_none() || sample.is_none(),
+        "--sample: a custom policy sees all feasible machines"
+    );
+    let mut policy = custom.map_or_else(|| policy_by_name(name), Ok)?;
+    if let Some(enough) = sample {
+        policy.examine = Examine::Relaxed { enough: enough as usize };
+    }
+    Ok(policy)
+}
+
 impl PolicyArgs {
     /// Returns the policy, with the number of machines to examine set from `--sample`.
     ///
     /// # Errors
     /// If there is no such policy, or its configuration file is wrong.
     pub fn policy(&self) -> anyhow::Result<Policy> {
-        let mut policy = policy_by_name(&self.policy)?;
-        if let Some(enough) = self.sample {
-            policy.examine = Examine::Relaxed { enough: enough as usize };
-        }
-        Ok(policy)
+        choose_policy(&self.policy, self.sample, None)
     }
 
     /// Returns the accounting.
@@ -289,7 +302,7 @@ impl PackShape {
     /// Does the same with a custom policy in the place of the named one.
     pub(crate) fn options_with(&self, custom: Option<Policy>) -> anyhow::Result<PackOptions> {
         Ok(PackOptions {
-            policy: custom.map_or_else(|| self.policy.policy(), Ok)?,
+            policy: choose_policy(&self.policy.policy, self.policy.sample, custom)?,
             accounting: self.policy.accounting(),
             queue: self.policy.queue(),
             seed: self.policy.seed,
@@ -347,7 +360,7 @@ impl CompactShape {
     /// Does the same with a custom policy in the place of the named one.
     pub(crate) fn options_with(&self, custom: Option<Policy>) -> anyhow::Result<CompactOptions> {
         Ok(CompactOptions {
-            policy: custom.map_or_else(|| self.policy.policy(), Ok)?,
+            policy: choose_policy(&self.policy.policy, self.policy.sample, custom)?,
             accounting: self.policy.accounting(),
             queue: self.policy.queue(),
             seed: self.policy.seed,
@@ -383,7 +396,8 @@ pub fn up_to<const MAX: usize>(text: &str) -> Result<usize, String> {
 
 /// A usage ratio as written on the command line: `cpu=0.27,ram=0.79`. Each part is above 0 and at
 /// most 1, in steps of a thousandth.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "String", into = "String")]
 pub struct RatioArg(pub UsageRatio);
 
 impl FromStr for RatioArg {

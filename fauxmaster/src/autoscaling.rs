@@ -5,7 +5,8 @@ use replay::{Autoscaled, Efficiency, LimitsRule, ScaleRule};
 use serde::{Deserialize, Serialize};
 use terminal::{grouped, percent, table};
 
-use crate::replay::ReplayArgs;
+#[doc(hidden)]
+pub use crate::compat::caveats;
 
 /// A rule for the number of tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
@@ -73,29 +74,6 @@ pub fn rows(both: &Autoscaled) -> Vec<[String; 3]> {
 #[must_use]
 pub fn of_autoscaled(title: &str, both: &Autoscaled) -> String {
     table([title, "as submitted", "autoscaled"]).add_rows(rows(both)).to_string()
-}
-
-/// Returns the assumptions without which the figures would mislead; none if nothing is autoscaled. `accounting` is
-/// that of the report.
-#[must_use]
-pub fn caveats(args: &ReplayArgs, accounting: &str) -> Vec<&'static str> {
-    let is_on = args.autoscaling().is_some();
-    let is_fixed_share = matches!(accounting, "reclaimed" | "right-sized");
-    let all = [
-        (
-            is_on,
-            "Use is a model unless the trace has a table of it; modelled memory is steady, so tasks hardly run short.",
-        ),
-        (
-            args.scale.is_some(),
-            "A task that takes over load needs no more memory here, so --scale shows the most that it could save.",
-        ),
-        (
-            is_on && is_fixed_share,
-            "Reservations stay a fixed share of limits that are now tight; with --reclaim they follow use.",
-        ),
-    ];
-    all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
 }
 
 /// Formats a number with grouped digits and one decimal.

@@ -1,6 +1,9 @@
 //! The state of a long replay in a file, from which the replay can go on.
 //!
-//! The file is compressed with gzip and has two lines of JSON: which replay it is, and its state.
+//! The file is compressed with gzip and has two lines of JSON: which replay it is, and its state. The first has the
+//! [key](Run::key) of the run; `released` reads what earlier releases wrote there.
+
+mod released;
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, BufWriter, ErrorKind, Write};
@@ -15,8 +18,16 @@ use replay::Paused;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::run::{Run, RunConfig};
+
 /// Version of the format.
 const VERSION: u32 = 1;
+
+/// The keys of the header that are not options.
+const TRACE_HASH: &str = "trace_sha256";
+const POLICY_FILE: &str = "policy_file";
+
+type Reader = BufReader<GzDecoder<File>>;
 
 /// Time between two versions of the file, so that writing it takes little of a long replay.
 const EVERY: Duration = Duration::from_secs(60);
@@ -43,16 +54,62 @@ impl Checkpoint {
         Self { path, options, written: None }
     }
 
+    /// Names the file alone: [`Checkpoint::read_of`] names the replay.
+    pub(crate) fn at(path: PathBuf) -> Self {
+        Self::new(path, Value::Null)
+    }
+
+    /// Resolves the options of a command. One that wrote the file with an earlier release keeps the defaults of that.
+    pub(crate) fn resolve(&self, mut config: RunConfig) -> anyhow::Result<Run> {
+        if let Some((stored, _)) = self.open()? {
+            released::keep_defaults(&stored, &mut config);
+        }
+        config.resolve()
+    }
+
+    /// Does the same as [`Checkpoint::read`] for a run on the trace with this hash.
+    pub(crate) fn read_of(&mut self, run: &Run, sha256: &str) -> anyhow::Result<Option<Paused>> {
+        self.options = key_of(run)?;
+        self.options[TRACE_HASH] = sha256.into();
+        self.check_writable()?;
+        let Some((stored, text)) = self.open()? else { return Ok(None) };
+        let config = match released::is_its(&stored) {
+            true => released::config(&stored, run),
+            false => config_of(&stored),
+        };
+        let config = config.with_context(|| {
+            format!("`{}` has options that this program does not know", self.path.display())
+        })?;
+        let policy = config.policy_name().to_owned();
+        let mut theirs = key_of(&config.unchecked(&[policy]).with_policy(run.policy_name()))?;
+        for name in ["policy", TRACE_HASH, POLICY_FILE] {
+            theirs[name] = stored[name].clone();
+        }
+        let paused = self.state(&theirs, text)?;
+        // The header stays as it is, so that the same command goes on the next time too.
+        self.options = stored;
+        Ok(Some(paused))
+    }
+
     /// Returns the state in the file; `None` if there is no file.
     ///
     /// # Errors
     /// If the file cannot be read, is that of another replay, or could not be written later.
     pub fn read(&self) -> anyhow::Result<Option<Paused>> {
-        let name = self.path.display();
+        self.check_writable()?;
+        self.open()?.map(|(stored, text)| self.state(&stored, text)).transpose()
+    }
+
+    fn check_writable(&self) -> anyhow::Result<()> {
         let draft = self.draft();
         File::create(&draft)
             .and_then(|_| fs::remove_file(&draft))
-            .with_context(|| format!("cannot write `{name}`"))?;
+            .with_context(|| format!("cannot write `{}`", self.path.display()))
+    }
+
+    /// Returns the options in the header, and the rest of the file.
+    fn open(&self) -> anyhow::Result<Option<(Value, Reader)>> {
+        let name = self.path.display();
         let file = match File::open(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             file => file.with_context(|| format!("cannot read `{name}`"))?,
@@ -66,14 +123,19 @@ impl Checkpoint {
         if version != VERSION {
             bail!("`{name}` has version {version} of the format, and this program reads {VERSION}");
         }
-        if let Some((option, theirs, ours)) = difference(&options, &self.options) {
+        Ok(Some((options, text)))
+    }
+
+    /// Reads the state, unless the options in its header are those of another replay.
+    fn state(&self, stored: &Value, text: Reader) -> anyhow::Result<Paused> {
+        let name = self.path.display();
+        if let Some((option, theirs, ours)) = difference(stored, &self.options) {
             bail!(
                 "`{name}` is the checkpoint of another replay, with {option} {theirs} instead of \
                  {ours}: name another file, or remove it"
             );
         }
-        let paused = serde_json::from_reader(text);
-        paused.with_context(|| format!("`{name}` is damaged: remove it")).map(Some)
+        serde_json::from_reader(text).with_context(|| format!("`{name}` is damaged: remove it"))
     }
 
     /// Writes the state, unless that was done a moment ago.
@@ -123,6 +185,22 @@ impl Checkpoint {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns the key of a run without the switches of the scheduler's speed-ups, which change no state.
+fn key_of(run: &Run) -> anyhow::Result<Value> {
+    let mut key = run.key()?;
+    for name in ["no_equivalence", "no_cache", "no_index"] {
+        key[name] = false.into();
+    }
+    Ok(key)
+}
+
+/// Returns the options in a header. Those that a later version has added get their defaults.
+fn config_of(stored: &Value) -> anyhow::Result<RunConfig> {
+    let mut options = stored.as_object().context("they are no object")?.clone();
+    options.retain(|name, _| ![TRACE_HASH, POLICY_FILE].contains(&name.as_str()));
+    Ok(serde_json::from_value(options.into())?)
 }
 
 /// Returns the first option that differs, with both values. Options may have options of their own.

@@ -19,10 +19,9 @@
 //! - [`kube`]: questions about a Kubernetes cluster, the real kube-scheduler as a policy, and checks of its model.
 //! - [`live`]: answers questions about a live cell from its cell file; [`live::virtual_cell`] runs
 //!   a whole cell under a virtual clock.
-//! - [`replay`]: options and tables of replays, which the crate `replay` runs.
-//! - [`scenario`]: how a replay begins and ends, and which options go together.
+//! - `run`: the one description of a replay, which the crate `replay` runs.
+//! - [`replay`], [`scenario`] and [`autoscaling`]: the values of its options, and its tables.
 //! - [`metrics`] and [`records`]: its metrics as tables, and its CSV files.
-//! - [`autoscaling`]: options and tables of replays under the autoscaler.
 //! - [`work`]: what is replayed: a recorded history, or a synthetic one.
 //! - [`reading`]: options that say how a trace is read.
 //! - [`checkpoint`]: the state of a long replay in a file.
@@ -31,6 +30,7 @@
 //!   a trace.
 //! - [`program`]: the command line of all this, also for programs that add a policy of their own.
 //! - [`args`] and [`cli`]: what the command lines of this workspace have in common.
+//! - [`internal`]: what other crates of this workspace need. `compat`: released types that nothing here uses.
 //!
 //! Source: Borg (EuroSys '15) §3.1 ("Fauxmaster"), §5.1 (cell compaction).
 
@@ -38,6 +38,7 @@ pub mod args;
 pub mod autoscaling;
 pub mod checkpoint;
 pub mod cli;
+pub mod internal;
 pub mod kube;
 pub mod live;
 pub mod measure;
@@ -57,9 +58,12 @@ pub mod workload;
 
 mod bound;
 mod compact;
+#[doc(hidden)]
+mod compat;
 mod inflate;
 mod pack;
 mod placements;
+mod run;
 
 pub use compact::{
     CompactError, CompactOptions, Compaction, PENDING_ALLOWANCE, compact, nearest_rank,

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
+use experiments::internal::ReplayDesign;
 use experiments::program::ReportArgs;
-use experiments::replay::ReplaySettings;
 use fauxmaster::args::{CompactShape, PackShape, PolicyArgs, TraceArgs, up_to};
 use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::{CompactOptions, PackOptions, QueueChoice, arrivals};
@@ -85,7 +85,9 @@ enum Command {
     /// Example: optimizer replay --usage-ratio cpu=0.92,ram=0.92 --seeds 0
     #[command(
         mut_arg("policies", |arg| arg.default_value("borg-hybrid+optimizer,borg-hybrid,kube-default")),
-        mut_arg("sample_every", |arg| arg.default_value("5m")),
+        mut_arg("policy", |arg| arg.hide(false).value_name("NAME").conflicts_with("policies").help(
+            "Policy to replay with the optimizer and without it, instead of --policies"
+        )),
         mut_arg("out", |arg| arg.required(false).default_value("out/optimizer-replay")),
     )]
     Replay(Box<ReplayArgs>),
@@ -94,11 +96,8 @@ enum Command {
 #[derive(Args, Debug)]
 #[group(skip)]
 struct ReplayArgs {
-    /// Policy to replay with the optimizer and without it, instead of --policies.
-    #[arg(long, value_name = "NAME", conflicts_with = "policies")]
-    policy: Option<String>,
     #[command(flatten)]
-    flags: ReplaySettings,
+    design: ReplayDesign,
     #[command(flatten)]
     report: ReportArgs,
 }
@@ -362,13 +361,12 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         #[cfg(target_os = "linux")]
         Command::Serve(args) => serve(&args).map(|()| ExitCode::SUCCESS),
         Command::Replay(args) => {
-            let ReplayArgs { policy, mut flags, report } = *args;
-            if let Some(name) = policy {
-                flags.flags.policies =
+            let ReplayArgs { mut design, report } = *args;
+            if let Some(name) = design.config.policy.take() {
+                design.policies =
                     vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];
             }
-            experiments::program::replay_with(flags.resolved()?, &report)
-                .map(|()| ExitCode::SUCCESS)
+            experiments::internal::replay(design, &report).map(|()| ExitCode::SUCCESS)
         }
     }
 }

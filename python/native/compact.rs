@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use fauxmaster::args::CompactShape;
+use fauxmaster::internal::compact_options;
 use fauxmaster::{CompactOptions, table};
 use pyo3::prelude::*;
 use rayon::{ThreadPool, ThreadPoolBuilder};
@@ -28,14 +29,16 @@ pub(crate) fn compact(
     show: Option<Py<PyAny>>,
 ) -> PyResult<Compacted> {
     given.extend(wish.option()?);
-    let mut options = read::<CompactShape>(&given)?.options().map_err(wrong)?;
+    let shape: CompactShape = read(&given)?;
     let meter = Arc::new(Meter::new(show));
-    meter.expect(options.trials as u64);
-    let Some(judge) = wish.judge(py, None, &meter)? else {
+    meter.expect(shape.trials as u64);
+    let judge = wish.judge(py, None, &meter)?;
+    let custom = judge.as_ref().map(|judge| wish.policy(judge)).transpose()?;
+    let options = compact_options(&shape, custom).map_err(wrong)?;
+    let Some(judge) = judge else {
         let (trace, of_worker) = (Arc::clone(trace), Arc::clone(&meter));
         return apart(py, &meter, move || compacted(&trace, &options, &of_worker))?;
     };
-    options.policy = wish.policy(&judge)?;
     let trials = || compacted(trace, &options, &meter);
     py.detach(|| judge.run(|| ALONE.with(|alone| alone.install(trials))))?
 }

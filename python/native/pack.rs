@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use fauxmaster::args::PackShape;
+use fauxmaster::internal::pack_options;
+use fauxmaster::kube::real::{RealScheduler, check_cell};
 use fauxmaster::{PackOptions, table};
 use pyo3::prelude::*;
 use traces::Trace;
@@ -34,13 +36,20 @@ pub(crate) fn pack(
     show: Option<Py<PyAny>>,
 ) -> PyResult<Packed> {
     given.extend(wish.option()?);
-    let mut options = read::<PackShape>(&given)?.options().map_err(wrong)?;
+    let shape: PackShape = read(&given)?;
     let meter = Arc::new(Meter::of_tasks(show));
     let Some(judge) = wish.judge(py, None, &meter)? else {
         let trace = Arc::clone(trace);
-        return apart(py, &meter, move || packed(&trace, &options, Refused::default()))?;
+        return apart(py, &meter, move || {
+            let real = RealScheduler::for_packing(&shape.policy).map_err(wrong)?;
+            let options = pack_options(&shape, real.as_ref().map(RealScheduler::policy));
+            check_cell(&shape.policy.policy, &trace.cell).map_err(wrong)?;
+            let packed = packed(&trace, &options.map_err(wrong)?, Refused::default())?;
+            real.map(|real| real.finish()).transpose().map_err(wrong)?;
+            Ok(packed)
+        })?;
     };
-    options.policy = wish.policy(&judge)?;
+    let options = pack_options(&shape, Some(wish.policy(&judge)?)).map_err(wrong)?;
     meter.expect(trace.cell.task_count(|_, _| true) as u64);
     let packing = py.detach(|| judge.run(|| packed(trace, &options, Refused::default())))??;
     let Refused { count, names } = judge.refused();

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::Args;
+use fauxmaster::internal::{Run, RunConfig};
+use fauxmaster::kube::real::RealScheduler;
 use fauxmaster::metrics::CsvRow;
 use fauxmaster::replay::of_replay;
-use fauxmaster::scenario::ReplayShape;
 use fauxmaster::work::Work;
 use pyo3::prelude::*;
 use replay::records::{JobRecord, TaskRecord};
@@ -54,25 +55,25 @@ pub(crate) fn record(
     given: &[String],
     show: Option<Py<PyAny>>,
 ) -> PyResult<Recording> {
-    let shape = Arguments::of(given)?.shape;
+    let (run, _) = resolve(given, true)?;
     let meter = Arc::new(Meter::new(show));
-    Ok(Recording(Arc::new(apart(py, &meter, move || shape.read().map_err(wrong))??)))
+    Ok(Recording(Arc::new(apart(py, &meter, move || run.read().map_err(wrong))??)))
 }
 
 #[derive(Args, Clone)]
 struct Arguments {
     #[command(flatten)]
-    shape: ReplayShape,
+    config: RunConfig,
     #[arg(long)]
     records: bool,
 }
 
-impl Arguments {
-    fn of(given: &[String]) -> PyResult<Self> {
-        let mut args: Self = read(given)?;
-        args.shape.resolve().map_err(wrong)?;
-        Ok(args)
-    }
+/// Returns the run, and whether its records are wanted. `may_be_custom`: a function may place the tasks, so that a job log
+/// cannot be a pool.
+fn resolve(given: &[String], may_be_custom: bool) -> PyResult<(Run, bool)> {
+    let Arguments { mut config, records } = read(given)?;
+    config.per_processor |= may_be_custom;
+    Ok((config.resolve().map_err(wrong)?, records))
 }
 
 /// Follows a replay: turns the clock of the function, and notices Ctrl-C.
@@ -81,6 +82,7 @@ pub(crate) struct Onlooker<'a> {
     /// The function that places tasks, if one does.
     judge: Option<&'a Function>,
     clock: Option<&'a Clock>,
+    real: Option<&'a RealScheduler>,
     began_us: u64,
     records: Option<Records>,
 }
@@ -91,7 +93,7 @@ impl<'a> Onlooker<'a> {
         judge: Option<&'a Function>,
         clock: Option<&'a Clock>,
     ) -> Self {
-        Self { meter, judge, clock, began_us: 0, records: None }
+        Self { meter, judge, clock, real: None, began_us: 0, records: None }
     }
 }
 
@@ -100,13 +102,20 @@ impl Watch for Onlooker<'_> {
         if let Some(clock) = self.clock {
             clock.note(event, history);
         }
+    }
+
+    fn wants_processors(&self) -> bool {
+        true
+    }
+
+    fn task_event(&mut self, event: Happened, at: (u32, Option<&str>), history: &History) {
         if let Some(records) = &mut self.records {
             records.events.add(EventRow {
                 time: now::seconds(event.time_us.max(self.began_us)),
                 kind: now::name(event.kind),
                 job_id: replay::what_if::job_id(history, event.task),
-                task_index: history.lives[event.task as usize].key.index,
-                machine: event.machine.map(|id| history.cell.machine(id).name.as_str()),
+                task_index: at.0,
+                machine: at.1,
             });
         }
     }
@@ -138,7 +147,7 @@ impl Watch for Onlooker<'_> {
         if let Some(judge) = self.judge {
             judge.look_up();
         }
-        self.meter.is_stopped()
+        self.meter.is_stopped() || self.real.is_some_and(RealScheduler::has_failed)
     }
 }
 
@@ -154,76 +163,74 @@ pub(crate) fn replay(
     recording: Option<&Recording>,
 ) -> PyResult<Replayed> {
     let recorded = recording.map(|Recording(work)| Arc::clone(work));
-    // A built-in policy is among the options: replays know more names than packings do.
-
-    let Arguments { shape, records } = Arguments::of(&given)?;
     let meter = Arc::new(Meter::new(show));
     let clock = Arc::new(Clock::default());
-    let Some(judge) = wish.judge(py, Some(&clock), &meter)? else {
-        let options = shape.options(None).map_err(wrong)?;
+    let judge = wish.judge(py, Some(&clock), &meter)?;
+    // A built-in policy is among the options: replays know more names than packings do.
+    let (run, records) = resolve(&given, judge.is_some() || recorded.is_some())?;
+    let Some(judge) = judge else {
         let of_worker = Arc::clone(&meter);
         return apart(py, &meter, move || {
-            let (work, options) = load(&shape, recorded, options)?;
-            replayed(records, &work, options, &of_worker, None)
+            let real = run.real_scheduler().map_err(wrong)?;
+            let options = run.options(real.as_ref().map(RealScheduler::policy)).map_err(wrong)?;
+            let (work, options) = load(&run, recorded, options)?;
+            let onlooker =
+                Onlooker { real: real.as_ref(), ..Onlooker::new(&of_worker, None, None) };
+            let replayed = replayed(&run, records, &work, &options, onlooker)?;
+            real.map(|real| real.finish()).transpose().map_err(wrong)?;
+            Ok(replayed)
         })?;
     };
-    let options = shape.options(Some(wish.policy(&judge)?)).map_err(wrong)?;
-    let of_worker = shape.clone();
+    let options = run.options(Some(wish.policy(&judge)?)).map_err(wrong)?;
+    let of_worker = run.clone();
     let (work, options) = apart(py, &meter, move || load(&of_worker, recorded, options))??;
-    let asked = Some((&*judge, wish.takes_now().then_some(&*clock)));
-    let replay = py.detach(|| judge.run(|| replayed(records, &work, options, &meter, asked)))??;
+    let clock = wish.takes_now().then_some(&*clock);
+    let replay = py.detach(|| {
+        let onlooker = Onlooker::new(&meter, Some(&judge), clock);
+        judge.run(|| replayed(&run, records, &work, &options, onlooker))
+    })??;
     let Refused { count, names } = judge.refused();
     Ok(Replayed { refused_count: count, refused: names, ..replay })
 }
 
 /// Reads the work, or draws other jobs of the same kind from what was read before.
-fn load(
-    shape: &ReplayShape,
-    recorded: Option<Arc<Work>>,
-    options: Options,
-) -> PyResult<(Work, Options)> {
-    let seed = shape.policy.seed;
+fn load(run: &Run, recorded: Option<Arc<Work>>, options: Options) -> PyResult<(Work, Options)> {
     let mut work = match recorded {
-        None => shape.read().map_err(wrong)?,
+        None => run.read().map_err(wrong)?,
         Some(recorded) => {
             let mut work = Work::clone(&recorded);
-            work.draw_jobs(seed);
+            work.draw_jobs(run.seed);
             work
         }
     };
-    let options = shape.prepare(&mut work, options);
+    let options = run.prepare(&mut work, options);
     Ok((work, options.map_err(wrong)?))
 }
 
-/// Replays the work. `asked` is the function that places tasks, if one does, with the clock that it reads.
 fn replayed(
+    run: &Run,
     has_records: bool,
     work: &Work,
-    options: Options,
-    meter: &Meter,
-    asked: Option<(&Function, Option<&Clock>)>,
+    options: &Options,
+    onlooker: Onlooker<'_>,
 ) -> PyResult<Replayed> {
     let (began_us, end_us) = work.window_us();
-    meter.expect(minutes(end_us - began_us));
-    let (judge, clock) = asked.unzip();
-    let mut onlooker = Onlooker {
-        meter,
-        judge,
-        clock: clock.flatten(),
-        began_us,
-        records: has_records.then(Records::default),
-    };
-    let report: Report = work.replay(&options, &mut onlooker, false, None).map_err(wrong)?;
+    onlooker.meter.expect(minutes(end_us - began_us));
+    let mut onlooker =
+        Onlooker { began_us, records: has_records.then(Records::default), ..onlooker };
+    let report: Report = work.replay(options, &mut onlooker, false, None).map_err(wrong)?;
     let mut metrics = Rows::default();
     report.metrics.rows().into_iter().for_each(|row| metrics.add(CsvRow::from(row)));
     let records =
         onlooker.records.map(|it| [("jobs", it.jobs), ("tasks", it.tasks), ("events", it.events)]);
     let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
     let warnings: String = report.warnings.iter().map(|it| format!("\nwarning: {it}")).collect();
+    let caveats: String =
+        run.caveats(report.accounting).iter().map(|it| format!("\n{it}")).collect();
     Ok(Replayed {
         tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
         report: serde_json::to_string(&report).map_err(wrong)?,
-        summary: of_replay(&report) + &warnings,
+        summary: of_replay(&report) + &caveats + &warnings,
         notes: work.recording.doctor.lines(|_| !traces::is_bundled(&work.recording.source)),
         refused_count: 0,
         refused: Vec::new(),

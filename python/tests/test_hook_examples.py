@@ -16,7 +16,8 @@ def test_a_discipline_equals_the_built_in_one_job_by_job(example, shared, name):
         (shared / "traces/swf/HPC2N-2002-first3170.swf.gz", "500h"),
     ):
         ways = ({"policy": mine}, {"queue": name}, {"queue": "fifo"})
-        ours, theirs, other = (fm.replay(f"swf:{log}", drain=True, until=until, **way).jobs for way in ways)
+        options = {"drain": True, "until": until, "per_processor": True}
+        ours, theirs, other = (fm.replay(f"swf:{log}", **options, **way).jobs for way in ways)
         assert ours == theirs
         assert ours["starting_time"] != other["starting_time"]
 

@@ -1,11 +1,14 @@
 """Replays of the bundled hours."""
 
+import json
 import signal
+import subprocess
 import threading
 from typing import Any
 
 import numpy as np
 import pytest
+from support import ROOT, program
 
 import fauxmaster as fm
 
@@ -77,3 +80,40 @@ def test_the_recorded_schedule_is_a_policy_with_records():
     recorded = fm.replay("part:50:google-2011-4h", "recorded", until="30m")
     assert recorded.report["policy"] == "recorded"
     assert max(filter(None, recorded.jobs["waiting_time"].to_pylist())) > 1
+
+
+@pytest.mark.parametrize(
+    "policy", [None, "borg-hybrid", "e-pvm", "kube:examples/kube-scheduler/bin-packing.yaml"]
+)
+def test_a_replay_has_the_report_of_the_command_line(tmp_path, monkeypatch, policy):
+    monkeypatch.chdir(ROOT)
+    log = tmp_path / "log.swf"
+    widths = [1 + number * 5 % 7 for number in range(1, 41)]
+    jobs = [
+        f"{number} {number * 40} -1 {90 + number * 37 % 200} {width} -1 -1 {width} 500 -1 1 7{' -1' * 6}\n"
+        for number, width in enumerate(widths, 1)
+    ]
+    log.write_text("; MaxNodes: 4\n; MaxProcs: 16\n" + "".join(jobs))
+    replay = fm.replay(log, *filter(None, [policy]), queue="easy", drain=True, warm_up="0s")
+    options = ["--queue=easy", "--drain", "--warm-up=0s", "--json", *[f"--policy={policy}"] * bool(policy)]
+    printed = subprocess.check_output([program("fauxmaster"), "replay", f"--trace={log}", *options])
+    assert replay.report == json.loads(printed)
+    machines = {(it["job_id"], it["task_index"]): it["machine"] for it in replay.tasks.to_pylist()}
+    assert len(machines) == sum(widths)
+    for kind in ["schedule", "finish"]:
+        events = [it for it in replay.events.to_pylist() if it["kind"] == kind]
+        assert {(it["job_id"], it["task_index"]): it["machine"] for it in events} == machines
+
+
+def test_a_profile_of_kube_scheduler_is_the_base_of_a_policy(monkeypatch):
+    monkeypatch.chdir(ROOT)
+
+    class Packing(fm.Policy):
+        base = "kube:examples/kube-scheduler/bin-packing.yaml"
+
+    options = {"start": "empty", "accounting": "limits", "records": False, **SHORT}
+    own, named, default = (
+        fm.replay("part:50:google-2011-4h", it, **options).report["metrics"]
+        for it in [Packing, Packing.base, "kube-default"]
+    )
+    assert own == named != default

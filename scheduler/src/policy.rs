@@ -67,10 +67,18 @@ pub struct Policy {
 
 /// The error for a name that no policy has.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown policy {name:?}; known are {known}")]
+#[error("{reason}")]
 pub struct UnknownPolicy {
-    name: String,
-    known: String,
+    reason: String,
+}
+
+impl UnknownPolicy {
+    /// Makes the error for a name that another crate looks up, such as that of a file.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn because(reason: String) -> Self {
+        Self { reason }
+    }
 }
 
 /// Returns all policies: the built-in ones, and those that [`crate::own::add_policy`] made known.
@@ -185,7 +193,8 @@ impl Policy {
     pub fn by_name(name: &str) -> Result<Self, UnknownPolicy> {
         let all = policies();
         let known = || all.iter().map(Self::name).collect::<Vec<_>>().join(", ");
-        let unknown = || UnknownPolicy { name: name.to_owned(), known: known() };
+        let unknown =
+            || UnknownPolicy::because(format!("unknown policy {name:?}; known are {}", known()));
         all.iter().find(|policy| policy.name() == name).cloned().ok_or_else(unknown)
     }
 

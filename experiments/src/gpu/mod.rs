@@ -17,6 +17,7 @@ pub mod results;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
+use fauxmaster::internal::find_policy;
 use fauxmaster::{InflateError, InflateOptions, InflationPoint, inflate};
 use scheduler::{Policy, UnknownPolicy};
 use serde::{Deserialize, Serialize};
@@ -101,7 +102,7 @@ impl GpuPlan {
         let mut seen = BTreeSet::new();
         let mut policies = Vec::new();
         for name in &flags.policies {
-            policies.push(Policy::by_name(name)?);
+            policies.push(find_policy(name)?);
             if !seen.insert(name) {
                 return Err(GpuError::Twice(name.clone()));
             }

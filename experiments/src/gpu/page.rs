@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use scheduler::policies;
+use fauxmaster::internal::find_policy;
 use serde::Serialize;
 
 use super::results::{GpuResults, Point};
@@ -53,13 +53,12 @@ pub fn page(
     folder: &str,
     related: Option<&str>,
 ) -> String {
-    let known = policies();
     let until = results.method.until_percent as usize;
     let most = results.rows.iter().map(|row| row.at(100).allocated.mean).fold(0.0, f64::max);
     let palette = Palette::by_name(results.rows.iter().map(|row| row.policy.as_str()));
     let rows = results.rows.iter().map(|row| RowView {
         policy: &row.policy,
-        about: known.iter().find(|p| p.name() == row.policy).map_or("", |p| p.about()),
+        about: find_policy(&row.policy).map_or("", |p| p.about()),
         colour: class(palette.colour(&row.policy)),
         is_best: row.at(100).allocated.mean >= most,
         full: row.at(100),

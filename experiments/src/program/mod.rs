@@ -20,19 +20,22 @@ use anyhow::Context;
 use clap::{Parser, Subcommand};
 use fauxmaster::Start;
 use fauxmaster::args::TraceArgs;
-use scheduler::Policy;
+use fauxmaster::kube::config::policy_by_name;
 
-pub use self::report::{Compared, Comparison, ReportArgs, compare, replay, replay_with};
+pub(crate) use self::report::run_replays;
+pub use self::report::{Compared, Comparison, ReportArgs, compare};
 use self::report::{answer, compare_beside, gpu};
 use self::terminal::with_progress;
 pub use self::verify::{compare_again, verify};
 use crate::ablation::{AblationOptions, ablation};
+#[doc(hidden)]
+pub use crate::compat::{replay, replay_with};
 use crate::fidelity::real::LocalCell;
 use crate::fidelity::{self, Model, Workload};
 use crate::gpu::GpuFlags;
 use crate::interrupt;
 use crate::plan::CompareFlags;
-use crate::replay::ReplaySettings;
+use crate::replay::design::ReplayDesign;
 
 /// Many runs of the scheduler and a report: studies from a file, the figures of papers, comparisons of
 /// policies.
@@ -89,8 +92,6 @@ enum Command {
     /// Replays the events of a trace under each policy and writes a report: who waits, who is
     /// evicted, and how full the cell is
     #[command(
-        mut_arg("accounting", |arg| arg.help(fauxmaster::scenario::ACCOUNTING_HELP)),
-        mut_arg("sample_every", |arg| arg.default_value("5m")),
         after_help = "Example:\n  experiments replay --policies borg-hybrid,kube-default --out out/replay"
     )]
     Replay(Box<ReplayCommand>),
@@ -146,7 +147,7 @@ struct GpuCommand {
 #[derive(Debug, clap::Args)]
 struct ReplayCommand {
     #[command(flatten)]
-    flags: ReplaySettings,
+    design: ReplayDesign,
     #[command(flatten)]
     report: ReportArgs,
 }
@@ -231,8 +232,8 @@ fn run(command: Command) -> anyhow::Result<bool> {
             gpu(flags, &report, related.as_deref())?;
         }
         Command::Replay(command) => {
-            let ReplayCommand { flags, report } = *command;
-            replay_with(flags.resolved()?, &report)?
+            let ReplayCommand { design, report } = *command;
+            crate::internal::replay(design, &report)?
         }
         Command::Gap(command) => gap::run(&command)?,
         Command::Ablation(command) => run_ablation(&command)?,
@@ -258,7 +259,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
 
 fn run_ablation(command: &AblationCommand) -> anyhow::Result<()> {
     let options = AblationOptions {
-        policy: Policy::by_name(&command.policy).context("--policy")?,
+        policy: policy_by_name(&command.policy).context("--policy")?,
         sample: command.sample,
         runs: command.runs,
         seed: command.seed,

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 use std::time::Instant;
 
+use fauxmaster::internal::find_policy;
 use fauxmaster::{Start, notes};
 use scheduler::Policy;
 use serde::Serialize;
@@ -22,8 +23,8 @@ use crate::manifest::{Experiment, Manifest, OutputEntry, OwnPolicies, Seeds, Tra
 use crate::output::{Output, PAGE};
 use crate::page::page;
 use crate::plan::{CompareFlags, Plan};
+use crate::replay::ReplayPlan;
 use crate::replay::results::{ReplayResults, ReplayTrace};
-use crate::replay::{ReplayFlags, ReplayPlan, ReplaySettings};
 use crate::results::Results;
 use crate::run::Watch;
 use crate::{compare, folder, gpu, number, output, replay};
@@ -47,8 +48,7 @@ pub struct ReportArgs {
 
 /// Reports oddities of the trace that matter to these policies.
 fn tell(trace: &Trace, policies: &[String]) {
-    let policies: Vec<Policy> =
-        policies.iter().filter_map(|name| Policy::by_name(name).ok()).collect();
+    let policies: Vec<Policy> = policies.iter().filter_map(|name| find_policy(name).ok()).collect();
     notes::tell("experiments", trace, &policies.iter().collect::<Vec<_>>(), Start::Empty);
 }
 
@@ -176,43 +176,29 @@ pub(super) fn gpu(
     answer(*json, &results, || gpu_summary(&results, out, seconds))
 }
 
-/// Replays a trace under each policy and writes a report, as `experiments replay` does. Progress and
-/// results are printed.
-///
-/// # Errors
-/// If a flag is wrong, the trace cannot be read, or the report cannot be written.
-pub fn replay(flags: ReplayFlags, report: &ReportArgs) -> anyhow::Result<()> {
-    replay_with(flags.into(), report)
-}
-
-/// Does the same as [`replay()`] with all settings.
-///
-/// # Errors
-/// As [`replay()`].
-pub fn replay_with(settings: ReplaySettings, report: &ReportArgs) -> anyhow::Result<()> {
+/// Replays a trace under each policy and writes a report. Progress and results are printed.
+pub(crate) fn run_replays(plan: &ReplayPlan, report: &ReportArgs) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
     let (began, started) = (Instant::now(), utc_now());
-    let plan = ReplayPlan::of(settings)?;
     folder::check(out)?;
-    let work = plan.read()?;
+    let work = plan.shared().read()?;
     if !*quiet && !traces::is_bundled(&work.recording.source) {
         let lines = work.recording.doctor.lines(|_| true);
         lines.iter().for_each(|line| eprintln!("experiments: {line}"));
     }
-    let run = with_progress("replays", |progress| replay::run(&plan, &work, *threads, progress))?;
+    let run = with_progress("replays", |progress| replay::run(plan, &work, *threads, progress))?;
     let results = ReplayResults::of(&run, &work.recording);
     let (figures, mut outputs) = replay::output::all(&run, &results);
-    outputs.extend(replay::explore::output(&plan, &work, *threads)?);
+    outputs.extend(replay::explore::output(plan, &work, *threads)?);
     let (seeds, threads) = (plan.seeds(), thread_count(*threads));
     let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
     let trace = TraceEntry::new(source, sha256, doctor);
-    let manifest =
-        Manifest::new(Experiment::Replay, trace, &plan.settings(), seeds, threads, started);
+    let manifest = Manifest::new(Experiment::Replay, trace, plan.design(), seeds, threads, started);
     let seconds = write(out, outputs, manifest, began, |manifest, folder| {
-        replay::page::page_of(&results, &figures, &run.flags, manifest, folder)
+        replay::page::page_of(&results, &figures, plan.design(), manifest, folder)
     })?;
     results.warnings().iter().for_each(|line| eprintln!("experiments: warning: {line}"));
-    answer(*json, &results, || replay_summary(&results, &run.flags.replay, out, seconds))
+    answer(*json, &results, || replay_summary(&results, plan.shared(), out, seconds))
 }
 
 /// Adds page and manifest to the files of a report, and writes them all. Returns the duration of the

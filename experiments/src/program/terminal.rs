@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use ::terminal::Table;
 use anyhow::Context;
-use fauxmaster::autoscaling::{caveats, of_autoscaled};
-use fauxmaster::replay::ReplayArgs;
+use fauxmaster::autoscaling::of_autoscaled;
+use fauxmaster::internal::Run as Replay;
 use indicatif::{HumanDuration, ProgressBar, ProgressState, ProgressStyle};
 
 use crate::answer::detail_of;
@@ -176,7 +176,7 @@ pub(crate) fn gpu_summary(results: &GpuResults, out: &Path, seconds: f64) -> Str
 /// Writes the summary of the replay experiment.
 pub(crate) fn replay_summary(
     results: &ReplayResults,
-    args: &ReplayArgs,
+    shared: &Replay,
     out: &Path,
     seconds: f64,
 ) -> String {
@@ -191,7 +191,7 @@ pub(crate) fn replay_summary(
         parts.extend(report.autoscaling.map(|both| of_autoscaled(&report.policy, &both)));
     }
     let accounting = results.rows.first().map_or("", |report| report.accounting);
-    parts.extend(caveats(args, accounting).into_iter().map(str::to_owned));
+    parts.extend(shared.caveats(accounting).into_iter().map(str::to_owned));
     let shown = parts.join("\n");
     format!(
         "{shown}\n\nWith the recorded arrivals; {} for the 95 % confidence intervals in brackets, {} s; the page: {}\n",

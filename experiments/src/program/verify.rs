@@ -12,8 +12,9 @@ use crate::gpu::{GpuFlags, GpuPlan};
 use crate::manifest::{COMMIT, Experiment, Manifest, experiment};
 use crate::output::Output;
 use crate::plan::Plan;
+use crate::replay::ReplayPlan;
+use crate::replay::design::ReplayDesign;
 use crate::replay::results::ReplayResults;
-use crate::replay::{ReplayPlan, ReplaySettings};
 use crate::results::Results;
 use crate::run::Watch;
 use crate::verify::{Outcome, check_trace, outcomes};
@@ -86,9 +87,9 @@ fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bo
 }
 
 fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
-    let manifest: Manifest<ReplaySettings> = Manifest::read(folder)?;
-    let plan = ReplayPlan::of(manifest.flags.clone()).context("flags of the manifest")?;
-    let work = plan.read()?;
+    let manifest: Manifest<ReplayDesign> = Manifest::read(folder)?;
+    let plan = ReplayPlan::of_design(manifest.flags.clone()).context("flags of the manifest")?;
+    let work = plan.shared().read()?;
     check_trace(&manifest, &work.recording.sha256)?;
     note_commit(&manifest);
     if !manifest.colours_by_name {

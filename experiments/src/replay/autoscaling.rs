@@ -1,7 +1,7 @@
 //! The page's table of figures as submitted and under the autoscaler.
 
-use fauxmaster::autoscaling::{caveats, rows};
-use fauxmaster::replay::ReplayArgs;
+use fauxmaster::autoscaling::rows;
+use fauxmaster::internal::Run;
 use replay::Report;
 use serde::Serialize;
 
@@ -16,7 +16,7 @@ pub(super) struct AutoscalingView {
 
 impl AutoscalingView {
     /// Returns the table of the policies' reports; `None` if nothing was autoscaled.
-    pub(super) fn of(args: &ReplayArgs, reports: &[Report]) -> Option<Self> {
+    pub(super) fn of(run: &Run, reports: &[Report]) -> Option<Self> {
         let of_policy = |report: &Report| report.autoscaling.as_ref().map(rows);
         let tables = reports.iter().map(of_policy).collect::<Option<Vec<_>>>()?;
         let rows = tables.first()?.iter().enumerate().map(|(index, [name, ..])| {
@@ -24,8 +24,8 @@ impl AutoscalingView {
         });
         Some(Self {
             rows: rows.collect(),
-            caveats: caveats(args, reports.first()?.accounting),
-            changes: args.changes().trim().to_owned(),
+            caveats: run.caveats(reports.first()?.accounting),
+            changes: run.changes().trim().to_owned(),
         })
     }
 }

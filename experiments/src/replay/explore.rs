@@ -198,10 +198,10 @@ pub(crate) fn output(
     work: &Work,
     threads: Option<NonZeroUsize>,
 ) -> Result<Option<Output>, ReplayError> {
-    if !plan.explore {
+    if !plan.design.explore {
         return Ok(None);
     }
-    let load = plan.scenario.offered_load.last().copied();
+    let load = plan.run.offered_load.last().copied();
     let (work, options) = plan.prepare(work, load, 0)?;
     let (begin_us, end_us) = work.window_us();
     let runs = Pool::new(threads)?.each(&options, |options| {

@@ -1,6 +1,6 @@
 //! The replay experiment: the same hours of a cell under several policies.
 //!
-//! In: [`ReplayFlags`] and the events of the trace that they name. Out: a [`ReplayRun`], from which
+//! In: a [`ReplayDesign`] and the events of the trace that it names. Out: a [`ReplayRun`], from which
 //! [`results`], figures ([`crate::plot::over_time`]) and [`page`] are made. The result is the same
 //! on any number of threads.
 //!
@@ -9,6 +9,7 @@
 //! the same resamples and the same machines, at each offered load.
 
 mod autoscaling;
+pub(crate) mod design;
 pub mod effects;
 pub(crate) mod explore;
 pub mod output;
@@ -19,105 +20,23 @@ pub(crate) mod table;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
-use fauxmaster::args::{AccountingName, QueueName};
-use fauxmaster::replay::{FactorArg, ReplayArgs};
-use fauxmaster::scenario::{ScenarioArgs, check_recorded};
+use fauxmaster::internal::{Run, RunConfig, find_policy};
+use fauxmaster::replay::FactorArg;
+use fauxmaster::scenario::check_recorded;
 use fauxmaster::work::Work;
 use rayon::prelude::*;
 use replay::{Options, Report, Scenario, Unbalanced};
-use scheduler::{Accounting, Policy, UnknownPolicy, UsageRatio};
-use serde::{Deserialize, Serialize};
-use traces::ReadOptions;
+use scheduler::{Accounting, UnknownPolicy};
 
+use self::design::ReplayDesign;
+#[doc(hidden)]
+pub use crate::compat::{ReplayFlags, ReplaySettings, load};
 use crate::manifest::Seeds;
-use crate::plan::Ratio;
 use crate::run::Progress;
 use crate::runner::{Pool, counter, pairs};
 
 /// Maximum number of draws. A limit of this program: beyond it an interval hardly narrows.
 pub const SEEDS_MAX: usize = 100;
-
-/// Flags that decide the results. `verify` reads them back from the manifest.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
-pub struct ReplayFlags {
-    /// Trace to replay: a path, or FORMAT:PATH; --help lists the formats
-    #[arg(long, value_name = "TRACE", default_value = "google-2011-4h", long_help = traces::Format::help())]
-    pub trace: String,
-    /// Policies to compare; differences are to the first. The optimizer improves NAME+optimizer. For Google's
-    /// trace, its own scheduler is always shown as `recorded`
-    #[arg(
-        long,
-        value_name = "NAMES",
-        value_delimiter = ',',
-        default_value = "borg-hybrid,kube-default,best-fit"
-    )]
-    pub policies: Vec<String>,
-    /// Number of bootstrap resamples of the arriving jobs, for the confidence intervals
-    #[arg(long, value_name = "N", default_value_t = 5)]
-    pub seeds: usize,
-    /// Seed of all random numbers; each resample derives its own from it
-    #[arg(long, default_value_t = 1)]
-    pub seed: u64,
-    /// The resources that a task is charged for
-    #[arg(long, value_enum, default_value_t = AccountingName::Reclaimed)]
-    pub accounting: AccountingName,
-    /// Reservation as a share of the limit, by resource
-    #[arg(long, value_name = "cpu=R,ram=R", default_value_t = Ratio::from(UsageRatio::GOOGLE_2011_SAMPLE))]
-    pub usage_ratio: Ratio,
-    /// Skip and count bad rows of the trace instead of refusing it
-    #[arg(long)]
-    pub lenient: bool,
-    /// Options of the replay itself.
-    #[command(flatten)]
-    #[serde(flatten)]
-    pub replay: ReplayArgs,
-}
-
-/// All that decides the results. A manifest that lacks a setting means its default.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
-#[command(mut_arg("queue", fauxmaster::scenario::DisciplineArg::extend))]
-#[non_exhaustive]
-pub struct ReplaySettings {
-    /// How the replays begin and end.
-    #[command(flatten)]
-    #[serde(flatten)]
-    pub scenario: ScenarioArgs,
-    /// Trace, policies and seeds.
-    #[command(flatten)]
-    #[serde(flatten)]
-    pub flags: ReplayFlags,
-    /// Order of the queue within a priority, for all policies [default: policy]
-    #[arg(long, value_enum)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub queue: Option<QueueName>,
-    /// Also write explore.html: two policies side by side under a time slider, with their machines, queues and preemptions
-    #[arg(long)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub explore: bool,
-}
-
-impl From<ReplayFlags> for ReplaySettings {
-    fn from(flags: ReplayFlags) -> Self {
-        Self { scenario: ScenarioArgs::default(), flags, queue: None, explore: false }
-    }
-}
-
-impl ReplaySettings {
-    /// Fills in the defaults of a command line that depend on the trace.
-    ///
-    /// # Errors
-    /// As [`ScenarioArgs::resolve`].
-    pub fn resolved(mut self) -> anyhow::Result<Self> {
-        let ReplayFlags { trace, policies, replay, accounting, usage_ratio, .. } = &mut self.flags;
-        self.scenario.name_trace(
-            trace,
-            replay,
-            policies.iter().any(|it| it == Scenario::RECORDED),
-        )?;
-        self.scenario.resolve(trace, policies, replay, (accounting, usage_ratio.get()))?;
-        Ok(self)
-    }
-}
 
 /// Reason why there are no results.
 #[derive(Debug, thiserror::Error)]
@@ -147,49 +66,35 @@ pub enum ReplayError {
 pub struct ReplayPlan {
     /// Flags as the user gave them.
     pub flags: ReplayFlags,
-    /// The options of each policy.
+    design: ReplayDesign,
+    /// The run of the first policy, and the options of each.
+    run: Run,
     options: Vec<Options>,
-    scenario: ScenarioArgs,
-    queue: Option<QueueName>,
-    explore: bool,
 }
 
 impl ReplayPlan {
-    /// Checks the flags.
-    ///
-    /// # Errors
-    /// If there are too many draws, a policy is unknown or named twice, or an option of the replay
-    /// is out of range.
-    pub fn new(flags: ReplayFlags) -> Result<Self, ReplayError> {
-        Self::of(flags.into())
-    }
-
-    /// Checks all settings.
-    ///
-    /// # Errors
-    /// As [`ReplayPlan::new`].
-    pub fn of(settings: ReplaySettings) -> Result<Self, ReplayError> {
-        let ReplaySettings { mut scenario, flags, queue, explore } = settings;
-        if explore && flags.replay.autoscaling().is_some() {
+    /// Checks the policies of a design that is resolved.
+    pub(crate) fn of_design(mut design: ReplayDesign) -> Result<Self, ReplayError> {
+        if design.seeds > SEEDS_MAX {
+            return Err(ReplayError::Seeds(design.seeds));
+        }
+        if design.explore && design.config.autoscaling().is_some() {
             return Err(
                 anyhow::anyhow!("--explore does not go with --scale and --auto-limits").into()
             );
         }
-        scenario.offered_load.sort_by_key(|load| load.0.0);
-        scenario.offered_load.dedup();
-        if flags.seeds > SEEDS_MAX {
-            return Err(ReplayError::Seeds(flags.seeds));
-        }
+        design.config.offered_load.sort_by_key(|load| load.0.0);
+        design.config.offered_load.dedup();
+        let run = design.config.clone().unchecked(&design.policies);
         let mut seen = BTreeSet::new();
         let mut options = Vec::new();
-        for name in &flags.policies {
+        for name in &design.policies {
             if name == Scenario::RECORDED {
-                check_recorded(&flags.trace)?;
+                check_recorded(&run.trace)?;
                 continue;
             }
-            let accounting = flags.accounting.at(flags.usage_ratio.get());
-            let policy = Policy::by_name(name.strip_suffix(Options::OPTIMISED).unwrap_or(name))?;
-            options.push(flags.replay.options_of(name, |_| Ok(policy), accounting)?);
+            find_policy(name.strip_suffix(Options::OPTIMISED).unwrap_or(name))?;
+            options.push(run.with_policy(name).options(None)?);
             if !seen.insert(name) {
                 return Err(ReplayError::Twice(name.clone()));
             }
@@ -200,22 +105,16 @@ impl ReplayPlan {
             )
             .into());
         }
-        Ok(Self { flags, options, scenario, queue, explore })
+        Ok(Self { flags: (&design).into(), design, run, options })
     }
 
-    pub(crate) fn settings(&self) -> ReplaySettings {
-        ReplaySettings {
-            scenario: self.scenario.clone(),
-            flags: self.flags.clone(),
-            queue: self.queue,
-            explore: self.explore,
-        }
+    pub(crate) const fn design(&self) -> &ReplayDesign {
+        &self.design
     }
 
-    pub(crate) fn read(&self) -> anyhow::Result<Work> {
-        self.flags
-            .replay
-            .read_unchecked(&self.flags.trace, ReadOptions { lenient: self.flags.lenient })
+    /// Returns what all policies share.
+    pub(crate) const fn shared(&self) -> &Run {
+        &self.run
     }
 
     /// Replays the trace's own schedule, if it has one, with the trace unchanged.
@@ -223,8 +122,8 @@ impl ReplayPlan {
         let Options { policy, accounting, never_ran, warm_up_us, sample_every_us, .. } =
             self.options[0].clone();
         // Stranded resources and the offered load need an accounting, which the trace lacks.
-        let is_known = accounting != Accounting::Recorded && self.scenario.band_ratio.is_empty();
-        let accounting = if is_known { accounting } else { Accounting::Limits };
+        let accounting =
+            if accounting == Accounting::Recorded { Accounting::Limits } else { accounting };
         let options =
             Options { never_ran, warm_up_us, sample_every_us, ..Options::new(policy, accounting) };
         let replay = || {
@@ -232,7 +131,7 @@ impl ReplayPlan {
             work.scenario.is_recorded = true;
             work.replay(&options, &mut (), false, None)
         };
-        traces::traits(&self.flags.trace).has_decisions.then(replay).transpose()
+        traces::traits(&self.run.trace).has_decisions.then(replay).transpose()
     }
 
     /// Returns the workload of a resample at an offered load, and the options of each policy for it.
@@ -242,18 +141,15 @@ impl ReplayPlan {
         load: Option<FactorArg>,
         draw: u64,
     ) -> anyhow::Result<(Work, Vec<Options>)> {
-        let (seed, queue) =
-            (self.flags.seed.wrapping_add(draw), self.queue.unwrap_or(QueueName::Policy));
-        let (mut work, mut scenario) = (work.clone(), self.scenario.clone());
-        scenario.offered_load = load.into_iter().collect();
-        let adapt = |options: &Options| {
-            scenario.adapt(Options { seed, ..options.clone() }, queue.into(), &work)
-        };
-        let options = self.options.iter().map(adapt).collect::<anyhow::Result<Vec<_>>>()?;
+        let (seed, mut work) = (self.flags.seed.wrapping_add(draw), work.clone());
+        let options: Vec<Options> =
+            self.options.iter().map(|options| Options { seed, ..options.clone() }).collect();
         if draw > 0 {
             work.draw_jobs(seed);
         }
-        scenario.prepare(&mut work, &self.flags.replay, self.flags.usage_ratio.get(), &options)?;
+        let config =
+            RunConfig { offered_load: load.into_iter().collect(), ..RunConfig::clone(&self.run) };
+        config.unchecked(&self.design.policies).prepare_for(&mut work, &options)?;
         Ok((work, options))
     }
 
@@ -288,14 +184,6 @@ pub struct ReplayRow {
     pub reports: Vec<Report>,
 }
 
-/// Reads the events of the trace that the flags name.
-///
-/// # Errors
-/// If the trace cannot be read, or has bad rows and `--lenient` is not given.
-pub fn load(flags: &ReplayFlags) -> anyhow::Result<Work> {
-    flags.replay.read(&flags.trace, ReadOptions { lenient: flags.lenient })
-}
-
 /// Runs every policy with every draw, on `threads` threads or one per core.
 ///
 /// # Errors
@@ -306,7 +194,7 @@ pub fn run(
     threads: Option<NonZeroUsize>,
     progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> Result<ReplayRun, ReplayError> {
-    let mut loads: Vec<_> = plan.scenario.offered_load.iter().copied().map(Some).collect();
+    let mut loads: Vec<_> = plan.run.offered_load.iter().copied().map(Some).collect();
     loads.resize(loads.len().max(1), None);
     let draws: Vec<u64> = (0..=plan.flags.seeds as u64).collect();
     // All policies share the workload of a load and a draw.

@@ -3,16 +3,18 @@
 
 use std::collections::BTreeMap;
 
+use fauxmaster::internal::find_policy;
 use fauxmaster::metrics::{amount, distinct};
 use replay::metrics::METRICS;
-use scheduler::policies;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::ReplayFlags;
 use super::autoscaling::AutoscalingView;
+use super::design::ReplayDesign;
 use super::results::{LoadResults, ReplayResults};
 use super::table::{MAIN, tables};
+#[doc(hidden)]
+pub use crate::compat::page;
 use crate::manifest::Manifest;
 use crate::number;
 use crate::page::{STYLE, class, colour_variables, quoted, render};
@@ -23,30 +25,19 @@ use crate::trace_facts::short_source;
 const TEMPLATE: &str = include_str!("../../templates/replay.html");
 
 /// Writes the page. `folder` is the report's folder as the user named it.
-#[must_use]
-pub fn page(
-    results: &ReplayResults,
-    figures: &[Figure],
-    manifest: &Manifest<ReplayFlags>,
-    folder: &str,
-) -> String {
-    page_of(results, figures, &manifest.flags, manifest, folder)
-}
-
-/// Writes the page for a manifest that has `flags`, and perhaps more settings.
 pub(crate) fn page_of(
     results: &ReplayResults,
     figures: &[Figure],
-    flags: &ReplayFlags,
+    design: &ReplayDesign,
     manifest: &Manifest<impl Serialize>,
     folder: &str,
 ) -> String {
-    let (known, rows) = (policies(), &results.highest().rows);
+    let (run, rows) = (design.config.clone().unchecked(&design.policies), &results.highest().rows);
     let palette = Palette::by_name(rows.iter().map(|row| row.policy.as_str()));
     let colours: BTreeMap<_, _> =
         rows.iter().map(|it| (&it.policy, class(palette.colour(&it.policy)))).collect();
     let policies = rows.iter().map(|row| {
-        let about = known.iter().find(|policy| policy.name() == row.policy).map_or(
+        let about = find_policy(&row.policy).map_or(
             "the policy of that name, with each pass improved by the optimizer’s search",
             |policy| policy.about(),
         );
@@ -68,7 +59,9 @@ pub(crate) fn page_of(
         "loads": results.loads.iter().map(|load| load_view(results, load)).collect::<Vec<_>>(),
         "recorded": recorded,
         "definitions": definitions.collect::<Vec<_>>(),
-        "autoscaling": AutoscalingView::of(&flags.replay, rows),
+        "autoscaling": AutoscalingView::of(&run, rows),
+        "flags": design,
+        "pools": run.pools(),
         "figures": figures.iter().map(|it| (&it.name, &it.svg)).collect::<BTreeMap<_, _>>(),
         "captions": captions(),
         "trace": results.trace,
@@ -76,7 +69,7 @@ pub(crate) fn page_of(
         "manifest": manifest,
         "trace_name": short_source(&results.trace.source),
         "hours": number::decimal((rows[0].end_s - rows[0].begin_s) / 3600.0, 1),
-        "command": command(&manifest.flags, folder),
+        "command": command(design, folder),
         "folder": quoted(folder),
     });
     render("replay.html", TEMPLATE, &context)
@@ -111,28 +104,11 @@ pub fn time(count: u64, seconds: Option<f64>) -> String {
     }
 }
 
-/// Returns the command that reproduces the report, with every flag that decides its results.
-fn command(flags: &impl Serialize, folder: &str) -> String {
-    let mut command = "experiments replay".to_owned();
-    let Ok(Value::Object(mut flags)) = serde_json::to_value(flags) else { return command };
-    let follows_use = flags.contains_key("reclaim");
-    // The command line refuses --accounting beside --reclaim.
-    flags.retain(|name, _| !(follows_use && name == "accounting"));
-    for (name, value) in flags {
-        let text = match value {
-            Value::Null | Value::Bool(false) => continue,
-            Value::Bool(true) => String::new(),
-            Value::Array(items) => {
-                let items: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
-                // These values have commas of their own.
-                let between = if name == "band_ratio" { " --band-ratio " } else { "," };
-                format!(" {}", items.into_iter().map(quoted).collect::<Vec<_>>().join(between))
-            }
-            Value::String(text) => format!(" {}", quoted(&text)),
-            Value::Number(_) | Value::Object(_) => format!(" {value}"),
-        };
-        command.push_str(&format!(" --{}{text}", name.replace('_', "-")));
-    }
-    command.push_str(&format!(" --out {}", quoted(folder)));
-    command
+/// Returns the command that reproduces the report.
+fn command(design: &ReplayDesign, folder: &str) -> String {
+    let words = design.arguments().into_iter().map(|(name, value)| match value {
+        Some(value) => format!(" --{name} {}", quoted(&value)),
+        None => format!(" --{name}"),
+    });
+    format!("experiments replay{} --out {}", words.collect::<String>(), quoted(folder))
 }

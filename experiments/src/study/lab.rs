@@ -5,7 +5,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
+use fauxmaster::internal::{Run as Replay, run_of};
 use fauxmaster::measure::{Input, Measured, Setup, program_hash};
+use scheduler::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::file::Run;
@@ -24,6 +26,9 @@ pub(super) struct Request {
     pub trace_sha256: String,
     /// Whether the trace is drawn from a model.
     pub is_generated: bool,
+    /// Whether the values of the arguments alone decide if a job log is a pool. In earlier plans, writing one did.
+    #[serde(default)]
+    pub pools_by_value: bool,
     /// SHA-256 of the resolved options, the trace, the program and a custom policy's source.
     pub hash: String,
 }
@@ -63,6 +68,12 @@ pub(super) enum Refusal {
     Options(anyhow::Error),
     Trace(anyhow::Error),
 }
+
+const PER_PROCESSOR: &str = "--per-processor";
+
+/// The options that took a job log off its pool in earlier plans even at their defaults.
+const ONCE_PER_PROCESSOR: [&str; 4] =
+    ["--policy=", "--accounting=", "--decision-time=", "--cells="];
 
 type Reading = Arc<OnceLock<Result<Arc<Input>, String>>>;
 
@@ -119,6 +130,18 @@ impl<'h> Lab<'h> {
         reading.get_or_init(read).clone().map_err(anyhow::Error::msg)
     }
 
+    /// Gives all configurations of a study the same model of the machines: no job log is a pool if one cannot be.
+    pub(super) fn share_machine_model(&self, run: Run, configurations: &mut [Vec<String>]) {
+        // What is wrong with a configuration is told when it is requested.
+        let is = |arguments: &[String], what: fn(&Replay) -> bool| {
+            self.setup(run, arguments, false).is_ok_and(|it| run_of(&it).is_some_and(what))
+        };
+        if run == Run::Replay && configurations.iter().any(|it| is(it, Replay::rules_pool_out)) {
+            let pooled = configurations.iter_mut().filter(|it| is(it, Replay::pools));
+            pooled.for_each(|arguments| arguments.push(PER_PROCESSOR.to_owned()));
+        }
+    }
+
     /// Checks a configuration as far as that is possible without running it, and names it.
     pub(super) fn request(
         &self,
@@ -128,7 +151,10 @@ impl<'h> Lab<'h> {
     ) -> Result<Request, Refusal> {
         let setup = self.setup(run, &arguments, resample).map_err(Refusal::Options)?;
         let input = self.input(&setup).map_err(Refusal::Trace)?;
-        let check = &mut |policy, _: &mut dyn replay::Watch| {
+        // The source of a custom policy may name a configuration file as its base, and has not its content.
+        let mut base = None;
+        let check = &mut |policy: Option<Policy>, _: &mut dyn replay::Watch| {
+            base = policy.as_ref().map(|it| format!("{:?}", it.base));
             setup.check(&input, policy).map(|()| Measured::default())
         };
         self.host
@@ -141,8 +167,9 @@ impl<'h> Lab<'h> {
         if !self.follows_records {
             options += &setup.scheduler_fingerprint().map_err(Refusal::Options)?;
         }
-        let hash =
-            sha256(format!("{options}\n{}\n{}\n{own:?}", input.sha256(), self.program).as_bytes());
+        let hash = sha256(
+            format!("{options}\n{}\n{}\n{own:?} {base:?}", input.sha256(), self.program).as_bytes(),
+        );
         let (trace, trace_sha256) = (setup.trace(), input.sha256().to_owned());
         lock(&self.setups).insert(hash.clone(), Arc::new(setup));
         Ok(Request {
@@ -152,13 +179,23 @@ impl<'h> Lab<'h> {
             trace,
             trace_sha256,
             is_generated: input.is_generated(),
+            pools_by_value: true,
             hash,
         })
     }
 
     /// Makes the request of another process, or of another build, again in this one.
     pub(super) fn again(&self, stored: &Request) -> anyhow::Result<Request> {
-        let request = self.request(stored.run, stored.arguments.clone(), stored.resample);
+        let mut arguments = stored.arguments.clone();
+        let needed_processors =
+            |it: &String| ONCE_PER_PROCESSOR.iter().any(|name| it.starts_with(name));
+        if stored.run == Run::Replay
+            && !stored.pools_by_value
+            && arguments.iter().any(needed_processors)
+        {
+            arguments.push(PER_PROCESSOR.to_owned());
+        }
+        let request = self.request(stored.run, arguments, stored.resample);
         let request = request.map_err(|(Refusal::Options(error) | Refusal::Trace(error))| error)?;
         let (trace, listed, found) =
             (request.trace.clone(), stored.trace_sha256.clone(), request.trace_sha256.clone());

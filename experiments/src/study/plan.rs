@@ -151,10 +151,14 @@ impl Planned {
             let mut planned =
                 Self { prefix, text: source.text.clone(), study, design, requests: Vec::new() };
             planned.check()?;
-            for (configuration, settings) in options.iter().enumerate() {
-                let arguments =
+            let written = |settings: &Vec<Setting>| {
+                let each =
                     settings.iter().map(|it| known.arguments(&it.name, &it.value, &it.field));
-                let arguments = arguments.collect::<Result<Vec<_>, _>>()?.concat();
+                Ok(each.collect::<Result<Vec<_>, Mistake>>()?.concat())
+            };
+            let mut all = options.iter().map(written).collect::<Result<Vec<_>, Mistake>>()?;
+            lab.share_machine_model(planned.study.run, &mut all);
+            for (configuration, (settings, arguments)) in options.iter().zip(all).enumerate() {
                 let request = lab.request(planned.study.run, arguments, planned.study.resample);
                 planned.requests.push(
                     request

@@ -1,6 +1,7 @@
 //! Tests of the program `experiments`.
 
 mod commit;
+mod front_ends;
 mod papers;
 mod program;
 mod released;

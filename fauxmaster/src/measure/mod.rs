@@ -17,16 +17,16 @@ use anyhow::{Context, ensure};
 use cell::{Cell, JobKind};
 use clap::{ArgMatches, Args, FromArgMatches};
 use rand::RngExt;
-use replay::{Scenario, Watch};
+use replay::Watch;
 use scheduler::Policy;
 use traces::Trace;
 use xxhash_rust::xxh3::Xxh3;
 
 pub use self::names::{Form, Quantity, main_metrics, quantity};
 pub use self::values::{Curve, Measured, Number};
-use crate::args::{CompactShape, PackShape, PolicyArgs, StartName, TraceArgs, something_runs};
+use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
 use crate::kube::real::{self, RealScheduler};
-use crate::scenario::{Given, ReplayShape};
+use crate::run::{Run, RunConfig};
 use crate::transform::{Transform, TransformArgs, compact_transformed};
 use crate::work::Work;
 use crate::workload::{self, Purpose};
@@ -50,7 +50,7 @@ impl Command {
     pub fn parser(self) -> clap::Command {
         let parser = clap::Command::new("fauxmaster").no_binary_name(true).disable_help_flag(true);
         match self {
-            Self::Replay => ReplayShape::augment_args(parser),
+            Self::Replay => RunConfig::augment_args(parser),
             Self::Pack => PackShape::augment_args(parser),
             Self::Compact => TransformArgs::augment_args(CompactShape::augment_args(parser)),
         }
@@ -67,7 +67,7 @@ pub struct Setup {
 
 #[derive(Clone, Debug)]
 enum Shape {
-    Replay(Box<ReplayShape>),
+    Replay(Box<Run>),
     Pack(PackShape),
     Compact(CompactShape, Transform),
 }
@@ -117,10 +117,7 @@ impl Setup {
     pub fn new(command: Command, matches: &ArgMatches, resamples: bool) -> anyhow::Result<Self> {
         let shape = match command {
             Command::Replay => {
-                let mut shape = ReplayShape::from_arg_matches(matches)?;
-                shape.resolve()?;
-                shape.allow_pool();
-                Shape::Replay(Box::new(shape))
+                Shape::Replay(Box::new(RunConfig::from_arg_matches(matches)?.resolve()?))
             }
             Command::Pack => Shape::Pack(PackShape::from_arg_matches(matches)?),
             Command::Compact => Shape::Compact(
@@ -131,18 +128,22 @@ impl Setup {
         Ok(Self { shape, resamples })
     }
 
-    fn policy_args(&self) -> &PolicyArgs {
+    /// Returns the description of a replay.
+    pub(crate) fn replay(&self) -> Option<&Run> {
         match &self.shape {
-            Shape::Replay(shape) => &shape.policy,
-            Shape::Pack(shape) => &shape.policy,
-            Shape::Compact(shape, _) => &shape.policy,
+            Shape::Replay(run) => Some(run),
+            Shape::Pack(_) | Shape::Compact(..) => None,
         }
     }
 
     /// Returns the name of the policy.
     #[must_use]
     pub fn policy(&self) -> &str {
-        &self.policy_args().policy
+        match &self.shape {
+            Shape::Replay(run) => run.policy_name(),
+            Shape::Pack(PackShape { policy, .. })
+            | Shape::Compact(CompactShape { policy, .. }, _) => &policy.policy,
+        }
     }
 
     /// Returns the name of the trace.
@@ -153,7 +154,7 @@ impl Setup {
             None => args.trace.clone(),
         };
         match &self.shape {
-            Shape::Replay(shape) => shape.trace.clone(),
+            Shape::Replay(run) => run.trace.clone(),
             Shape::Pack(PackShape { trace, .. })
             | Shape::Compact(CompactShape { trace, .. }, _) => of(trace),
         }
@@ -162,14 +163,13 @@ impl Setup {
     /// Returns a text that is the same for setups of one build that read the same [`Input`].
     #[must_use]
     pub fn input_key(&self) -> String {
-        let how = match &self.shape {
-            Shape::Replay(shape) => {
-                format!("{} {} {:?}", shape.lenient, shape.pools, shape.replay.history_options())
-            }
+        match &self.shape {
+            Shape::Replay(run) => run.input_key(),
             Shape::Pack(PackShape { trace, .. })
-            | Shape::Compact(CompactShape { trace, .. }, _) => trace.lenient.to_string(),
-        };
-        format!("{how} {}", self.trace())
+            | Shape::Compact(CompactShape { trace, .. }, _) => {
+                format!("{} {}", trace.lenient, self.trace())
+            }
+        }
     }
 
     /// Returns a text that is the same for setups of one build that mean the same, whether or not they
@@ -178,16 +178,11 @@ impl Setup {
     /// # Errors
     /// If that file cannot be read.
     pub fn fingerprint(&self) -> anyhow::Result<String> {
-        let mut same = self.clone();
-        let mut has_warm_up = false;
-        if let Shape::Replay(shape) = &mut same.shape {
-            // Only the recorded schedule treats a default warm-up in its own way.
-            has_warm_up =
-                self.policy() == Scenario::RECORDED && shape.scenario.given.has("warm_up");
-            shape.scenario.given = Given::default();
+        if let Shape::Replay(run) = &self.shape {
+            return Ok(format!("{} {}", run.key()?, self.resamples));
         }
         let file = kube::config::text_of(self.policy()).context("--policy")?;
-        Ok(format!("{same:?} {has_warm_up} {file:?}"))
+        Ok(format!("{self:?} {file:?}"))
     }
 
     /// Returns a hash of the real kube-scheduler and its configuration; empty if the policy names none.
@@ -200,7 +195,7 @@ impl Setup {
 
     fn real(&self) -> anyhow::Result<Option<RealScheduler>> {
         match &self.shape {
-            Shape::Replay(shape) => RealScheduler::for_replay(&shape.policy),
+            Shape::Replay(run) => run.real_scheduler(),
             Shape::Pack(shape) => RealScheduler::for_packing(&shape.policy),
             Shape::Compact(..) => Ok(None),
         }
@@ -212,8 +207,8 @@ impl Setup {
     /// If it cannot be read.
     pub fn read(&self) -> anyhow::Result<Input> {
         Ok(Input(match &self.shape {
-            Shape::Replay(shape) => {
-                let mut work = shape.read()?;
+            Shape::Replay(run) => {
+                let mut work = run.read()?;
                 work.measures_load = false;
                 Read::History(Box::new(work))
             }
@@ -232,24 +227,20 @@ impl Setup {
     /// # Panics
     /// If `input` is that of another command.
     pub fn check(&self, input: &Input, custom: Option<Policy>) -> anyhow::Result<()> {
-        ensure!(
-            custom.is_none() || self.policy_args().sample.is_none(),
-            "--sample: a custom policy sees all feasible machines"
-        );
         // The model takes the place of a real kube-scheduler, which need not be there when its record is verified.
         let is_real = real::is_named(self.policy()) && !matches!(self.shape, Shape::Compact(..));
         let custom = custom.or(is_real.then(|| {
             Policy::kubernetes(self.policy().to_owned(), scheduler::kube::Profile::v1_36())
         }));
         match (&self.shape, &input.0) {
-            (Shape::Replay(shape), Read::History(work)) => {
-                let options = shape.options(custom)?;
-                if self.policy() == Scenario::RECORDED {
+            (Shape::Replay(run), Read::History(work)) => {
+                let options = run.options(custom)?;
+                if run.is_recorded() {
                     ensure!(!self.resamples, "--resample cannot change the --recorded schedule");
                     return Ok(());
                 }
-                shape.scenario.adapt(options, shape.policy.queue(), work)?;
-                shape.scenario.check(work, &shape.replay)
+                run.check_policy(&options, work)?;
+                run.check_workload(work)
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = shape.options_with(custom)?;
@@ -339,13 +330,12 @@ impl Setup {
     ) -> anyhow::Result<Measured> {
         let drawn = |trace: &Trace| self.resamples.then(|| resample(trace, seed));
         match (&self.shape, &input.0) {
-            (Shape::Replay(shape), Read::History(work)) => {
-                let (mut shape, mut work) = (shape.clone(), work.clone());
-                shape.policy.seed = seed;
+            (Shape::Replay(run), Read::History(work)) => {
+                let (run, mut work) = (run.with_seed(seed), work.clone());
                 if self.resamples {
                     work.draw_jobs(seed);
                 }
-                let options = shape.prepare(&mut work, shape.options(custom)?)?;
+                let options = run.prepare(&mut work, run.options(custom)?)?;
                 Ok(values::of_replay(&work.replay(&options, watch, false, None)?))
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {

@@ -68,7 +68,6 @@ enum Command {
     /// evicted and come back, and the policy places them.
     ///
     /// Example: fauxmaster replay --policy kube-default --until 2h
-    #[command(mut_arg("accounting", |arg| arg.default_value("reclaimed").help(crate::scenario::ACCOUNTING_HELP)))]
     Replay(Box<replay::Arguments>),
     /// Describe a trace over time by statistics, to hold two traces side by side: how jobs arrive, how
     /// large they are, how long they run, and what they have in common.

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use replay::records::{JobRecord, TaskRecord};
-use replay::{NeverRan, Options, Paused, Point, Report, Scenario, Watch};
+use replay::{NeverRan, Options, Paused, Point, Report, Watch};
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
@@ -24,28 +24,26 @@ use traces::sample::Sample;
 use traces::{Doctor, ReadOptions};
 
 use super::NAME;
-use crate::autoscaling::caveats;
 use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
-use crate::kube;
 use crate::kube::real::RealScheduler;
 use crate::metrics::CsvRow;
 use crate::records::{CsvFile, defuse};
 use crate::replay::{of_point, of_replay};
-use crate::scenario::ReplayShape;
+use crate::run::{Run, RunConfig};
 use crate::work::Work;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    shape: ReplayShape,
+    config: RunConfig,
     /// Do not print warnings about the trace on stderr.
     #[arg(long)]
     quiet: bool,
-    /// Write what happens to this folder, as tables that `--trace google-2011:DIR` reads.
+    /// Write what happens to this folder, as tables that `--trace google-2011:DIR` reads. Switches --per-processor on.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["recorded", "scale", "auto_limits"])]
     events: Option<PathBuf>,
-    /// Write what happens to this folder as Parquet, in the schema of Google's trace of 2019.
+    /// Write what happens to this folder as Parquet, in the schema of Google's trace of 2019. Switches --per-processor on.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["checkpoint", "scale", "auto_limits"])]
     export: Option<PathBuf>,
     /// Replace the names in the export by salted hashes, for publishing.
@@ -69,74 +67,63 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// Fills in the defaults that depend on the trace, and reads it.
-fn prepare(args: &mut Arguments) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
-    let shape = &mut args.shape;
-    shape.resolve()?;
-    shape.allow_pool();
-    anyhow::ensure!(
-        args.checkpoint.is_none() || shape.scenario.batch.discipline.0.is_none(),
+/// Resolves the options.
+fn resolve(args: &Arguments, checkpoint: Option<&Checkpoint>) -> anyhow::Result<Run> {
+    let mut config = args.config.clone();
+    // These are traces of tasks on machines, which give the same replay again.
+    config.per_processor |= args.events.is_some() || args.export.is_some();
+    match checkpoint {
+        Some(checkpoint) => checkpoint.resolve(config),
+        None => config.resolve(),
+    }
+}
+
+/// Finds the policy, and reads the workload for it.
+fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
+    let saves = args.checkpoint.is_some();
+    ensure!(
+        !saves || run.discipline().is_none(),
         "--checkpoint does not keep the reservations and the order of a --queue discipline"
     );
-    let real = RealScheduler::for_replay(&shape.policy)?;
-    anyhow::ensure!(
-        args.checkpoint.is_none()
-            || !scheduler::Policy::by_name(&shape.policy.policy)
-                .is_ok_and(|it| it.hooks().is_some()),
-        "--checkpoint does not keep the state of hooks"
-    );
-    anyhow::ensure!(
-        args.checkpoint.is_none() || real.is_none(),
+    let real = run.real_scheduler()?;
+    ensure!(
+        !saves || real.is_none(),
         "--checkpoint does not keep the state of a real kube-scheduler"
     );
-    let options = shape.options(real.as_ref().map(RealScheduler::policy))?;
-    let (replay, scenario) = (&shape.replay, &shape.scenario);
-    let writes = args.events.is_some() || args.export.is_some() || args.checkpoint.is_some();
-    let changes = replay.load.is_some()
-        || replay.cells.is_some()
-        || replay.machines_fail.is_some()
-        || scenario.spread
-        || !scenario.band_ratio.is_empty()
-        || !scenario.offered_load.is_empty();
-    let needs_whole = writes
-        || shape.pools
-        || changes
-        || replay.autoscaling().is_some()
-        || shape.policy.policy == Scenario::RECORDED;
-    let mut work = match needs_whole {
-        true => shape.read()?,
-        false => Work::read_in_stretches(
-            &shape.trace,
-            ReadOptions { lenient: shape.lenient },
-            replay.history_options(),
-        )?,
-    };
-    let options = shape.prepare(&mut work, options)?;
+    let options = run.options(real.as_ref().map(RealScheduler::policy))?;
+    ensure!(
+        !saves || options.policy.hooks().is_none(),
+        "--checkpoint does not keep the state of hooks"
+    );
+    let writes = args.events.is_some() || args.export.is_some() || saves;
+    let mut work = if writes { run.read()? } else { run.read_in_segments()? };
+    let options = run.prepare(&mut work, options)?;
     Ok((work, options, real))
 }
 
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
-    let mut args = args.clone();
     let create = |path: &Option<PathBuf>| path.as_deref().map(CsvFile::create).transpose();
     let (jobs, tasks, mut metrics) =
         (create(&args.jobs)?, create(&args.tasks)?, create(&args.metrics)?);
-    let (work, replay_options, real) = prepare(&mut args)?;
-    let args = &args;
+    let mut checkpoint = args.checkpoint.clone().map(Checkpoint::at);
+    let run = resolve(args, checkpoint.as_ref())?;
+    let (work, replay_options, real) = prepare(args, &run)?;
     tell(args, &work.recording.source, &work.recording.doctor);
     if let Some(usage) = &work.recording.usage {
-        let table = if traces::is_google_2011(&args.shape.trace) {
-            "the table `task_usage`"
-        } else {
-            "the trace"
-        };
+        let table =
+            if traces::is_google_2011(&run.trace) { "the table `task_usage`" } else { "the trace" };
         let count = grouped(usage.task_count() as u64);
         complain(NAME, &anyhow!("{table} says what {count} tasks use"));
     }
+    let paused = match &mut checkpoint {
+        Some(checkpoint) => checkpoint.read_of(&run, &work.recording.sha256)?,
+        None => None,
+    };
     let (begin_us, end_us) = work.window_us();
     let mut onlooker = Onlooker {
         jobs,
         tasks,
-        is_silent: args.json || args.shape.recorded,
+        is_silent: args.json || args.config.recorded,
         samples_a_line: {
             let sample_count = (end_us - begin_us) / replay_options.sample_every_us;
             sample_count / LINES_MAX + 1
@@ -153,11 +140,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         failure: None,
         real: real.as_ref(),
         is_interrupted: Arc::default(),
-        checkpoint: checkpoint(args, &work, &replay_options)?,
-    };
-    let paused = match &onlooker.checkpoint {
-        Some(checkpoint) => checkpoint.read()?,
-        None => None,
+        checkpoint,
     };
     if let Some(paused) = &paused {
         let hours = Duration::from_micros(paused.now_us()).as_secs_f64() / 3600.0;
@@ -193,16 +176,16 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         report.metrics.rows().into_iter().try_for_each(|row| file.write(CsvRow::from(row)))?;
     }
     [jobs, tasks, metrics].into_iter().flatten().try_for_each(CsvFile::finish)?;
-    let changes = args.shape.replay.changes() + &args.shape.scenario.changes();
+    let changes = run.changes();
     let text = match args.json {
-        _ if args.shape.recorded => of_recorded(args, &report)?,
+        _ if args.config.recorded => of_recorded(&run, &report, args.json)?,
         true => json(&report)?,
         false if changes.is_empty() => of_replay(&report),
         false => format!("changed by{changes}\n{}", of_replay(&report)),
     };
     say(NAME, &text);
     if !args.json {
-        caveats(&args.shape.replay, report.accounting).into_iter().for_each(|line| say(NAME, line));
+        run.caveats(report.accounting).into_iter().for_each(|line| say(NAME, line));
     }
     for warning in &report.warnings {
         complain(NAME, &anyhow!("warning: {warning}"));
@@ -216,35 +199,6 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         None => {}
     }
     Ok(if is_interrupted { ExitCode::from(INTERRUPTED) } else { ExitCode::SUCCESS })
-}
-
-/// Returns the checkpoint that the user asks for, with all that decides the result of the replay.
-fn checkpoint(
-    args: &Arguments,
-    work: &Work,
-    options: &Options,
-) -> anyhow::Result<Option<Checkpoint>> {
-    let Some(path) = args.checkpoint.clone() else { return Ok(None) };
-    let mut options = serde_json::json!({
-        "trace": args.shape.trace,
-        "trace_sha256": work.recording.sha256,
-        "policy": args.shape.policy.policy,
-        "policy_file": kube::config::text_of(&args.shape.policy.policy)?,
-        "accounting": format!("{:?}", options.accounting),
-        "queue": format!("{:?}", options.queue),
-        "seed": options.seed,
-        "sample": args.shape.policy.sample,
-        "options": args.shape.replay,
-    });
-    for (name, value) in
-        serde_json::to_value(&args.shape.scenario)?.as_object().into_iter().flatten()
-    {
-        options[name] = value.clone();
-    }
-    if !args.shape.scenario.band_ratio.is_empty() {
-        options["accounting"] = format!("{:?}", args.shape.policy.accounting()).into();
-    }
-    Ok(Some(Checkpoint::new(path, options)))
 }
 
 /// Reports on stderr what is odd about the trace.
@@ -353,6 +307,10 @@ impl Watch for Onlooker<'_> {
         self.jobs.is_some() || self.tasks.is_some()
     }
 
+    fn wants_processors(&self) -> bool {
+        self.tasks.is_some()
+    }
+
     fn task_ended(&mut self, mut record: TaskRecord) {
         if let (Some(file), None) = (&mut self.tasks, &self.failure) {
             [&mut record.job_id, &mut record.user]
@@ -390,27 +348,25 @@ impl Watch for Onlooker<'_> {
 
 /// Formats the recorded cell. Its hourly samples count every row of the tables, also those of tasks that
 /// a replay holds back.
-fn of_recorded(args: &Arguments, report: &Report) -> anyhow::Result<String> {
+fn of_recorded(run: &Run, report: &Report, is_json: bool) -> anyhow::Result<String> {
     let mut all = serde_json::to_value(report)?;
     let mut samples = report.samples.iter().map(|point| point.sample.clone()).collect();
-    if traces::has_rows(&args.shape.trace)
-        && args.shape.replay.sample_every.micros() == Options::SAMPLE_EVERY_US
-    {
-        samples = hourly_samples(args)?;
+    if traces::has_rows(&run.trace) && run.sample_every.micros() == Options::SAMPLE_EVERY_US {
+        samples = hourly_samples(run)?;
         all["samples"] = serde_json::to_value(&samples)?;
     }
-    if args.json {
+    if is_json {
         return json(&all);
     }
     Ok(format!("{}\n{}", crate::replay::of_recorded(&samples), of_replay(report)))
 }
 
-fn hourly_samples(args: &Arguments) -> anyhow::Result<Vec<Sample>> {
-    let options = ReadOptions { lenient: args.shape.lenient };
-    let until_us = args.shape.replay.until_us();
+fn hourly_samples(run: &Run) -> anyhow::Result<Vec<Sample>> {
+    let options = ReadOptions { lenient: run.lenient };
+    let until_us = run.until_us();
     let mut is_cut = false;
     let mut recorded = Recorded::default();
-    traces::follow(&args.shape.trace, options, &mut |event| {
+    traces::follow(&run.trace, options, &mut |event| {
         if event.time() > until_us {
             is_cut = true;
             return ControlFlow::Break(());

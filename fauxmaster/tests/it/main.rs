@@ -21,6 +21,7 @@ mod random_cluster;
 mod regressions;
 mod released;
 mod replay;
+mod run_config;
 mod scenarios;
 mod schedulers;
 mod small;

@@ -47,9 +47,9 @@ const OPTIONS: [(&str, &[&str]); 25] = [
 const ELSEWHERE: &str = "--trace --lenient --quiet --policy --recorded --events --checkpoint --jobs \
     --tasks --metrics --json --warm-up --no-equivalence --no-cache --no-index --never-ran --children --back-off \
     --schedulers --service-decision-time --conflicts --commit --cluster --columns --from --for --export --hash-names \
-    --oracle --preemption-cost --weights --half-life --thresholds --gang-rack";
+    --oracle --preemption-cost --weights --half-life --thresholds --gang-rack --per-processor";
 
-fn sites() -> [Site; 4] {
+pub(crate) fn sites() -> [Site; 4] {
     let mut random = ChaCha8Rng::seed_from_u64(1);
     let mut draw =
         |at: u64| (600 + 20 * at, random.random_range(200..900), random.random_range(1..7));
@@ -74,8 +74,10 @@ fn sites() -> [Site; 4] {
 
 /// Returns what a replay computed, without what merely repeats its options; `None` if it is refused.
 fn outcome(site: &Site, options: &str) -> Option<impl PartialEq + use<>> {
-    let output =
-        site.run(&format!("replay --warm-up 0s --quiet --json --tasks t.csv {options} --trace"));
+    // In the pool of a job log, the policy has nothing to choose.
+    let output = site.run(&format!(
+        "replay --warm-up 0s --quiet --json --per-processor --tasks t.csv {options} --trace"
+    ));
     let said = String::from_utf8(output.stderr).unwrap();
     if !output.status.success() {
         assert_eq!((output.status.code(), said.lines().count()), (Some(2), 1), "{options}: {said}");

@@ -101,7 +101,8 @@ def replay(
     `options` are those of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`, `drain`,
     `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
     `never_ran`, `children`, `back_off`, `reclaim`, `load`, `cells`, `machines_fail`, `pass_every`,
-    `master_away`, `warm_up` and `sample_every`; with a built-in policy also `scale` and `auto_limits`.
+    `master_away`, `per_processor`, `warm_up` and `sample_every`;
+    with a built-in policy also `scale` and `auto_limits`.
 
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """

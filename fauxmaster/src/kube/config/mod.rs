@@ -77,7 +77,11 @@ pub struct NamedProfile {
 pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
     anyhow::ensure!(
         !super::real::is_named(name),
-        "{name}: the real kube-scheduler runs only in `fauxmaster pack`, `fauxmaster replay` and studies of these"
+        "{name}: the real kube-scheduler runs only in single packings and replays, and in studies of these"
+    );
+    anyhow::ensure!(
+        !name.ends_with(replay::Options::OPTIMISED) || place_of(name).is_some(),
+        "{name}: the optimizer improves the passes of replays; for a packing, use the program `optimizer`"
     );
     let Some((path, scheduler_name)) = place_of(name) else { return Ok(Policy::by_name(name)?) };
     let prefix = name.split(':').next().unwrap_or_default();

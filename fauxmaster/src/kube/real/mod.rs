@@ -101,7 +101,7 @@ impl RealScheduler {
     /// # Errors
     /// If it does not run, is too old, or cannot honour an option.
     pub fn for_packing(args: &PolicyArgs) -> anyhow::Result<Option<Self>> {
-        Self::named(args, false)
+        Self::named(&args.policy, args.sample, false)
     }
 
     /// Does the same for a replay, which needs v1.33 or later.
@@ -109,16 +109,19 @@ impl RealScheduler {
     /// # Errors
     /// As [`RealScheduler::for_packing`].
     pub fn for_replay(args: &PolicyArgs) -> anyhow::Result<Option<Self>> {
-        Self::named(args, true)
+        Self::named(&args.policy, args.sample, true)
     }
 
-    fn named(args: &PolicyArgs, is_replay: bool) -> anyhow::Result<Option<Self>> {
-        let name = &args.policy;
+    pub(crate) fn named(
+        name: &str,
+        sample: Option<u32>,
+        is_replay: bool,
+    ) -> anyhow::Result<Option<Self>> {
         if !is_named(name) {
             return Ok(None);
         }
         ensure!(
-            args.sample.is_none(),
+            sample.is_none(),
             "--sample: {name} samples by the percentageOfNodesToScore of its configuration"
         );
         if let Some(path) = name.strip_prefix(RECORD) {
@@ -127,7 +130,7 @@ impl RealScheduler {
             return Self::following(name, &text).map(Some);
         }
         let (source, record_to) =
-            open(&name[BINARY.len()..], is_replay).with_context(|| name.clone())?;
+            open(&name[BINARY.len()..], is_replay).with_context(|| name.to_owned())?;
         if let Some(path) = &record_to {
             // A path that cannot be written should not cost a run.
             let draft = draft_of(path);

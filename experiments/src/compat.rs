@@ -1,0 +1,172 @@
+//! Released descriptions of the replay experiment. Each is an adapter to [`ReplayDesign`], and gains no option.
+
+use clap::ValueEnum;
+use fauxmaster::args::{AccountingName, QueueName, RatioArg};
+use fauxmaster::internal::RunConfig;
+use fauxmaster::replay::ReplayArgs;
+use fauxmaster::scenario::ScenarioArgs;
+use fauxmaster::work::Work;
+use replay::Scenario;
+use scheduler::UsageRatio;
+use serde::{Deserialize, Serialize};
+use traces::ReadOptions;
+
+use crate::manifest::Manifest;
+use crate::plan::Ratio;
+use crate::plot::Figure;
+use crate::program::{ReportArgs, run_replays};
+use crate::replay::design::ReplayDesign;
+use crate::replay::page::page_of;
+use crate::replay::results::ReplayResults;
+use crate::replay::{ReplayError, ReplayPlan};
+
+/// Flags that decide the results. `verify` reads them back from the manifest.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
+pub struct ReplayFlags {
+    /// Trace to replay: a path, or FORMAT:PATH; --help lists the formats
+    #[arg(long, value_name = "TRACE", default_value = "google-2011-4h", long_help = traces::Format::help())]
+    pub trace: String,
+    /// Policies to compare; differences are to the first. The optimizer improves NAME+optimizer. For Google's
+    /// trace, its own scheduler is always shown as `recorded`
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        default_value = "borg-hybrid,kube-default,best-fit"
+    )]
+    pub policies: Vec<String>,
+    /// Number of bootstrap resamples of the arriving jobs, for the confidence intervals
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    pub seeds: usize,
+    /// Seed of all random numbers; each resample derives its own from it
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+    /// The resources that a task is charged for
+    #[arg(long, value_enum, default_value_t = AccountingName::Reclaimed)]
+    pub accounting: AccountingName,
+    /// Reservation as a share of the limit, by resource
+    #[arg(long, value_name = "cpu=R,ram=R", default_value_t = Ratio::from(UsageRatio::GOOGLE_2011_SAMPLE))]
+    pub usage_ratio: Ratio,
+    /// Skip and count bad rows of the trace instead of refusing it
+    #[arg(long)]
+    pub lenient: bool,
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub replay: ReplayArgs,
+}
+
+/// All that decides the results. A manifest that lacks a setting means its default.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
+#[command(mut_arg("queue", fauxmaster::scenario::DisciplineArg::extend))]
+#[non_exhaustive]
+pub struct ReplaySettings {
+    /// How the replays begin and end.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub scenario: ScenarioArgs,
+    /// Trace, policies and seeds.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub flags: ReplayFlags,
+    /// Order of the queue within a priority, for all policies [default: policy]
+    #[arg(long, value_enum)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<QueueName>,
+    /// Also write explore.html: two policies side by side under a time slider, with their machines, queues and preemptions
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub explore: bool,
+}
+
+impl From<ReplayFlags> for ReplaySettings {
+    fn from(flags: ReplayFlags) -> Self {
+        Self { scenario: ScenarioArgs::default(), flags, queue: None, explore: false }
+    }
+}
+
+impl ReplaySettings {
+    /// Fills in the defaults of a command line that depend on the trace.
+    ///
+    /// # Errors
+    /// As [`ScenarioArgs::resolve`].
+    pub fn resolved(mut self) -> anyhow::Result<Self> {
+        let ReplayFlags { trace, policies, replay, accounting, usage_ratio, .. } = &mut self.flags;
+        self.scenario.name_trace(
+            trace,
+            replay,
+            policies.iter().any(|it| it == Scenario::RECORDED),
+        )?;
+        self.scenario.resolve(trace, policies, replay, (accounting, usage_ratio.get()))?;
+        Ok(self)
+    }
+}
+
+impl From<ReplaySettings> for ReplayDesign {
+    fn from(ReplaySettings { scenario, flags, queue, explore }: ReplaySettings) -> Self {
+        let queue = queue.unwrap_or(QueueName::Policy).to_possible_value();
+        let config = scenario.over(RunConfig {
+            trace: flags.trace,
+            lenient: flags.lenient,
+            seed: flags.seed,
+            accounting: Some(flags.accounting),
+            usage_ratio: Some(RatioArg(flags.usage_ratio.get())),
+            queue: queue.map(|it| it.get_name().to_owned()).unwrap_or_default(),
+            ..(&flags.replay).into()
+        });
+        Self { policies: flags.policies, seeds: flags.seeds, explore, config }
+    }
+}
+
+/// Released results hold these flags.
+impl From<&ReplayDesign> for ReplayFlags {
+    fn from(ReplayDesign { policies, seeds, config, .. }: &ReplayDesign) -> Self {
+        let run = config.clone().unchecked(policies);
+        Self {
+            trace: run.trace.clone(),
+            policies: policies.clone(),
+            seeds: *seeds,
+            seed: run.seed,
+            accounting: run.accounting_name(),
+            usage_ratio: run.ratio().into(),
+            lenient: run.lenient,
+            replay: config.into(),
+        }
+    }
+}
+
+#[doc(hidden)]
+impl ReplayPlan {
+    pub fn new(flags: ReplayFlags) -> Result<Self, ReplayError> {
+        Self::of(flags.into())
+    }
+
+    pub fn of(settings: ReplaySettings) -> Result<Self, ReplayError> {
+        let flags = settings.flags.clone();
+        let mut plan = Self::of_design(settings.into())?;
+        plan.flags = flags;
+        Ok(plan)
+    }
+}
+
+pub fn load(flags: &ReplayFlags) -> anyhow::Result<Work> {
+    flags.replay.read(&flags.trace, ReadOptions { lenient: flags.lenient })
+}
+
+#[must_use]
+pub fn page(
+    results: &ReplayResults,
+    figures: &[Figure],
+    manifest: &Manifest<ReplayFlags>,
+    folder: &str,
+) -> String {
+    let design = ReplaySettings::from(manifest.flags.clone()).into();
+    page_of(results, figures, &design, manifest, folder)
+}
+
+pub fn replay(flags: ReplayFlags, report: &ReportArgs) -> anyhow::Result<()> {
+    replay_with(flags.into(), report)
+}
+
+pub fn replay_with(settings: ReplaySettings, report: &ReportArgs) -> anyhow::Result<()> {
+    run_replays(&ReplayPlan::of(settings)?, report)
+}

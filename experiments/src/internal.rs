@@ -1,0 +1,13 @@
+//! What the other crates of this workspace need. Unstable: any version may change it.
+
+use crate::program::{ReportArgs, run_replays};
+use crate::replay::ReplayPlan;
+pub use crate::replay::design::ReplayDesign;
+
+/// Replays a trace under each policy and writes a report, as `experiments replay` does. Progress and results are printed.
+///
+/// # Errors
+/// If an option is wrong, the trace cannot be read, or the report cannot be written.
+pub fn replay(design: ReplayDesign, report: &ReportArgs) -> anyhow::Result<()> {
+    run_replays(&ReplayPlan::of_design(design.resolved()?)?, report)
+}

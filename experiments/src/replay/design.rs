@@ -1,0 +1,105 @@
+//! What the replay experiment runs: the description of a run, with several policies and loads.
+
+use anyhow::ensure;
+use fauxmaster::internal::RunConfig;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
+
+/// All that decides the results. `verify` reads it back from the manifest.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+#[command(
+    about = None,
+    mut_arg("policy", |arg| arg.hide(true)),
+    mut_arg("recorded", |arg| arg.hide(true)),
+    mut_arg("seed", |arg| arg.help("Seed of all random numbers; each resample derives its own from it")),
+    mut_arg("sample_every", |arg| arg.default_value("5m"))
+)]
+pub struct ReplayDesign {
+    /// Policies to compare; differences are to the first. kube:PATH is a profile of a KubeSchedulerConfiguration file, and
+    /// the optimizer improves NAME+optimizer. For Google's trace, its own scheduler is always shown as `recorded`
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        default_value = "borg-hybrid,kube-default,best-fit"
+    )]
+    pub policies: Vec<String>,
+    /// Number of bootstrap resamples of the arriving jobs, for the confidence intervals
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    pub seeds: usize,
+    /// Also write explore.html: two policies side by side under a time slider, with their machines, queues and preemptions.
+    /// Switches --per-processor on
+    #[arg(long)]
+    pub explore: bool,
+    /// What all policies share.
+    #[command(flatten)]
+    pub config: RunConfig,
+}
+
+impl ReplayDesign {
+    /// Resolves the options for all policies together.
+    pub(crate) fn resolved(mut self) -> anyhow::Result<Self> {
+        ensure!(
+            self.config.policy.is_none() && !self.config.recorded,
+            "--policy and --recorded are for one replay: write --policies"
+        );
+        // The page has a map of the machines.
+        self.config.per_processor |= self.explore;
+        let run = self.config.resolve_for(&self.policies)?;
+        Ok(Self { config: RunConfig { policy: None, ..RunConfig::clone(&run) }, ..self })
+    }
+
+    /// Returns the options of a command that gives the same results, without `--`, each with its value unless it is a flag.
+    pub(crate) fn arguments(&self) -> Vec<(String, Option<String>)> {
+        // The default of --sample-every is not that of a single replay.
+        let own = [
+            ("policies", self.policies.join(",")),
+            ("seeds", self.seeds.to_string()),
+            ("sample-every", self.config.sample_every.to_string()),
+        ];
+        let shared = self.config.arguments().into_iter().filter(|it| it.0 != "sample-every");
+        let own = own.map(|(name, value)| (name.to_owned(), Some(value)));
+        shared.chain(own).chain(self.explore.then(|| ("explore".to_owned(), None))).collect()
+    }
+}
+
+/// A manifest has all options in one object, and a discipline beside the order of the queue.
+impl Serialize for ReplayDesign {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut all = self.config.to_json();
+        if let Some(name) = self.config.discipline() {
+            all.extend([
+                ("queue".to_owned(), "fifo".into()),
+                ("discipline".to_owned(), name.into()),
+            ]);
+        }
+        all.insert("policies".to_owned(), self.policies.clone().into());
+        all.insert("seeds".to_owned(), self.seeds.into());
+        all.insert("explore".to_owned(), self.explore.into());
+        all.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for ReplayDesign {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut all = Map::deserialize(deserializer)?;
+        if let Some(discipline) = all.remove("discipline") {
+            all.insert("queue".to_owned(), discipline);
+        }
+        // Before this option, no comparison read a job log as a pool.
+        all.entry("per_processor").or_insert(true.into());
+        let explore = all.remove("explore") == Some(true.into());
+        let mut take = |name| all.remove(name).ok_or(D::Error::missing_field(name));
+        let (policies, seeds) = (take("policies")?, take("seeds")?);
+        let read = || {
+            Ok::<_, serde_json::Error>(Self {
+                policies: Deserialize::deserialize(policies)?,
+                seeds: Deserialize::deserialize(seeds)?,
+                explore,
+                config: Deserialize::deserialize(Value::Object(all))?,
+            })
+        };
+        read().map_err(D::Error::custom)
+    }
+}

@@ -1,0 +1,308 @@
+//! All refusals of a replay: of options that exclude each other or would have no effect, that the policy cannot honour, and
+//! that the workload cannot give.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use replay::{Autoscaling, Away, Options};
+use scheduler::queue::discipline_of;
+use scheduler::{Examine, UsageRatio};
+
+use super::choices::{AfterEvictionName, CommitName};
+use super::config::DEFAULT;
+use super::values::{BandRatioArg, TimeArg};
+use super::{Run, RunConfig};
+use crate::args::{AccountingName, QueueName};
+use crate::kube::real;
+use crate::work::Work;
+
+/// The options that the recorded schedule can honour.
+const WITH_RECORDED: [&str; 10] = [
+    "lenient",
+    "until",
+    "warm-up",
+    "sample-every",
+    "seed",
+    "never-ran",
+    "children",
+    "no-equivalence",
+    "no-cache",
+    "no-index",
+];
+
+/// Checks that a trace has the decisions of its own scheduler.
+///
+/// # Errors
+/// If it has not.
+pub fn check_recorded(trace: &str) -> anyhow::Result<()> {
+    ensure!(
+        traces::traits(trace).has_decisions,
+        "{trace}: the recorded schedule is known only for google-2011-4h, google-2011:DIR and parts of them, and for \
+         google-2019:DIR, from their beginning"
+    );
+    Ok(())
+}
+
+impl Run {
+    /// Refuses options that exclude each other, or that would have no effect under these policies.
+    pub(crate) fn check(&self, policies: &[String]) -> anyhow::Result<()> {
+        self.check_queue()?;
+        if let Some(name) = policies.iter().find(|it| real::is_named(it)) {
+            ensure!(self.queue == DEFAULT.queue, "--queue: {name} has its own queue");
+            ensure!(self.reclaim.is_none(), "--reclaim: {name} has no reclamation");
+            ensure!(
+                self.accounting_name() != AccountingName::Reclaimed,
+                "--accounting: {name} has no reclamation; it takes limits or right-sized"
+            );
+        }
+        self.check_accounting()?;
+        self.check_schedulers()?;
+        ensure!(
+            self.budget == DEFAULT.budget
+                || policies.iter().any(|it| it.ends_with(Options::OPTIMISED)),
+            "--budget needs a policy whose name ends in {}",
+            Options::OPTIMISED
+        );
+        ensure!(
+            !self.drain || self.autoscaling().is_none(),
+            "--drain does not go with --scale and --auto-limits, whose two replays cover the same time"
+        );
+        ensure!(
+            self.offered_load.iter().all(|load| load.0.0 > 0),
+            "--offered-load has to be above 0"
+        );
+        if self.is_recorded() && policies.len() == 1 {
+            self.check_unchanged()?;
+        }
+        Ok(())
+    }
+
+    fn check_queue(&self) -> anyhow::Result<()> {
+        let named = discipline_of(&self.queueing()?.settings).map_err(anyhow::Error::msg)?;
+        for (option, is_given, readers) in [
+            ("weights", !self.weights.is_empty(), &["drf", "fair-share"][..]),
+            ("half-life", self.half_life != DEFAULT.half_life, &["fair-share"]),
+            ("thresholds", self.thresholds != DEFAULT.thresholds, &["tiresias", "tiresias-nsdi"]),
+        ] {
+            ensure!(
+                !is_given || readers.contains(&named.name),
+                "--{option} needs --queue {}",
+                readers.join(" or ")
+            );
+        }
+        ensure!(
+            !self.oracle || named.reads_times,
+            "--oracle needs a --queue that plans by run times"
+        );
+        ensure!(
+            self.discipline().is_none() || self.autoscaling().is_none(),
+            "--queue: a discipline does not go with --scale and --auto-limits, because its reservations do not follow a change of limits"
+        );
+        ensure!(
+            self.preemption_cost.0.is_zero() || self.after_eviction == AfterEvictionName::Continue,
+            "--preemption-cost needs --after-eviction continue"
+        );
+        Ok(())
+    }
+
+    fn check_accounting(&self) -> anyhow::Result<()> {
+        let accounting = self.accounting_name();
+        ensure!(
+            self.reclaim.is_none() || accounting == AccountingName::Reclaimed,
+            "--reclaim takes the place of --accounting"
+        );
+        for (at, BandRatioArg { band, .. }) in self.band_ratio.iter().enumerate() {
+            ensure!(
+                self.band_ratio[..at].iter().all(|it| it.band != *band),
+                "--band-ratio names {} twice",
+                band.name()
+            );
+        }
+        let has_fixed_ratios = self.reclaim.is_none() && accounting != AccountingName::Limits;
+        ensure!(
+            has_fixed_ratios || self.ratio() == UsageRatio::GOOGLE_2011_SAMPLE,
+            "--usage-ratio has no effect with --accounting limits or --reclaim"
+        );
+        ensure!(
+            self.takes_band_ratios() || self.band_ratio.is_empty(),
+            "--band-ratio needs --accounting reclaimed, without --reclaim, --scale and --auto-limits"
+        );
+        Ok(())
+    }
+
+    fn check_schedulers(&self) -> anyhow::Result<()> {
+        if self.schedulers.is_none() {
+            for (option, is_given) in [
+                ("service-decision-time", self.service_decision_time.is_some()),
+                ("conflicts", self.conflicts != DEFAULT.conflicts),
+                ("commit", self.commit.is_some()),
+            ] {
+                ensure!(!is_given, "--{option} needs --schedulers");
+            }
+            return Ok(());
+        }
+        ensure!(self.master_away.is_none(), "--master-away does not go with --schedulers");
+        ensure!(
+            self.discipline().is_none() && self.gang_rack.is_none(),
+            "--schedulers have queues of their own, without a --queue discipline or --gang-rack"
+        );
+        Ok(())
+    }
+
+    /// Refuses what the recorded scheduler did not do.
+    fn check_unchanged(&self) -> anyhow::Result<()> {
+        check_recorded(&self.trace)?;
+        let plain = RunConfig { trace: self.trace.clone(), ..RunConfig::default() };
+        let differences = self.differences(&plain.unchecked(&[self.policy_name().to_owned()]));
+        match differences.iter().find(|(name, _)| !WITH_RECORDED.contains(&name.as_str())) {
+            Some((name, _)) => bail!("--{name} cannot change the --recorded schedule"),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses times that leave no sample or no pass.
+    pub(super) fn check_times(&self) -> anyhow::Result<()> {
+        ensure!(self.sample_every.0 >= Duration::from_secs(1), "--sample-every is below 1s");
+        let has_pass = |Away { for_us, every_us }: Away| {
+            for_us.saturating_add(self.pass_every.micros()) <= every_us
+        };
+        ensure!(
+            self.master_away.is_none_or(|it| has_pass(it.into())),
+            "--master-away leaves no time for a pass: there is one every --pass-every"
+        );
+        Ok(())
+    }
+
+    /// Refuses what a policy cannot honour, or cannot on this workload.
+    pub(crate) fn check_policy(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
+        let (name, has_gangs) = (options.name(), work.recording.gangs);
+        let is_kubernetes = options.policy.is_kubernetes();
+        if self.order() == QueueName::RoundRobin {
+            ensure!(
+                !is_kubernetes,
+                "--queue round-robin: in a replay {name} has kube-scheduler's queue, which is FIFO"
+            );
+            ensure!(
+                !has_gangs,
+                "--queue round-robin: the gangs of a job log are tried in FIFO order"
+            );
+        }
+        ensure!(
+            !(is_kubernetes && matches!(options.policy.examine, Examine::Relaxed { .. })),
+            "--sample: {name} samples by percentageOfNodesToScore, which kube:FILE can set"
+        );
+        ensure!(
+            !self.spread || is_kubernetes || options.policy.weights.spread > 0.0,
+            "--spread, which a --preset includes: {name} gives no weight to spreading"
+        );
+        ensure!(
+            !has_gangs || !real::is_named(&name),
+            "{name}: the trace has gangs, and kube-scheduler places one pod at a time"
+        );
+        real::check_cell(&name, &work.recording.cell)?;
+        if self.schedulers.is_some() {
+            ensure!(
+                !is_kubernetes,
+                "--schedulers: {name} binds pod by pod from kube-scheduler's own queue"
+            );
+            ensure!(options.search_steps.is_none(), "--schedulers: {name} plans whole passes");
+        }
+        self.check_hooks(options)
+    }
+
+    fn check_hooks(&self, options: &Options) -> anyhow::Result<()> {
+        let Some(hooks) = options.policy.hooks() else { return Ok(()) };
+        ensure!(
+            self.schedulers.is_none()
+                && options.search_steps.is_none()
+                && options.autoscaling.is_none(),
+            "{}: hooks do not go with --schedulers, --scale, --auto-limits and the optimizer",
+            options.name()
+        );
+        if let Some(place) = hooks.first_of(&["order", "schedule"]) {
+            ensure!(self.discipline().is_none(), "{place} takes the place of a --queue discipline");
+        }
+        if let Some(place) = hooks.first_of(&["reserve", "peak"]) {
+            ensure!(
+                options.reclaim.is_some(),
+                "{place} needs --reclaim, with which reservations follow usage"
+            );
+        }
+        Ok(())
+    }
+
+    /// Refuses what this workload cannot give, as far as that is known without replaying it.
+    pub(crate) fn check_workload(&self, work: &Work) -> anyhow::Result<()> {
+        let history = &work.recording;
+        ensure!(
+            !(history.gangs && self.commit == Some(CommitName::Incremental)),
+            "--commit incremental: the gangs of a job log start as a whole"
+        );
+        let has_racks = || history.cell.machines.iter().any(|it| it.rack.is_some());
+        ensure!(
+            self.gang_rack.is_none() || history.gangs && has_racks(),
+            "--gang-rack needs a trace with gangs, whose machines name their racks"
+        );
+        let weights = self.queueing()?.settings.weights;
+        if let Some(user) = weights.keys().find(|user| !history.cell.users.contains(user)) {
+            bail!("--weights: the trace has no user {user:?}");
+        }
+        let is_cut = !work.is_generated() && history.end_us >= self.until_us();
+        ensure!(
+            !(is_cut && self.drain && traces::is_google_2011(&history.source)),
+            "--drain needs the rows after --until, which say when tasks end"
+        );
+        ensure!(
+            !is_cut || self.drain || !history.gangs || self.offered_load.is_empty(),
+            "--offered-load changes the clock of a job log: add --drain, and --until chooses its jobs"
+        );
+        ensure!(
+            self.offered_load.len() < 2,
+            "--offered-load takes one value here; `experiments replay` takes several"
+        );
+        if !self.offered_load.is_empty() {
+            work.check_offered_load(self.initial_state()).context("--offered-load")?;
+        }
+        // An offered load changes the length of a job log.
+        if self.drain || history.gangs && !self.offered_load.is_empty() {
+            return self.check_samples(work.window_us());
+        }
+        self.check_window(work, work.window_until_us(self.until.map(TimeArg::micros)))
+    }
+
+    /// Checks that something is left to measure between a beginning and an end on the trace's clock.
+    pub(crate) fn check_window(
+        &self,
+        work: &Work,
+        (begin_us, end_us): (u64, u64),
+    ) -> anyhow::Result<()> {
+        let warm_up = self.warm_up_time();
+        ensure!(
+            begin_us < end_us,
+            "{}: nothing happens between its beginning, at {}, and --until",
+            work.recording.source,
+            TimeArg(Duration::from_micros(begin_us))
+        );
+        ensure!(
+            warm_up.micros() < end_us - begin_us,
+            "--warm-up {warm_up} leaves out all of the {} that are replayed: shorten it",
+            TimeArg(Duration::from_secs((end_us - begin_us) / 1_000_000))
+        );
+        self.check_samples((begin_us, end_us))?;
+        let last_window_us = end_us - end_us % Autoscaling::EVERY_US;
+        ensure!(
+            self.autoscaling().is_none() || last_window_us > begin_us + warm_up.micros(),
+            "--scale and --auto-limits need five minutes after --warm-up {warm_up}"
+        );
+        Ok(())
+    }
+
+    /// Checks that the samples of a span of time fit into memory.
+    fn check_samples(&self, (begin_us, end_us): (u64, u64)) -> anyhow::Result<()> {
+        ensure!(
+            end_us.saturating_sub(begin_us) / self.sample_every.micros().max(1) <= 10_000_000,
+            "--until and --sample-every ask for more than ten million samples"
+        );
+        Ok(())
+    }
+}

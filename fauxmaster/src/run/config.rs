@@ -1,0 +1,305 @@
+//! The options of a replay. A field here is an option of the command line, of studies and of Python, and a part of the key
+//! of checkpoints and stored runs.
+
+use std::sync::LazyLock;
+
+use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::{Args, Command, FromArgMatches, ValueEnum};
+use replay::Autoscaling;
+use scheduler::queue::DISCIPLINES;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use super::choices::{
+    AfterEvictionName, ChildrenName, CommitName, ConflictsName, InitialState, NeverRanName, Preset,
+    RackName, ReclaimName,
+};
+use super::values::{
+    AwayArg, BandRatioArg, DecisionTimeArg, FactorArg, SchedulersArg, TimeArg, steps,
+};
+use crate::args::{AccountingName, QueueName, RatioArg};
+use crate::autoscaling::{LimitsName, ScaleName};
+use crate::reading::WindowArgs;
+
+/// The policy unless another is named.
+pub(super) const POLICY: &str = "borg-hybrid";
+
+/// All that decides the result of a replay.
+///
+/// An option whose default depends on others is `None` until [`RunConfig::resolve`] fills it in. A stored file that lacks
+/// an option means its default.
+#[derive(Args, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[command(about = None, long_about = None)]
+#[serde(default, deny_unknown_fields)]
+pub struct RunConfig {
+    /// The trace: a path, or FORMAT:PATH; --help lists the formats.
+    #[arg(long, value_name = "TRACE", default_value = "google-2011-4h", long_help = traces::Format::help())]
+    pub trace: String,
+    /// How the trace is read. Resolving moves that into its name.
+    #[command(flatten)]
+    #[serde(skip)]
+    pub reading: WindowArgs,
+    /// Skip and count wrong rows instead of stopping at the first.
+    #[arg(long)]
+    pub lenient: bool,
+    /// End the replay at this time on the trace's clock, such as 6h, even after the last row. Later events are
+    /// not read. --for counts from the beginning instead.
+    #[arg(long, value_name = "TIME")]
+    pub until: Option<TimeArg>,
+    /// Who places the tasks that are there at the beginning.
+    #[arg(long, value_enum, default_value_t = InitialState::Recorded)]
+    pub start: InitialState,
+    /// Go on after the last arrival until no finite task runs or can start. Endless tasks keep their
+    /// room and are censored. In a job log, --until then ends only the arrivals.
+    #[arg(long)]
+    pub drain: bool,
+    /// Time at the beginning that counts in no metric, because the recorded scheduler placed the
+    /// tasks that run then. For a table of jobs the default is 0s; a --recorded schedule that is too short for the default
+    /// has none [default: 1h]
+    #[arg(long, value_name = "TIME")]
+    pub warm_up: Option<TimeArg>,
+    /// Time between two samples of the cell's state.
+    #[arg(long, value_name = "TIME", default_value = "1h")]
+    pub sample_every: TimeArg,
+
+    /// Name of a policy (see `fauxmaster policies`), or kube:PATH or kube:PATH#SCHEDULER for a
+    /// profile of a KubeSchedulerConfiguration file; kube-1.34:PATH names a version.
+    /// `kube-binary:PATH[,config=FILE][,record=FILE][,timeout=30s]` runs a real kube-scheduler [default: borg-hybrid]
+    #[arg(long, value_name = "POLICY")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policy: Option<String>,
+    /// Take the placements and evictions of the trace's own scheduler instead of a policy's.
+    #[arg(long, conflicts_with_all = ["policy", "preset"])]
+    #[serde(skip)]
+    pub recorded: bool,
+    /// Seed of everything random.
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+    /// Stop looking for machines once N are feasible, starting at a random one (relaxed
+    /// randomization). The default is to look at all, or for Kubernetes' policies at as many as
+    /// kube-scheduler would.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub sample: Option<u32>,
+    /// Most iterations of the optimizer in a pass, such as 500steps, for a policy whose name ends in `+optimizer`.
+    #[arg(long, value_name = "STEPS", value_parser = steps, default_value = "2000steps")]
+    pub budget: u64,
+    /// Let every job prefer the machines that have the fewest of its tasks.
+    #[arg(long)]
+    pub spread: bool,
+    /// Let the policy place each processor of an SWF log, instead of taking the first free ones of a pool. Any policy but
+    /// the default switches this on, and so do the options about accounting, decision times and cells. Other traces have no pool.
+    #[arg(long)]
+    pub per_processor: bool,
+    /// Fitted values for --decision-time, --spread and --band-ratio. Options that you give win.
+    #[arg(long, value_enum)]
+    #[serde(skip)]
+    pub preset: Option<Preset>,
+
+    /// The resources that a task is charged for. For traces that are not Google's the default is limits, unless
+    /// --usage-ratio, --band-ratio, --preset or --reclaim is given [default: reclaimed]
+    #[arg(long, value_enum)]
+    pub accounting: Option<AccountingName>,
+    /// Reservation as a share of the limit, for accountings that use reservations. The default is
+    /// the mean usage over limit in the usage sample of clusterdata-2011-2 [default: cpu=0.27,ram=0.79]
+    #[arg(long, value_name = "cpu=C,ram=R")]
+    pub usage_ratio: Option<RatioArg>,
+    /// Reservation as a share of the limit in one band, instead of --usage-ratio; may be repeated.
+    #[arg(long, value_name = "BAND:cpu=C,ram=R")]
+    pub band_ratio: Vec<BandRatioArg>,
+    /// Let the reservation of each task follow what it uses, instead of --accounting. The trace's table
+    /// `task_usage` says what that is, or else a model. Kubernetes' policies keep to the limits.
+    #[arg(long, value_enum)]
+    pub reclaim: Option<ReclaimName>,
+    /// Let the number of each production job's tasks follow its use of CPU, and compare with the jobs as submitted.
+    #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "hpa")]
+    pub scale: Option<ScaleName>,
+    /// Let each job's limits follow what its tasks use, and compare with the limits as submitted.
+    #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "autopilot")]
+    pub auto_limits: Option<LimitsName>,
+
+    /// Order of the queue within a priority, or a discipline of the batch queue.
+    #[arg(long, value_parser = queues(), default_value = "policy")]
+    pub queue: String,
+    /// Show the queue discipline true run times instead of requested ones.
+    #[arg(long)]
+    pub oracle: bool,
+    /// Running time that each preemption adds to a task, such as 40s.
+    #[arg(long, value_name = "TIME", default_value = "0s")]
+    pub preemption_cost: TimeArg,
+    /// Weights of users under drf and fair-share; others have 1.
+    #[arg(long, value_name = "USER=N", value_delimiter = ',')]
+    pub weights: Vec<String>,
+    /// Time in which past usage halves under fair-share.
+    #[arg(long, value_name = "TIME", default_value = "168h")]
+    pub half_life: TimeArg,
+    /// GPU time, or CPU time for a job without GPUs, after which a job leaves each queue of tiresias.
+    #[arg(long, value_name = "TIME", value_delimiter = ',', default_value = "5h")]
+    pub thresholds: Vec<TimeArg>,
+    /// Let every gang go to one rack.
+    #[arg(long, value_enum)]
+    pub gang_rack: Option<RackName>,
+
+    /// Time between two scheduling passes; 0s for a pass after each event.
+    #[arg(long, visible_alias = "scheduling-interval", value_name = "TIME", default_value = "1s")]
+    pub pass_every: TimeArg,
+    /// Simulated time that the scheduler takes for each job and for each of its new tasks, one job
+    /// at a time: job=0.1s,task=5ms.
+    #[arg(long, value_name = "job=TIME,task=TIME")]
+    pub decision_time: Option<DecisionTimeArg>,
+    /// Periodic master outage, in which nothing is scheduled: 10s/6h is 10 seconds every 6 hours.
+    #[arg(long, visible_alias = "master-outage", value_name = "TIME/EVERY")]
+    pub master_away: Option<AwayArg>,
+    /// Omega's shared state: N batch schedulers and one for production's services each plan one job at a
+    /// time on a snapshot, without preemption, and commit after --decision-time [default there:
+    /// job=100ms,task=5ms]. `monolithic` is one such scheduler for all jobs.
+    #[arg(long, value_name = "N|monolithic")]
+    pub schedulers: Option<SchedulersArg>,
+    /// Decision time for services, instead of --decision-time.
+    #[arg(long, value_name = "job=TIME,task=TIME")]
+    pub service_decision_time: Option<DecisionTimeArg>,
+    /// What makes a scheduler's claim on a machine a conflict.
+    #[arg(long, value_enum, default_value_t = ConflictsName::Fine)]
+    pub conflicts: ConflictsName,
+    /// What is left of a transaction with a conflict; for gangs the default is all-or-nothing [default: incremental]
+    #[arg(long, value_enum)]
+    pub commit: Option<CommitName>,
+
+    /// Effect of an eviction on the work of a task.
+    #[arg(long, value_enum, default_value_t = AfterEvictionName::Continue)]
+    pub after_eviction: AfterEvictionName,
+    /// Treatment of tasks that never ran in the trace.
+    #[arg(long, value_enum, default_value_t = NeverRanName::Hold)]
+    pub never_ran: NeverRanName,
+    /// When jobs arrive and end that a controller begins and ends.
+    #[arg(long, value_enum, default_value_t = ChildrenName::Follow)]
+    pub children: ChildrenName,
+    /// Let tasks that fail pause as the master does: 1 s, doubled with each failure up to 5 min.
+    #[arg(long)]
+    pub back_off: bool,
+
+    /// How tight the cell is, such as 0.95: the time average of charged demand if nobody waited, over
+    /// capacity, for the scarcest resource. Removes or clones machines, and needs --start empty; in a
+    /// job log it scales the times between arrivals. `experiments replay` takes several.
+    #[arg(long, value_name = "LOAD", value_delimiter = ',')]
+    pub offered_load: Vec<FactorArg>,
+    /// Scale the arriving workload: 1.2 is a fifth more, 0.5 half as much, drawn by whole jobs.
+    #[arg(long, value_name = "FACTOR")]
+    pub load: Option<FactorArg>,
+    /// Split the machines into this many cells of equal size, and the jobs among them.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100))]
+    pub cells: Option<u64>,
+    /// Change the number of machine failures: 2x is twice as many.
+    #[arg(long, value_name = "FACTOR")]
+    pub machines_fail: Option<FactorArg>,
+
+    /// Score every task afresh instead of once for each equivalence class.
+    #[arg(long)]
+    pub no_equivalence: bool,
+    /// Forget scores when the queue moves on to another equivalence class.
+    #[arg(long)]
+    pub no_cache: bool,
+    /// Compare all scores to find the best, instead of using an index.
+    #[arg(long)]
+    pub no_index: bool,
+}
+
+/// The values of `--queue`: the orders, and the disciplines but the first, which is what `fifo` means for gangs.
+pub(crate) fn queues() -> PossibleValuesParser {
+    let orders = QueueName::value_variants().iter().filter_map(ValueEnum::to_possible_value);
+    let disciplines = DISCIPLINES[1..].iter().map(|it| PossibleValue::new(it.name).help(it.about));
+    PossibleValuesParser::new(orders.chain(disciplines))
+}
+
+static PARSER: LazyLock<Command> =
+    LazyLock::new(|| RunConfig::augment_args(Command::new("replay")));
+
+/// The options of an empty command line.
+pub(super) static DEFAULT: LazyLock<RunConfig> = LazyLock::new(|| {
+    let matches = PARSER.clone().get_matches_from(["replay"]);
+    RunConfig::from_arg_matches(&matches).expect("every option has a default")
+});
+
+impl Default for RunConfig {
+    fn default() -> Self {
+        DEFAULT.clone()
+    }
+}
+
+impl RunConfig {
+    /// Returns the name of the policy.
+    #[must_use]
+    pub fn policy_name(&self) -> &str {
+        match &self.policy {
+            _ if self.recorded => replay::Scenario::RECORDED,
+            Some(name) => name,
+            None => POLICY,
+        }
+    }
+
+    /// Returns the discipline that `--queue` names, if it names one and not an order.
+    #[must_use]
+    pub fn discipline(&self) -> Option<&str> {
+        QueueName::from_str(&self.queue, false).is_err().then_some(&self.queue)
+    }
+
+    /// Returns the order of the tasks that no discipline orders.
+    #[must_use]
+    pub fn order(&self) -> QueueName {
+        QueueName::from_str(&self.queue, false).unwrap_or(QueueName::Fifo)
+    }
+
+    /// Returns the rules of the autoscaler; `None` if the jobs stay as submitted.
+    #[must_use]
+    pub fn autoscaling(&self) -> Option<Autoscaling> {
+        let (scale, limits) = (self.scale.map(Into::into), self.auto_limits.map(Into::into));
+        Some(Autoscaling { scale, limits }).filter(|&rules| rules != Autoscaling::default())
+    }
+
+    /// Returns the options by the names of their fields.
+    #[must_use]
+    pub fn to_json(&self) -> Map<String, Value> {
+        let Ok(Value::Object(all)) = serde_json::to_value(self) else {
+            unreachable!("a struct of texts, numbers and lists is an object");
+        };
+        all
+    }
+
+    /// Returns the options that differ from an empty command line, without `--`, each with its value unless it is a flag.
+    #[must_use]
+    pub fn arguments(&self) -> Vec<(String, Option<String>)> {
+        let mut all = self.differences(&DEFAULT);
+        all.retain(|it| {
+            it.0 != "accounting"
+                || self.reclaim.is_none()
+                || self.accounting != Some(AccountingName::Reclaimed)
+        });
+        all
+    }
+
+    /// Does the same for the options that differ from those of `other`.
+    pub(super) fn differences(&self, other: &Self) -> Vec<(String, Option<String>)> {
+        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let is_list = |id: &str| {
+            PARSER.get_arguments().any(|it| it.get_id() == id && it.get_value_delimiter().is_some())
+        };
+        let (other, mut all) = (other.to_json(), Vec::new());
+        for (id, value) in self.to_json().iter().filter(|(id, it)| other.get(*id) != Some(it)) {
+            let values = match value {
+                Value::Null | Value::Bool(false) => Vec::new(),
+                Value::Bool(true) => vec![None],
+                Value::Array(items) if is_list(id) => {
+                    vec![Some(items.iter().map(text).collect::<Vec<_>>().join(","))]
+                }
+                Value::Array(items) => items.iter().map(text).map(Some).collect(),
+                Value::Number(_) | Value::String(_) | Value::Object(_) => vec![Some(text(value))],
+            };
+            all.extend(values.into_iter().map(|value| (id.replace('_', "-"), value)));
+        }
+        all
+    }
+
+    /// Returns the help of an option by its field.
+    pub(crate) fn help_of(id: &str) -> Option<&'static clap::builder::StyledStr> {
+        PARSER.get_arguments().find(|it| it.get_id() == id)?.get_help()
+    }
+}

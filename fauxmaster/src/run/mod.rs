@@ -1,0 +1,173 @@
+//! The one description of a replay, and the way from it to the engine.
+//!
+//! In: a [`RunConfig`], which the command line, a study, `experiments replay` and Python fill. Out: the
+//! [`Work`] and the [`replay::Options`] that the engine takes. Every front end goes through the same steps:
+//!
+//! 1. [`RunConfig::resolve`] fills in the defaults that depend on other options, and refuses what does not go together.
+//! 2. [`Run::options`] finds the policy.
+//! 3. [`Run::read`] reads the trace.
+//! 4. [`Run::prepare`] changes the workload as asked.
+//!
+//! Only values count, never whether the user wrote them, so writing a default changes nothing.
+//!
+//! - `config`: the options. `choices` and `values`: their types.
+//! - `resolve`: the defaults. `check`: all refusals.
+//! - `settings` and `workload`: what the options mean to the engine and to the trace.
+
+mod check;
+pub(crate) mod choices;
+mod config;
+mod resolve;
+mod settings;
+pub(crate) mod values;
+mod workload;
+
+use std::ops::Deref;
+
+use anyhow::Context;
+use replay::Scenario;
+use scheduler::{Accounting, UsageRatio};
+use serde_json::Value;
+
+pub use self::check::check_recorded;
+use self::choices::CommitName;
+pub use self::config::RunConfig;
+pub(crate) use self::config::queues;
+pub use self::resolve::is_of_google;
+use self::values::TimeArg;
+use crate::args::AccountingName;
+use crate::kube;
+#[cfg(doc)]
+use crate::work::Work;
+
+/// Options that the heading of a report states, or that change no metric.
+const IN_HEADING: [&str; 19] = [
+    "trace",
+    "lenient",
+    "until",
+    "policy",
+    "seed",
+    "start",
+    "drain",
+    "warm-up",
+    "sample-every",
+    "offered-load",
+    "accounting",
+    "usage-ratio",
+    "reclaim",
+    "queue",
+    "oracle",
+    "per-processor",
+    "no-equivalence",
+    "no-cache",
+    "no-index",
+];
+
+/// A [`RunConfig`] that is resolved and checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Run(RunConfig);
+
+impl Deref for Run {
+    type Target = RunConfig;
+
+    fn deref(&self) -> &RunConfig {
+        &self.0
+    }
+}
+
+impl Run {
+    /// Returns the same run under another of the policies that it was [resolved for](RunConfig::resolve_for).
+    #[must_use]
+    pub fn with_policy(&self, name: &str) -> Self {
+        Self(RunConfig { policy: Some(name.to_owned()), ..self.0.clone() })
+    }
+
+    /// Returns the same run with another seed.
+    #[must_use]
+    pub fn with_seed(&self, seed: u64) -> Self {
+        Self(RunConfig { seed, ..self.0.clone() })
+    }
+
+    /// Whether the trace's own scheduler takes the place of a policy.
+    #[must_use]
+    pub fn is_recorded(&self) -> bool {
+        self.policy_name() == Scenario::RECORDED
+    }
+
+    /// Returns reservation over limit in the bands that have no ratio of their own.
+    #[must_use]
+    pub fn ratio(&self) -> UsageRatio {
+        self.0.usage_ratio.map_or(UsageRatio::GOOGLE_2011_SAMPLE, |it| it.0)
+    }
+
+    /// Returns the name of the accounting.
+    #[must_use]
+    pub fn accounting_name(&self) -> AccountingName {
+        self.0.accounting.unwrap_or(AccountingName::Limits)
+    }
+
+    fn charge(&self) -> Accounting {
+        self.accounting_name().at(self.ratio())
+    }
+
+    /// Returns the time at the beginning that counts in no metric.
+    #[must_use]
+    pub fn warm_up_time(&self) -> TimeArg {
+        self.0.warm_up.unwrap_or(resolve::WARM_UP)
+    }
+
+    /// Returns all that decides the result beside the trace's files and the program: the key of checkpoints and of
+    /// stored runs. It has the content of a policy's configuration file.
+    ///
+    /// # Errors
+    /// If that file cannot be read.
+    pub fn key(&self) -> anyhow::Result<Value> {
+        // Only the trace tells whether this is the default, and where it is not, it is refused.
+        let commit = self.commit.filter(|&it| it != CommitName::Incremental);
+        let mut key = RunConfig { commit, ..self.0.clone() }.to_json();
+        let file = kube::config::text_of(self.policy_name()).context("--policy")?;
+        key.insert("policy_file".to_owned(), file.into());
+        Ok(key.into())
+    }
+
+    /// Returns the options that a report's heading does not state, each after a space.
+    #[must_use]
+    pub fn changes(&self) -> String {
+        self.changes_among(|name| !IN_HEADING.contains(&name))
+    }
+
+    pub(crate) fn changes_among(&self, is_wanted: impl Fn(&str) -> bool) -> String {
+        let all = self.arguments().into_iter().filter(|(name, _)| is_wanted(name));
+        all.map(|(name, value)| match value {
+            Some(value) => format!(" --{name} {value}"),
+            None => format!(" --{name}"),
+        })
+        .collect()
+    }
+
+    /// Returns the assumptions without which the metrics would mislead. `accounting` is that of the report.
+    #[must_use]
+    pub fn caveats(&self, accounting: &str) -> Vec<&'static str> {
+        let is_autoscaled = self.autoscaling().is_some();
+        let is_fixed_share = matches!(accounting, "reclaimed" | "right-sized");
+        let all = [
+            (
+                is_autoscaled,
+                "Use is a model unless the trace has a table of it; modelled memory is steady, so tasks hardly run short.",
+            ),
+            (
+                self.scale.is_some(),
+                "A task that takes over load needs no more memory here, so --scale shows the most that it could save.",
+            ),
+            (
+                is_autoscaled && is_fixed_share,
+                "Reservations stay a fixed share of limits that are now tight; with --reclaim they follow use.",
+            ),
+            (
+                self.pools(),
+                "Where only processors count, they are one pool and a job takes the first free ones; with --per-processor the policy chooses.",
+            ),
+        ];
+        all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+    }
+}

@@ -1,0 +1,176 @@
+//! The defaults that depend on the trace or on other options.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use replay::steady::Steady;
+use replay::synthetic::Spec;
+use replay::{DecisionTime, Options, Scenario};
+use scheduler::UsageRatio;
+use traces::Reading;
+
+use super::choices::{CommitName, Preset};
+use super::config::POLICY;
+use super::values::{BandRatioArg, TimeArg};
+use super::{Run, RunConfig};
+use crate::args::{AccountingName, RatioArg};
+use crate::kube::real;
+
+pub(super) const WARM_UP: TimeArg = TimeArg(Duration::from_micros(Options::WARM_UP_US));
+
+/// The default of the Omega paper (EuroSys '13, §4), estimated from Google's scheduler of the time. Schedulers that take
+/// no time would never conflict.
+const OMEGA_DECISION_TIME: &str = "job=100ms,task=5ms";
+
+/// The values of [`Preset::Google2011`]; `docs/validation.md` has the fit and its errors.
+const GOOGLE_2011_DECISION_TIME: &str = "job=500ms,task=1ms";
+const GOOGLE_2011_RATIOS: [&str; 4] = [
+    "free:cpu=0.47,ram=0.8",
+    "batch:cpu=1,ram=0.8",
+    "production:cpu=1,ram=0.8",
+    "monitoring:cpu=1,ram=0.8",
+];
+
+fn constant<T: FromStr<Err = anyhow::Error>>(text: &str) -> T {
+    text.parse().expect("the constants above are well formed")
+}
+
+/// Whether a trace is Google's of 2011 or is drawn from it, so that its usage ratios apply.
+#[must_use]
+pub fn is_of_google(whole: &str) -> bool {
+    let trace = Reading::split(whole).0;
+    let from = if trace.starts_with(Steady::PREFIX) {
+        trace.parse().ok().map(|steady: Steady| steady.from)
+    } else if trace.starts_with(Spec::PREFIX) {
+        trace.parse().ok().map(|spec: Spec| spec.from)
+    } else {
+        None
+    };
+    traces::is_google_2011(from.as_deref().unwrap_or(whole))
+}
+
+impl RunConfig {
+    /// Fills in all defaults, and checks what can be checked without the policy and the trace. Resolving the result again
+    /// changes nothing.
+    ///
+    /// # Errors
+    /// If the trace's format is not recognised, options exclude each other, or one would have no effect.
+    pub fn resolve(self) -> anyhow::Result<Run> {
+        let policy = self.policy_name().to_owned();
+        self.resolve_for(&[policy])
+    }
+
+    /// Does the same for a comparison, whose policies all get the same accounting and the same model of the machines.
+    /// Returns the run of the first.
+    ///
+    /// # Errors
+    /// As [`RunConfig::resolve`].
+    pub fn resolve_for(mut self, policies: &[String]) -> anyhow::Result<Run> {
+        self.name_trace(policies.iter().any(|it| it == Scenario::RECORDED))?;
+        let run = self.unchecked(policies);
+        run.check(policies)?;
+        Ok(run)
+    }
+
+    /// Gives the trace's name its format and its options. A table of jobs begins with an empty cell, so by default it has
+    /// no warm-up; and it drains, so that a worse policy does not lose its longest waits.
+    pub(crate) fn name_trace(&mut self, is_recorded: bool) -> anyhow::Result<()> {
+        self.trace = std::mem::take(&mut self.reading).trace(&self.trace)?;
+        if is_recorded && traces::traits(&self.trace).has_workload_file {
+            let (name, mut reading) = Reading::split(&self.trace);
+            reading.tables = true;
+            self.trace = reading.join(name);
+        }
+        if traces::traits(&self.trace).is_job_table {
+            self.warm_up.get_or_insert(TimeArg(Duration::ZERO));
+            let has_end = self.until.is_some() || Reading::split(&self.trace).1.length.is_some();
+            self.drain |= !has_end && self.autoscaling().is_none();
+        }
+        Ok(())
+    }
+
+    /// Fills in the other defaults, and gives options that mean the same one form. Alone, this is for options that were
+    /// resolved by an earlier release, which may have refused less.
+    #[must_use]
+    pub fn unchecked(mut self, policies: &[String]) -> Run {
+        (self.policy, self.recorded) = (policies.first().cloned(), false);
+        self.warm_up.get_or_insert(WARM_UP);
+        self.complete_accounting(policies);
+        if let Some(Preset::Google2011) = self.preset.take() {
+            self.apply_google_2011();
+        }
+        self.usage_ratio.get_or_insert(RatioArg(UsageRatio::GOOGLE_2011_SAMPLE));
+        if self.schedulers.is_some() {
+            self.decision_time.get_or_insert(constant(OMEGA_DECISION_TIME));
+            self.service_decision_time.take_if(|it| Some(*it) == self.decision_time);
+        } else {
+            self.decision_time.take_if(|it| DecisionTime::from(*it) == DecisionTime::default());
+            self.commit.take_if(|it| *it == CommitName::Incremental);
+        }
+        self.cells.take_if(|count| *count == 1);
+        let is_needed = self.needs_processors() || policies.iter().any(|it| it != POLICY);
+        self.per_processor = self.is_swf() && (self.per_processor || is_needed);
+        Run(self)
+    }
+
+    fn complete_accounting(&mut self, policies: &[String]) {
+        let has_real = policies.iter().any(|it| real::is_named(it));
+        let of_trace = match is_of_google(&self.trace) && !has_real {
+            true => AccountingName::Reclaimed,
+            false => AccountingName::Limits,
+        };
+        let is_asked = self.usage_ratio.is_some()
+            || !self.band_ratio.is_empty()
+            || self.preset.is_some()
+            || self.reclaim.is_some();
+        self.accounting.get_or_insert(if is_asked { AccountingName::Reclaimed } else { of_trace });
+    }
+
+    fn apply_google_2011(&mut self) {
+        self.decision_time.get_or_insert(constant(GOOGLE_2011_DECISION_TIME));
+        self.spread = true;
+        if self.takes_band_ratios() && self.usage_ratio.is_none() {
+            for fitted in GOOGLE_2011_RATIOS.map(constant::<BandRatioArg>) {
+                if self.band_ratio.iter().all(|it| it.band != fitted.band) {
+                    self.band_ratio.push(fitted);
+                }
+            }
+        }
+    }
+
+    pub(super) fn takes_band_ratios(&self) -> bool {
+        self.accounting == Some(AccountingName::Reclaimed)
+            && self.reclaim.is_none()
+            && self.autoscaling().is_none()
+    }
+
+    fn is_swf(&self) -> bool {
+        self.trace.starts_with("swf:")
+    }
+
+    /// Whether a resolved option is about the single processors or nodes of a job log.
+    fn needs_processors(&self) -> bool {
+        self.policy_name() != POLICY
+            || self.sample.is_some()
+            || self.spread
+            || self.accounting != Some(AccountingName::Limits)
+            || self.autoscaling().is_some()
+            || self.gang_rack.is_some()
+            || self.decision_time.is_some()
+            || self.cells.is_some()
+    }
+}
+
+impl Run {
+    /// Whether a job log is read as [one pool](traces::pooled_history).
+    #[must_use]
+    pub fn pools(&self) -> bool {
+        self.is_swf() && !self.per_processor
+    }
+
+    /// Whether the run is of a job log that cannot be one pool, and so no run that it is compared with may be.
+    #[must_use]
+    pub fn rules_pool_out(&self) -> bool {
+        self.is_swf() && self.needs_processors()
+    }
+}

@@ -1,0 +1,178 @@
+//! What the options of a run mean to the engine.
+
+use anyhow::{Context, bail, ensure};
+use cell::live::estimate::Estimator;
+use replay::{
+    AfterEviction, Away, BackOff, Commit, Conflicts, NeverRan, Options, Queueing, Scenario,
+    Schedulers, Start,
+};
+use scheduler::queue::{Rack, discipline_of};
+use scheduler::{Accounting, Policy, Speed};
+
+use super::Run;
+use super::choices::{
+    AfterEvictionName, CommitName, ConflictsName, InitialState, NeverRanName, RackName,
+};
+use crate::QueueChoice;
+use crate::args::choose_policy;
+use crate::kube::real::RealScheduler;
+
+impl Run {
+    /// Starts the real kube-scheduler, if the policy names one. Its [policy](RealScheduler::policy) then is a custom one.
+    ///
+    /// # Errors
+    /// If it does not run, is too old, or cannot honour an option.
+    pub fn real_scheduler(&self) -> anyhow::Result<Option<RealScheduler>> {
+        RealScheduler::named(self.policy_name(), self.sample, true)
+    }
+
+    /// Returns the engine's options for the named policy, which may be `NAME+optimizer` or `recorded`, or for a custom one
+    /// in its place.
+    ///
+    /// # Errors
+    /// If there is no such policy, the optimizer cannot improve it, or a time is out of range.
+    pub fn options(&self, custom: Option<Policy>) -> anyhow::Result<Options> {
+        let name = self.policy_name();
+        match custom {
+            // The policy is never asked, and the trace has no reservations.
+            None if self.is_recorded() => {
+                self.options_of(Policy::by_name("best-fit")?, Accounting::Limits)
+            }
+            None => self.options_by(name, |it| choose_policy(it, self.sample, None), self.charge()),
+            Some(_) => {
+                // It would be asked by two replays in turn, and its clock follows only one.
+                ensure!(
+                    self.autoscaling().is_none(),
+                    "--scale and --auto-limits need a built-in policy"
+                );
+                self.options_of(choose_policy(name, self.sample, custom)?, self.charge())
+            }
+        }
+    }
+
+    /// Returns the options for a name that may end in `+optimizer`. `find` gets the rest of the name.
+    pub(crate) fn options_by(
+        &self,
+        name: &str,
+        find: impl FnOnce(&str) -> anyhow::Result<Policy>,
+        accounting: Accounting,
+    ) -> anyhow::Result<Options> {
+        let base = name.strip_suffix(Options::OPTIMISED);
+        let policy = find(base.unwrap_or(name))?;
+        ensure!(
+            base.is_none() || !policy.is_kubernetes(),
+            "{name}: the optimizer keeps Borg's rules of preemption, and so improves no policy of Kubernetes"
+        );
+        let search_steps = base.map(|_| self.budget);
+        Ok(Options { search_steps, ..self.options_of(policy, accounting)? })
+    }
+
+    pub(crate) fn options_of(
+        &self,
+        policy: Policy,
+        accounting: Accounting,
+    ) -> anyhow::Result<Options> {
+        self.check_times()?;
+        let master = cell::live::Settings::default();
+        let options = Options {
+            seed: self.seed,
+            speed: Speed {
+                equivalence: !self.no_equivalence,
+                cache: !self.no_cache,
+                index: !self.no_index,
+            },
+            reclaim: self.reclaim.map(|reclaim| Estimator {
+                hold_ms: master.reservation_hold_ms,
+                margin_permille: reclaim.margin_permille(),
+            }),
+            pass_every_us: self.pass_every.micros(),
+            after_eviction: match self.after_eviction {
+                AfterEvictionName::Continue => AfterEviction::Continue,
+                AfterEvictionName::Restart => AfterEviction::Restart,
+            },
+            never_ran: match self.never_ran {
+                NeverRanName::Hold => NeverRan::Hold,
+                NeverRanName::Offer => NeverRan::Offer,
+            },
+            back_off: self.back_off.then_some(BackOff {
+                first_us: master.back_off_first_ms * 1000,
+                max_us: master.back_off_max_ms * 1000,
+            }),
+            away: self.master_away.map(Away::from),
+            autoscaling: self.autoscaling(),
+            warm_up_us: self.warm_up_time().micros(),
+            sample_every_us: self.sample_every.micros(),
+            ..Options::new(policy, accounting)
+        };
+        Ok(self.ordered_and_charged(options))
+    }
+
+    /// Sets the order of the queue, and charges tasks their own reservations if they have any.
+    pub(crate) fn ordered_and_charged(&self, mut options: Options) -> Options {
+        options.queue = QueueChoice::from(self.order()).for_policy(&options.policy);
+        if self.reclaim.is_some() || !self.band_ratio.is_empty() {
+            options.accounting = Accounting::Recorded;
+        }
+        options
+    }
+
+    pub(super) fn initial_state(&self) -> Start {
+        match self.start {
+            InitialState::Recorded => Start::Recorded,
+            InitialState::Empty => Start::Empty,
+        }
+    }
+
+    pub(super) fn scenario(&self) -> anyhow::Result<Scenario> {
+        let mut scenario = Scenario::default();
+        scenario.start = self.initial_state();
+        scenario.drains = self.drain;
+        scenario.decision_time = self.decision_time.map(Into::into).unwrap_or_default();
+        scenario.schedulers = self.omega();
+        scenario.queueing = self.queueing()?;
+        Ok(scenario)
+    }
+
+    fn omega(&self) -> Option<Schedulers> {
+        let mut schedulers = Schedulers::default();
+        schedulers.batch_count = self.schedulers?.0;
+        schedulers.service_time = self.service_decision_time.map(Into::into);
+        if self.conflicts == ConflictsName::Coarse {
+            schedulers.conflicts = Conflicts::Coarse;
+        }
+        if self.commit == Some(CommitName::AllOrNothing) {
+            schedulers.commit = Commit::AllOrNothing;
+        }
+        Some(schedulers)
+    }
+
+    pub(super) fn queueing(&self) -> anyhow::Result<Queueing> {
+        let mut queueing = Queueing::default();
+        let settings = &mut queueing.settings;
+        settings.discipline = self.discipline().map(str::to_owned);
+        discipline_of(settings).map_err(anyhow::Error::msg).context("--queue")?;
+        for text in &self.weights {
+            let parsed =
+                text.rsplit_once('=').and_then(|(user, weight)| Some((user, weight.parse().ok()?)));
+            let (user, weight) =
+                parsed.with_context(|| format!("--weights {text}: write USER=N, such as ann=2"))?;
+            ensure!(
+                settings.weights.insert(user.to_owned(), weight).is_none(),
+                "--weights names {user} twice"
+            );
+        }
+        settings.half_life_ms = self.half_life.micros() / 1000;
+        settings.thresholds_ms = self.thresholds.iter().map(|it| it.micros() / 1000).collect();
+        if let Err(error) = settings.check() {
+            bail!("--{}: {}", error.field.trim_end_matches("_ms").replace('_', "-"), error.problem);
+        }
+        queueing.is_oracle = self.oracle;
+        queueing.preemption_us = self.preemption_cost.micros();
+        ensure!(queueing.preemption_us <= 86_400_000_000, "--preemption-cost is at most 24h");
+        queueing.rack = self.gang_rack.map(|name| match name {
+            RackName::Required => Rack::Required,
+            RackName::Preferred => Rack::Preferred,
+        });
+        Ok(queueing)
+    }
+}

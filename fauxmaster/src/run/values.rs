@@ -1,0 +1,244 @@
+//! The values of options that have a syntax of their own. Files have them as the command line does.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use cell::Band;
+use jiff::SignedDuration;
+use replay::what_if::Factor;
+use replay::{Away, DecisionTime};
+use scheduler::UsageRatio;
+use serde::{Deserialize, Serialize};
+
+use crate::args::RatioArg;
+
+/// Most batch schedulers. Our limit; the paper goes up to 32.
+const BATCH_MAX: u16 = 1024;
+
+/// A factor as written on the command line: `1.2` or `2x`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct FactorArg(pub Factor);
+
+impl fmt::Display for FactorArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Factor(thousandths) = self.0;
+        let text = format!("{}.{:03}", thousandths / 1000, thousandths % 1000);
+        f.write_str(text.trim_end_matches('0').trim_end_matches('.'))
+    }
+}
+
+impl FromStr for FactorArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        /// More of it does not fit into memory, or means nothing.
+        const MAX: u64 = 100_000;
+        let number = text.trim().trim_end_matches(['x', 'X']);
+        let thousandths = cell::quantity::decimal(number)
+            .and_then(|number| cell::quantity::scaled_up(number, 1000))
+            .ok()
+            .filter(|&thousandths| thousandths <= MAX);
+        let thousandths = thousandths.context("write a factor from 0 to 100, such as 1.2 or 2x")?;
+        Ok(Self(Factor(thousandths)))
+    }
+}
+
+/// A duration as written on the command line: `10s`, `1h30m` or `250ms`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct TimeArg(pub Duration);
+
+impl TimeArg {
+    /// Returns the duration in microseconds.
+    #[must_use]
+    pub fn micros(self) -> u64 {
+        u64::try_from(self.0.as_micros()).unwrap_or(u64::MAX)
+    }
+}
+
+impl FromStr for TimeArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let parsed = text.trim().parse::<SignedDuration>().ok();
+        let duration = parsed.and_then(|parsed| Duration::try_from(parsed).ok());
+        let duration = duration
+            .with_context(|| format!("{text:?} is not a duration, such as 10s, 90m or 6h"))?;
+        Ok(Self(duration))
+    }
+}
+
+impl fmt::Display for TimeArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let duration = SignedDuration::try_from(self.0).unwrap_or(SignedDuration::MAX);
+        f.write_str(&format!("{duration:#}").replace(' ', ""))
+    }
+}
+
+/// Times at which nobody schedules, as written on the command line: `10s/6h`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct AwayArg {
+    lasts: TimeArg,
+    every: TimeArg,
+}
+
+impl From<AwayArg> for Away {
+    fn from(AwayArg { lasts, every }: AwayArg) -> Self {
+        Self { for_us: lasts.micros(), every_us: every.micros() }
+    }
+}
+
+impl FromStr for AwayArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let (lasts, every) = text.split_once('/').context("write TIME/EVERY, such as 10s/6h")?;
+        let (lasts, every): (TimeArg, TimeArg) = (lasts.parse()?, every.parse()?);
+        if lasts.0 >= every.0 {
+            bail!("the master would never be there");
+        }
+        Ok(Self { lasts, every })
+    }
+}
+
+impl fmt::Display for AwayArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.lasts, self.every)
+    }
+}
+
+/// A decision time: `job=0.1s,task=5ms`. A part that is left out is 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct DecisionTimeArg {
+    job: TimeArg,
+    task: TimeArg,
+}
+
+impl From<DecisionTimeArg> for DecisionTime {
+    fn from(DecisionTimeArg { job, task }: DecisionTimeArg) -> Self {
+        Self { job_us: job.micros(), task_us: task.micros() }
+    }
+}
+
+impl FromStr for DecisionTimeArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let (mut job, mut task) = (None, None);
+        for part in text.split(',') {
+            let (slot, time) = match part.split_once('=').map(|(name, time)| (name.trim(), time)) {
+                Some(("job", time)) if job.is_none() => (&mut job, time),
+                Some(("task", time)) if task.is_none() => (&mut task, time),
+                _ => bail!("write job=TIME,task=TIME, such as job=0.1s,task=5ms"),
+            };
+            let time: TimeArg = time.parse()?;
+            ensure!(time.0 <= Duration::from_secs(3600), "a decision takes at most 1h");
+            *slot = Some(time);
+        }
+        let [job, task] = [job, task].map(|time| time.unwrap_or(TimeArg(Duration::ZERO)));
+        Ok(Self { job, task })
+    }
+}
+
+impl fmt::Display for DecisionTimeArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "job={},task={}", self.job, self.task)
+    }
+}
+
+/// The reservation ratio of a band: `batch:cpu=0.9,ram=0.8`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct BandRatioArg {
+    /// The band.
+    pub band: Band,
+    /// Reservation over limit.
+    pub ratio: UsageRatio,
+}
+
+impl FromStr for BandRatioArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let (name, ratio) = text.split_once(':').context("write BAND:cpu=C,ram=R")?;
+        let band = Band::ALL.into_iter().find(|band| band.name() == name.trim());
+        let band = band
+            .with_context(|| format!("the bands are {}", Band::ALL.map(Band::name).join(", ")))?;
+        Ok(Self { band, ratio: ratio.parse::<RatioArg>()?.0 })
+    }
+}
+
+impl fmt::Display for BandRatioArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [cpu, ram] = [self.ratio.cpu_permille, self.ratio.ram_permille].map(f64::from);
+        write!(f, "{}:cpu={},ram={}", self.band.name(), cpu / 1e3, ram / 1e3)
+    }
+}
+
+/// A number of batch schedulers, or `monolithic`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct SchedulersArg(pub(super) u16);
+
+impl FromStr for SchedulersArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        if text.trim() == "monolithic" {
+            return Ok(Self(0));
+        }
+        let count = text.trim().parse().ok().filter(|count| (1..=BATCH_MAX).contains(count));
+        count.map(Self).with_context(|| {
+            format!("write a number of batch schedulers from 1 to {BATCH_MAX}, or monolithic")
+        })
+    }
+}
+
+impl fmt::Display for SchedulersArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            0 => f.write_str("monolithic"),
+            count => count.fmt(f),
+        }
+    }
+}
+
+/// Reads a budget of work.
+pub(crate) fn steps(text: &str) -> Result<u64, &'static str> {
+    let number = text.trim().trim_end_matches("steps").trim_end();
+    number.parse().map_err(|_| "write a number of steps, such as 500steps: with a budget of time a replay would not repeat")
+}
+
+/// Keeps these options in files as on the command line.
+macro_rules! written_as_text {
+    ($($type:ty),*) => {$(
+        impl From<$type> for String {
+            fn from(value: $type) -> Self {
+                value.to_string()
+            }
+        }
+
+        impl TryFrom<String> for $type {
+            type Error = String;
+
+            fn try_from(text: String) -> Result<Self, String> {
+                text.parse().map_err(|error| format!("{error:#}"))
+            }
+        }
+    )*};
+}
+
+written_as_text!(
+    TimeArg,
+    AwayArg,
+    FactorArg,
+    DecisionTimeArg,
+    BandRatioArg,
+    SchedulersArg,
+    RatioArg
+);

@@ -1,0 +1,140 @@
+//! What the options of a run mean to the trace: how it is read, and how its workload changes.
+
+use anyhow::Context;
+use replay::{Options, what_if};
+use traces::ReadOptions;
+use traces::history::{HistoryOptions, What};
+
+use super::choices::ChildrenName;
+use super::resolve::WARM_UP;
+use super::values::{FactorArg, TimeArg};
+use super::{Run, is_of_google};
+use crate::args::AccountingName;
+use crate::kube::real;
+use crate::work::Work;
+
+impl Run {
+    /// Reads the trace.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn read(&self) -> anyhow::Result<Work> {
+        let (options, of) = (ReadOptions { lenient: self.lenient }, self.history_options());
+        match self.pools() {
+            true => Ok(Work::new(traces::pooled_history(&self.trace, options, of)?, None)),
+            false => Work::read(&self.trace, options, of),
+        }
+    }
+
+    /// Does the same for one replay that neither saves its state nor writes its workload, and leaves a long trace on disk
+    /// unless an option needs it whole.
+    pub(crate) fn read_in_segments(&self) -> anyhow::Result<Work> {
+        let changes = self.load.is_some()
+            || self.cells.is_some()
+            || self.machines_fail.is_some()
+            || self.spread
+            || !self.band_ratio.is_empty()
+            || !self.offered_load.is_empty();
+        if changes || self.pools() || self.autoscaling().is_some() || self.is_recorded() {
+            return self.read();
+        }
+        let options = ReadOptions { lenient: self.lenient };
+        Work::read_in_stretches(&self.trace, options, self.history_options())
+    }
+
+    /// Returns a text that is the same for runs that [read](Run::read) the same.
+    pub(crate) fn input_key(&self) -> String {
+        format!("{} {} {:?} {}", self.lenient, self.pools(), self.history_options(), self.trace)
+    }
+
+    pub(crate) fn history_options(&self) -> HistoryOptions {
+        HistoryOptions {
+            until_us: self.until_us(),
+            follows_parents: self.children == ChildrenName::Follow,
+            reads_usage: self.reclaim.is_some() || self.autoscaling().is_some(),
+        }
+    }
+
+    /// Returns the time on the trace's clock at which the replay ends.
+    pub(crate) fn until_us(&self) -> u64 {
+        self.until.map_or(u64::MAX, TimeArg::micros)
+    }
+
+    /// Changes the workload as the options ask, and returns the policy's options for it.
+    ///
+    /// # Errors
+    /// As [`Run::prepare_for`].
+    pub fn prepare(&self, work: &mut Work, mut options: Options) -> anyhow::Result<Options> {
+        if !self.is_recorded() {
+            self.prepare_for(work, std::slice::from_ref(&options))?;
+            return Ok(options);
+        }
+        work.scenario.is_recorded = true;
+        self.until.into_iter().for_each(|until| work.run_until(until.micros()));
+        // A recording of any length can be described.
+        if self.warm_up_time() == WARM_UP && self.check_window(work, work.window_us()).is_err() {
+            options.warm_up_us = 0;
+        }
+        Ok(options)
+    }
+
+    /// Changes the workload that several policies share. The seed of the first draws jobs and machines.
+    ///
+    /// # Errors
+    /// If a policy cannot honour an option, the offered load cannot be set, or the warm-up leaves nothing.
+    pub fn prepare_for(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
+        let first = policies.first().context("there is no policy")?;
+        policies.iter().try_for_each(|options| self.check_policy(options, work))?;
+        self.check_workload(work)?;
+        self.warn(work, first);
+        self.change(work, first.seed);
+        work.scenario = self.scenario()?;
+        if self.spread {
+            what_if::spread_jobs(&mut work.recording.cell);
+        }
+        if !self.band_ratio.is_empty() {
+            work.has_band_ratios = true;
+            let own = |band| self.band_ratio.iter().find(|it| it.band == band);
+            what_if::reserve_by_band(&mut work.recording.cell, &|it| {
+                own(it).map_or(self.ratio(), |it| it.ratio)
+            });
+        }
+        if let Some(FactorArg(load)) = self.offered_load.first() {
+            work.set_offered_load(load.value(), first).context("--offered-load")?;
+        }
+        work.note_offered_load(policies)?;
+        if self.drain {
+            return Ok(());
+        }
+        self.until.into_iter().for_each(|until| work.run_until(until.micros()));
+        self.check_window(work, work.window_us())
+    }
+
+    fn warn(&self, work: &mut Work, options: &Options) {
+        let has_failures =
+            || work.recording.outside.iter().any(|it| matches!(it.what, What::Leave(_)));
+        if self.machines_fail.is_some() && !has_failures() {
+            work.warnings
+                .push("the trace has no failures for --machines-fail to multiply".to_owned());
+        }
+        if real::is_named(options.policy.name())
+            && is_of_google(&work.recording.source)
+            && self.accounting_name() == AccountingName::Limits
+        {
+            work.warnings.push("the real kube-scheduler was charged limits: give the policies that you compare it with --accounting limits too".to_owned());
+        }
+    }
+
+    /// Changes the load, the failures and the number of cells.
+    pub(crate) fn change(&self, work: &mut Work, seed: u64) {
+        if let Some(FactorArg(factor)) = self.load {
+            work.change_load(factor, seed);
+        }
+        if let Some(FactorArg(factor)) = self.machines_fail {
+            what_if::change_failures(&mut work.recording, factor, seed);
+        }
+        if let Some(cell_count) = self.cells.filter(|&count| count > 1) {
+            what_if::split_into_cells(&mut work.recording, cell_count, seed);
+        }
+    }
+}
