@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 
 use cell::{Bytes, JobId, MilliCpu, TaskId};
 
-use crate::feasible::{self, HardRules};
-use crate::job_state::{self, JobState};
-use crate::preempt;
-use crate::snapshot::{Placement, Snapshot};
+use crate::state::feasible::{self, HardRules};
+use crate::state::job_state::{self, JobState};
+use crate::state::snapshot::{Placement, Snapshot};
 
 /// A snapshot with the placements that jobs' own rules depend on.
 #[derive(Clone, Debug)]
@@ -73,7 +72,7 @@ impl<'c> Draft<'c> {
     /// Whether a host has room for a task after the tasks in `without` have left it.
     #[must_use]
     pub fn has_room(&self, task: TaskId, row: usize, without: &[TaskId]) -> bool {
-        preempt::fits_without(&self.snapshot, &self.snapshot.demand(task), row, without)
+        feasible::fits_without(&self.snapshot, &self.snapshot.demand(task), row, without)
     }
 
     /// Removes the victims from the list that a task does not need on a host, the last ones first. Returns whether

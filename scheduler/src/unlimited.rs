@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use cell::TaskId;
 
 use crate::session::Step;
-use crate::snapshot::Snapshot;
+use crate::state::snapshot::Snapshot;
 
 /// The cell and the queue.
 pub(crate) struct Unlimited<'c> {

@@ -8,12 +8,12 @@ use std::fmt;
 
 use cell::{DomainKind, JobKind, TaskId};
 
-use crate::accounting::Accounting;
-use crate::feasible::{Infeasible, reasons};
-use crate::job_state::JobState;
 use crate::kube::{Reason, Rejection};
 use crate::policy::{Base, Policy};
-use crate::snapshot::Snapshot;
+use crate::state::accounting::Accounting;
+use crate::state::feasible::{Infeasible, reasons};
+use crate::state::job_state::JobState;
+use crate::state::snapshot::Snapshot;
 
 /// The reasons why a task has no place.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,7 +64,7 @@ pub fn explain_by_reason<R: From<Reason> + Ord>(
     task: TaskId,
 ) -> Option<InKubernetes<R>> {
     let (rejections, message) = match &policy.base {
-        Base::Kube(profile) => crate::kube::pass::rejections(policy, profile, snapshot, task)?,
+        Base::Kube(profile) => crate::kube_pass::rejections(policy, profile, snapshot, task)?,
         Base::Hybrid | Base::BestFit | Base::EPvm | Base::Peer(_) | Base::Own(_) => return None,
     };
     let mut ruled_out: BTreeMap<R, usize> = BTreeMap::new();
@@ -272,7 +272,7 @@ fn single_change(
 ) -> Option<(Kind, i64)> {
     let host = &snapshot.hosts[row];
     let demand = snapshot.demand(task);
-    let limit = crate::snapshot::Amounts::of(&snapshot.cell.task(task).limit);
+    let limit = crate::state::snapshot::Amounts::of(&snapshot.cell.task(task).limit);
     let (cpu_permille, ram_permille) = match snapshot.accounting {
         // A recorded reservation is at most the limit, so lowering the limit far enough
         // lowers the charge.

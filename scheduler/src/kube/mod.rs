@@ -15,7 +15,6 @@
 //! - [`default_preemption`]: the choice of victims; `go_sort` repeats a quirk of its sort in v1.20.
 //! - [`profile`]: which plugins run, with which weights. [`framework`]: runs them all.
 //! - [`status`]: verdicts of filters. `message`: the message of a failed attempt.
-//! - `hard_rules`: the filters as hard rules of the other policies.
 //!
 //! The scheduler:
 //!
@@ -23,11 +22,9 @@
 //!   nodes it examines.
 //! - `template_cache`: makes the same decisions as the plugins without looking at every node. Tests
 //!   compare the two.
-//! - `pass`: runs a scheduling pass of this crate by these rules. `session` does so again and again
-//!   while the cluster changes.
 //! - [`external`]: lets another scheduler decide, such as the real binary.
 //!
-//! `translation` is for a cell that does not come from Kubernetes: a machine becomes a node that takes
+//! This module knows nothing of cells. In a cell that does not come from Kubernetes, a machine becomes a node that takes
 //! 110 pods, a task a pod, and a limit a request. A share of a GPU becomes a whole one. Constraints
 //! become node affinity, different machines required anti-affinity, and spread a spread constraint.
 //! Kubernetes has nothing like alloc sets: an alloc becomes a pod, and a task inside an alloc set
@@ -47,7 +44,6 @@ pub mod external;
 pub mod fit;
 pub mod framework;
 mod go_sort;
-pub(crate) mod hard_rules;
 pub mod image_locality;
 pub mod inter_pod_affinity;
 mod message;
@@ -56,7 +52,6 @@ pub mod node_name;
 pub mod node_ports;
 pub mod node_unschedulable;
 pub mod normalize;
-pub(crate) mod pass;
 mod potential;
 pub mod profile;
 pub mod queue;
@@ -65,13 +60,11 @@ pub mod requests;
 mod room;
 pub mod sampling;
 pub mod scheduler;
-pub(crate) mod session;
 pub mod status;
 pub mod taint_toleration;
 mod template_cache;
 pub mod topology_spread;
-mod translation;
-mod volumes;
+pub(crate) mod volumes;
 
 pub use cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex};
 pub use profile::{Plugin, Profile, Version};

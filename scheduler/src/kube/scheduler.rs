@@ -18,8 +18,8 @@ use super::template_cache::{
     NodeRow, SearchOrder, Statics, StaticsKey, TemplateCache, View, statics_key,
 };
 use super::topology_spread::{self, Constraints};
-use crate::equivalence::mix;
-use crate::pass::Speed;
+use crate::random::mix;
+use crate::speed::Speed;
 
 /// Maximum memory for kept template caches. Our choice, as for the score cache of the
 /// other policies.

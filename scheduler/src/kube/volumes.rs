@@ -8,7 +8,7 @@ use cell::kube::{Node, Requirement, Volume};
 use super::status::Reason;
 
 /// Returns the first rejection of a node by the two filters.
-pub(super) fn filter(volumes: &[Volume], node: &Node) -> Option<Reason> {
+pub(crate) fn filter(volumes: &[Volume], node: &Node) -> Option<Reason> {
     let mut affinities = volumes.iter().filter_map(|volume| volume.affinity.as_ref());
     if !affinities.all(|terms| terms.iter().any(|term| term.matches(&node.name, &node.labels))) {
         return Some(Reason::VolumeAffinity);

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::TaskId;
 
-use super::columns::UNITS;
 use super::{Hooks, Move, View};
-use crate::equivalence::mix;
-use crate::snapshot::Snapshot;
+use crate::random::mix;
+use crate::state::amounts::UNITS;
+use crate::state::snapshot::Snapshot;
 
 /// What the numbers of an answer have to be, in words and as a test.
 type Rule = (&'static str, fn(f64) -> bool);

@@ -20,10 +20,10 @@
 //! Every [`Score`] is a [`RowScore`] and decides as fast as the built-in ones. Who wants more, such as
 //! an upper bound or a choice of GPU devices, implements [`RowScore`] instead.
 
-use crate::equivalence::mix;
+use crate::random::mix;
+use crate::score::columns::DEVICE_COUNT;
 use crate::score::{Alike, Ask, HostView, RowScore};
-
-use super::columns::{DEVICE_COUNT, UNITS};
+use crate::state::amounts::UNITS;
 
 /// A task that wants a place: what it is charged for under the accounting of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

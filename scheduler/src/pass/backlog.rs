@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use cell::{Cell, JobKind, Priority, TaskId, UserId};
 
 use super::{Decisions, Pass};
-use crate::equivalence::ClassIndex;
+use crate::pass::equivalence::ClassIndex;
 use crate::queue::QueueOrder;
 use crate::score::RowScore;
 

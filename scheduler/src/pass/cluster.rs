@@ -6,13 +6,14 @@ use cell::TaskId;
 use cell::kube::PreemptionPolicy;
 
 use super::Pass;
-use crate::equivalence::ClassIndex;
-use crate::evictable;
-use crate::kube::hard_rules::{Broken, ClusterRules};
 use crate::own::Costs;
-use crate::preempt::{Eviction, fits_without};
+use crate::pass::equivalence::ClassIndex;
+use crate::pass::evictable;
+use crate::pass::preempt::Eviction;
 use crate::queue::Queue;
 use crate::score::RowScore;
+use crate::state::cluster_rules::{Broken, ClusterRules};
+use crate::state::feasible::fits_without;
 
 impl<S: RowScore> Pass<'_, '_, S> {
     /// Forgets what is known about machines if a task that came or left counts for affinity or spread.
@@ -56,7 +57,7 @@ impl<S: RowScore> Pass<'_, '_, S> {
         self.next(queue)
     }
 
-    /// Chooses as [`crate::preempt`] does, whose bounds do not hold here: victims also free pod slots, host ports
+    /// Chooses as [`crate::pass::preempt`] does, whose bounds do not hold here: victims also free pod slots, host ports
     /// and domains.
     pub(super) fn preempt_in_cluster(
         &self,

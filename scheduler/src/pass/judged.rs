@@ -1,17 +1,18 @@
 //! The parts of a pass that a judge from outside needs: decisions about several tasks together, and
-//! which machines fit or have changed. [`crate::own`] asks the judge.
+//! which machines fit or have changed. [`super::desk`] asks the judge.
 
 use std::collections::VecDeque;
 
 use cell::TaskId;
 
+use super::desk::Answer;
 use super::{Decisions, Pass};
-use crate::equivalence::ClassIndex;
-use crate::own::{Answer, Judge};
-use crate::preempt::Eviction;
+use crate::pass::equivalence::ClassIndex;
+use crate::pass::preempt::Eviction;
+use crate::pass::score_cache::Fresh;
 use crate::queue::Queue;
 use crate::score::RowScore;
-use crate::score_cache::Fresh;
+use crate::score::judge::Judge;
 
 impl<S: RowScore> Pass<'_, '_, S> {
     /// Lets a judge plan the queue, so many tasks at a time. Only under a policy with hooks does it preempt.

@@ -3,10 +3,10 @@
 use cell::TaskId;
 
 use super::Pass;
-use crate::equivalence::ClassIndex;
-use crate::evictable;
 use crate::own::Costs;
-use crate::preempt::{self, Eviction};
+use crate::pass::equivalence::ClassIndex;
+use crate::pass::evictable;
+use crate::pass::preempt::{self, Eviction};
 use crate::queue::Queue;
 use crate::score::RowScore;
 

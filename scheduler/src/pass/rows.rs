@@ -1,10 +1,11 @@
 //! The rows of a pass: what scores read of each host, side by side, and kept current.
 
 use super::Pass;
-use crate::equivalence::{Class, mix};
+use crate::pass::equivalence::Class;
+use crate::random::mix;
 use crate::score::terms::Mixing;
 use crate::score::{HostView, RowScore, inverse};
-use crate::snapshot::exact;
+use crate::state::snapshot::exact;
 
 /// The values of a row that the scores of all classes read, stored side by side. Amounts are
 /// integers that the floats represent exactly.
@@ -101,7 +102,7 @@ impl<S: RowScore> Pass<'_, '_, S> {
         let kept_apart = self.keeps_limits_apart();
         let prod = |free: i64| if kept_apart { exact(free) } else { f64::INFINITY };
         let (per_cpu, per_ram) = (inverse(view.capacity[0]), inverse(view.capacity[1]));
-        let share = |charged: crate::snapshot::Amounts| {
+        let share = |charged: crate::state::snapshot::Amounts| {
             (0.5 * (exact(charged.cpu) * per_cpu + exact(charged.ram) * per_ram)).min(1.0)
         };
         // Comparisons with NaN are false, even for a request of zero.

@@ -7,13 +7,13 @@
 use std::rc::Rc;
 
 use super::{ClassNeeds, Pass};
-use crate::equivalence::{Class, ClassIndex};
+use crate::pass::equivalence::{Class, ClassIndex};
+use crate::pass::score_bounds::{self, Layout, ScoreBounds, Span};
+use crate::pass::score_table::{Best, Key, key};
 use crate::score::RowScore;
 use crate::score::best_fit::Fractions;
 use crate::score::terms::Mixing;
-use crate::score_bounds::{self, Layout, ScoreBounds, Span};
-use crate::score_table::{Best, Key, key};
-use crate::snapshot::{Amounts, exact};
+use crate::state::snapshot::{Amounts, exact};
 
 /// A layout of the machines, with the maxima of its blocks.
 #[derive(Debug)]

@@ -4,12 +4,13 @@
 use cell::{Bytes, MilliCpu, TaskId};
 
 use super::backlog::has_local_rules;
-use super::{Assignment, Decisions, Pass, Plan, Speed};
-use crate::feasible;
-use crate::own::Desk;
+use super::desk::Desk;
+use super::{Assignment, Decisions, Pass, Plan};
 use crate::policy::Examine;
 use crate::score::RowScore;
-use crate::snapshot::{Placement, Snapshot};
+use crate::speed::Speed;
+use crate::state::feasible;
+use crate::state::snapshot::{Placement, Snapshot};
 
 /// Maximum number of journal entries for each machine. Beyond it, a standing pass forgets its
 /// tables and begins its journals anew. Our choice: seldom enough to cost nothing.
@@ -20,7 +21,7 @@ pub(crate) trait AnyPass<'c> {
     /// Decides about a queue of tasks, and ends the pass.
     fn run(self: Box<Self>, tasks: &[TaskId]) -> Plan<'c>;
     /// Makes the pass a standing one. Returns whether it can keep a backlog: that skips hopeless
-    /// attempts, which a judge would see, and which reorder a [`Shuffle`](crate::peers::shuffle::Shuffle).
+    /// attempts, which a judge would see, and which reorder a [`Shuffle`](super::shuffle::Shuffle).
     fn stand(&mut self, restores_shuffle: bool) -> bool;
     /// Adds a task to the backlog, or takes it out.
     fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool);

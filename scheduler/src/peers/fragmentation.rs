@@ -24,7 +24,7 @@ use cell::{Cell, Constraint, GpuRequest, JobKind, MachineId};
 
 use super::gpu_host::{GpuHost, WHOLE};
 use crate::score::HostView;
-use crate::snapshot::{Snapshot, exact};
+use crate::state::snapshot::{Snapshot, exact};
 
 /// Share of all tasks that the typical ones make up, in percent (`podPopularityThreshold`).
 const POPULAR_PERCENT: usize = 95;

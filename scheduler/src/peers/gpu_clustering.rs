@@ -59,7 +59,7 @@ impl RowScore for GpuClustering {
 mod tests {
     use super::*;
     use crate::peers::gpu_host::tests::{ask, view};
-    use crate::snapshot::GpuTally;
+    use crate::state::snapshot::GpuTally;
 
     #[test]
     fn its_own_kind_comes_before_idle_nodes_before_others() {

@@ -3,7 +3,7 @@
 use cell::{GPU_DEVICE, GPU_DEVICE_COUNT_MAX, GpuRequest, MachineId};
 
 use crate::score::{Ask, HostView};
-use crate::snapshot::GpuTally;
+use crate::state::snapshot::GpuTally;
 
 /// CPU of the largest node in the paper's cluster (128 cores, 8 GPUs), by which scores are
 /// normalised. In milli-cores.

@@ -29,7 +29,7 @@ mod gpu_host;
 
 use crate::pass::{AnyPass, Pass, PassOptions};
 use crate::policy::{Examine, Policy};
-use crate::snapshot::Snapshot;
+use crate::state::snapshot::Snapshot;
 use fgd::Descent;
 use fragmentation::Fragmentation;
 use nomad::Fit;

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use cell::queue::Rack;
 use cell::{Constraint, Job, JobId, MachineId, TaskId};
 
-use crate::feasible::HardRules;
-use crate::job_state::{JobState, has_own_rules};
-use crate::snapshot::Snapshot;
+use crate::state::feasible::HardRules;
+use crate::state::job_state::{JobState, has_own_rules};
+use crate::state::snapshot::Snapshot;
 
 /// Amounts in the order and units of [`crate::Occupancy::free`].
 pub(super) type Room = [i64; 6];

@@ -15,9 +15,9 @@ use cell::{Cell, Constraint, JobId, Priority, TaskId, UserId};
 use super::calendar::{Calendar, Reservation};
 use super::fit::{Room, Shape, plus, times};
 use super::{Discipline, Round, Ticket};
-use crate::job_state::has_own_rules;
 use crate::session::{Placer, Step};
-use crate::snapshot::Snapshot;
+use crate::state::job_state::has_own_rules;
+use crate::state::snapshot::Snapshot;
 
 /// A job in the batch queue, waiting or running. It is valid until the job is preempted or the pass ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,7 +11,7 @@ use super::fit::{Room, capacity, open_rows, plus};
 use super::jobs::{JobQueue, Level, LevelKey, Queued};
 use super::{QueueSettings, Ticket};
 use crate::session::{Placer, Step};
-use crate::snapshot::Snapshot;
+use crate::state::snapshot::Snapshot;
 
 /// The jobs of one priority in one partition, and what a discipline may do with them. Whatever it does, gangs stay
 /// whole, tasks fit, and no start delays a reservation.

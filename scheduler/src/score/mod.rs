@@ -8,17 +8,19 @@
 //! To add a score, write a file here and add a line to [`crate::policies`].
 
 pub mod best_fit;
+pub(crate) mod columns;
 pub mod e_pvm;
 pub mod hybrid;
+pub(crate) mod judge;
 pub mod terms;
 
 use std::sync::Arc;
 
 use cell::{GPU_DEVICE_COUNT_MAX, GpuRequest, MachineId};
 
-use crate::own::Judge;
-pub use crate::snapshot::GpuTally;
-use crate::snapshot::{HostInfo, exact};
+use self::judge::Judge;
+pub use crate::state::snapshot::GpuTally;
+use crate::state::snapshot::{HostInfo, exact};
 
 /// A task's charge in the form that scores read. The floats are exact.
 #[derive(Clone, Copy, Debug, Default)]
@@ -69,7 +71,7 @@ impl Default for HostView {
 impl HostView {
     #[inline]
     pub(crate) fn of(host: &HostInfo) -> Self {
-        let disk_stated = host.capacity.disk != crate::snapshot::DISK_UNSTATED;
+        let disk_stated = host.capacity.disk != crate::state::snapshot::DISK_UNSTATED;
         let disk = |amount: i64| if disk_stated { exact(amount) } else { 0.0 };
         Self {
             free: [

@@ -6,7 +6,7 @@ use cell::{JobId, TaskId};
 
 use crate::own::Hooks;
 use crate::queue::Ticket;
-use crate::snapshot::Snapshot;
+use crate::state::snapshot::Snapshot;
 
 /// From this time on, a task is held until something happens. No trace lasts 30,000 years.
 const NEVER_MS: u64 = 1_000_000_000_000_000;

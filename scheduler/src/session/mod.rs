@@ -22,7 +22,7 @@ use self::placer::Standing;
 use crate::own::{Hooks, View};
 use crate::pass::{Assignment, PassOptions};
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
-use crate::snapshot::{Placement, Snapshot};
+use crate::state::snapshot::{Placement, Snapshot};
 use crate::unlimited::Unlimited;
 
 /// A step of a pass. Steps are in the order in which they happen.

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use cell::TaskId;
 
 use super::Step;
-use crate::kube;
+use crate::kube_pass;
 use crate::pass::{self, AnyPass, Decisions, PassOptions};
 use crate::policy::Base;
-use crate::snapshot::Snapshot;
+use crate::state::snapshot::Snapshot;
 use crate::unlimited::Unlimited;
 
 /// A policy at work. Its methods do the same as those of [`Session`](super::Session), without the batch queue.
 pub(crate) enum Placer<'a, 'c> {
     Borg(Box<Standing<'a, 'c>>),
-    Kube(Box<kube::session::Standing<'c>>),
-    External(Box<kube::external::Driver<'c>>),
+    Kube(Box<kube_pass::standing::Standing<'c>>),
+    External(Box<kube_pass::driver::Driver<'c>>),
     Unlimited(Box<Unlimited<'c>>),
 }
 
@@ -23,12 +23,12 @@ impl<'a, 'c: 'a> Placer<'a, 'c> {
     pub(super) fn new(snapshot: Snapshot<'c>, options: &'a PassOptions<'a>) -> Self {
         match &options.policy.base {
             Base::Kube(profile) => match &options.policy.external {
-                Some(external) => Self::External(Box::new(kube::external::Driver::new(
+                Some(external) => Self::External(Box::new(kube_pass::driver::Driver::new(
                     external, profile, snapshot, options,
                 ))),
-                None => {
-                    Self::Kube(Box::new(kube::session::Standing::new(profile, snapshot, options)))
-                }
+                None => Self::Kube(Box::new(kube_pass::standing::Standing::new(
+                    profile, snapshot, options,
+                ))),
             },
             Base::Hybrid | Base::BestFit | Base::EPvm | Base::Peer(_) | Base::Own(_) => {
                 Self::Borg(Box::new(Standing {

@@ -21,7 +21,7 @@ pub use template::Template;
 pub(crate) use template::Vector;
 pub(crate) use topology::Topology;
 
-/// Number of nodes in a block, as in the tables of the other policies ([`crate::score_table`]).
+/// Number of nodes in a block, as in the tables of the other policies ([`crate::pass::score_table`]).
 pub(crate) const BLOCK: usize = 64;
 
 /// Index of a node in the cluster's list.

@@ -5,7 +5,7 @@
 //! were found, so that an index and a full scan choose the same node.
 
 use super::super::cluster::NodeIndex;
-use crate::equivalence::mix;
+use crate::random::mix;
 
 /// Number of visited nodes for each random try that is made before the equal nodes are
 /// counted. If many nodes are equal, one of the first tries hits; if few are, counting costs

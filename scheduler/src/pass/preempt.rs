@@ -20,15 +20,15 @@ use std::collections::BTreeMap;
 
 use cell::{Cell, JobId, Priority, TaskId};
 
-use crate::disruption::Disruptions;
-use crate::equivalence::ClassIndex;
-use crate::evictable::{Evictable, Evictables};
-use crate::feasible::shortfall;
-use crate::offers::{KeptOffers, NO_OFFER, Offers, Rank, Seen};
 use crate::own::{Costs, Hooks};
 use crate::pass::Pass;
+use crate::pass::disruption::Disruptions;
+use crate::pass::equivalence::ClassIndex;
+use crate::pass::evictable::{Evictable, Evictables};
+use crate::pass::offers::{KeptOffers, NO_OFFER, Offers, Rank, Seen};
 use crate::score::RowScore;
-use crate::snapshot::{Amounts, Demand, Gpus, HostInfo, Snapshot};
+use crate::state::feasible::shortfall;
+use crate::state::snapshot::{Amounts, Demand, Gpus, HostInfo, Snapshot};
 
 /// Records of a pass about possible preemptions. They avoid a search when there are no victims, and
 /// a second search of hosts that did not change.
@@ -466,33 +466,4 @@ impl Search<'_> {
             }
         }
     }
-}
-
-/// Whether a demand fits on a host after the victims were evicted.
-pub(crate) fn fits_without(
-    snapshot: &Snapshot<'_>,
-    demand: &Demand,
-    row: usize,
-    victims: &[TaskId],
-) -> bool {
-    let host = &snapshot.hosts[row];
-    let mut free = host.free;
-    let mut prod_free = host.prod_free;
-    let mut gpus = host.gpus;
-    for &victim in victims {
-        let Some(placed) = snapshot.placed(victim) else { continue };
-        let theirs = &placed.demand;
-        free.add(theirs.charge);
-        if let Some(limit) = theirs.prod_limit {
-            prod_free.add(limit);
-        }
-        gpus.give_back(placed.at().gpu_devices, theirs.gpu);
-    }
-    let prod_fits = demand.prod_limit.is_none_or(|limit| {
-        let short = shortfall(limit, prod_free);
-        (short.cpu, short.ram) == (0, 0)
-    });
-    prod_fits
-        && shortfall(demand.charge, free) == Amounts::default()
-        && gpus.choose(demand.gpu).is_some()
 }

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::equivalence::ClassIndex;
-use crate::pass::Speed;
-use crate::score_bounds::ScoreBounds;
-use crate::score_table::{Key, ScoreTable};
+use crate::pass::equivalence::ClassIndex;
+use crate::pass::score_bounds::ScoreBounds;
+use crate::pass::score_table::{Key, ScoreTable};
+use crate::speed::Speed;
 
 /// Maximum memory for kept tables. Our choice: it holds 1,200 full tables for 13,000 machines,
 /// where the 2011 cell has at most 450 classes alive at a time; and 2,600 tables of block bounds

@@ -18,16 +18,44 @@
 //!    back to the queue.
 //! 5. Placing the task changes one row, which is appended to a journal of changes.
 //!
+//! Preemption:
+//!
+//! - `preempt`: chooses the host and a minimal set of victims.
+//! - `evictable`: the possible victims on each host.
+//! - `offers`: how much a preemption on each machine would hurt, by class of tasks; a lower bound
+//!   until the exact value matters.
+//! - `disruption`: how many more tasks of each job a pass may evict.
+//!
+//! Speed. None of these changes a plan:
+//!
+//! - `equivalence`: tasks with the same demand and rules share a class.
+//! - `score_cache`: keeps the scores of each class, and notes how current they are.
+//! - `score_table`: a key for each machine, with an index, for policies that sample and scores
+//!   without an upper bound.
+//! - `score_bounds`: one bound for each block of similar machines, for the exact best of scores
+//!   that have an upper bound.
+//!
 //! Source: Borg (EuroSys '15) §3.2 (queue, feasibility, scoring, preemption) and §3.4 (score
 //! caching, equivalence classes, relaxed randomization).
 
 mod backlog;
 mod cluster;
+mod desk;
+mod disruption;
+mod equivalence;
+mod evictable;
 mod judged;
+mod offers;
 mod options;
+mod preempt;
 mod preemption;
+mod ranking;
 mod rows;
 mod score_blocks;
+mod score_bounds;
+mod score_cache;
+mod score_table;
+mod shuffle;
 mod standing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,26 +63,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::{JobId, Priority, TaskId};
 
 use self::backlog::{Backlog, Freed};
+use self::desk::Desk;
+use self::equivalence::{Class, ClassIndex, Classes};
 pub(crate) use self::rows::{ClassNeeds, Row};
 use self::score_blocks::Blocks;
-use crate::equivalence::{Class, ClassIndex, Classes, mix};
-use crate::feasible::{self, HardRules};
-use crate::job_state::JobState;
-use crate::own::{self, Asked, Desk};
-use crate::peers::{self, shuffle::Shuffle};
+use self::score_cache::{ClassTable, Fresh, ScoreCache, Scores};
+use self::score_table::{Best, Key, ScoreTable, key};
+use self::shuffle::Shuffle;
+use crate::peers;
 use crate::policy::{Base, Examine};
-use crate::preempt;
 use crate::queue::Queue;
+use crate::random::mix;
 use crate::score::best_fit::BestFit;
 use crate::score::e_pvm::EPvm;
 use crate::score::hybrid::Hybrid;
+use crate::score::judge::Asked;
 use crate::score::terms::Weights;
 use crate::score::{HostView, RowScore};
-use crate::score_cache::{ClassTable, Fresh, ScoreCache, Scores};
-use crate::score_table::{Best, Key, ScoreTable, key};
-use crate::snapshot::{Snapshot, exact};
+use crate::state::feasible::{self, HardRules};
+use crate::state::job_state::JobState;
+use crate::state::snapshot::{Snapshot, exact};
 pub(crate) use options::Picky;
-pub use options::{Assignment, PassOptions, PendingLimit, Plan, Speed};
+pub use options::{Assignment, PassOptions, PendingLimit, Plan};
 pub(crate) use standing::AnyPass;
 
 /// Plans `tasks`, given in the order of their submission, onto the snapshot's hosts.
@@ -96,7 +126,7 @@ pub fn pass_on<'c>(
         return Plan { is_complete: plan.is_complete && may_wait, ..plan };
     }
     match &options.policy.base {
-        Base::Kube(profile) => crate::kube::pass::run(profile, snapshot, tasks, options),
+        Base::Kube(profile) => crate::kube_pass::run(profile, snapshot, tasks, options),
         Base::Hybrid | Base::BestFit | Base::EPvm | Base::Peer(_) | Base::Own(_) => {
             begin(snapshot, options).run(tasks)
         }
@@ -387,10 +417,10 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         if S::IS_JUDGED
             && let Some(judge) = self.score.judge()
         {
-            return own::choose(self, &*judge, class, task);
+            return desk::choose(self, &*judge, class, task);
         }
         if let Examine::Shuffled(limit) = self.options.policy.examine {
-            return peers::shuffle::choose(self, class, task, limit);
+            return shuffle::choose(self, class, task, limit);
         }
         let mut table = self.tables.take(class);
         if self.is_far_behind(class, &table) && self.layout_is_old() {

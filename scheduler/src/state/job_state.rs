@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use cell::{Cell, DomainKind, Job, JobId, Spread, TaskId};
 
-use crate::snapshot::{HostInfo, Snapshot};
+use crate::state::snapshot::{HostInfo, Snapshot};
 
 /// Failure domains of all rows, numbered densely. Each kind is computed when it is first needed.
 #[derive(Clone, Debug, Default)]

@@ -2,10 +2,10 @@
 
 use cell::{Cell, GpuRequest, TaskId, Unstated};
 
-use crate::accounting::Accounting;
-use crate::amounts::Amounts;
-use crate::gpus::Gpus;
-use crate::snapshot::Slot;
+use crate::state::accounting::Accounting;
+use crate::state::amounts::Amounts;
+use crate::state::gpus::Gpus;
+use crate::state::snapshot::Slot;
 
 /// A machine or an alloc, with its capacity, its free resources and its tasks.
 #[derive(Clone, Debug)]

@@ -1,22 +1,26 @@
 //! A scheduling pass under a Kubernetes profile: translates the cell into a cluster, and runs the
 //! scheduler until no pod can be placed any more.
 
+pub(crate) mod driver;
+pub(crate) mod standing;
+mod translation;
+
 use std::collections::BTreeMap;
 
 use cell::{JobId, JobKind, TaskId};
 
-use super::cluster::{Cluster, NodeIndex, PodIndex, PodState, TemplateIndex};
-use super::profile::Profile;
-use super::queue::Event;
-use super::scheduler::{Outcome, Scheduler};
-use super::status::Reason;
-use super::translation::Translation;
-use crate::feasible;
-use crate::job_state::JobState;
+use self::translation::Translation;
+use crate::kube::cluster::{Cluster, NodeIndex, PodIndex, PodState, TemplateIndex};
+use crate::kube::profile::Profile;
+use crate::kube::queue::Event;
+use crate::kube::scheduler::{Outcome, Scheduler};
+use crate::kube::status::Reason;
 use crate::pass::{Assignment, PassOptions, Picky, Plan};
 use crate::policy::Policy;
 use crate::queue::Queue;
-use crate::snapshot::Snapshot;
+use crate::state::feasible;
+use crate::state::job_state::JobState;
+use crate::state::snapshot::Snapshot;
 
 /// Plans the tasks as kube-scheduler would place them.
 pub(crate) fn run<'c>(
@@ -26,8 +30,7 @@ pub(crate) fn run<'c>(
     options: &PassOptions<'_>,
 ) -> Plan<'c> {
     if let Some(external) = &options.policy.external {
-        return super::external::Driver::new(external, profile, snapshot, options)
-            .run(tasks, options.queue);
+        return driver::Driver::new(external, profile, snapshot, options).run(tasks, options.queue);
     }
     let cell = snapshot.cell;
     let picky = Picky::of(cell, options);
@@ -124,12 +127,13 @@ pub(crate) fn rejections(
     let mut world = World::new(profile, snapshot.clone(), &options);
     let pod = world.pod(task);
     let cluster = world.scheduler.cluster();
-    let reasons = super::framework::reasons(profile, cluster, cluster.pod(pod).template, Some(pod));
+    let reasons =
+        crate::kube::framework::reasons(profile, cluster, cluster.pod(pod).template, Some(pod));
     Some((reasons, world.scheduler.message(pod)))
 }
 
 /// Result of an attempt to place a pod.
-pub(super) enum Tried {
+enum Tried {
     /// The pod was placed on this row.
     Placed(usize),
     /// These tasks were evicted to make room for the pod, which waits for its node. They are back
@@ -140,7 +144,7 @@ pub(super) enum Tried {
 }
 
 /// The state of a pass: the scheduler's cluster and the snapshot, which change together.
-pub(super) struct World<'c> {
+struct World<'c> {
     pub scheduler: Scheduler,
     pub snapshot: Snapshot<'c>,
     translation: Translation<'c>,
@@ -161,11 +165,7 @@ pub(super) struct World<'c> {
 }
 
 impl<'c> World<'c> {
-    pub(super) fn new(
-        profile: &Profile,
-        snapshot: Snapshot<'c>,
-        options: &PassOptions<'_>,
-    ) -> Self {
+    fn new(profile: &Profile, snapshot: Snapshot<'c>, options: &PassOptions<'_>) -> Self {
         let cell = snapshot.cell;
         let translation = Translation::new(cell);
         let nodes = (0..snapshot.machine_count())
@@ -229,7 +229,7 @@ impl<'c> World<'c> {
     }
 
     /// Makes the assignment of a placed task.
-    pub(super) fn assignment(&self, task: TaskId, row: usize, victims: Vec<TaskId>) -> Assignment {
+    fn assignment(&self, task: TaskId, row: usize, victims: Vec<TaskId>) -> Assignment {
         let placement = self.snapshot.placement(task);
         let gpu_devices = placement.map_or(0, |placement| placement.gpu_devices);
         Assignment { task, row, gpu_devices, victims }
@@ -243,14 +243,14 @@ impl<'c> World<'c> {
     }
 
     /// Places a task on a machine, whether or not it fits.
-    pub(super) fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>) {
+    fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>) {
         self.snapshot.place_recorded(task, row, devices);
         self.started_count += 1;
         self.bind(task, row, self.started_count);
     }
 
     /// Opens a machine to new tasks, or closes it.
-    pub(super) fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
+    fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
         let (kube, machine) = (&self.snapshot.cell.kube, self.snapshot.slot(row).machine);
         let is_cordoned =
             kube.as_ref().is_some_and(|kube| kube.nodes[machine.index()].unschedulable);
@@ -259,12 +259,12 @@ impl<'c> World<'c> {
     }
 
     /// Returns the node of a machine's row.
-    pub(super) fn node(&self, row: usize) -> NodeIndex {
+    fn node(&self, row: usize) -> NodeIndex {
         self.node_of_row[row]
     }
 
     /// Tries to place a pod that was taken off the queue, and carries out what follows.
-    pub(super) fn try_to_place(&mut self, pod: PodIndex, now_ms: u64) -> Tried {
+    fn try_to_place(&mut self, pod: PodIndex, now_ms: u64) -> Tried {
         let PodState { nominated, template, .. } = *self.scheduler.cluster().pod(pod);
         let outcome = self.scheduler.attempt(pod);
         // The room that was kept for the pod is free for others. Other cells keep the retries that they were released with.
@@ -282,7 +282,7 @@ impl<'c> World<'c> {
     }
 
     /// Follows the outcome of an attempt on the snapshot.
-    pub(super) fn carry_out(&mut self, pod: PodIndex, outcome: Outcome, now_ms: u64) -> Tried {
+    fn carry_out(&mut self, pod: PodIndex, outcome: Outcome, now_ms: u64) -> Tried {
         match outcome {
             Outcome::Bound(node) => {
                 let row = self.scheduler.cluster().source(node);
@@ -312,7 +312,7 @@ impl<'c> World<'c> {
     }
 
     /// Counts a pod that left the queue.
-    pub(super) fn no_longer_waits(&mut self, pod: PodIndex) {
+    fn no_longer_waits(&mut self, pod: PodIndex) {
         let template = self.scheduler.cluster().pod(pod).template;
         self.waiting_counts[template] -= 1;
         if self.waiting_counts[template] == 0 && !self.is_standing {
@@ -320,7 +320,7 @@ impl<'c> World<'c> {
         }
     }
 
-    pub(super) fn enqueue(&mut self, task: TaskId, now_ms: u64) {
+    fn enqueue(&mut self, task: TaskId, now_ms: u64) {
         let pod = self.pod(task);
         self.scheduler.cluster_mut().set_start(pod, None);
         let template = self.scheduler.cluster().pod(pod).template;
@@ -331,7 +331,7 @@ impl<'c> World<'c> {
         self.scheduler.enqueue(pod, now_ms);
     }
 
-    pub(super) fn pod(&mut self, task: TaskId) -> PodIndex {
+    fn pod(&mut self, task: TaskId) -> PodIndex {
         let (job, position) = (task.job.index(), task.position as usize);
         if let Some(&Some(known)) = self.pod_of[job].get(position) {
             return known;
@@ -349,7 +349,7 @@ impl<'c> World<'c> {
         pod
     }
 
-    pub(super) fn template(&mut self, task: TaskId) -> TemplateIndex {
+    fn template(&mut self, task: TaskId) -> TemplateIndex {
         let demand = self.snapshot.demand(task);
         let (snapshot, cluster) = (&self.snapshot, self.scheduler.cluster_mut());
         self.translation.template(snapshot, cluster, task, &demand)

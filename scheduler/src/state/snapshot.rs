@@ -18,13 +18,13 @@ use cell::{
     Bytes, Capacity, Cell, Host, JobKind, MachineId, MilliCpu, Resources, TaskId, TaskState,
 };
 
-use crate::accounting::Accounting;
-pub(crate) use crate::amounts::{Amounts, DISK_UNSTATED, exact};
-pub use crate::gpus::{GpuTally, Gpus};
-pub(crate) use crate::host::{Demand, HostInfo};
-use crate::kube::hard_rules::ClusterRules;
-use crate::occupancy::Occupancy;
-use crate::own::view::Timeline;
+use crate::state::accounting::Accounting;
+pub(crate) use crate::state::amounts::{Amounts, DISK_UNSTATED, exact};
+use crate::state::cluster_rules::ClusterRules;
+pub use crate::state::gpus::{GpuTally, Gpus};
+pub(crate) use crate::state::host::{Demand, HostInfo};
+use crate::state::occupancy::Occupancy;
+use crate::state::view::Timeline;
 
 /// A machine of a snapshot. Cell compaction also packs onto copies of a cell's machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -214,7 +214,7 @@ impl<'c> Snapshot<'c> {
     pub fn place_on(&mut self, task: TaskId, row: usize, devices: Option<u16>) {
         let demand = self.demand(task);
         assert!(
-            crate::feasible::fits(self, &demand, row),
+            crate::state::feasible::fits(self, &demand, row),
             "{} does not fit",
             self.cell.task_name(task)
         );

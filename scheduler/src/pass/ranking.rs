@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-/// Number of scores in a block of the index. As in [`crate::score_table`].
+/// Number of scores in a block of the index. As in [`crate::pass::score_table`].
 const BLOCK: usize = 64;
 
 /// Scores by row, minus infinity where the tasks of the class do not fit.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use cell::DomainKind;
 
 use crate::score::HostView;
-use crate::snapshot::Snapshot;
+use crate::state::amounts::UNITS;
+use crate::state::snapshot::Snapshot;
 
 /// The machines of a pass, in the order of their rows. CPU is in cores, RAM and disk are in GiB, GPUs
 /// in devices.
@@ -26,10 +27,7 @@ pub struct Machines {
 }
 
 /// Number of GPU devices for which each machine has a column.
-pub(super) const DEVICE_COUNT: usize = cell::GPU_DEVICE_COUNT_MAX;
-
-/// Values of one core, one GiB, one GiB and one device.
-pub(super) const UNITS: [f64; 4] = [1000.0, (1_u64 << 30) as f64, (1_u64 << 30) as f64, 1000.0];
+pub(crate) const DEVICE_COUNT: usize = cell::GPU_DEVICE_COUNT_MAX;
 
 impl Machines {
     /// Makes the columns of a snapshot, in which only the failure domains are filled in.

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 
 use cell::Priority;
 
-use crate::equivalence::ClassIndex;
-use crate::score_cache::Fresh;
-use crate::score_table::{Key, ScoreTable};
+use crate::pass::equivalence::ClassIndex;
+use crate::pass::score_cache::Fresh;
+use crate::pass::score_table::{Key, ScoreTable};
 
 /// How much a preemption on a machine hurts; lower is better.
 pub(crate) type Rank = u64;

@@ -8,16 +8,16 @@
 //!
 //! A new class therefore scores a few blocks instead of every machine. It takes 16 bytes for 32
 //! machines instead of 8 bytes for each, so thousands of classes stay in the cache. That is why
-//! these bounds do not share the index of [`crate::score_table`], which is one over stored keys.
+//! these bounds do not share the index of [`crate::pass::score_table`], which is one over stored keys.
 //!
 //! A layout ages as machines fill up. Now and then a new one is made for new classes; a class keeps
 //! the layout that it began with.
 
 use std::rc::Rc;
 
+use crate::pass::score_table::{Best, Key};
 use crate::score::best_fit::Fractions;
 use crate::score::{Alike, Ask};
-use crate::score_table::{Best, Key};
 
 /// Number of machines in a block. Measured on the 2011 cell and on eight copies of it.
 const BLOCK: usize = 32;
@@ -285,10 +285,10 @@ fn best_of(rows: &[u32], key: &impl Fn(usize) -> Key, allowed: &impl Fn(usize) -
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pass::score_table::ScoreTable;
     use crate::score::RowScore;
     use crate::score::best_fit::BestFit;
     use crate::score::hybrid::Hybrid;
-    use crate::score_table::ScoreTable;
     use proptest::prelude::*;
 
     fn keys() -> impl Strategy<Value = Vec<Key>> {

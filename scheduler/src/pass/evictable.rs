@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use cell::{GpuRequest, JobId, Priority, TaskId};
 
-use crate::snapshot::{Amounts, Snapshot};
+use crate::state::snapshot::{Amounts, Snapshot};
 
 /// A task that may be preempted, or an alloc with the tasks inside it.
 #[derive(Clone, Debug)]

@@ -2,6 +2,9 @@
 
 use cell::Resources;
 
+/// Values of one core, one GiB, one GiB and one device.
+pub(crate) const UNITS: [f64; 4] = [1000.0, (1_u64 << 30) as f64, (1_u64 << 30) as f64, 1000.0];
+
 /// CPU in milli-cores, RAM and disk in bytes.
 ///
 /// Signed, because a recorded state may be over-committed.

@@ -16,14 +16,14 @@ use std::sync::Arc;
 
 use cell::{Bytes, Cell, CowVec, GPU_DEVICE, JobId, JobKind, MilliCpu, TaskId};
 
-use crate::accounting::Accounting;
-use crate::amounts::{Amounts, DISK_UNSTATED, exact};
-use crate::gpus::Gpus;
-use crate::host::{Demand, HostInfo};
-use crate::job_state::Domains;
-use crate::kube::hard_rules::ClusterRules;
-use crate::ports::Ports;
-use crate::snapshot::{Placement, Slot};
+use crate::state::accounting::Accounting;
+use crate::state::amounts::{Amounts, DISK_UNSTATED, exact};
+use crate::state::cluster_rules::ClusterRules;
+use crate::state::gpus::Gpus;
+use crate::state::host::{Demand, HostInfo};
+use crate::state::job_state::Domains;
+use crate::state::ports::Ports;
+use crate::state::snapshot::{Placement, Slot};
 
 /// Hosts with their free resources and their tasks.
 #[derive(Clone, Debug)]

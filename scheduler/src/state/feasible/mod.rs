@@ -14,8 +14,8 @@ use std::fmt;
 use cell::{Constraint, DomainKind, TaskId};
 
 pub(crate) use self::rules::HardRules;
-use crate::job_state::JobState;
-use crate::snapshot::{Amounts, DISK_UNSTATED, Demand, Snapshot};
+use crate::state::job_state::JobState;
+use crate::state::snapshot::{Amounts, DISK_UNSTATED, Demand, Snapshot};
 
 /// A reason why a host cannot run a task. Reasons are checked and reported in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -153,4 +153,33 @@ pub(crate) fn soft_satisfied(constraints: &[Constraint], attributes: &cell::Attr
         }
     }
     if all == 0 { 1.0 } else { f64::from(held) / f64::from(all) }
+}
+
+/// Whether a demand fits on a host after the victims were evicted.
+pub(crate) fn fits_without(
+    snapshot: &Snapshot<'_>,
+    demand: &Demand,
+    row: usize,
+    victims: &[TaskId],
+) -> bool {
+    let host = &snapshot.hosts[row];
+    let mut free = host.free;
+    let mut prod_free = host.prod_free;
+    let mut gpus = host.gpus;
+    for &victim in victims {
+        let Some(placed) = snapshot.placed(victim) else { continue };
+        let theirs = &placed.demand;
+        free.add(theirs.charge);
+        if let Some(limit) = theirs.prod_limit {
+            prod_free.add(limit);
+        }
+        gpus.give_back(placed.at().gpu_devices, theirs.gpu);
+    }
+    let prod_fits = demand.prod_limit.is_none_or(|limit| {
+        let short = shortfall(limit, prod_free);
+        (short.cpu, short.ram) == (0, 0)
+    });
+    prod_fits
+        && shortfall(demand.charge, free) == Amounts::default()
+        && gpus.choose(demand.gpu).is_some()
 }

@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use cell::TaskId;
 
 use super::ranking::Ranking;
-use super::{Asked, Fitting, Judge, Machines, Scene, Stopped, Wanted};
-use crate::equivalence::ClassIndex;
 use crate::pass::Pass;
+use crate::pass::equivalence::ClassIndex;
+use crate::pass::score_cache::Fresh;
+use crate::pass::score_table::Best;
+use crate::score::columns::Machines;
+use crate::score::judge::{Asked, Fitting, Judge, Scene, Stopped, Wanted};
 use crate::score::{HostView, RowScore};
-use crate::score_cache::Fresh;
-use crate::score_table::Best;
 
 /// The columns, and the scores that classes keep.
 #[derive(Debug, Default)]

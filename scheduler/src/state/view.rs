@@ -8,8 +8,8 @@ use std::sync::{PoisonError, RwLockReadGuard};
 
 use cell::{Job, TaskId};
 
-use super::columns::UNITS;
-use crate::snapshot::Snapshot;
+use super::amounts::UNITS;
+use crate::state::snapshot::Snapshot;
 
 /// Length of a window of usage in seconds.
 pub const WINDOW_S: u64 = 300;
@@ -172,7 +172,7 @@ impl<'a> View<'a> {
         self.past(task).progress + self.age(task)
     }
 
-    /// Returns the run time that a task has left; `None` unless the policy has declared an [oracle](super::Hooks::oracle).
+    /// Returns the run time that a task has left; `None` unless the policy has declared an [oracle](crate::own::Hooks::oracle).
     #[must_use]
     pub fn remaining(&self, task: TaskId) -> Option<f64> {
         self.past(task).run_time.map(|it| (it - self.age(task)).max(0.0))

@@ -7,9 +7,9 @@
 use cell::{Constraint, DomainKind, Job, MachineId, TaskId};
 
 use super::Infeasible;
-use crate::job_state::JobState;
-use crate::kube::hard_rules::Broken;
-use crate::snapshot::Snapshot;
+use crate::state::cluster_rules::Broken;
+use crate::state::job_state::JobState;
+use crate::state::snapshot::Snapshot;
 
 /// The hard rules of a task.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ pub(crate) struct HardRules<'a> {
     /// The only machine that the task may be placed on; `None`: any.
     pub only_on: Option<MachineId>,
     /// Placements of the job; `None` if none of its rules depends on them
-    /// ([`has_own_rules`](crate::job_state::has_own_rules)).
+    /// ([`has_own_rules`](crate::state::job_state::has_own_rules)).
     pub placed: Option<&'a JobState>,
 }
 

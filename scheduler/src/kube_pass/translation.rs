@@ -8,17 +8,15 @@ use cell::kube::{
 };
 use cell::{Cell, Constraint, DomainKind, Job, JobId, Machine, MachineId, Strength, TaskId};
 
-use super::cluster::{Cluster, RuleIndex, TemplateIndex};
-use crate::accounting::Accounting;
-use crate::snapshot::{DISK_UNSTATED, Demand, Slot, Snapshot};
+use crate::kube::cluster::{Cluster, RuleIndex, TemplateIndex};
+use crate::state::accounting::Accounting;
+use crate::state::cluster_rules::{POWER, RACK, copy_of};
+use crate::state::snapshot::{DISK_UNSTATED, Demand, Slot, Snapshot};
 
 /// The extended resource that represents GPUs.
 const GPU: &str = "nvidia.com/gpu";
 /// The label that identifies the pods of a job with rules about its own placements.
 const JOB_LABEL: &str = "cell/job";
-/// Labels for a machine's failure domains.
-const RACK: &str = "cell/rack";
-const POWER: &str = "cell/power";
 /// Resources that represent the limits of production tasks, if these have an account of
 /// their own (Borg §5.5).
 const PROD: [&str; 2] = ["cell/production-cpu", "cell/production-memory"];
@@ -105,7 +103,7 @@ impl<'c> Translation<'c> {
                     Accounting::Limits => pod,
                     Accounting::Reclaimed(_) | Accounting::RightSized(_) | Accounting::Recorded => {
                         let scalar = pod.requests().scalar;
-                        let host_ports = super::node_ports::wanted(&pod).cloned().collect();
+                        let host_ports = crate::kube::node_ports::wanted(&pod).cloned().collect();
                         Pod {
                             containers: vec![Container { host_ports, ..container(demand, scalar) }],
                             ..without_requests(pod)
@@ -164,20 +162,6 @@ impl<'c> Translation<'c> {
         self.rules.insert((constraints, avoid), rule);
         rule
     }
-}
-
-/// Returns a copy of a node: another host, rack and power domain, but the same zone, as a node that is added has.
-pub(super) fn copy_of(mut node: Node, clone: u32) -> Node {
-    if clone > 0 {
-        let suffix = format!("#{clone}");
-        node.name.push_str(&suffix);
-        for key in [HOSTNAME, RACK, POWER] {
-            if let Some(value) = node.labels.get_mut(key) {
-                value.push_str(&suffix);
-            }
-        }
-    }
-    node
 }
 
 fn node_of(machine: &Machine, gpu_count: u32) -> Node {

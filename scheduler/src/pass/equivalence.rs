@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Cell, Constraint, Job, JobId, MachineId, TaskId};
 
-use crate::job_state;
-use crate::kube::hard_rules::PodKey;
+use crate::random::mix;
 use crate::score::Ask;
-use crate::snapshot::{Demand, Snapshot, exact};
+use crate::state::cluster_rules::PodKey;
+use crate::state::job_state;
+use crate::state::snapshot::{Demand, Snapshot, exact};
 
 /// Index of a class among the classes of a pass.
 pub(crate) type ClassIndex = usize;
@@ -196,14 +197,4 @@ fn tie_seed(cell: &Cell, job: &Job, demand: &Demand, avoid: &[MachineId], seed: 
         add_text(&job.name);
     }
     hash
-}
-
-/// Scatters the bits of a 64-bit number. This is a bijection, the finaliser of splitmix64
-/// (Steele et al. 2014).
-#[must_use]
-pub fn mix(value: u64) -> u64 {
-    let mut z = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }

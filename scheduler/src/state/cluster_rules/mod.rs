@@ -1,7 +1,7 @@
 //! Kubernetes' filters as hard rules of all other policies, in a cell that is a Kubernetes cluster.
 //!
 //! CPU, RAM and disk are left to the accounting. The rest is checked by the plugins' own predicates, on counts
-//! that a snapshot keeps current and that are cheap to clone. Tests compare the result with [`super::framework`].
+//! that a snapshot keeps current and that are cheap to clone. Tests compare the result with [`crate::kube::framework`].
 
 mod tallies;
 
@@ -9,15 +9,34 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use cell::kube::{Objects, Taint};
+use cell::kube::{HOSTNAME, Node, Objects, Taint};
 use cell::{Cell, TaskId};
 
 use self::tallies::{Check, Counts, Tallies};
-use super::cluster::{Cluster, NodeIndex, TemplateIndex};
-use super::translation::copy_of;
-use super::{node_affinity, node_name, node_ports, node_unschedulable, taint_toleration, volumes};
-use crate::feasible::shortfall;
-use crate::snapshot::{Amounts, Slot, Snapshot};
+use crate::kube::cluster::{Cluster, NodeIndex, TemplateIndex};
+use crate::kube::{
+    node_affinity, node_name, node_ports, node_unschedulable, taint_toleration, volumes,
+};
+use crate::state::feasible::shortfall;
+use crate::state::snapshot::{Amounts, Slot, Snapshot};
+
+/// Labels for a machine's failure domains.
+pub(crate) const RACK: &str = "cell/rack";
+pub(crate) const POWER: &str = "cell/power";
+
+/// Returns a copy of a node: another host, rack and power domain, but the same zone, as a node that is added has.
+pub(crate) fn copy_of(mut node: Node, clone: u32) -> Node {
+    if clone > 0 {
+        let suffix = format!("#{clone}");
+        node.name.push_str(&suffix);
+        for key in [HOSTNAME, RACK, POWER] {
+            if let Some(value) = node.labels.get_mut(key) {
+                value.push_str(&suffix);
+            }
+        }
+    }
+    node
+}
 
 /// A pod's template, and the pod itself if it is nominated.
 pub(crate) type PodKey = (TemplateIndex, Option<TaskId>);

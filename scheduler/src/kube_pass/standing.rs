@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 
-use super::cluster::{NodeIndex, PodState, TemplateIndex};
-use super::pass::{Tried, World};
-use super::profile::Profile;
-use super::queue::Event;
+use super::{Tried, World};
+use crate::kube::cluster::{NodeIndex, PodState, TemplateIndex};
+use crate::kube::profile::Profile;
+use crate::kube::queue::Event;
 use crate::pass::PassOptions;
 use crate::session::Step;
-use crate::snapshot::Snapshot;
+use crate::state::snapshot::Snapshot;
 
 /// A scheduler with its cluster and its queue.
 pub(crate) struct Standing<'c> {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use cell::{Cell, TaskId};
 
-use crate::snapshot::Slot;
+use crate::state::snapshot::Slot;
 
 /// Ports in use.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,7 @@ mod tests {
     use cell::TaskId;
     use cell::spec::CellBuilder;
 
-    use crate::feasible::Infeasible;
+    use crate::state::feasible::Infeasible;
     use crate::why::{Remedy, explain};
     use crate::{Accounting, PassOptions, Policy, QueueOrder, Slot, Snapshot, Speed, pass};
 
