@@ -8,26 +8,23 @@
 //! seed, and iterates nothing in hash order. It never changes the cell: a plan is a proposal.
 //! Resources are integers; floats occur only inside scores.
 //!
-//! The state of a cell:
+//! Each module imports only those above it in this list, and a test checks that:
 //!
+//! - `random`, `speed`: the hash behind all random numbers, and switches that change no decision.
+//! - [`kube`]: kube-scheduler's plugins, one file each, and a faster way to the same decisions.
 //! - `state`: hosts with their tasks, and the hard rules ([`feasible`]).
 //! - `draft`: a snapshot that a search changes by trial.
-//!
-//! Decisions:
-//!
-//! - `policy`: the list of policies. Each has a score, weights, a queue order, and a rule for which
-//!   hosts are scored.
-//! - `pass`: the loop over the queue: choose a host, preempt if necessary, place. Its header
-//!   describes the steps.
-//! - `session`: a scheduler that stays while its cell changes, and keeps what it computed.
-//! - `unlimited`: a session for which there is always room.
-//! - [`queue`]: the order of tasks, and the batch queue with its gangs and disciplines.
+//! - `stage`: the stages of scheduling, as traits.
 //! - [`score`]: Borg's scores, one file each, and the weighted terms beside them.
-//! - [`peers`]: the placement of other systems and papers, one file each.
-//! - [`kube`]: kube-scheduler's plugins, one file each, and a faster way to the same decisions.
-//! - `kube_pass`: that model on a snapshot.
-//! - [`own`]: policies from outside of this workspace.
+//! - [`peers`]: the scores of other systems and papers, one file each.
+//! - `pass`: Borg's pass: chooses a host by a score, and preempts if necessary.
+//! - `kube_pass`: the same stage by the rules of [`kube`].
+//! - [`queue`]: the batch queue with its gangs and disciplines.
+//! - `hooks`: functions from outside as stages.
+//! - `policy`: the registry, which gives each name its stages.
+//! - `session`: drives the stages while a cell changes.
 //! - [`why`]: explanations for pending tasks.
+//! - [`own`]: what a policy from outside of this workspace is made of.
 
 pub mod kube;
 pub mod own;
@@ -37,22 +34,23 @@ pub mod score;
 pub mod why;
 
 mod draft;
+mod hooks;
 mod kube_pass;
 mod pass;
 mod policy;
 mod random;
 mod session;
 mod speed;
+mod stage;
 mod state;
-mod unlimited;
 
 pub use draft::Draft;
-pub use pass::{Assignment, PassOptions, PendingLimit, Plan, pass, pass_on};
-pub use policy::{Base, Examine, Policy, UnknownPolicy, policies};
-pub use queue::QueueOrder;
+pub use pass::Examine;
+pub use policy::{Base, PassOptions, Policy, UnknownPolicy, pass, pass_on, policies};
 pub use random::mix;
-pub use session::{Session, Step};
+pub use session::Session;
 pub use speed::Speed;
+pub use stage::{Assignment, PendingLimit, Plan, QueueOrder, Step};
 pub use state::accounting::{Accounting, UsageRatio};
 pub use state::feasible;
 pub use state::occupancy::Occupancy;

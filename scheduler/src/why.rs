@@ -9,7 +9,7 @@ use std::fmt;
 use cell::{DomainKind, JobKind, TaskId};
 
 use crate::kube::{Reason, Rejection};
-use crate::policy::{Base, Policy};
+use crate::policy::Policy;
 use crate::state::accounting::Accounting;
 use crate::state::feasible::{Infeasible, reasons};
 use crate::state::job_state::JobState;
@@ -63,10 +63,7 @@ pub fn explain_by_reason<R: From<Reason> + Ord>(
     snapshot: &Snapshot<'_>,
     task: TaskId,
 ) -> Option<InKubernetes<R>> {
-    let (rejections, message) = match &policy.base {
-        Base::Kube(profile) => crate::kube_pass::rejections(policy, profile, snapshot, task)?,
-        Base::Hybrid | Base::BestFit | Base::EPvm | Base::Peer(_) | Base::Own(_) => return None,
-    };
+    let (rejections, message) = policy.rejections(snapshot, task)?;
     let mut ruled_out: BTreeMap<R, usize> = BTreeMap::new();
     for first in rejections.iter().filter_map(|of_node| of_node.first()) {
         *ruled_out.entry(first.clone().into()).or_default() += 1;

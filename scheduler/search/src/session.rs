@@ -103,6 +103,11 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         self.greedy.admits(task, at)
     }
 
+    #[doc(hidden)]
+    pub fn greedy(&mut self) -> &mut scheduler::Session<'a, 'c> {
+        &mut self.greedy
+    }
+
     fn follow(&mut self, task: TaskId) {
         if let Some(state) = &mut self.search {
             state.set(task, Held::of(self.greedy.snapshot(), task));

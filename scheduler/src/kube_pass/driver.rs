@@ -5,18 +5,17 @@ use std::sync::Arc;
 
 use cell::TaskId;
 
-use super::World;
+use super::{Model, World};
 use crate::kube::external::{Changes, Decision, External};
-use crate::kube::{Outcome, PodIndex, Profile, fit, node_unschedulable};
-use crate::pass::{PassOptions, Plan};
-use crate::queue::{Queue, QueueOrder};
-use crate::session::Step;
+use crate::kube::{Outcome, PodIndex, fit, node_unschedulable};
+use crate::stage::{Place, Plan, Queue, QueueOrder, Settings, Step};
 use crate::state::snapshot::Snapshot;
 
-/// An external scheduler with the cluster that it is told of. Its methods do the same as those of a session.
+/// An external scheduler with the cluster that it is told of.
 pub(crate) struct Driver<'c> {
     external: Arc<dyn External>,
     world: World<'c>,
+    order: QueueOrder,
     waiting: BTreeSet<PodIndex>,
     changes: Changes,
     /// The pods that it has not heard of yet, each with its turn.
@@ -27,12 +26,12 @@ pub(crate) struct Driver<'c> {
 impl<'c> Driver<'c> {
     pub(crate) fn new(
         external: &Arc<dyn External>,
-        profile: &Profile,
+        model: Model<'_>,
         snapshot: Snapshot<'c>,
-        options: &PassOptions<'_>,
+        options: &Settings<'_>,
     ) -> Self {
         let cell = snapshot.cell;
-        let mut world = World::new(profile, snapshot, options);
+        let mut world = World::new(model, snapshot, options.seed, options.speed);
         // Labels of nodes, owners and volumes follow from these templates, and are sent at the start.
         for (id, job, task) in cell.tasks() {
             if cell.kube.is_some() || !job.constraints.is_empty() || !task.avoid.is_empty() {
@@ -47,12 +46,9 @@ impl<'c> Driver<'c> {
             turn_count: pod_count,
             waiting: BTreeSet::new(),
             changes: Changes { is_new: true, ..Changes::default() },
+            order: options.queue,
             world,
         }
-    }
-
-    pub(crate) fn snapshot(&self) -> &Snapshot<'c> {
-        &self.world.snapshot
     }
 
     fn create(&mut self, task: TaskId) -> PodIndex {
@@ -62,66 +58,10 @@ impl<'c> Driver<'c> {
         pod
     }
 
-    pub(crate) fn submit(&mut self, task: TaskId) {
-        let pod = self.create(task);
-        self.waiting.insert(pod);
-    }
-
-    pub(crate) fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>) {
-        self.world.put(task, row, devices);
-        self.create(task);
-    }
-
-    pub(crate) fn withdraw(&mut self, task: TaskId) {
-        let pod = self.world.pod(task);
-        self.waiting.remove(&pod);
-        if self.created.remove(&pod).is_none() {
-            self.changes.deleted.push(pod);
-        }
-    }
-
-    pub(crate) fn remove(&mut self, task: TaskId) -> Vec<TaskId> {
-        self.withdraw(task);
-        self.unbind(task)
-    }
-
     fn unbind(&mut self, task: TaskId) -> Vec<TaskId> {
         let pod = self.world.pod(task);
         self.world.scheduler.cluster_mut().unbind(pod);
         self.world.snapshot.remove(task)
-    }
-
-    pub(crate) fn set_open(&mut self, row: usize, is_open: bool) {
-        self.world.set_open(row, is_open, 0);
-        self.changes.nodes.push(self.world.node(row));
-    }
-
-    /// Fails the run, because the batch queue asks about a single pod.
-    pub(crate) fn refuse_batch_queue(&self) {
-        self.external
-            .fail("it has its own queue, and so takes no gangs and no queue discipline".to_owned());
-    }
-
-    pub(crate) fn pass(&mut self) -> Vec<Step> {
-        if self.waiting.is_empty() {
-            return Vec::new();
-        }
-        for &pod in self.created.keys() {
-            self.world.scheduler.cluster_mut().pods[pod].name =
-                self.world.snapshot.cell.task_name(self.world.task_of[pod]);
-        }
-        let (cluster, turns) = (self.world.scheduler.cluster(), std::mem::take(&mut self.created));
-        let mut created: Vec<PodIndex> = turns.keys().copied().collect();
-        created.sort_by_cached_key(|pod| {
-            (std::cmp::Reverse(cluster.template_of(*pod).pod.priority), turns[pod])
-        });
-        let changes = Changes { created, ..std::mem::take(&mut self.changes) };
-        let decisions = self.external.decide(cluster, &changes).into_iter();
-        decisions
-            .map_while(|decision| {
-                self.carry_out(decision).map_err(|problem| self.external.fail(problem)).ok()
-            })
-            .collect()
     }
 
     fn carry_out(&mut self, decision: Decision) -> Result<Step, String> {
@@ -178,15 +118,16 @@ impl<'c> Driver<'c> {
             }
         }
     }
+}
 
-    /// Plans a queue of tasks, as [`crate::pass()`] does.
-    pub(super) fn run(mut self, tasks: &[TaskId], order: QueueOrder) -> Plan<'c> {
-        let mut queue = Queue::new(self.snapshot().cell, tasks, order);
+impl<'c> Place<'c> for Driver<'c> {
+    fn run(mut self: Box<Self>, tasks: &[TaskId]) -> Plan<'c> {
+        let mut queue = Queue::new(self.snapshot().cell, tasks, self.order);
         while let Some(task) = queue.pop() {
-            self.submit(task);
+            self.submit(task, 0);
         }
         let (mut assignments, mut victims) = (Vec::new(), Vec::new());
-        for step in self.pass() {
+        for step in self.pass(0) {
             match step {
                 Step::Evicted { task, by } => victims.push((task, by)),
                 Step::Placed { task, row } => {
@@ -197,5 +138,66 @@ impl<'c> Driver<'c> {
         }
         let pending = self.waiting.iter().map(|&pod| self.world.task_of[pod]).collect();
         Plan { assignments, pending, is_complete: true, end: self.world.snapshot }
+    }
+
+    fn snapshot(&self) -> &Snapshot<'c> {
+        &self.world.snapshot
+    }
+
+    fn submit(&mut self, task: TaskId, _now_ms: u64) {
+        let pod = self.create(task);
+        self.waiting.insert(pod);
+    }
+
+    fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>, _now_ms: u64) {
+        self.world.put(task, row, devices);
+        self.create(task);
+    }
+
+    fn withdraw(&mut self, task: TaskId) {
+        let pod = self.world.pod(task);
+        self.waiting.remove(&pod);
+        if self.created.remove(&pod).is_none() {
+            self.changes.deleted.push(pod);
+        }
+    }
+
+    fn remove(&mut self, task: TaskId) -> Vec<TaskId> {
+        self.withdraw(task);
+        self.unbind(task)
+    }
+
+    fn set_open(&mut self, row: usize, is_open: bool, _now_ms: u64) {
+        self.world.set_open(row, is_open, 0);
+        self.changes.nodes.push(self.world.node(row));
+    }
+
+    /// Fails the run, because the batch queue asks about a single pod.
+    fn keep_victims_out(&mut self) -> bool {
+        self.external
+            .fail("it has its own queue, and so takes no gangs and no queue discipline".to_owned());
+        true
+    }
+
+    fn pass(&mut self, _now_ms: u64) -> Vec<Step> {
+        if self.waiting.is_empty() {
+            return Vec::new();
+        }
+        for &pod in self.created.keys() {
+            self.world.scheduler.cluster_mut().pods[pod].name =
+                self.world.snapshot.cell.task_name(self.world.task_of[pod]);
+        }
+        let (cluster, turns) = (self.world.scheduler.cluster(), std::mem::take(&mut self.created));
+        let mut created: Vec<PodIndex> = turns.keys().copied().collect();
+        created.sort_by_cached_key(|pod| {
+            (std::cmp::Reverse(cluster.template_of(*pod).pod.priority), turns[pod])
+        });
+        let changes = Changes { created, ..std::mem::take(&mut self.changes) };
+        let decisions = self.external.decide(cluster, &changes).into_iter();
+        decisions
+            .map_while(|decision| {
+                self.carry_out(decision).map_err(|problem| self.external.fail(problem)).ok()
+            })
+            .collect()
     }
 }

@@ -1,5 +1,9 @@
-//! A scheduling pass under a Kubernetes profile: translates the cell into a cluster, and runs the
-//! scheduler until no pod can be placed any more.
+//! The model of kube-scheduler as a `Place` stage: translates the cell into a cluster, and runs the scheduler until
+//! no pod can be placed any more.
+//!
+//! - `translation`: machines, tasks and rules as nodes, pods and rules.
+//! - `standing`: the stage itself, which stays while the cluster changes.
+//! - `driver`: the stage of an external scheduler, such as the real binary.
 
 pub(crate) mod driver;
 pub(crate) mod standing;
@@ -11,30 +15,27 @@ use cell::{JobId, JobKind, TaskId};
 
 use self::translation::Translation;
 use crate::kube::cluster::{Cluster, NodeIndex, PodIndex, PodState, TemplateIndex};
-use crate::kube::profile::Profile;
 use crate::kube::queue::Event;
 use crate::kube::scheduler::{Outcome, Scheduler};
 use crate::kube::status::Reason;
-use crate::pass::{Assignment, PassOptions, Picky, Plan};
-use crate::policy::Policy;
-use crate::queue::Queue;
+use crate::kube::{Profile, Release};
+use crate::speed::Speed;
+use crate::stage::{Assignment, Picky, Plan, Queue, Settings};
 use crate::state::feasible;
 use crate::state::job_state::JobState;
 use crate::state::snapshot::Snapshot;
 
+/// The kube-scheduler that is modelled.
+#[derive(Clone, Copy)]
+pub(crate) struct Model<'p> {
+    pub profile: &'p Profile,
+    pub release: Release,
+}
+
 /// Plans the tasks as kube-scheduler would place them.
-pub(crate) fn run<'c>(
-    profile: &Profile,
-    snapshot: Snapshot<'c>,
-    tasks: &[TaskId],
-    options: &PassOptions<'_>,
-) -> Plan<'c> {
-    if let Some(external) = &options.policy.external {
-        return driver::Driver::new(external, profile, snapshot, options).run(tasks, options.queue);
-    }
-    let cell = snapshot.cell;
-    let picky = Picky::of(cell, options);
-    let mut world = World::new(profile, snapshot, options);
+fn run<'c>(mut world: World<'c>, tasks: &[TaskId], options: &Settings<'_>) -> Plan<'c> {
+    let cell = world.snapshot.cell;
+    let picky = Picky::of(cell, options.pending_limit);
     // kube-scheduler takes pods of one priority in the order of submission, so any other queue
     // order is expressed by submitting in that order.
     let mut order = Queue::new(cell, tasks, options.queue);
@@ -109,26 +110,22 @@ fn first_alloc(snapshot: &Snapshot<'_>, alloc_set: JobId, task: TaskId) -> Optio
 /// Returns the filters' rejections of each node for a task without a place, and the message about it. Returns `None`
 /// for a task in an alloc set, because Kubernetes has no alloc sets.
 pub(crate) fn rejections(
-    policy: &Policy,
-    profile: &Profile,
+    model: Model<'_>,
     snapshot: &Snapshot<'_>,
     task: TaskId,
 ) -> Option<(Vec<Vec<Reason>>, String)> {
     if snapshot.cell.job(task.job).alloc_set.is_some() {
         return None;
     }
-    let options = PassOptions {
-        policy: policy.clone(),
-        queue: crate::QueueOrder::Fifo,
-        seed: 0,
-        speed: crate::Speed::default(),
-        pending_limit: None,
-    };
-    let mut world = World::new(profile, snapshot.clone(), &options);
+    let mut world = World::new(model, snapshot.clone(), 0, Speed::default());
     let pod = world.pod(task);
     let cluster = world.scheduler.cluster();
-    let reasons =
-        crate::kube::framework::reasons(profile, cluster, cluster.pod(pod).template, Some(pod));
+    let reasons = crate::kube::framework::reasons(
+        model.profile,
+        cluster,
+        cluster.pod(pod).template,
+        Some(pod),
+    );
     Some((reasons, world.scheduler.message(pod)))
 }
 
@@ -165,7 +162,7 @@ struct World<'c> {
 }
 
 impl<'c> World<'c> {
-    fn new(profile: &Profile, snapshot: Snapshot<'c>, options: &PassOptions<'_>) -> Self {
+    fn new(model: Model<'_>, snapshot: Snapshot<'c>, seed: u64, speed: Speed) -> Self {
         let cell = snapshot.cell;
         let translation = Translation::new(cell);
         let nodes = (0..snapshot.machine_count())
@@ -173,7 +170,7 @@ impl<'c> World<'c> {
             .collect();
         let namespaces =
             cell.kube.as_ref().map_or_else(BTreeMap::new, |kube| kube.namespaces.clone());
-        let mut cluster = Cluster::new(nodes, namespaces).of_release(options.policy.release);
+        let mut cluster = Cluster::new(nodes, namespaces).of_release(model.release);
         cluster.set_budgets(cell.kube.as_ref().map_or_else(Vec::new, |kube| kube.budgets.clone()));
         let mut node_of_row = vec![0; snapshot.machine_count()];
         for node in 0..cluster.node_count() {
@@ -183,7 +180,7 @@ impl<'c> World<'c> {
             node_of_row,
             is_standing: false,
             requeues: true,
-            scheduler: Scheduler::new(profile.clone(), cluster, options.seed, options.speed),
+            scheduler: Scheduler::new(model.profile.clone(), cluster, seed, speed),
             snapshot,
             translation,
             task_of: Vec::new(),

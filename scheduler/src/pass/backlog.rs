@@ -12,8 +12,8 @@ use cell::{Cell, JobKind, Priority, TaskId, UserId};
 
 use super::{Decisions, Pass};
 use crate::pass::equivalence::ClassIndex;
-use crate::queue::QueueOrder;
 use crate::score::RowScore;
+use crate::stage::QueueOrder;
 
 /// Number of changes beyond which score tables are faster than a look at each machine. Our choice.
 const FREED_MAX: usize = 512;

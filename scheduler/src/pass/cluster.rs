@@ -6,12 +6,11 @@ use cell::TaskId;
 use cell::kube::PreemptionPolicy;
 
 use super::Pass;
-use crate::own::Costs;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::evictable;
 use crate::pass::preempt::Eviction;
-use crate::queue::Queue;
 use crate::score::RowScore;
+use crate::stage::{Costs, Queue};
 use crate::state::cluster_rules::{Broken, ClusterRules};
 use crate::state::feasible::fits_without;
 

@@ -10,12 +10,12 @@ use super::{Decisions, Pass};
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::preempt::Eviction;
 use crate::pass::score_cache::Fresh;
-use crate::queue::Queue;
 use crate::score::RowScore;
 use crate::score::judge::Judge;
+use crate::stage::Queue;
 
 impl<S: RowScore> Pass<'_, '_, S> {
-    /// Lets a judge plan the queue, so many tasks at a time. Only under a policy with hooks does it preempt.
+    /// Lets a judge plan the queue, so many tasks at a time.
     pub(super) fn decide_in_parts(
         &mut self,
         queue: &mut Queue,
@@ -23,7 +23,7 @@ impl<S: RowScore> Pass<'_, '_, S> {
         size: usize,
     ) -> Decisions {
         let mut decisions = Decisions::default();
-        let preempts = self.preempts && self.options.policy.hooks.is_some();
+        let preempts = self.preempts && self.judge_preempts;
         let mut part: VecDeque<TaskId> = VecDeque::new();
         while !self.is_stopped {
             let missing = size.max(1) - part.len();

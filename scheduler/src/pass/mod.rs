@@ -1,4 +1,4 @@
-//! A scheduling pass: places a queue of tasks on a snapshot and returns a [`Plan`].
+//! Borg's pass, the [`Place`] stage of every policy that has a score.
 //!
 //! For each task in queue order, the pass finds the feasible hosts, scores them and chooses the
 //! best; if there is none, it tries preemption. The same snapshot, tasks, [`Policy`](crate::Policy) and seed give
@@ -13,7 +13,7 @@
 //!    tie-break. If the score has an upper bound, only blocks of machines that may hold the best
 //!    host are scored.
 //! 3. A policy that visits machines in a shuffled order keeps no table and scores only what it
-//!    visits ([`peers::shuffle`]).
+//!    visits (`shuffle`).
 //! 4. If no host is feasible, the host is chosen whose preemption victims matter least. Victims go
 //!    back to the queue.
 //! 5. Placing the task changes one row, which is appended to a journal of changes.
@@ -46,7 +46,6 @@ mod equivalence;
 mod evictable;
 mod judged;
 mod offers;
-mod options;
 mod preempt;
 mod preemption;
 mod ranking;
@@ -70,87 +69,46 @@ use self::score_blocks::Blocks;
 use self::score_cache::{ClassTable, Fresh, ScoreCache, Scores};
 use self::score_table::{Best, Key, ScoreTable, key};
 use self::shuffle::Shuffle;
-use crate::peers;
-use crate::policy::{Base, Examine};
-use crate::queue::Queue;
+use self::standing::Standing;
+use crate::peers::shuffle::Limit;
 use crate::random::mix;
-use crate::score::best_fit::BestFit;
-use crate::score::e_pvm::EPvm;
-use crate::score::hybrid::Hybrid;
 use crate::score::judge::Asked;
 use crate::score::terms::Weights;
 use crate::score::{HostView, RowScore};
+use crate::stage::{Assignment, Picky, Place, Queue, Settings, sort};
 use crate::state::feasible::{self, HardRules};
 use crate::state::job_state::JobState;
 use crate::state::snapshot::{Snapshot, exact};
-pub(crate) use options::Picky;
-pub use options::{Assignment, PassOptions, PendingLimit, Plan};
-pub(crate) use standing::AnyPass;
 
-/// Plans `tasks`, given in the order of their submission, onto the snapshot's hosts.
-///
-/// # Panics
-/// If a task has a place already.
-#[must_use]
-pub fn pass<'c>(snapshot: &Snapshot<'c>, tasks: &[TaskId], options: &PassOptions<'_>) -> Plan<'c> {
-    // Computed here and not in the clone, so that later passes on the same snapshot
-    // need not repeat it.
-    let spread = tasks.iter().flat_map(|task| &snapshot.cell.job(task.job).spread);
-    spread.for_each(|spread| snapshot.domains.make(snapshot, spread.domain));
-    pass_on(snapshot.clone(), tasks, options)
+/// The rule for which feasible hosts are scored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Examine {
+    /// All hosts: the chosen host is the best of all.
+    All,
+    /// Relaxed randomization (Borg §3.4): hosts from a random start on, until `enough` feasible
+    /// ones were found.
+    Relaxed {
+        /// Number of feasible hosts to score, at least 1.
+        enough: usize,
+    },
+    /// Machines in a random order, a new one for each decision; see [`crate::peers::shuffle`].
+    Shuffled(Limit),
 }
 
-/// Plans tasks as [`pass`] does, but consumes the snapshot, which becomes [`Plan::end`].
-/// This saves a clone.
-///
-/// # Panics
-#[must_use]
-pub fn pass_on<'c>(
-    snapshot: Snapshot<'c>,
-    tasks: &[TaskId],
-    options: &PassOptions<'_>,
-) -> Plan<'c> {
-    if let Some(hooks) = options.policy.hooks()
-        && let Some(place) = hooks.needs_replay()
-    {
-        hooks.fail(format!("{place} needs a replay"));
-    }
-    if let Some(limit) = options.pending_limit
-        && snapshot.cluster.as_ref().is_some_and(|it| it.may_wait_for_each_other(tasks))
-    {
-        let plan =
-            pass_on(snapshot, tasks, &PassOptions { pending_limit: None, ..options.clone() });
-        let picky = Picky::of(plan.end.cell, options);
-        let may_wait = plan.pending.len() <= limit.max
-            && picky.is_none_or(|it| plan.pending.iter().all(|&task| it.is_picky(task)));
-        return Plan { is_complete: plan.is_complete && may_wait, ..plan };
-    }
-    match &options.policy.base {
-        Base::Kube(profile) => crate::kube_pass::run(profile, snapshot, tasks, options),
-        Base::Hybrid | Base::BestFit | Base::EPvm | Base::Peer(_) | Base::Own(_) => {
-            begin(snapshot, options).run(tasks)
-        }
-    }
+/// All that a pass begins with, but its score.
+pub(crate) struct Setup<'a, 'c> {
+    pub snapshot: Snapshot<'c>,
+    pub options: Settings<'a>,
+    pub weights: Weights,
+    pub examine: Examine,
+    /// Whether the plan of a judge may evict tasks.
+    pub judge_preempts: bool,
 }
 
-/// Begins a pass of a policy that is not Kubernetes'.
-///
-/// # Panics
-/// If the policy is Kubernetes'.
-pub(crate) fn begin<'a, 'c: 'a>(
-    snapshot: Snapshot<'c>,
-    options: &'a PassOptions<'a>,
-) -> Box<dyn AnyPass<'c> + 'a> {
-    match &options.policy.base {
-        Base::Hybrid => Box::new(Pass::new(Hybrid, snapshot, options)),
-        Base::BestFit => Box::new(Pass::new(BestFit, snapshot, options)),
-        Base::EPvm => {
-            let score = EPvm::new(snapshot.machine_count());
-            Box::new(Pass::new(score, snapshot, options))
-        }
-        Base::Peer(peer) => peers::begin(*peer, snapshot, options),
-        Base::Own(own) => own.begin(snapshot, options),
-        Base::Kube(_) => panic!("Kubernetes' policies have passes of their own"),
+impl<'a, 'c: 'a> Setup<'a, 'c> {
+    /// Begins the pass. It is compiled for each score, which so costs no dynamic call.
+    pub(crate) fn scored_by(self, score: impl RowScore + 'static) -> Box<dyn Place<'c> + 'a> {
+        Box::new(Standing::new(Pass::new(score, self)))
     }
 }
 
@@ -158,7 +116,9 @@ pub(crate) fn begin<'a, 'c: 'a>(
 pub(crate) struct Pass<'a, 'c, S: RowScore> {
     pub(crate) score: S,
     pub(crate) snapshot: Snapshot<'c>,
-    options: &'a PassOptions<'a>,
+    options: Settings<'a>,
+    examine: Examine,
+    judge_preempts: bool,
     weights: Weights,
     inverse_weights: f64,
     rows: Vec<Row<S::Columns>>,
@@ -225,9 +185,9 @@ pub(crate) struct Decisions {
 }
 
 impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
-    pub(crate) fn new(score: S, snapshot: Snapshot<'c>, options: &'a PassOptions<'a>) -> Self {
-        let weights = options.policy.weights;
-        let is_exact = options.policy.examine == Examine::All && options.speed.index;
+    fn new(score: S, setup: Setup<'a, 'c>) -> Self {
+        let Setup { snapshot, options, weights, examine, judge_preempts } = setup;
+        let is_exact = examine == Examine::All && options.speed.index;
         let by_blocks = is_exact && S::HAS_UPPER;
         let mut pass = Self {
             rows: Vec::with_capacity(snapshot.hosts.len()),
@@ -245,7 +205,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             shuffle: Shuffle::of(snapshot.machine_count()),
             installed: BTreeMap::new(),
             evictions: None,
-            picky: Picky::of(snapshot.cell, options),
+            picky: Picky::of(snapshot.cell, options.pending_limit),
             news_count: 0,
             hopeless: Vec::new(),
             is_standing: false,
@@ -262,6 +222,8 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             score,
             snapshot,
             options,
+            examine,
+            judge_preempts,
             weights,
         };
         pass.shapes =
@@ -320,10 +282,10 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         Decisions { pending, is_complete, ..decisions }
     }
 
-    /// Takes the next task, in the order of the hook if there is one.
+    /// Takes the next task, in the order of that stage if there is one.
     fn next(&self, queue: &mut Queue) -> Option<TaskId> {
-        if let Some(hooks) = self.options.policy.hooks() {
-            hooks.sort(&self.snapshot, queue.unsorted(), |task| task);
+        if let Some(order) = &self.options.order {
+            sort(&**order, &self.snapshot, queue.unsorted(), |task| task);
         }
         queue.pop()
     }
@@ -410,7 +372,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         if let Some(rows) = &self.candidates {
             let best = self.best_of_few(class, rows);
             // A policy that samples need not take the best.
-            if best.is_none() || self.options.policy.examine == Examine::All {
+            if best.is_none() || self.examine == Examine::All {
                 return best;
             }
         }
@@ -419,7 +381,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         {
             return desk::choose(self, &*judge, class, task);
         }
-        if let Examine::Shuffled(limit) = self.options.policy.examine {
+        if let Examine::Shuffled(limit) = self.examine {
             return shuffle::choose(self, class, task, limit);
         }
         let mut table = self.tables.take(class);
@@ -428,7 +390,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         }
         self.renew(class, &mut table);
         let by_index = self.options.speed.index;
-        let best = match (&mut table.scores, self.options.policy.examine) {
+        let best = match (&mut table.scores, self.examine) {
             (Scores::Blocks(bounds), _) => self.best_of_blocks(class, bounds),
             (Scores::Each(scores), Examine::Relaxed { enough }) => {
                 let draw = self.draw() % self.snapshot.machine_count().max(1) as u64;

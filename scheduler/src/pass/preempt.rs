@@ -20,13 +20,13 @@ use std::collections::BTreeMap;
 
 use cell::{Cell, JobId, Priority, TaskId};
 
-use crate::own::{Costs, Hooks};
 use crate::pass::Pass;
 use crate::pass::disruption::Disruptions;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::evictable::{Evictable, Evictables};
 use crate::pass::offers::{KeptOffers, NO_OFFER, Offers, Rank, Seen};
 use crate::score::RowScore;
+use crate::stage::Costs;
 use crate::state::feasible::shortfall;
 use crate::state::snapshot::{Amounts, Demand, Gpus, HostInfo, Snapshot};
 
@@ -174,10 +174,9 @@ pub(crate) fn choose<S: RowScore>(
     eviction
 }
 
-/// Does the same as [`choose`] on some rows, with the costs of a hook before all other criteria.
+/// Does the same as [`choose`] on some rows, with the costs of the victims stage before all other criteria.
 pub(crate) fn cheapest<S: RowScore>(
     pass: &mut Pass<'_, '_, S>,
-    hooks: Option<&Hooks>,
     class: ClassIndex,
     task: TaskId,
     mut rows: Vec<usize>,
@@ -193,7 +192,12 @@ pub(crate) fn cheapest<S: RowScore>(
         .map(|&row| evictables.on(&pass.snapshot, row).below(priority).to_vec())
         .collect();
     pass.ledger_mut().evictables = evictables;
-    let costs = Costs::of(hooks, &pass.snapshot, task, lists.iter().flatten().map(|it| it.task));
+    let costs = Costs::of(
+        pass.options.victims.as_deref(),
+        &pass.snapshot,
+        task,
+        lists.iter().flatten().map(|it| it.task),
+    );
     let mut chosen = Vec::new();
     let offers = rows.into_iter().zip(lists).filter_map(|(row, mut all)| {
         costs.arrange(&mut all, |it| std::slice::from_ref(&it.task));

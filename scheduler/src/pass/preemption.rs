@@ -3,12 +3,11 @@
 use cell::TaskId;
 
 use super::Pass;
-use crate::own::Costs;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::evictable;
 use crate::pass::preempt::{self, Eviction};
-use crate::queue::Queue;
 use crate::score::RowScore;
+use crate::stage::{Costs, Queue};
 
 impl<S: RowScore> Pass<'_, '_, S> {
     /// Returns the best preemption for a task that fits nowhere.
@@ -24,7 +23,7 @@ impl<S: RowScore> Pass<'_, '_, S> {
         };
         if eviction.is_none() {
             self.hopeless[class] = Some((priority, self.news_count));
-        } else if self.options.policy.hooks().is_some_and(|it| it.victims.is_some()) {
+        } else if self.options.victims.is_some() {
             let rows = self.few_rows(class, task).unwrap_or_else(|| machines.collect());
             let cheapest = self.preempt_by_cost(class, task, rows);
             self.held_back.extend(cheapest.is_none().then_some(task).filter(|_| self.is_standing));
@@ -50,14 +49,13 @@ impl<S: RowScore> Pass<'_, '_, S> {
         task: TaskId,
         rows: Vec<usize>,
     ) -> Option<Eviction> {
-        let hooks = self.options.policy.hooks();
         if self.snapshot.cluster.is_none() {
-            return preempt::cheapest(self, hooks, class, task, rows);
+            return preempt::cheapest(self, class, task, rows);
         }
         let priority = self.snapshot.cell.job(task.job).priority;
         let all = rows.iter().flat_map(|&row| evictable::on(&self.snapshot, row));
         let costs = Costs::of(
-            hooks,
+            self.options.victims.as_deref(),
             &self.snapshot,
             task,
             all.filter(|it| it.importance < priority).map(|it| it.task),

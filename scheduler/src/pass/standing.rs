@@ -1,14 +1,16 @@
 //! A pass that goes on after its queue is empty: the owner of a changing cell reports what happens,
 //! and the pass keeps its tables from one queue to the next.
 
+use std::collections::BTreeMap;
+
 use cell::{Bytes, MilliCpu, TaskId};
 
 use super::backlog::has_local_rules;
 use super::desk::Desk;
-use super::{Assignment, Decisions, Pass, Plan};
-use crate::policy::Examine;
+use super::{Decisions, Examine, Pass};
 use crate::score::RowScore;
 use crate::speed::Speed;
+use crate::stage::{Assignment, Place, Plan, Step};
 use crate::state::feasible;
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -16,74 +18,206 @@ use crate::state::snapshot::{Placement, Snapshot};
 /// tables and begins its journals anew. Our choice: seldom enough to cost nothing.
 const JOURNAL_PER_MACHINE_MAX: usize = 16;
 
-/// A pass whose score is known only when the program runs.
-pub(crate) trait AnyPass<'c> {
-    /// Decides about a queue of tasks, and ends the pass.
-    fn run(self: Box<Self>, tasks: &[TaskId]) -> Plan<'c>;
-    /// Makes the pass a standing one. Returns whether it can keep a backlog: that skips hopeless
-    /// attempts, which a judge would see, and which reorder a [`Shuffle`](super::shuffle::Shuffle).
-    fn stand(&mut self, restores_shuffle: bool) -> bool;
-    /// Adds a task to the backlog, or takes it out.
-    fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool);
-    /// Decides about a queue of tasks, or else the backlog, as a new pass would.
-    fn decide_again(&mut self, tasks: Option<&[TaskId]>) -> Decisions;
-    /// Does the same as [`crate::Session::plan`].
-    fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment>;
-    /// Does the same as [`crate::Session::admits`].
-    fn admits(&mut self, task: TaskId, at: Placement) -> bool;
-    fn snapshot(&self) -> &Snapshot<'c>;
-    /// Places a task as [`crate::Occupancy::place_recorded`] does.
-    fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>);
-    /// Removes a task as [`crate::Occupancy::remove`] does.
-    fn take(&mut self, task: TaskId) -> Vec<TaskId>;
-    /// Charges a task as [`crate::Occupancy::reserve`] does.
-    fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes);
-    /// Opens or closes a machine to new tasks.
-    fn set_open(&mut self, row: usize, is_open: bool);
-    /// Returns the tasks that a plan has held back since the last call.
-    fn take_held_back(&mut self) -> Vec<TaskId>;
+/// A pass with its queue.
+pub(super) struct Standing<'a, 'c, S: RowScore> {
+    pass: Pass<'a, 'c, S>,
+    /// Waiting tasks in the order in which they began to wait.
+    waiting: BTreeMap<u64, TaskId>,
+    /// Keys of `waiting`.
+    turn_of: BTreeMap<TaskId, u64>,
+    turn_count: u64,
+    /// Whether the pass keeps the queue too; `None` before the first pass.
+    has_backlog: Option<bool>,
+}
 
-    /// Leaves victims to the caller.
-    fn keep_victims_out(&mut self);
-    /// Gives every job its full disruption budget again.
-    fn renew_budgets(&mut self);
-    /// Places one task that is not in the queue, and returns its row.
+impl<'a, 'c, S: RowScore> Standing<'a, 'c, S> {
+    pub(super) fn new(pass: Pass<'a, 'c, S>) -> Self {
+        let (waiting, turn_of) = Default::default();
+        Self { pass, waiting, turn_of, turn_count: 0, has_backlog: None }
+    }
+
+    /// Prepares the pass for its first decision, and returns whether it keeps the queue.
+    fn stand(&mut self) -> bool {
+        *self.has_backlog.get_or_insert_with(|| {
+            let has_backlog = self.pass.stand();
+            for (&turn, &task) in self.waiting.iter().filter(|_| has_backlog) {
+                self.pass.set_waiting(turn, task, true);
+            }
+            has_backlog
+        })
+    }
+}
+
+impl<'c, S: RowScore> Place<'c> for Standing<'_, 'c, S> {
+    fn run(mut self: Box<Self>, tasks: &[TaskId]) -> Plan<'c> {
+        let Decisions { assignments, pending, is_complete, .. } = self.pass.decide(tasks);
+        Plan { assignments, pending, is_complete, end: self.pass.snapshot }
+    }
+
+    fn snapshot(&self) -> &Snapshot<'c> {
+        &self.pass.snapshot
+    }
+
+    fn submit(&mut self, task: TaskId, _now_ms: u64) {
+        self.turn_count += 1;
+        self.waiting.insert(self.turn_count, task);
+        self.turn_of.insert(task, self.turn_count);
+        if self.has_backlog == Some(true) {
+            self.pass.set_waiting(self.turn_count, task, true);
+        }
+    }
+
+    fn withdraw(&mut self, task: TaskId) {
+        let turn = self.turn_of.remove(&task).expect("the task is in the queue");
+        self.waiting.remove(&turn);
+        if self.has_backlog == Some(true) {
+            self.pass.set_waiting(turn, task, false);
+        }
+    }
+
+    fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>, _now_ms: u64) {
+        self.pass.snapshot.place_recorded(task, row, devices);
+        self.pass.placed(task, row);
+    }
+
+    fn remove(&mut self, task: TaskId) -> Vec<TaskId> {
+        self.pass.remove(task)
+    }
+
+    fn set_open(&mut self, row: usize, is_open: bool, _now_ms: u64) {
+        let pass = &mut self.pass;
+        if is_open {
+            pass.snapshot.open(row);
+            pass.news_count += 1;
+            pass.freed.push(row);
+        } else {
+            pass.snapshot.close(row);
+        }
+        pass.changed(row);
+    }
+
+    fn pass(&mut self, now_ms: u64) -> Vec<Step> {
+        if self.waiting.is_empty() {
+            return Vec::new();
+        }
+        let has_backlog = self.stand();
+        let queue: Option<Vec<TaskId>> = (!has_backlog).then(|| self.waiting());
+        let Decisions { assignments, evicted, .. } = self.pass.decide_again(queue.as_deref());
+        let mut steps = Vec::with_capacity(assignments.len() + evicted.len());
+        let mut evicted = evicted.into_iter().peekable();
+        for (index, assignment) in assignments.into_iter().enumerate() {
+            let by = assignment.task;
+            while let Some((_, task)) = evicted.next_if(|(for_index, _)| *for_index == index) {
+                steps.push(Step::Evicted { task, by });
+                if self.pass.requeues {
+                    self.submit(task, now_ms);
+                }
+            }
+            self.withdraw(by);
+            steps.push(Step::Placed { task: by, row: assignment.row });
+        }
+        steps
+    }
+
+    fn waiting(&self) -> Vec<TaskId> {
+        self.waiting.values().copied().collect()
+    }
+
+    fn shuffle_independently(&mut self) {
+        self.pass.shuffle.is_restored |= self.has_backlog.is_none();
+    }
+
+    fn take_held_back(&mut self) -> Vec<TaskId> {
+        std::mem::take(&mut self.pass.held_back)
+    }
+
+    fn keep_victims_out(&mut self) -> bool {
+        self.pass.requeues = false;
+        self.has_backlog = self.has_backlog.map(|_| false);
+        true
+    }
+
+    fn renew_budgets(&mut self) {
+        self.stand();
+        self.pass.renew_budgets();
+    }
+
     fn place_one(
         &mut self,
         task: TaskId,
         preempts: bool,
+        _now_ms: u64,
         victims: &mut Vec<TaskId>,
-    ) -> Option<usize>;
-}
-
-impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
-    fn run(mut self: Box<Self>, tasks: &[TaskId]) -> Plan<'c> {
-        let Decisions { assignments, pending, is_complete, .. } = self.decide(tasks);
-        Plan { assignments, pending, is_complete, end: self.snapshot }
+    ) -> Option<usize> {
+        let pass = &mut self.pass;
+        pass.trim_journals();
+        pass.preempts = preempts;
+        let Decisions { assignments, evicted, .. } = pass.decide(&[task]);
+        pass.preempts = true;
+        if !preempts && assignments.is_empty() {
+            // What was hopeless without victims may not be with them.
+            let class = pass.class_of(task);
+            pass.hopeless[class] = None;
+        }
+        victims.extend(evicted.into_iter().map(|it| it.1));
+        assignments.first().map(|it| it.row)
     }
 
-    fn stand(&mut self, restores_shuffle: bool) -> bool {
+    fn reclaims(&self) -> bool {
+        true
+    }
+
+    fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes) {
+        let pass = &mut self.pass;
+        let row = pass.snapshot.placement(task).expect("the task has a place").row;
+        pass.snapshot.reserve(task, cpu, ram);
+        pass.news_count += 1;
+        pass.freed.push(row);
+        pass.changed(row);
+    }
+
+    fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
+        self.stand();
+        let pass = &mut self.pass;
+        pass.preempts = false;
+        let assignments = pass.decide_again(Some(tasks)).assignments;
+        pass.preempts = true;
+        for assignment in assignments.iter().rev() {
+            pass.remove(assignment.task);
+        }
+        // What was hopeless without victims may not be with them.
+        pass.news_count += 1;
+        assignments
+    }
+
+    fn admits(&mut self, task: TaskId, Placement { row, gpu_devices }: Placement) -> bool {
+        let pass = &mut self.pass;
+        let class = pass.class_of(task);
+        pass.follow_job(class, task);
+        let class = &pass.classes.all[class];
+        pass.obeys_rules(class, row)
+            && feasible::fits(&pass.snapshot, &class.demand, row)
+            && pass.snapshot.gpus(row).fits_on(gpu_devices, class.demand.gpu)
+    }
+}
+
+impl<S: RowScore> Pass<'_, '_, S> {
+    /// Makes the pass a standing one. Returns whether it can keep a backlog: that skips hopeless
+    /// attempts, which a judge or another stage would see, and which reorder a shuffle.
+    fn stand(&mut self) -> bool {
         self.is_standing = true;
-        self.shuffle.is_restored = restores_shuffle;
         let Speed { cache, equivalence, .. } = self.options.speed;
         self.has_local_rules = cache && equivalence && has_local_rules(self.snapshot.cell);
-        let draws = matches!(self.options.policy.examine, Examine::Shuffled(_));
-        let asks = self
-            .options
-            .policy
-            .hooks()
-            .is_some_and(|it| it.order.is_some() || it.victims.is_some());
+        let draws = matches!(self.examine, Examine::Shuffled(_));
+        let asks = self.options.order.is_some() || self.options.victims.is_some();
         self.has_local_rules
             && self.requeues
             && !asks
             && !S::IS_JUDGED
-            && (restores_shuffle || !draws)
+            && (self.shuffle.is_restored || !draws)
     }
 
-    fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool) {
-        Pass::set_waiting(self, turn, task, waits);
-    }
-
+    /// Decides about a queue of tasks, or else the backlog, as a new pass would.
     fn decide_again(&mut self, tasks: Option<&[TaskId]>) -> Decisions {
         self.renew_budgets();
         self.trim_journals();
@@ -93,93 +227,12 @@ impl<'c, S: RowScore> AnyPass<'c> for Pass<'_, 'c, S> {
         }
     }
 
-    fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
-        self.preempts = false;
-        let assignments = self.decide_again(Some(tasks)).assignments;
-        self.preempts = true;
-        for assignment in assignments.iter().rev() {
-            self.remove(assignment.task);
-        }
-        // What was hopeless without victims may not be with them.
-        self.news_count += 1;
-        assignments
-    }
-
-    fn admits(&mut self, task: TaskId, Placement { row, gpu_devices }: Placement) -> bool {
-        let class = self.class_of(task);
-        self.follow_job(class, task);
-        let class = &self.classes.all[class];
-        self.obeys_rules(class, row)
-            && feasible::fits(&self.snapshot, &class.demand, row)
-            && self.snapshot.gpus(row).fits_on(gpu_devices, class.demand.gpu)
-    }
-
-    fn snapshot(&self) -> &Snapshot<'c> {
-        &self.snapshot
-    }
-
-    fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>) {
-        self.snapshot.place_recorded(task, row, devices);
-        self.placed(task, row);
-    }
-
-    fn take(&mut self, task: TaskId) -> Vec<TaskId> {
-        self.remove(task)
-    }
-
-    fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes) {
-        let row = self.snapshot.placement(task).expect("the task has a place").row;
-        self.snapshot.reserve(task, cpu, ram);
-        self.news_count += 1;
-        self.freed.push(row);
-        self.changed(row);
-    }
-
-    fn set_open(&mut self, row: usize, is_open: bool) {
-        if is_open {
-            self.snapshot.open(row);
-            self.news_count += 1;
-            self.freed.push(row);
-        } else {
-            self.snapshot.close(row);
-        }
-        self.changed(row);
-    }
-
-    fn take_held_back(&mut self) -> Vec<TaskId> {
-        std::mem::take(&mut self.held_back)
-    }
-
-    fn keep_victims_out(&mut self) {
-        self.requeues = false;
-    }
-
+    /// Gives every job its full disruption budget again.
     fn renew_budgets(&mut self) {
         let has_new_limits = self.evictions.as_mut().is_some_and(|ledger| ledger.renew_limits());
         self.news_count += u64::from(has_new_limits);
     }
 
-    fn place_one(
-        &mut self,
-        task: TaskId,
-        preempts: bool,
-        victims: &mut Vec<TaskId>,
-    ) -> Option<usize> {
-        self.trim_journals();
-        self.preempts = preempts;
-        let Decisions { assignments, evicted, .. } = self.decide(&[task]);
-        self.preempts = true;
-        if !preempts && assignments.is_empty() {
-            // What was hopeless without victims may not be with them.
-            let class = self.class_of(task);
-            self.hopeless[class] = None;
-        }
-        victims.extend(evicted.into_iter().map(|it| it.1));
-        assignments.first().map(|it| it.row)
-    }
-}
-
-impl<S: RowScore> Pass<'_, '_, S> {
     fn trim_journals(&mut self) {
         if self.journal.len() <= self.snapshot.machine_count() * JOURNAL_PER_MACHINE_MAX {
             return;

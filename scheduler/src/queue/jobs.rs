@@ -14,8 +14,9 @@ use cell::{Cell, Constraint, JobId, Priority, TaskId, UserId};
 
 use super::calendar::{Calendar, Reservation};
 use super::fit::{Room, Shape, plus, times};
-use super::{Discipline, Round, Ticket};
-use crate::session::{Placer, Step};
+use super::{Discipline, Round, Schedule, Ticket};
+use crate::stage::{Place, Step, Victims};
+use crate::state::accounting::Accounting;
 use crate::state::job_state::has_own_rules;
 use crate::state::snapshot::Snapshot;
 
@@ -102,7 +103,8 @@ pub struct JobQueue {
     /// Lowest priority of a job that may be a victim.
     pub(super) lowest: Option<Priority>,
     pub(crate) preempts: bool,
-    pub(crate) hooks: Option<Arc<crate::own::Hooks>>,
+    pub(crate) schedule: Option<Arc<dyn Schedule>>,
+    pub(crate) victims: Option<Arc<dyn Victims>>,
     pub(super) wakes_at_ms: Option<u64>,
     /// Jobs whose turn it was in the last pass, and for which the policy found no room.
     pub(super) refused: BTreeSet<TaskId>,
@@ -135,7 +137,8 @@ impl JobQueue {
             slot: None,
             lowest: None,
             preempts: true,
-            hooks: None,
+            schedule: None,
+            victims: None,
             wakes_at_ms: None,
             refused: BTreeSet::new(),
             protected: BTreeMap::new(),
@@ -159,7 +162,7 @@ impl JobQueue {
         };
         let is_alike = snapshot.machine_count() > 1
             && snapshot.charged(id)[3] % 1000 == 0
-            && snapshot.accounting() == crate::Accounting::Limits
+            && snapshot.accounting() == Accounting::Limits
             && snapshot.cell.jobs.iter().all(is_plain)
             && tasks.all(|(.., task)| task.limit == first.limit);
         self.slot = is_alike.then(|| snapshot.charged(id));
@@ -288,16 +291,16 @@ impl JobQueue {
     }
 
     /// Lets the discipline go through all queues.
-    pub(crate) fn pass(&mut self, placer: &mut Placer<'_, '_>, steps: &mut Vec<Step>) {
-        match self.hooks.clone().filter(|it| it.order.is_some() || it.schedules()) {
-            Some(hooks) => self.visit(placer, steps, |_, round| round.schedule_by(&hooks)),
+    pub(crate) fn pass(&mut self, placer: &mut dyn Place<'_>, steps: &mut Vec<Step>) {
+        match self.schedule.clone() {
+            Some(own) => self.visit(placer, steps, |_, round| own.schedule(round)),
             None => self.visit(placer, steps, |discipline, round| discipline.schedule(round)),
         }
     }
 
     pub(super) fn visit(
         &mut self,
-        placer: &mut Placer<'_, '_>,
+        placer: &mut dyn Place<'_>,
         steps: &mut Vec<Step>,
         mut visit: impl FnMut(&mut dyn Discipline, &mut Round<'_, '_, '_>),
     ) {
@@ -500,7 +503,7 @@ impl JobQueue {
     fn group(
         &mut self,
         discipline: &dyn Discipline,
-        placer: &mut Placer<'_, '_>,
+        placer: &mut dyn Place<'_>,
         steps: &mut Vec<Step>,
     ) {
         while let Some(task) = self.loose.pop_first() {

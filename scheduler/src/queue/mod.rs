@@ -1,4 +1,4 @@
-//! Queues: the order of pending tasks, and the batch queue, in which whole jobs wait under a [`Discipline`].
+//! The batch queue, in which whole jobs wait under a [`Discipline`].
 //!
 //! A discipline decides which jobs start when, and the policy where their tasks go. It sees one queue at a time, that
 //! of a priority in a partition, from the highest priority down. Its jobs are gangs, and the single tasks of all other
@@ -6,7 +6,6 @@
 //!
 //! To add a discipline, write a file here and add a line to [`DISCIPLINES`].
 //!
-//! - `order`: the order of tasks outside of the batch queue.
 //! - `ticket`: what the owner tells the queue about a task.
 //! - `jobs`: the queue itself, which groups tasks into jobs and keeps gangs whole.
 //! - `round`: what a discipline sees and may do. `start`, `reserve` and `victims` carry that out.
@@ -24,7 +23,6 @@ mod fifo;
 mod fit;
 mod forecast;
 mod jobs;
-mod order;
 mod reserve;
 mod round;
 mod sjf;
@@ -40,10 +38,9 @@ pub use cell::queue::{QueueSettings, Rack};
 
 pub use self::forecast::{Forecast, Reason};
 pub use self::jobs::{JobQueue, Queued};
-pub(crate) use self::order::Queue;
-pub use self::order::QueueOrder;
 pub use self::round::Round;
 pub use self::ticket::{Gang, Ticket};
+pub use crate::stage::QueueOrder;
 
 /// A rule for which waiting jobs start, and which running ones make way.
 pub trait Discipline: Debug + Send + Sync {
@@ -68,6 +65,11 @@ pub trait Discipline: Debug + Send + Sync {
 
     /// Is called when room may have appeared without such an end: a machine has opened, or a service has gone.
     fn room_appeared(&mut self) {}
+}
+
+/// A policy's own replacement of [`Discipline::schedule`].
+pub(crate) trait Schedule: Debug + Send + Sync {
+    fn schedule(&self, round: &mut Round<'_, '_, '_>);
 }
 
 /// A discipline by its name.

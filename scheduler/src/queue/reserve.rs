@@ -83,7 +83,7 @@ impl Round<'_, '_, '_> {
     }
 
     /// Whether the open machines would hold a job if they were empty. If not, it leaves its queue until they change.
-    pub(super) fn is_possible(&mut self, id: Queued) -> bool {
+    pub(crate) fn is_possible(&mut self, id: Queued) -> bool {
         let (entry, snapshot) = (self.queue.entry(id), self.snapshot());
         if let Some(known) = entry.is_possible {
             return known;

@@ -10,14 +10,14 @@ use super::calendar::View;
 use super::fit::{Room, capacity, open_rows, plus};
 use super::jobs::{JobQueue, Level, LevelKey, Queued};
 use super::{QueueSettings, Ticket};
-use crate::session::{Placer, Step};
+use crate::stage::{Place, Step};
 use crate::state::snapshot::Snapshot;
 
 /// The jobs of one priority in one partition, and what a discipline may do with them. Whatever it does, gangs stay
 /// whole, tasks fit, and no start delays a reservation.
 pub struct Round<'r, 'a, 'c> {
     pub(super) queue: &'r mut JobQueue,
-    pub(super) placer: &'r mut Placer<'a, 'c>,
+    pub(super) placer: &'r mut (dyn Place<'c> + 'a),
     pub(super) steps: &'r mut Vec<Step>,
     pub(super) key: LevelKey,
     pub(super) view: View,
@@ -48,7 +48,7 @@ impl std::fmt::Debug for Round<'_, '_, '_> {
 impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
     pub(super) fn new(
         queue: &'r mut JobQueue,
-        placer: &'r mut Placer<'a, 'c>,
+        placer: &'r mut (dyn Place<'c> + 'a),
         steps: &'r mut Vec<Step>,
         key: LevelKey,
         is_blocked: bool,
@@ -77,17 +77,6 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
             self.settle_protection();
         }
         self.is_blocked.then_some(self.key.1)
-    }
-
-    /// Lets hooks take the place of the discipline. With an order alone, whatever fits starts.
-    pub(super) fn schedule_by(&mut self, hooks: &crate::own::Hooks) {
-        let mut jobs = self.waiting();
-        jobs.retain(|&job| self.is_possible(job));
-        hooks.sort(self.snapshot(), &mut jobs, |job| self.tasks(job)[0]);
-        match &hooks.schedule {
-            Some(schedule) if !jobs.is_empty() => schedule(self, &jobs),
-            _ => jobs.into_iter().for_each(|job| _ = self.start(job)),
-        }
     }
 
     /// Returns the tasks of a job, the largest first.

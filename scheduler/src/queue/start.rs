@@ -11,7 +11,7 @@ use super::calendar::Reservation;
 use super::fit::{Room, Rooms, free, holds, least, minus, open_rows, plus, rack_of};
 use super::jobs::Queued;
 use super::round::{Known, Round};
-use crate::session::Step;
+use crate::stage::Step;
 
 /// What a job may take at most.
 #[derive(Debug, Default)]
@@ -202,7 +202,7 @@ impl<'c> Round<'_, '_, 'c> {
                 closed.extend(wrong.filter(|&row| preempts || holds(free(snapshot, row), need)));
                 closed[known..].iter().for_each(|&row| placer.set_open(row, false, now_ms));
             }
-            let Some(row) = placer.place(task, preempts, now_ms, &mut victims) else { break };
+            let Some(row) = placer.place_one(task, preempts, now_ms, &mut victims) else { break };
             let rack = rack_of(placer.snapshot(), row);
             if !allows(&limits, rack, row) {
                 placer.remove(task);

@@ -11,8 +11,7 @@ use cell::{JobId, JobKind, TaskId};
 use super::fit::{Room, Rooms, free, holds, minus, open_rows, plus, times};
 use super::jobs::Queued;
 use super::round::{Known, Round};
-use crate::own::Costs;
-use crate::session::Step;
+use crate::stage::{Costs, Step};
 
 impl Round<'_, '_, '_> {
     /// Hands out all room of the queue to running and waiting jobs in an order, passing over those for which too
@@ -133,8 +132,13 @@ impl Round<'_, '_, '_> {
         all.sort_unstable();
         let mut all: Vec<Vec<TaskId>> =
             all.into_iter().map(|it| it.1.into_iter().map(|it| it.0).collect()).collect();
-        Costs::of(self.queue.hooks.as_deref(), snapshot, preemptor, all.iter().flatten().copied())
-            .arrange(&mut all, Vec::as_slice);
+        Costs::of(
+            self.queue.victims.as_deref(),
+            snapshot,
+            preemptor,
+            all.iter().flatten().copied(),
+        )
+        .arrange(&mut all, Vec::as_slice);
         // A disruption budget holds within its band, as for single tasks.
         let mut taken: BTreeMap<JobId, usize> = BTreeMap::new();
         let is_within_budget = |tasks: &Vec<TaskId>| {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use cell::{JobId, TaskId};
 
-use crate::own::Hooks;
 use crate::queue::Ticket;
+use crate::stage::Admit;
 use crate::state::snapshot::Snapshot;
 
 /// From this time on, a task is held until something happens. No trace lasts 30,000 years.
@@ -43,7 +43,7 @@ impl Admission {
     /// Asks about the tasks that are due, and returns those that are admitted, the oldest first.
     pub(super) fn release(
         &mut self,
-        hooks: &Hooks,
+        admit: &dyn Admit,
         snapshot: &Snapshot<'_>,
         now_ms: u64,
     ) -> Vec<Held> {
@@ -55,7 +55,7 @@ impl Admission {
             .collect();
         due.sort_unstable_by_key(|it| it.turn);
         let times =
-            hooks.held_until_ms(snapshot, &due.iter().map(|it| it.task).collect::<Vec<_>>());
+            admit.held_until_ms(snapshot, &due.iter().map(|it| it.task).collect::<Vec<_>>());
         let mut of_gang: BTreeMap<JobId, u64> = BTreeMap::new();
         for (held, until_ms) in due.iter_mut().zip(times) {
             held.until_ms = until_ms;

@@ -10,47 +10,26 @@
 //! With a [`JobQueue`], tasks that come with a [`Ticket`] wait there instead. A pass places the others first.
 
 mod admission;
-mod placer;
-
-use std::sync::Arc;
+mod maintenance;
+mod unlimited;
 
 use cell::{Bytes, MilliCpu, TaskId};
 
 use self::admission::{Admission, Held};
-pub(crate) use self::placer::Placer;
-use self::placer::Standing;
-use crate::own::{Hooks, View};
-use crate::pass::{Assignment, PassOptions};
+use self::unlimited::Unlimited;
+use crate::policy::{PassOptions, Stages};
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
+use crate::stage::{Assignment, Place, Step};
 use crate::state::snapshot::{Placement, Snapshot};
-use crate::unlimited::Unlimited;
-
-/// A step of a pass. Steps are in the order in which they happen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// A task lost its place to another one. It is in the queue again.
-    Evicted {
-        /// The task.
-        task: TaskId,
-        /// The task that needs the room; the task itself if its discipline preempts it, or its gang is broken.
-        by: TaskId,
-    },
-    /// A task got a place.
-    Placed {
-        /// The task.
-        task: TaskId,
-        /// The row of its host in [`Session::snapshot`].
-        row: usize,
-    },
-}
+use crate::state::view::View;
 
 /// A scheduler with its queue and its view of the cell.
 pub struct Session<'a, 'c> {
-    placer: Placer<'a, 'c>,
+    placer: Box<dyn Place<'c> + 'a>,
+    stages: Stages,
     jobs: Option<Box<JobQueue>>,
     /// Number of submissions so far, if every job is a gang.
     gang_turn: Option<u64>,
-    hooks: Option<Arc<Hooks>>,
     admission: Admission,
 }
 
@@ -66,21 +45,20 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// `options.pending_limit` has no effect.
     #[must_use]
     pub fn new(snapshot: Snapshot<'c>, options: &'a PassOptions<'a>) -> Self {
-        Self {
-            placer: Placer::new(snapshot, options),
-            jobs: None,
-            gang_turn: None,
-            hooks: options.policy.hooks.clone(),
-            admission: Admission::default(),
-        }
+        let (mut placer, stages) = options.begin(snapshot);
+        placer.stay();
+        Self::of(placer, stages)
+    }
+
+    fn of(placer: Box<dyn Place<'c> + 'a>, stages: Stages) -> Self {
+        Self { placer, stages, jobs: None, gang_turn: None, admission: Admission::default() }
     }
 
     /// Begins a session for which there is always room: every task gets a place in the next pass,
     /// whether or not it fits.
     #[must_use]
     pub fn unlimited(snapshot: Snapshot<'c>) -> Self {
-        let placer = Placer::Unlimited(Box::new(Unlimited::new(snapshot)));
-        Self { placer, jobs: None, gang_turn: None, hooks: None, admission: Admission::default() }
+        Self::of(Box::new(Unlimited::new(snapshot)), Stages::default())
     }
 
     /// Makes the session give all waiting tasks of a job their places at once, or none: jobs of
@@ -99,18 +77,16 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Lets the nodes of a Kubernetes policy hold any number of pods, for tasks that stand for processors.
     pub fn lift_pod_limit(&mut self) {
-        if let Placer::Kube(standing) = &mut self.placer {
-            standing.lift_pod_limit();
-        }
+        self.placer.lift_pod_limit();
     }
 
     /// Gives the session a batch queue, whose running tasks must be in the snapshot. If there is always room, nothing
     /// queues.
     pub fn set_job_queue(&mut self, mut queue: JobQueue) {
         queue.jobs_changed(self.snapshot().cell);
-        queue.hooks.clone_from(&self.hooks);
-        self.placer.keep_victims_out();
-        self.jobs = (!matches!(self.placer, Placer::Unlimited(_))).then(|| Box::new(queue));
+        queue.schedule.clone_from(&self.stages.schedule);
+        queue.victims.clone_from(&self.stages.victims);
+        self.jobs = self.placer.keep_victims_out().then(|| Box::new(queue));
     }
 
     /// Returns the batch queue.
@@ -128,7 +104,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Ends the session, and says for each job in its batch queue why it waits, in the order of the queues.
     #[must_use]
     pub fn forecast(mut self) -> Vec<Forecast> {
-        self.jobs.map_or(Vec::new(), |jobs| jobs.forecast(&mut self.placer))
+        self.jobs.map_or(Vec::new(), |jobs| jobs.forecast(&mut *self.placer))
     }
 
     /// Tells the batch queue the time of the changes that follow.
@@ -155,9 +131,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// that hopeless ones can be skipped. With a long queue that is many times as fast, but the same
     /// seed gives other, equally random choices. Has to be called before the first pass.
     pub fn shuffle_independently(&mut self) {
-        if let Placer::Borg(standing) = &mut self.placer {
-            standing.restores_shuffle = true;
-        }
+        self.placer.shuffle_independently();
     }
 
     /// Returns the hosts and what is on them.
@@ -169,10 +143,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Returns the queue, oldest first. Empty under a Kubernetes policy, and if there is always room.
     #[must_use]
     pub fn waiting(&self) -> Vec<TaskId> {
-        match &self.placer {
-            Placer::Borg(standing) => standing.waiting.values().copied().collect(),
-            Placer::Kube(_) | Placer::External(_) | Placer::Unlimited(_) => Vec::new(),
-        }
+        self.placer.waiting()
     }
 
     /// Adds a task without a place to the queue.
@@ -187,7 +158,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     fn needs_admission(&self, task: TaskId) -> bool {
-        self.hooks.as_ref().is_some_and(|it| it.admit.is_some())
+        self.stages.admit.is_some()
             && self.snapshot().placement(task).is_none()
             && !View::of(self.snapshot()).past(task).has_run
     }
@@ -231,7 +202,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// requests stay as they are.
     #[must_use]
     pub fn reclaims(&self) -> bool {
-        matches!(self.placer, Placer::Borg(_))
+        self.placer.reclaims()
     }
 
     /// Charges a placed task as much as it is expected to use, if the session
@@ -240,8 +211,8 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// # Panics
     /// If the task has no place.
     pub fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes) {
-        if let Placer::Borg(standing) = &mut self.placer {
-            standing.pass.reserve(task, cpu, ram);
+        if self.reclaims() {
+            self.placer.reserve(task, cpu, ram);
             self.jobs.iter_mut().for_each(|jobs| jobs.refresh(self.placer.snapshot(), task));
         }
     }
@@ -259,8 +230,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// pause of kube-scheduler ends, the discipline has something to do, or a task that was held back is due.
     #[must_use]
     pub fn wakes_at_ms(&self) -> Option<u64> {
-        let own = if let Placer::Kube(it) = &self.placer { it.wakes_at_ms() } else { None };
-        own.into_iter()
+        self.placer
+            .wakes_at_ms()
+            .into_iter()
             .chain(self.job_queue().and_then(JobQueue::wakes_at_ms))
             .chain(self.admission.wakes_at_ms())
             .min()
@@ -272,9 +244,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// # Panics
     /// Under a Kubernetes policy, and if there is always room.
     pub fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
-        let standing = self.standing();
-        standing.stand();
-        standing.pass.plan(tasks)
+        self.placer.plan(tasks)
     }
 
     /// Returns whether a task without a place could have this one now, by room and all hard rules.
@@ -282,23 +252,14 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// # Panics
     /// As [`Session::plan`].
     pub fn admits(&mut self, task: TaskId, at: Placement) -> bool {
-        self.standing().pass.admits(task, at)
-    }
-
-    fn standing(&mut self) -> &mut Standing<'a, 'c> {
-        match &mut self.placer {
-            Placer::Borg(standing) => standing,
-            Placer::Kube(_) | Placer::External(_) | Placer::Unlimited(_) => {
-                panic!("this session plans only in its passes")
-            }
-        }
+        self.placer.admits(task, at)
     }
 
     /// Tries to place the tasks in the queue. Those that find no place stay in it.
     pub fn pass(&mut self, now_ms: u64) -> Vec<Step> {
-        if let Some(hooks) = &self.hooks {
+        if let Some(admit) = &self.stages.admit {
             for Held { task, ticket, .. } in
-                self.admission.release(hooks, self.placer.snapshot(), now_ms)
+                self.admission.release(&**admit, self.placer.snapshot(), now_ms)
             {
                 match self.jobs.as_mut().zip(ticket) {
                     Some((jobs, ticket)) => jobs.enqueue(task, ticket),
@@ -307,16 +268,14 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             }
         }
         let steps = self.place_admitted(now_ms);
-        if let Placer::Borg(standing) = &mut self.placer {
-            self.admission.pass_over(standing.pass.take_held_back(), now_ms);
-        }
+        self.admission.pass_over(self.placer.take_held_back(), now_ms);
         if !steps.is_empty() {
             self.admission.tasks_started(now_ms);
         }
         steps
     }
 
-    /// Returns the number of tasks that [`Hooks::admit`] holds back.
+    /// Returns the number of tasks that [`Hooks::admit`](crate::own::Hooks::admit) holds back.
     #[must_use]
     pub fn unadmitted_count(&self) -> usize {
         self.admission.len()
@@ -338,7 +297,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             }
             steps.extend(waits.then(|| self.placer.pass(now_ms)).into_iter().flatten());
         }
-        jobs.pass(&mut self.placer, &mut steps);
+        jobs.pass(&mut *self.placer, &mut steps);
         steps
     }
 
@@ -378,8 +337,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
-    use crate::pass::pass_on;
-    use crate::{Accounting, Policy, QueueOrder, Slot, Speed};
+    use crate::{Accounting, Policy, QueueOrder, Slot, Speed, pass_on};
 
     /// Something that happens between two passes.
     #[derive(Clone, Copy, Debug)]

@@ -10,6 +10,7 @@ mod cells;
 mod exact;
 mod kube;
 mod kube_ties;
+mod layers;
 mod live;
 mod model;
 mod own;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use cell::{JobId, MachineId, TaskId};
 use scheduler::Placement;
-use scheduler::own::Hooks;
 use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
@@ -30,7 +29,7 @@ impl Engine<'_, '_> {
 
     /// Returns the period of the timer and the cost of a migration.
     pub(super) fn timing_us(&self) -> Option<[u64; 2]> {
-        let times: [Duration; 2] = self.hooks.and_then(Hooks::timing)?.into();
+        let times: [Duration; 2] = self.session.timing()?.into();
         Some(times.map(|it| u64::try_from(it.as_micros()).expect("at most a year")))
     }
 
@@ -41,9 +40,8 @@ impl Engine<'_, '_> {
     }
 
     pub(super) fn tick(&mut self) {
-        let Some(hooks) = self.hooks else { return };
         let mut disrupted = BTreeMap::new();
-        let moves = hooks.moves(self.session.snapshot());
+        let moves = self.session.greedy().moves();
         self.drain.futile_tick_count += u32::from(self.now_us > self.end_us && !moves.is_empty());
         for (task, to) in moves {
             if let Err(reason) = self.carry_out(task, to, &mut disrupted) {

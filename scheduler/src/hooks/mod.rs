@@ -1,37 +1,22 @@
-//! Hooks: each replaces one decision of a policy, and leaves the others to it.
-//!
-//! ```
-//! use scheduler::Policy;
-//! use scheduler::own::{Hooks, add_policy};
-//!
-//! let hooks = Hooks::default()
-//!     .order(|cell, waiting| waiting.iter().map(|&it| cell.charged(it)[0]).collect())
-//!     .victims(|cell, _preemptor, running| running.iter().map(|&it| cell.progress(it)).collect());
-//! add_policy(Policy::by_name("borg-hybrid")?.with_hooks("thrifty", hooks)?)?;
-//! assert!(Policy::by_name("thrifty")?.is_own());
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
+//! Hooks: functions from outside of this workspace as stages. Users find them in `own`.
 
-use std::borrow::Cow;
+mod answers;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::Location;
-use std::sync::Arc;
 use std::time::Duration;
 
 use cell::TaskId;
 
-use super::View;
-use crate::policy::Policy;
 use crate::queue::{Queued, Round};
+use crate::stage::Move;
+use crate::state::view::View;
 
 type OfTasks<T> = Box<dyn Fn(&View<'_>, &[TaskId]) -> Vec<T> + Send + Sync>;
 type OfCell<T> = Box<dyn Fn(&View<'_>) -> Vec<T> + Send + Sync>;
 type OfVictims = Box<dyn Fn(&View<'_>, TaskId, &[TaskId]) -> Vec<f64> + Send + Sync>;
 type OfQueue = Box<dyn Fn(&mut Round<'_, '_, '_>, &[Queued]) + Send + Sync>;
-
-/// A running task, and the row to which it migrates; `None` evicts it.
-pub type Move = (TaskId, Option<usize>);
 
 /// The decisions that a policy leaves to functions. A wrong answer ends the run with a panic that names the hook,
 /// its line and the task.
@@ -41,9 +26,9 @@ pub struct Hooks {
     pub(crate) admit: Option<OfTasks<f64>>,
     pub(crate) schedule: Option<OfQueue>,
     pub(crate) victims: Option<OfVictims>,
-    pub(super) reserve: Option<OfTasks<[f64; 2]>>,
-    pub(super) peak: Option<OfCell<[f64; 2]>>,
-    pub(super) timer: Option<(Duration, Duration, OfCell<Move>)>,
+    reserve: Option<OfTasks<[f64; 2]>>,
+    peak: Option<OfCell<[f64; 2]>>,
+    timer: Option<(Duration, Duration, OfCell<Move>)>,
     noise: Option<f64>,
     /// Name, file and line of each hook that is set.
     places: BTreeMap<&'static str, String>,
@@ -206,51 +191,33 @@ impl Hooks {
 #[error("{0}")]
 pub struct HookError(String);
 
-impl Policy {
-    /// Makes a policy that decides as this one does, except where it has a hook.
-    ///
-    /// # Errors
-    /// If a setting is out of range, or a hook would replace a part of kube-scheduler's model.
-    pub fn with_hooks(
-        self,
-        name: impl Into<Cow<'static, str>>,
-        hooks: Hooks,
-    ) -> Result<Self, HookError> {
+impl Hooks {
+    /// Checks the settings. `plans` says whether the base can be asked about single tasks and victims.
+    pub(crate) fn check_settings(&self, plans: bool) -> Result<(), HookError> {
         const YEAR: Duration = Duration::from_secs(365 * 86_400);
         let is_odd =
             |(every, cost)| !(Duration::from_secs(1)..=YEAR).contains(&every) || cost > YEAR;
         for (is_wrong, names, problem) in [
             (
-                self.is_kubernetes(),
+                !plans,
                 &["order", "victims", "reserve", "peak", "timer"][..],
                 "a Kubernetes base takes only `admit` and `schedule`",
             ),
             (
-                hooks.timing().is_some_and(is_odd),
+                self.timing().is_some_and(is_odd),
                 &["timer"],
                 "the period is from a second to a year, and the cost at most a year",
             ),
             (
-                hooks.noise.is_some_and(|it| !(0.0..=10.0).contains(&it)),
+                self.noise.is_some_and(|it| !(0.0..=10.0).contains(&it)),
                 &["oracle"],
                 "the noise is from 0 to 10",
             ),
         ] {
-            if let Some(place) = hooks.first_of(names).filter(|_| is_wrong) {
+            if let Some(place) = self.first_of(names).filter(|_| is_wrong) {
                 return Err(HookError(format!("{place}: {problem}")));
             }
         }
-        Ok(Self {
-            name: name.into(),
-            about: "a custom policy with hooks",
-            hooks: Some(Arc::new(hooks)),
-            ..self
-        })
-    }
-
-    /// Returns the hooks.
-    #[must_use]
-    pub fn hooks(&self) -> Option<&Hooks> {
-        self.hooks.as_deref()
+        Ok(())
     }
 }

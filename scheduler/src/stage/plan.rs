@@ -1,10 +1,7 @@
-//! The options of a pass, and the plan that it returns.
+//! The decisions of a pass, and when it gives up.
 
 use cell::{Cell, Job, TaskId};
 
-use crate::policy::Policy;
-use crate::queue::QueueOrder;
-use crate::speed::Speed;
 use crate::state::snapshot::Snapshot;
 
 /// The condition under which a pass gives up. Cell compaction sets it, because it only asks
@@ -28,9 +25,9 @@ pub(crate) struct Picky<'a> {
 }
 
 impl<'a> Picky<'a> {
-    /// Returns `None` if the options do not distinguish picky tasks.
-    pub(crate) fn of(cell: &Cell, options: &PassOptions<'a>) -> Option<Self> {
-        let flags = options.pending_limit?.picky?;
+    /// Returns `None` if the limit does not distinguish picky tasks.
+    pub(crate) fn of(cell: &Cell, limit: Option<PendingLimit<'a>>) -> Option<Self> {
+        let flags = limit?.picky?;
         let mut task_count = 0;
         let start = |job: &Job| {
             task_count += job.tasks.len();
@@ -42,21 +39,6 @@ impl<'a> Picky<'a> {
     pub(crate) fn is_picky(&self, task: TaskId) -> bool {
         self.flags[self.offsets[task.job.index()] + task.position as usize]
     }
-}
-
-/// The options of a pass.
-#[derive(Clone, Debug)]
-pub struct PassOptions<'a> {
-    /// The policy.
-    pub policy: Policy,
-    /// The order of the queue inside a priority.
-    pub queue: QueueOrder,
-    /// Seed for tie-breaks and samples.
-    pub seed: u64,
-    /// Switches for optimisations.
-    pub speed: Speed,
-    /// When to give up; `None` means never.
-    pub pending_limit: Option<PendingLimit<'a>>,
 }
 
 /// A task and the host that was chosen for it.
@@ -84,4 +66,23 @@ pub struct Plan<'c> {
     pub is_complete: bool,
     /// The snapshot with the plan carried out.
     pub end: Snapshot<'c>,
+}
+
+/// A step of a pass. Steps are in the order in which they happen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// A task lost its place to another one. It is in the queue again.
+    Evicted {
+        /// The task.
+        task: TaskId,
+        /// The task that needs the room; the task itself if its discipline preempts it, or its gang is broken.
+        by: TaskId,
+    },
+    /// A task got a place.
+    Placed {
+        /// The task.
+        task: TaskId,
+        /// The row of its host in [`Session::snapshot`](crate::Session::snapshot).
+        row: usize,
+    },
 }

@@ -5,31 +5,58 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 
-use crate::session::Step;
+use crate::stage::{Place, Plan, Step};
 use crate::state::snapshot::Snapshot;
 
 /// The cell and the queue.
-pub(crate) struct Unlimited<'c> {
-    pub(crate) snapshot: Snapshot<'c>,
+pub(super) struct Unlimited<'c> {
+    snapshot: Snapshot<'c>,
     waiting: BTreeSet<TaskId>,
     /// Row of the last placement. Machines take turns, so that none has very many tasks.
     last_row: usize,
 }
 
 impl<'c> Unlimited<'c> {
-    pub(crate) fn new(snapshot: Snapshot<'c>) -> Self {
+    pub(super) fn new(snapshot: Snapshot<'c>) -> Self {
         Self { snapshot, waiting: BTreeSet::new(), last_row: 0 }
     }
+}
 
-    pub(crate) fn submit(&mut self, task: TaskId) {
+impl<'c> Place<'c> for Unlimited<'c> {
+    fn run(self: Box<Self>, _tasks: &[TaskId]) -> Plan<'c> {
+        unreachable!("no policy has this stage, only a session")
+    }
+
+    fn snapshot(&self) -> &Snapshot<'c> {
+        &self.snapshot
+    }
+
+    fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>, _now_ms: u64) {
+        self.snapshot.place_recorded(task, row, devices);
+    }
+
+    fn remove(&mut self, task: TaskId) -> Vec<TaskId> {
+        self.snapshot.remove(task)
+    }
+
+    fn set_open(&mut self, row: usize, is_open: bool, _now_ms: u64) {
+        if is_open { self.snapshot.open(row) } else { self.snapshot.close(row) }
+    }
+
+    /// Nothing queues where there is always room.
+    fn keep_victims_out(&mut self) -> bool {
+        false
+    }
+
+    fn submit(&mut self, task: TaskId, _now_ms: u64) {
         self.waiting.insert(task);
     }
 
-    pub(crate) fn withdraw(&mut self, task: TaskId) {
+    fn withdraw(&mut self, task: TaskId) {
         assert!(self.waiting.remove(&task), "the task is in the queue");
     }
 
-    pub(crate) fn pass(&mut self) -> Vec<Step> {
+    fn pass(&mut self, _now_ms: u64) -> Vec<Step> {
         let row_count = self.snapshot.machine_count();
         let mut steps = Vec::with_capacity(self.waiting.len());
         while let Some(&task) = self.waiting.first() {

@@ -7,8 +7,33 @@
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Debug;
 
 use cell::{Cell, JobId, JobKind, Priority, TaskId, UserId};
+
+use crate::state::snapshot::Snapshot;
+
+/// The stage that orders the waiting tasks of a priority, before [`QueueOrder`] does.
+pub(crate) trait Order: Debug + Send + Sync {
+    /// Returns a key for each task, which is not NaN. The least goes first.
+    fn keys(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<f64>;
+}
+
+/// Brings tasks or jobs into the order of the stage. Ties keep theirs.
+pub(crate) fn sort<T: Copy>(
+    order: &dyn Order,
+    snapshot: &Snapshot<'_>,
+    all: &mut [T],
+    task: impl Fn(T) -> TaskId,
+) {
+    if all.len() > 1 {
+        let tasks: Vec<TaskId> = all.iter().copied().map(task).collect();
+        let keys = order.keys(snapshot, &tasks);
+        let mut keyed: Vec<(f64, T)> = keys.into_iter().zip(all.iter().copied()).collect();
+        keyed.sort_by(|a, b| a.0.partial_cmp(&b.0).expect("no key is NaN"));
+        all.iter_mut().zip(keyed).for_each(|(place, it)| *place = it.1);
+    }
+}
 
 /// The order inside one priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +55,7 @@ pub(crate) struct Queue {
     /// Tasks by [`level`]. The last entry is popped first.
     levels: BTreeMap<(Priority, bool), VecDeque<TaskId>>,
     highest_inside: OnceCell<HighestInside>,
-    /// The last level that a hook has ordered.
+    /// The last level that the [`Order`] stage has sorted.
     sorted: Option<(Priority, bool)>,
 }
 

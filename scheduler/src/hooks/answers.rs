@@ -1,13 +1,17 @@
-//! Asks hooks, and checks their answers.
+//! Hooks as stages: asks them, and checks their answers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use cell::TaskId;
 
-use super::{Hooks, Move, View};
+use super::Hooks;
+use crate::queue::{Round, Schedule};
 use crate::random::mix;
+use crate::stage::{Admit, Maintain, Move, Order, Victims, sort};
 use crate::state::amounts::UNITS;
 use crate::state::snapshot::Snapshot;
+use crate::state::view::View;
 
 /// What the numbers of an answer have to be, in words and as a test.
 type Rule = (&'static str, fn(f64) -> bool);
@@ -15,41 +19,66 @@ const NUMBER: Rule = ("a number", |it| !it.is_nan());
 const COST: Rule = ("a cost of at least 0", |it| it >= 0.0);
 const AMOUNT: Rule = ("an amount of at least 0", |it| it >= 0.0 || it.is_nan());
 
-/// The costs of possible victims. Without a hook all cost nothing, and the built-in order decides.
-#[derive(Debug, Default)]
-pub(crate) struct Costs(BTreeMap<TaskId, f64>);
-
-impl Costs {
-    /// Returns the cost of some victims as a key: the bits of floats from 0 up are in their order.
-    pub(crate) fn key(&self, victims: &[TaskId]) -> u64 {
-        victims.iter().filter_map(|it| self.0.get(it)).sum::<f64>().abs().to_bits()
-    }
-
-    /// Drops the victims that are spared, and puts the cheapest first.
-    pub(crate) fn arrange<T>(&self, victims: &mut Vec<T>, tasks: impl Fn(&T) -> &[TaskId]) {
-        if !self.0.is_empty() {
-            victims.retain(|it| self.key(tasks(it)) < f64::INFINITY.to_bits());
-            victims.sort_by_cached_key(|it| self.key(tasks(it)));
-        }
-    }
-
-    /// Asks the hook, if there is one.
-    pub(crate) fn of(
-        hooks: Option<&Hooks>,
-        snapshot: &Snapshot<'_>,
-        preemptor: TaskId,
-        tasks: impl Iterator<Item = TaskId>,
-    ) -> Self {
-        let Some((hooks, hook)) = hooks.and_then(|it| Some((it, it.victims.as_ref()?))) else {
-            return Self::default();
+impl Admit for Hooks {
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "saturates")]
+    fn held_until_ms(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<u64> {
+        let Some(hook) = self.admit.as_ref().filter(|_| !tasks.is_empty()) else {
+            return Vec::new();
         };
-        let tasks: Vec<TaskId> = tasks.collect();
-        if tasks.is_empty() {
-            return Self::default();
+        let view = View::of(snapshot);
+        let times = hook(&view, tasks);
+        self.check_tasks("admit", times.iter().copied(), NUMBER, snapshot, tasks);
+        // Rounding to the clock's microseconds keeps the error of a sum from costing a millisecond.
+        let us = |seconds: f64| (seconds * 1e6).round();
+        times
+            .into_iter()
+            .map(|it| if us(it) > us(view.now()) { (us(it) / 1e3).ceil() as u64 } else { 0 })
+            .collect()
+    }
+}
+
+impl Order for Hooks {
+    fn keys(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<f64> {
+        let Some(hook) = &self.order else { return vec![0.0; tasks.len()] };
+        let keys = hook(&View::of(snapshot), tasks);
+        self.check_tasks("order", keys.iter().copied(), NUMBER, snapshot, tasks);
+        keys
+    }
+}
+
+/// With an order alone, whatever fits starts.
+impl Schedule for Hooks {
+    fn schedule(&self, round: &mut Round<'_, '_, '_>) {
+        let mut jobs = round.waiting();
+        jobs.retain(|&job| round.is_possible(job));
+        sort(self, round.snapshot(), &mut jobs, |job| round.tasks(job)[0]);
+        match &self.schedule {
+            Some(schedule) if !jobs.is_empty() => schedule(round, &jobs),
+            _ => jobs.into_iter().for_each(|job| _ = round.start(job)),
         }
-        let costs = hook(&View::of(snapshot), preemptor, &tasks);
-        hooks.check_tasks("victims", costs.iter().copied(), COST, snapshot, &tasks);
-        Self(tasks.into_iter().zip(costs).collect())
+    }
+}
+
+impl Victims for Hooks {
+    fn costs(&self, snapshot: &Snapshot<'_>, preemptor: TaskId, tasks: &[TaskId]) -> Vec<f64> {
+        let Some(hook) = &self.victims else { return Vec::new() };
+        let costs = hook(&View::of(snapshot), preemptor, tasks);
+        self.check_tasks("victims", costs.iter().copied(), COST, snapshot, tasks);
+        costs
+    }
+}
+
+impl Maintain for Hooks {
+    fn reservations(&self, snapshot: &Snapshot<'_>) -> BTreeMap<TaskId, [Option<u64>; 2]> {
+        Self::reservations(self, snapshot)
+    }
+
+    fn timing(&self) -> Option<(Duration, Duration)> {
+        Self::timing(self)
+    }
+
+    fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move> {
+        Self::moves(self, snapshot)
     }
 }
 
@@ -95,39 +124,6 @@ impl Hooks {
         self.check(hook, values, rule, (tasks.len(), "task"), |at| {
             snapshot.cell.task_name(tasks[at])
         });
-    }
-
-    /// Brings tasks or jobs into the hook's order.
-    pub(crate) fn sort<T: Copy>(
-        &self,
-        snapshot: &Snapshot<'_>,
-        all: &mut [T],
-        task: impl Fn(T) -> TaskId,
-    ) {
-        let Some(hook) = self.order.as_ref().filter(|_| all.len() > 1) else { return };
-        let tasks: Vec<TaskId> = all.iter().copied().map(task).collect();
-        let keys = hook(&View::of(snapshot), &tasks);
-        self.check_tasks("order", keys.iter().copied(), NUMBER, snapshot, &tasks);
-        let mut keyed: Vec<(f64, T)> = keys.into_iter().zip(all.iter().copied()).collect();
-        keyed.sort_by(|a, b| a.0.partial_cmp(&b.0).expect("no key is NaN"));
-        all.iter_mut().zip(keyed).for_each(|(place, it)| *place = it.1);
-    }
-
-    /// Returns the millisecond until which each task is held; 0 if it is admitted.
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "saturates")]
-    pub(crate) fn held_until_ms(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<u64> {
-        let Some(hook) = self.admit.as_ref().filter(|_| !tasks.is_empty()) else {
-            return Vec::new();
-        };
-        let view = View::of(snapshot);
-        let times = hook(&view, tasks);
-        self.check_tasks("admit", times.iter().copied(), NUMBER, snapshot, tasks);
-        // Rounding to the clock's microseconds keeps the error of a sum from costing a millisecond.
-        let us = |seconds: f64| (seconds * 1e6).round();
-        times
-            .into_iter()
-            .map(|it| if us(it) > us(view.now()) { (us(it) / 1e3).ceil() as u64 } else { 0 })
-            .collect()
     }
 
     /// Returns the milli-cores and bytes that [`Hooks::reserve`] and [`Hooks::peak`] give to running tasks.

@@ -1,18 +1,30 @@
-//! Policies: each has a score with weights, a rule for which hosts are scored, and a queue order.
+//! The registry: all policies by their names, and the stages that each consists of. No other code asks which kind a
+//! policy is.
 //!
-//! To add a policy, add a line to `builtin`. Policies from outside come in by [`crate::own`].
+//! - `list`: the built-in policies, one line each, and those that a program adds.
+//! - `stages`: makes the stages of a policy for a run.
+//! - `single_pass`: runs them once.
+
+mod list;
+mod single_pass;
+mod stages;
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
+pub use self::list::{NameTaken, add_policy, policies};
+pub use self::single_pass::{pass, pass_on};
+pub(crate) use self::stages::Stages;
+pub use self::stages::{Own, PassOptions};
+use crate::hooks::{HookError, Hooks};
 use crate::kube::external::External;
-use crate::kube::fit::Strategy;
 use crate::kube::{Profile, Release, Version};
-use crate::own::{self, Own};
-use crate::peers::shuffle::Limit;
-use crate::peers::{self, Peer};
-use crate::queue::QueueOrder;
+use crate::pass::Examine;
+use crate::peers::Peer;
+use crate::score::RowScore;
+use crate::score::judge::{Judge, Judged};
 use crate::score::terms::Weights;
+use crate::stage::QueueOrder;
 
 /// The base score of a policy, to which weighted terms are added.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,30 +43,15 @@ pub enum Base {
     Own(Own),
 }
 
-/// The rule for which feasible hosts are scored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Examine {
-    /// All hosts: the chosen host is the best of all.
-    All,
-    /// Relaxed randomization (Borg §3.4): hosts from a random start on, until `enough` feasible
-    /// ones were found.
-    Relaxed {
-        /// Number of feasible hosts to score, at least 1.
-        enough: usize,
-    },
-    /// Machines in a random order, a new one for each decision; see [`crate::peers::shuffle`].
-    Shuffled(Limit),
-}
-
 /// A placement policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Policy {
-    pub(crate) name: Cow<'static, str>,
-    pub(crate) about: &'static str,
-    pub(crate) release: Release,
+    name: Cow<'static, str>,
+    about: &'static str,
+    release: Release,
     /// The scheduler that decides in place of the model of [`Base::Kube`].
-    pub(crate) external: Option<Arc<dyn External>>,
-    pub(crate) hooks: Option<Arc<own::Hooks>>,
+    external: Option<Arc<dyn External>>,
+    hooks: Option<Arc<Hooks>>,
     /// The base score.
     pub base: Base,
     /// Weights of the base score and of the terms beside it.
@@ -81,57 +78,9 @@ impl UnknownPolicy {
     }
 }
 
-/// Returns all policies: the built-in ones, and those that [`crate::own::add_policy`] made known.
-#[must_use]
-pub fn policies() -> Vec<Policy> {
-    let mut all = builtin();
-    all.extend(own::added());
-    all
-}
-
-pub(crate) fn builtin() -> Vec<Policy> {
-    let borg = |name, about, base| Policy {
-        weights: Weights::BORG,
-        ..Policy::new(Cow::Borrowed(name), about, base)
-    };
-    let kube = |name, about, profile| Policy { about, ..Policy::kubernetes(name, profile) };
-    let default = Profile::v1_36;
-    let mut all = vec![
-        borg(
-            "borg-hybrid",
-            "our reconstruction of Borg's hybrid score, which reduces stranded resources",
-            Base::Hybrid,
-        ),
-        borg("best-fit", "best fit: fill machines up", Base::BestFit),
-        borg("e-pvm", "E-PVM: spread the load (worst fit)", Base::EPvm),
-        kube("kube-default", "kube-scheduler v1.36, its default profile, sampled nodes", default()),
-        kube(
-            "kube-default-all-nodes",
-            "kube-scheduler v1.36 that scores all nodes (percentageOfNodesToScore 100)",
-            Profile { percentage_of_nodes_to_score: 100, ..default() },
-        ),
-        kube(
-            "kube-most-allocated",
-            "kube-scheduler v1.36 that fills nodes up (MostAllocated), sampled nodes",
-            Profile { strategy: Strategy::MostAllocated, ..default() },
-        ),
-        kube(
-            "kube-1.20",
-            "kube-scheduler v1.20, its default profile, sampled nodes",
-            Profile::v1_20(),
-        ),
-    ];
-    all.extend(peers::policies());
-    all.extend(Release::MODELLED.map(Release::new).map(|release| Policy {
-        about: "kube-scheduler of this version, its default profile, sampled nodes",
-        ..Policy::kubernetes(format!("kube-{release}"), default()).of_release(release)
-    }));
-    all
-}
-
 impl Policy {
     /// Makes a policy of a base score alone. The queue is Borg's, and all machines are scored.
-    pub(crate) fn new(name: Cow<'static, str>, about: &'static str, base: Base) -> Self {
+    fn new(name: Cow<'static, str>, about: &'static str, base: Base) -> Self {
         Self {
             name,
             about,
@@ -143,6 +92,46 @@ impl Policy {
             examine: Examine::All,
             queue: QueueOrder::RoundRobin,
         }
+    }
+
+    /// Makes a policy of a score. The queue is Borg's, and all machines are scored.
+    #[must_use]
+    pub fn own(
+        name: impl Into<Cow<'static, str>>,
+        about: &'static str,
+        score: impl RowScore + Clone + Send + 'static,
+    ) -> Self {
+        Self::new(name.into(), about, Base::Own(Own::of(score)))
+    }
+
+    /// Makes a policy of a judge. The queue is Borg's.
+    #[must_use]
+    pub fn judged(
+        name: impl Into<Cow<'static, str>>,
+        about: &'static str,
+        judge: Arc<dyn Judge>,
+    ) -> Self {
+        Self::own(name, about, Judged(judge))
+    }
+
+    /// Makes a policy that decides as this one does, except where it has a hook.
+    ///
+    /// # Errors
+    /// If a setting is out of range, or a hook would replace a part of kube-scheduler's model.
+    pub fn with_hooks(
+        self,
+        name: impl Into<Cow<'static, str>>,
+        hooks: Hooks,
+    ) -> Result<Self, HookError> {
+        hooks.check_settings(!self.is_kubernetes())?;
+        let (about, hooks) = ("a custom policy with hooks", Some(Arc::new(hooks)));
+        Ok(Self { name: name.into(), about, hooks, ..self })
+    }
+
+    /// Returns the hooks.
+    #[must_use]
+    pub fn hooks(&self) -> Option<&Hooks> {
+        self.hooks.as_deref()
     }
 
     /// Makes a policy that places as kube-scheduler does under `profile`.
@@ -170,20 +159,6 @@ impl Policy {
     pub fn release(&self) -> Option<Release> {
         let Base::Kube(profile) = &self.base else { return None };
         Some(if profile.version == Version::V1_20 { Release::new(20) } else { self.release })
-    }
-
-    /// Makes a policy of [`crate::peers`]. Its queue is first-in-first-out inside a priority.
-    pub(crate) fn peer(
-        name: &'static str,
-        about: &'static str,
-        peer: Peer,
-        examine: Examine,
-    ) -> Self {
-        Self {
-            examine,
-            queue: QueueOrder::Fifo,
-            ..Self::new(Cow::Borrowed(name), about, Base::Peer(peer))
-        }
     }
 
     /// Returns the policy called `name`.
@@ -219,7 +194,7 @@ impl Policy {
     /// Whether the policy comes from outside of this workspace ([`crate::own`]).
     #[must_use]
     pub fn is_own(&self) -> bool {
-        matches!(self.base, Base::Own(_)) || self.hooks.is_some()
+        self.hooks.is_some() || matches!(self.base, Base::Own(_)) && !list::has_score(&self.base)
     }
 
     /// Whether the policy comes from a system or paper other than Borg and Kubernetes.

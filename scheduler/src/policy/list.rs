@@ -1,0 +1,142 @@
+//! All policies by their names. To add one, add a line to `built_in`: `Policy::own` takes any score.
+
+use std::borrow::Cow;
+use std::sync::{LazyLock, PoisonError, RwLock};
+
+use super::{Base, Policy};
+use crate::kube::fit::Strategy;
+use crate::kube::{Profile, Release};
+use crate::pass::Examine;
+use crate::peers::Peer;
+use crate::peers::fgd::Descent;
+use crate::peers::nomad::Fit;
+use crate::peers::shuffle::Limit;
+use crate::score::terms::Weights;
+use crate::stage::QueueOrder;
+
+static BUILT_IN: LazyLock<Vec<Policy>> = LazyLock::new(built_in);
+
+fn built_in() -> Vec<Policy> {
+    let borg = |name, about, base| Policy {
+        weights: Weights::BORG,
+        ..Policy::new(Cow::Borrowed(name), about, base)
+    };
+    let kube = |name, about, profile| Policy { about, ..Policy::kubernetes(name, profile) };
+    let default = Profile::v1_36;
+    let mut all = vec![
+        borg(
+            "borg-hybrid",
+            "our reconstruction of Borg's hybrid score, which reduces stranded resources",
+            Base::Hybrid,
+        ),
+        borg("best-fit", "best fit: fill machines up", Base::BestFit),
+        borg("e-pvm", "E-PVM: spread the load (worst fit)", Base::EPvm),
+        kube("kube-default", "kube-scheduler v1.36, its default profile, sampled nodes", default()),
+        kube(
+            "kube-default-all-nodes",
+            "kube-scheduler v1.36 that scores all nodes (percentageOfNodesToScore 100)",
+            Profile { percentage_of_nodes_to_score: 100, ..default() },
+        ),
+        kube(
+            "kube-most-allocated",
+            "kube-scheduler v1.36 that fills nodes up (MostAllocated), sampled nodes",
+            Profile { strategy: Strategy::MostAllocated, ..default() },
+        ),
+        kube(
+            "kube-1.20",
+            "kube-scheduler v1.20, its default profile, sampled nodes",
+            Profile::v1_20(),
+        ),
+    ];
+    all.extend(peers());
+    all.extend(Release::MODELLED.map(Release::new).map(|release| Policy {
+        about: "kube-scheduler of this version, its default profile, sampled nodes",
+        ..Policy::kubernetes(format!("kube-{release}"), default()).of_release(release)
+    }));
+    all
+}
+
+/// Returns the policies of other systems and papers. Their queue is first-in-first-out inside a priority.
+fn peers() -> Vec<Policy> {
+    let peer = |name, about, peer, examine| Policy {
+        examine,
+        queue: QueueOrder::Fifo,
+        ..Policy::new(Cow::Borrowed(name), about, Base::Peer(peer))
+    };
+    let nomad =
+        |name, about, fit| peer(name, about, Peer::Nomad(fit), Examine::Shuffled(Limit::Nomad));
+    let gpu = |name, about, score| peer(name, about, score, Examine::All);
+    vec![
+        nomad("nomad-binpack", "Nomad's bin packing: best of a few shuffled nodes", Fit::BinPack),
+        nomad("nomad-spread", "Nomad's spreading: emptiest of a few shuffled nodes", Fit::Spread),
+        gpu(
+            "fgd",
+            "fragmentation gradient descent: keep free GPUs usable (ATC '23)",
+            Peer::Fgd(Descent::Hundredths),
+        ),
+        gpu(
+            "fgd-exact",
+            "fragmentation gradient descent with unrounded scores (ATC '23)",
+            Peer::Fgd(Descent::Exact),
+        ),
+        gpu("gpu-best-fit", "least CPU and GPU left over on the node (ATC '23)", Peer::GpuBestFit),
+        gpu(
+            "dot-product",
+            "smallest product of demand and free resources (ATC '23, Tetris)",
+            Peer::DotProduct,
+        ),
+        gpu("gpu-packing", "GPUs in use first, then nodes in use (ATC '23)", Peer::GpuPacking),
+        gpu(
+            "gpu-clustering",
+            "nodes whose tasks use the same number of GPUs (ATC '23)",
+            Peer::GpuClustering,
+        ),
+        peer(
+            "random-fit",
+            "any node that fits, at random (ATC '23)",
+            Peer::RandomFit,
+            Examine::Shuffled(Limit::First),
+        ),
+        gpu(
+            "consolidate",
+            "the node with the fewest free GPUs (Helios, SC '21)",
+            Peer::Consolidate,
+        ),
+    ]
+}
+
+/// Whether a built-in policy has this score.
+pub(super) fn has_score(base: &Base) -> bool {
+    BUILT_IN.iter().any(|it| it.base == *base)
+}
+
+/// Returns all policies: the built-in ones, and those that [`add_policy`] made known.
+#[must_use]
+pub fn policies() -> Vec<Policy> {
+    let own = OWN.read().unwrap_or_else(PoisonError::into_inner);
+    BUILT_IN.iter().chain(&*own).cloned().collect()
+}
+
+/// Policies from outside that are known by their names. A program adds them before it does anything
+/// else, so that the same command line means the same on every run.
+static OWN: RwLock<Vec<Policy>> = RwLock::new(Vec::new());
+
+/// The error for a policy with the name of a built-in one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is the name of a built-in policy: choose another one")]
+pub struct NameTaken(String);
+
+/// Makes a policy known by its name, as the built-in ones are. It takes the place of an earlier one
+/// from outside with the same name.
+///
+/// # Errors
+/// If a built-in policy has the name.
+pub fn add_policy(policy: Policy) -> Result<(), NameTaken> {
+    if BUILT_IN.iter().any(|known| known.name() == policy.name()) {
+        return Err(NameTaken(policy.name().to_owned()));
+    }
+    let mut own = OWN.write().unwrap_or_else(PoisonError::into_inner);
+    own.retain(|known| known.name() != policy.name());
+    own.push(policy);
+    Ok(())
+}

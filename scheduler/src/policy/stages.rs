@@ -1,0 +1,158 @@
+//! Makes the stages of a policy.
+
+use std::fmt;
+use std::sync::Arc;
+
+use cell::TaskId;
+
+use super::{Base, Policy};
+use crate::kube::Reason;
+use crate::kube_pass::driver::Driver;
+use crate::kube_pass::standing::Standing;
+use crate::kube_pass::{self, Model};
+use crate::pass::Setup;
+use crate::peers::fragmentation::Fragmentation;
+use crate::peers::{
+    Peer, consolidate, dot_product, fgd, gpu_best_fit, gpu_clustering, gpu_packing, nomad,
+    random_fit,
+};
+use crate::queue::Schedule;
+use crate::score::{RowScore, best_fit, e_pvm, hybrid};
+use crate::speed::Speed;
+use crate::stage::{Admit, Maintain, Order, PendingLimit, Place, QueueOrder, Settings, Victims};
+use crate::state::snapshot::Snapshot;
+
+/// The options of a pass.
+#[derive(Clone, Debug)]
+pub struct PassOptions<'a> {
+    /// The policy.
+    pub policy: Policy,
+    /// The order of the queue inside a priority.
+    pub queue: QueueOrder,
+    /// Seed for tie-breaks and samples.
+    pub seed: u64,
+    /// Switches for optimisations.
+    pub speed: Speed,
+    /// When to give up; `None` means never.
+    pub pending_limit: Option<PendingLimit<'a>>,
+}
+
+/// The stages around [`Place`] that a policy has.
+#[derive(Debug, Default)]
+pub(crate) struct Stages {
+    pub admit: Option<Arc<dyn Admit>>,
+    pub order: Option<Arc<dyn Order>>,
+    pub schedule: Option<Arc<dyn Schedule>>,
+    pub victims: Option<Arc<dyn Victims>>,
+    pub maintain: Option<Arc<dyn Maintain>>,
+}
+
+impl Stages {
+    fn of(policy: &Policy) -> Self {
+        let with = |names| policy.hooks.clone().filter(|it| it.first_of(names).is_some());
+        Self {
+            admit: with(&["admit"]).map(|it| it as _),
+            order: with(&["order"]).map(|it| it as _),
+            schedule: with(&["order", "schedule"]).map(|it| it as _),
+            victims: with(&["victims"]).map(|it| it as _),
+            maintain: with(&["reserve", "peak", "timer"]).map(|it| it as _),
+        }
+    }
+}
+
+impl<'a> PassOptions<'a> {
+    /// Makes all stages of the policy.
+    pub(crate) fn begin<'c: 'a>(
+        &self,
+        snapshot: Snapshot<'c>,
+    ) -> (Box<dyn Place<'c> + 'a>, Stages) {
+        let Self { ref policy, queue, seed, speed, pending_limit } = *self;
+        let stages = Stages::of(policy);
+        let (order, victims) = (stages.order.clone(), stages.victims.clone());
+        let options = Settings { queue, seed, speed, pending_limit, order, victims };
+        (policy.place(snapshot, options), stages)
+    }
+}
+
+impl Policy {
+    fn place<'a, 'c: 'a>(
+        &self,
+        snapshot: Snapshot<'c>,
+        options: Settings<'a>,
+    ) -> Box<dyn Place<'c> + 'a> {
+        let (weights, examine, judge_preempts) = (self.weights, self.examine, self.hooks.is_some());
+        let pass = Setup { snapshot, options, weights, examine, judge_preempts };
+        match self.base {
+            Base::Hybrid => pass.scored_by(hybrid::Hybrid),
+            Base::BestFit => pass.scored_by(best_fit::BestFit),
+            Base::EPvm => {
+                let score = e_pvm::EPvm::new(pass.snapshot.machine_count());
+                pass.scored_by(score)
+            }
+            Base::Peer(Peer::Nomad(fit)) => pass.scored_by(nomad::Nomad { fit }),
+            Base::Peer(Peer::Fgd(descent)) => {
+                let fragmentation = Fragmentation::of(&pass.snapshot);
+                pass.scored_by(fgd::Fgd { fragmentation, descent })
+            }
+            Base::Peer(Peer::GpuBestFit) => pass.scored_by(gpu_best_fit::GpuBestFit),
+            Base::Peer(Peer::Consolidate) => pass.scored_by(consolidate::Consolidate),
+            Base::Peer(Peer::DotProduct) => pass.scored_by(dot_product::DotProduct),
+            Base::Peer(Peer::GpuPacking) => pass.scored_by(gpu_packing::GpuPacking),
+            Base::Peer(Peer::GpuClustering) => pass.scored_by(gpu_clustering::GpuClustering),
+            Base::Peer(Peer::RandomFit) => pass.scored_by(random_fit::RandomFit),
+            Base::Own(ref own) => own.0.begin(pass),
+            Base::Kube(ref profile) => {
+                let (model, Setup { snapshot, options, .. }) =
+                    (Model { profile, release: self.release }, pass);
+                match &self.external {
+                    Some(external) => Box::new(Driver::new(external, model, snapshot, &options)),
+                    None => Box::new(Standing::new(model, snapshot, options)),
+                }
+            }
+        }
+    }
+
+    /// Returns why kube-scheduler's filters reject each node for a task, and its message; `None` if the policy has
+    /// no such filters.
+    pub(crate) fn rejections(
+        &self,
+        snapshot: &Snapshot<'_>,
+        task: TaskId,
+    ) -> Option<(Vec<Vec<Reason>>, String)> {
+        let Base::Kube(profile) = &self.base else { return None };
+        kube_pass::rejections(Model { profile, release: self.release }, snapshot, task)
+    }
+}
+
+/// Any score, whose type is known only when the program runs.
+#[derive(Clone)]
+pub struct Own(Arc<dyn Begin>);
+
+impl fmt::Debug for Own {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Own")
+    }
+}
+
+/// Two are equal if they are the same one.
+impl PartialEq for Own {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Own {
+    pub(super) fn of(score: impl RowScore + Clone + Send + 'static) -> Self {
+        Self(Arc::new(score))
+    }
+}
+
+trait Begin: Send + Sync {
+    fn begin<'a, 'c: 'a>(&self, pass: Setup<'a, 'c>) -> Box<dyn Place<'c> + 'a>;
+}
+
+impl<S: RowScore + Clone + Send + 'static> Begin for S {
+    fn begin<'a, 'c: 'a>(&self, pass: Setup<'a, 'c>) -> Box<dyn Place<'c> + 'a> {
+        pass.scored_by(self.clone())
+    }
+}

@@ -1,0 +1,50 @@
+//! The stages of scheduling, in the order in which a task meets them. The registry (`policy`) gives a policy its
+//! stages, and a `session` drives them.
+//!
+//! | stage | decides | implementations |
+//! |---|---|---|
+//! | [`Admit`] | when a task joins the queue | hooks |
+//! | [`Order`] | whose turn it is | `QueueOrder`, hooks; for whole jobs, a `queue::Discipline` |
+//! | [`Place`] | the host | `pass`, `kube_pass`, an external kube-scheduler |
+//! | [`Victims`] | who makes room | hooks; without one, the rules of the [`Place`] stage |
+//! | [`Maintain`] | reservations and migrations of running tasks | hooks |
+
+mod order;
+mod place;
+mod plan;
+mod victims;
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::time::Duration;
+
+use cell::TaskId;
+
+pub use self::order::QueueOrder;
+pub(crate) use self::order::{Order, Queue, sort};
+pub(crate) use self::place::{Place, Settings};
+pub(crate) use self::plan::Picky;
+pub use self::plan::{Assignment, PendingLimit, Plan, Step};
+pub(crate) use self::victims::{Costs, Victims};
+use crate::state::snapshot::Snapshot;
+
+/// The stage that holds tasks back before their first run.
+pub(crate) trait Admit: Debug + Send + Sync {
+    /// Returns the millisecond until which each task is held; 0 if it is admitted.
+    fn held_until_ms(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<u64>;
+}
+
+/// A running task, and the row to which it migrates; `None` evicts it.
+pub type Move = (TaskId, Option<usize>);
+
+/// The stage that looks after running tasks. The owner of the cell checks its answers and carries them out.
+pub(crate) trait Maintain: Debug + Send + Sync {
+    /// Returns the milli-cores and bytes that running tasks reserve. The owner's estimator decides about the rest.
+    fn reservations(&self, snapshot: &Snapshot<'_>) -> BTreeMap<TaskId, [Option<u64>; 2]>;
+
+    /// Returns the period of [`Maintain::moves`] and the cost of a migration; `None` if no task moves.
+    fn timing(&self) -> Option<(Duration, Duration)>;
+
+    /// Returns moves, each of another running task.
+    fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move>;
+}

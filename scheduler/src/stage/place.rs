@@ -1,0 +1,86 @@
+//! The stage that chooses hosts.
+
+use std::sync::Arc;
+
+use cell::{Bytes, MilliCpu, TaskId};
+
+use super::{Assignment, Order, PendingLimit, Plan, QueueOrder, Step, Victims};
+use crate::speed::Speed;
+use crate::state::snapshot::{Placement, Snapshot};
+
+/// What a [`Place`] stage begins with: the options of its passes, and the stages that it asks.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings<'a> {
+    pub queue: QueueOrder,
+    pub seed: u64,
+    pub speed: Speed,
+    pub pending_limit: Option<PendingLimit<'a>>,
+    pub order: Option<Arc<dyn Order>>,
+    pub victims: Option<Arc<dyn Victims>>,
+}
+
+/// The stage that chooses hosts. It owns the snapshot, and the queue of single tasks.
+///
+/// A method without a comment does the same as that of [`Session`](crate::Session), without the other stages.
+pub(crate) trait Place<'c> {
+    /// Decides about a queue of tasks in a single pass.
+    fn run(self: Box<Self>, tasks: &[TaskId]) -> Plan<'c>;
+
+    /// Prepares for many passes instead of [`Place::run`].
+    fn stay(&mut self) {}
+
+    fn snapshot(&self) -> &Snapshot<'c>;
+    fn submit(&mut self, task: TaskId, now_ms: u64);
+    fn withdraw(&mut self, task: TaskId);
+    fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>, now_ms: u64);
+    fn remove(&mut self, task: TaskId) -> Vec<TaskId>;
+    fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64);
+    fn pass(&mut self, now_ms: u64) -> Vec<Step>;
+
+    fn waiting(&self) -> Vec<TaskId> {
+        Vec::new()
+    }
+
+    fn wakes_at_ms(&self) -> Option<u64> {
+        None
+    }
+
+    fn lift_pod_limit(&mut self) {}
+    fn shuffle_independently(&mut self) {}
+
+    /// Returns the tasks that a plan or the [`Victims`] stage has held back since the last call.
+    fn take_held_back(&mut self) -> Vec<TaskId> {
+        Vec::new()
+    }
+
+    /// Leaves victims to the batch queue, which knows where they wait. Returns whether there can be such a queue.
+    fn keep_victims_out(&mut self) -> bool;
+
+    /// Begins a pass of the batch queue, in which all evictions together stay within the disruption budgets.
+    fn renew_budgets(&mut self) {}
+
+    /// Places a task of the batch queue, and returns the row.
+    fn place_one(
+        &mut self,
+        _task: TaskId,
+        _preempts: bool,
+        _now_ms: u64,
+        _victims: &mut Vec<TaskId>,
+    ) -> Option<usize> {
+        None
+    }
+
+    fn reclaims(&self) -> bool {
+        false
+    }
+
+    fn reserve(&mut self, _task: TaskId, _cpu: MilliCpu, _ram: Bytes) {}
+
+    fn plan(&mut self, _tasks: &[TaskId]) -> Vec<Assignment> {
+        panic!("this session plans only in its passes")
+    }
+
+    fn admits(&mut self, _task: TaskId, _at: Placement) -> bool {
+        panic!("this session plans only in its passes")
+    }
+}
