@@ -120,7 +120,7 @@ pub fn ablation(
     progress: &dyn Fn(Progress<'_>),
 ) -> Result<AblationReport, AblationError> {
     let policy = &options.policy;
-    if policy.is_kubernetes() || policy.is_peer() || policy.examine != Examine::All {
+    if !policy.abilities().has_speed_ups {
         return Err(AblationError::Policy(policy.name().to_owned()));
     }
     let runs = options.runs.get();

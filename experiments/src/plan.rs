@@ -178,14 +178,12 @@ pub enum System {
 
 impl System {
     fn of(policy: &Policy) -> Self {
-        if policy.is_kubernetes() {
-            Self::Kubernetes
-        } else if policy.is_peer() {
-            Self::Peer
-        } else if policy.is_own() {
-            Self::Own
-        } else {
-            Self::Borg
+        use scheduler::internal::System;
+        match policy.abilities().system {
+            System::Borg => Self::Borg,
+            System::Kubernetes => Self::Kubernetes,
+            System::Peer => Self::Peer,
+            System::Own => Self::Own,
         }
     }
 }

@@ -17,8 +17,9 @@ pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
     if traces::is_bundled(&trace.source) {
         return Vec::new();
     }
-    let has = |is_kubernetes: bool| {
-        policies.is_empty() || policies.iter().any(|policy| policy.is_kubernetes() == is_kubernetes)
+    let has = |reads_pods: bool| {
+        policies.is_empty()
+            || policies.iter().any(|policy| policy.abilities().reads_pods == reads_pods)
     };
     let (has_kubernetes, has_others) = (has(true), has(false));
     let mut lines = trace.doctor.lines(|kind| match kind.concerns() {

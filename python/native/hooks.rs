@@ -71,7 +71,7 @@ impl Methods {
         if base.is_own() {
             return Err(bad_base("it is not built in: inherit from a custom policy instead"));
         }
-        if base.is_kubernetes() && self.judge.is_some() {
+        if !base.abilities().plans && self.judge.is_some() {
             return Err(bad_base("a Kubernetes base takes only `admit` and `schedule`"));
         }
         judged.queue = base.queue;

@@ -41,7 +41,7 @@ pub(crate) fn serve(
             "{place} needs a replay: a live cell asks order, score, plan and victims"
         )));
     }
-    if policy.is_kubernetes() {
+    if !policy.abilities().plans {
         return Err(PyValueError::new_err(
             "a Kubernetes base preempts by rules that the master would refuse",
         ));

@@ -56,6 +56,12 @@ pub use state::feasible;
 pub use state::occupancy::Occupancy;
 pub use state::snapshot::{Gpus, Placement, Slot, Snapshot};
 
+/// What the other crates of this workspace need. It is unstable: any release may change it.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::policy::{Abilities, System};
+}
+
 /// Earlier names, kept for programs that use them.
 #[doc(hidden)]
 pub use self::{kube as k8s, state::occupancy::Occupancy as Rooms};

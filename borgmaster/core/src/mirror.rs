@@ -7,7 +7,7 @@
 use cell::live::{Assignment, Choice, DisruptionsLeft, Op, Proposal, State, Target, Timestamp};
 use cell::{Cell, Host, JobKind, MachineId, TaskId};
 use scheduler::own::view::{FinishedJob, Past, Timeline};
-use scheduler::{Base, Draft, Occupancy, PassOptions, Snapshot};
+use scheduler::{Draft, Occupancy, PassOptions, Snapshot};
 
 use crate::plan::{Origin, PASS_TASK_COUNT_MAX, pass_options, policy_of};
 use crate::{EntryError, LiveOccupancy, PROPOSE_AGAIN_MS, decode};
@@ -139,7 +139,7 @@ impl Mirror {
         }
         keys.sort_unstable();
         // Kubernetes' policies preempt by other rules than the search does.
-        let policy = Some(policy_of(state)).filter(|it| !matches!(it.base, Base::Kube(_)));
+        let policy = Some(policy_of(state)).filter(|it| it.abilities().plans);
         let policy = policy.unwrap_or_else(|| scheduler::policies().swap_remove(0));
         Some(Batch {
             cell: with_ages(state, now),

@@ -33,14 +33,13 @@ pub struct OfferedLoad {
 /// # Errors
 /// As [`crate::replay`].
 pub fn measure(work: &mut dyn Stretches, options: &Options) -> Result<OfferedLoad, Unbalanced> {
-    let is_kubernetes = matches!(options.policy.base, scheduler::Base::Kube(_));
     let options = Options {
         is_unlimited: true,
         pass_every_us: 0,
         warm_up_us: 0,
         sample_every_us: u64::MAX / 4,
         never_ran: options.never_ran,
-        reclaim: options.reclaim.filter(|_| !is_kubernetes),
+        reclaim: options.reclaim.filter(|_| options.policy.abilities().reclaims),
         seed: options.seed,
         ..Options::new(options.policy.clone(), options.accounting)
     };

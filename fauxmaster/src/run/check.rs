@@ -176,10 +176,10 @@ impl Run {
     /// Refuses what a policy cannot honour, or cannot on this workload.
     pub(crate) fn check_policy(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
         let (name, has_gangs) = (options.name(), work.recording.gangs);
-        let is_kubernetes = options.policy.is_kubernetes();
+        let abilities = options.policy.abilities();
         if self.order() == QueueName::RoundRobin {
             ensure!(
-                !is_kubernetes,
+                !abilities.has_own_queue,
                 "--queue round-robin: in a replay {name} has kube-scheduler's queue, which is FIFO"
             );
             ensure!(
@@ -188,11 +188,12 @@ impl Run {
             );
         }
         ensure!(
-            !(is_kubernetes && matches!(options.policy.examine, Examine::Relaxed { .. })),
+            !(abilities.has_own_sampling
+                && matches!(options.policy.examine, Examine::Relaxed { .. })),
             "--sample: {name} samples by percentageOfNodesToScore, which kube:FILE can set"
         );
         ensure!(
-            !self.spread || is_kubernetes || options.policy.weights.spread > 0.0,
+            !self.spread || abilities.spreads,
             "--spread, which a --preset includes: {name} gives no weight to spreading"
         );
         ensure!(
@@ -202,7 +203,7 @@ impl Run {
         real::check_cell(&name, &work.recording.cell)?;
         if self.schedulers.is_some() {
             ensure!(
-                !is_kubernetes,
+                abilities.plans,
                 "--schedulers: {name} binds pod by pod from kube-scheduler's own queue"
             );
             ensure!(options.search_steps.is_none(), "--schedulers: {name} plans whole passes");

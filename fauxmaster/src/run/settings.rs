@@ -60,7 +60,7 @@ impl Run {
         let base = name.strip_suffix(Options::OPTIMISED);
         let policy = find(base.unwrap_or(name))?;
         ensure!(
-            base.is_none() || !policy.is_kubernetes(),
+            base.is_none() || policy.abilities().plans,
             "{name}: the optimizer keeps Borg's rules of preemption, and so improves no policy of Kubernetes"
         );
         let search_steps = base.map(|_| self.budget);

@@ -3,7 +3,6 @@
 use anyhow::{Context, ensure};
 use replay::offered_load::{self, OfferedLoad};
 use replay::{Options, Start, Unbalanced};
-use scheduler::Base;
 use traces::history::Arrival;
 
 use super::Work;
@@ -16,7 +15,7 @@ const TRIES_MAX: usize = 5;
 
 /// Tells policies apart whose tasks are charged differently under the same options.
 pub(super) fn follows_usage(options: &Options) -> bool {
-    options.reclaim.is_some() && !matches!(options.policy.base, Base::Kube(_))
+    options.reclaim.is_some() && options.policy.abilities().reclaims
 }
 
 impl Work {

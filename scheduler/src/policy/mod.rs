@@ -2,9 +2,11 @@
 //! policy is.
 //!
 //! - `list`: the built-in policies, one line each, and those that a program adds.
+//! - `abilities`: what each can do.
 //! - `stages`: makes the stages of a policy for a run.
 //! - `single_pass`: runs them once.
 
+mod abilities;
 mod list;
 mod single_pass;
 mod stages;
@@ -12,6 +14,7 @@ mod stages;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+pub use self::abilities::{Abilities, System};
 pub use self::list::{NameTaken, add_policy, policies};
 pub use self::single_pass::{pass, pass_on};
 pub(crate) use self::stages::Stages;
@@ -123,7 +126,7 @@ impl Policy {
         name: impl Into<Cow<'static, str>>,
         hooks: Hooks,
     ) -> Result<Self, HookError> {
-        hooks.check_settings(!self.is_kubernetes())?;
+        hooks.check_settings(self.abilities().plans)?;
         let (about, hooks) = ("a custom policy with hooks", Some(Arc::new(hooks)));
         Ok(Self { name: name.into(), about, hooks, ..self })
     }

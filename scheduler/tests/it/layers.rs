@@ -3,8 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Returns the lines of all Rust files below a path, without comments and unit tests.
+/// Returns the lines of all Rust files below a path, without comments and tests.
 fn code(path: &Path) -> Vec<(PathBuf, String)> {
+    if path.file_stem().is_some_and(|it| it == "tests" || it == "target") {
+        return Vec::new();
+    }
     if path.is_dir() {
         let inside = fs::read_dir(path).unwrap().map(|it| it.unwrap().path());
         return inside.flat_map(|it| code(&it)).collect();
@@ -39,4 +42,19 @@ fn each_module_imports_only_those_above_it_in_the_list() {
         }
     }
     assert!(import_count > 100, "only {import_count} imports were seen");
+}
+
+#[test]
+fn only_the_registry_asks_which_kind_a_policy_is() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let users = ["scheduler", "fauxmaster", "experiments", "optimizer", "borgmaster", "borgcfg"];
+    let lines = users.into_iter().chain(["python/native"]).flat_map(|it| code(&root.join(it)));
+    let asks = |line: &str| {
+        ["Base::", ".is_kubernetes()", ".is_peer()"].iter().any(|it| line.contains(it))
+    };
+    let (inside, outside): (Vec<_>, Vec<_>) = lines
+        .filter(|it| asks(&it.1))
+        .partition(|it| it.0.starts_with(root.join("scheduler/src/policy")));
+    assert_eq!(outside, []);
+    assert!(!inside.is_empty());
 }

@@ -1,6 +1,6 @@
 //! The end of a replay: when a drain is over, and the report.
 
-use scheduler::{Accounting, Base, QueueOrder};
+use scheduler::{Accounting, QueueOrder};
 use traces::history::What;
 
 use super::Engine;
@@ -84,7 +84,7 @@ impl Engine<'_, '_> {
         let is_fifo = self.history.gangs
             || self.scenario.queueing.settings.discipline.is_some()
             || self.options.queue == QueueOrder::Fifo
-            || matches!(self.options.policy.base, Base::Kube(_));
+            || self.options.policy.abilities().has_own_queue;
         let end = End {
             begin_us: self.record.began_us,
             time_us: self.now_us,

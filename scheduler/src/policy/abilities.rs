@@ -1,0 +1,66 @@
+//! What a policy can do. Code outside of the registry asks for an ability, and never for a kind of policy.
+
+use super::{Base, Policy};
+use crate::pass::Examine;
+
+/// The system whose policy it is, as reports name it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum System {
+    /// Borg.
+    Borg,
+    /// Kubernetes.
+    Kubernetes,
+    /// Another system, or a paper.
+    Peer,
+    /// The user's own.
+    Own,
+}
+
+/// What a policy can do.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Abilities {
+    /// It charges running tasks their reservations, which may follow their usage.
+    pub reclaims: bool,
+    /// It plans any tasks on a snapshot, and preempts by Borg's rules. The optimizer, Omega's schedulers, proposals to
+    /// a master and most hooks need that.
+    pub plans: bool,
+    /// In a session it has a FIFO queue of its own, whatever the options say.
+    pub has_own_queue: bool,
+    /// It samples machines by its own rule, whatever [`Policy::examine`] says.
+    pub has_own_sampling: bool,
+    /// It prefers to spread a job that asks for it.
+    pub spreads: bool,
+    /// It reads pods and nodes where a cell has them, and not their translation into jobs and machines.
+    pub reads_pods: bool,
+    /// It is subject to all three speed-ups of Borg §3.4, and does not sample yet.
+    pub has_speed_ups: bool,
+    /// Its system.
+    pub system: System,
+}
+
+impl Policy {
+    /// Returns what the policy can do. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn abilities(&self) -> Abilities {
+        let system = match self.base {
+            Base::Kube(_) => System::Kubernetes,
+            Base::Peer(_) => System::Peer,
+            _ if self.is_own() => System::Own,
+            Base::Hybrid | Base::BestFit | Base::EPvm | Base::Own(_) => System::Borg,
+        };
+        let is_kube = system == System::Kubernetes;
+        Abilities {
+            reclaims: !is_kube,
+            plans: !is_kube,
+            has_own_queue: is_kube,
+            has_own_sampling: is_kube,
+            spreads: is_kube || self.weights.spread > 0.0,
+            reads_pods: is_kube,
+            has_speed_ups: matches!(system, System::Borg | System::Own)
+                && self.examine == Examine::All,
+            system,
+        }
+    }
+}
