@@ -60,6 +60,7 @@ pub use state::snapshot::{Gpus, Placement, Slot, Snapshot};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::policy::{Abilities, System};
+    pub use crate::session::Improve;
 }
 
 /// Earlier names, kept for programs that use them.

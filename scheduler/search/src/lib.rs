@@ -14,7 +14,7 @@
 //!
 //! - [`batch`]: plans one batch, with figures for a report.
 //! - [`online`]: plans a batch as assignments that a master can carry out.
-//! - [`session`]: a scheduler that stays while its cell changes, with or without the search.
+//! - `stage`: improves each pass of a scheduler that stays while its cell changes.
 //! - `search`: the trials by which all three improve a plan.
 //! - `state`: a plan that is changed by trial, with its evictions.
 //! - `insert`: the place where one task costs least.
@@ -33,8 +33,21 @@ pub mod online;
 pub mod part;
 pub mod repack;
 pub mod room;
-pub mod session;
 
+mod compat;
 mod insert;
 mod search;
+mod stage;
 mod state;
+
+/// What the other crates of this workspace need. It is unstable: any release may change it.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::stage::add_search;
+}
+
+/// Kept for programs that use it.
+#[doc(hidden)]
+pub mod session {
+    pub use crate::compat::Session;
+}

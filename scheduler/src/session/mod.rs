@@ -10,12 +10,14 @@
 //! With a [`JobQueue`], tasks that come with a [`Ticket`] wait there instead. A pass places the others first.
 
 mod admission;
+mod improve;
 mod maintenance;
 mod unlimited;
 
 use cell::{Bytes, MilliCpu, TaskId};
 
 use self::admission::{Admission, Held};
+pub use self::improve::Improve;
 use self::unlimited::Unlimited;
 use crate::policy::{PassOptions, Stages};
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
@@ -27,6 +29,7 @@ use crate::state::view::View;
 pub struct Session<'a, 'c> {
     placer: Box<dyn Place<'c> + 'a>,
     stages: Stages,
+    improve: Option<Box<dyn Improve<'c> + 'a>>,
     jobs: Option<Box<JobQueue>>,
     /// Number of submissions so far, if every job is a gang.
     gang_turn: Option<u64>,
@@ -51,7 +54,14 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     fn of(placer: Box<dyn Place<'c> + 'a>, stages: Stages) -> Self {
-        Self { placer, stages, jobs: None, gang_turn: None, admission: Admission::default() }
+        Self {
+            placer,
+            stages,
+            improve: None,
+            jobs: None,
+            gang_turn: None,
+            admission: Admission::default(),
+        }
     }
 
     /// Begins a session for which there is always room: every task gets a place in the next pass,
@@ -182,6 +192,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// If the task has a place already.
     pub fn put(&mut self, task: TaskId, row: usize, devices: Option<u16>, now_ms: u64) {
         self.placer.put(task, row, devices, now_ms);
+        self.changed(task);
     }
 
     /// Removes a task that has ended from its host; with an alloc, also all tasks inside it. Returns
@@ -195,7 +206,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         {
             jobs.room_appeared();
         }
-        self.placer.remove(task)
+        let removed = self.placer.remove(task);
+        removed.iter().for_each(|&task| self.changed(task));
+        removed
     }
 
     /// Returns whether tasks can be charged what they are expected to use. Kubernetes does not do so:
@@ -214,6 +227,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         if self.reclaims() {
             self.placer.reserve(task, cpu, ram);
             self.jobs.iter_mut().for_each(|jobs| jobs.refresh(self.placer.snapshot(), task));
+            self.changed(task);
         }
     }
 
@@ -224,6 +238,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     pub fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
         self.placer.set_open(row, is_open, now_ms);
         self.jobs.iter_mut().for_each(|jobs| jobs.machines_changed());
+        self.improve.iter_mut().for_each(|it| it.set_open(row, is_open));
     }
 
     /// Returns the next time at which a pass may place a task although nothing has happened: when a
@@ -257,6 +272,11 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Tries to place the tasks in the queue. Those that find no place stay in it.
     pub fn pass(&mut self, now_ms: u64) -> Vec<Step> {
+        if let Some(mut stage) = self.improve.take() {
+            let steps = stage.pass(self, now_ms);
+            self.improve = Some(stage);
+            return steps;
+        }
         if let Some(admit) = &self.stages.admit {
             for Held { task, ticket, .. } in
                 self.admission.release(&**admit, self.placer.snapshot(), now_ms)
@@ -325,6 +345,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         for &(task, at) in places {
             self.placer.put(task, at.row, Some(at.gpu_devices), now_ms);
             self.jobs.iter_mut().for_each(|jobs| jobs.follow(self.placer.snapshot(), task));
+            self.changed(task);
         }
     }
 }

@@ -7,6 +7,7 @@
 //! | [`Order`] | whose turn it is | `QueueOrder`, hooks; for whole jobs, a `queue::Discipline` |
 //! | [`Place`] | the host | `pass`, `kube_pass`, an external kube-scheduler |
 //! | [`Victims`] | who makes room | hooks; without one, the rules of the [`Place`] stage |
+//! | `session::Improve` | better decisions than those of the pass | the optimizer's search |
 //! | [`Maintain`] | reservations and migrations of running tasks | hooks |
 
 mod order;

@@ -244,7 +244,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         super::batch::set_up(&mut session, history, (options, scenario), &record.usages);
         session.advance(history.begin_us / 1000);
         let budget = Budget::Steps(options.search_steps.unwrap_or(0));
-        let session = optimizer_search::session::Session::new(session, budget);
+        optimizer_search::internal::add_search(&mut session, budget);
         let mut engine = Self {
             scenario: scenario.clone(),
             discipline: super::batch::named(scenario),

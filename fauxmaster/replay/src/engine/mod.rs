@@ -26,7 +26,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, RwLock};
 
 use cell::{MachineId, TaskId};
-use optimizer_search::session::Session;
+use scheduler::Session;
 use scheduler::own::Hooks;
 use scheduler::own::view::{FinishedJob, Timeline};
 use serde::{Deserialize, Serialize};

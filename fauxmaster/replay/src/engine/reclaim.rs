@@ -28,7 +28,7 @@ impl Engine<'_, '_> {
     pub(super) fn reserve_at_beginning(&mut self) {
         if let Some(estimator) = self.options.reclaim.filter(|_| self.reclaims()) {
             self.advance(self.now_us);
-            let given = self.session.greedy().reservations();
+            let given = self.session.reservations();
             for number in self.running() {
                 let used = self.usage_of(number, self.now_us);
                 let limit = self.limit_of(number);
@@ -54,7 +54,7 @@ impl Engine<'_, '_> {
     pub(super) fn review_by(&mut self, usage_of: impl Fn(&Self, TaskNumber) -> [u64; 2]) {
         let Some(estimator) = self.options.reclaim else { return };
         let mut used_on = vec![[0; 2]; self.is_up.len()];
-        let given = self.session.greedy().reservations();
+        let given = self.session.reservations();
         let mut has_risen: Vec<MachineId> = Vec::new();
         for number in self.running() {
             let Phase::Running { since, on } = self.tasks[number as usize].phase else { continue };

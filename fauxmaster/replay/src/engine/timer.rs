@@ -41,7 +41,7 @@ impl Engine<'_, '_> {
 
     pub(super) fn tick(&mut self) {
         let mut disrupted = BTreeMap::new();
-        let moves = self.session.greedy().moves();
+        let moves = self.session.moves();
         self.drain.futile_tick_count += u32::from(self.now_us > self.end_us && !moves.is_empty());
         for (task, to) in moves {
             if let Err(reason) = self.carry_out(task, to, &mut disrupted) {

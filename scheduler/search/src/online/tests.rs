@@ -109,7 +109,7 @@ fn plans_keep_the_rules_and_are_never_worse_alone_live_or_in_a_session() {
             better_live_count += u32::from(swept_live > greedy_live);
             let steps: Vec<Step> = session.pass(0);
             let (passed, end) =
-                checked(&start, &tasks, &crate::session::assignments(&session, &steps));
+                checked(&start, &tasks, &crate::stage::assignments(&session, &steps));
             // The session knows that its tasks have only just started, and so counts other lost work.
             assert!(swept >= greedy && roamed >= greedy && passed.net >= greedy.net, "seed {seed}");
             better_count += u32::from(swept > greedy && passed > greedy);
