@@ -10,11 +10,13 @@ use numpy::{Element, PyArray1, PyArrayMethods};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use scheduler::Policy;
-use scheduler::own::{Hooks, View};
+use scheduler::own::{Event, Hooks, View};
 
 use crate::columns;
 use crate::judge::Function;
 use crate::lens::{Lens, Source};
+use crate::machines::array;
+use crate::now::names;
 use crate::options::wrong;
 
 /// A policy's methods, as `_hooks.Bound` has them.
@@ -50,6 +52,22 @@ impl Method {
         }))
     }
 
+    fn tell(&self, view: &View<'_>, events: &[Event]) {
+        self.function.look_up();
+        self.function.or_fail(Python::attach(|py| {
+            Lens::lend(py, Source::Cell(view.snapshot), |lens| {
+                let tasks: Vec<TaskId> = events.iter().map(|it| it.task).collect();
+                let row =
+                    |it: &Event| it.machine.and_then(|row| i64::try_from(row).ok()).unwrap_or(-1);
+                let seconds = array(py, events.iter().map(|it| it.time).collect())?;
+                let kinds = names(py, events.iter().map(|it| it.kind.name()))?;
+                let rows = array(py, events.iter().map(row).collect())?;
+                let ids = columns::ids(py, &tasks)?;
+                self.call.bind(py).call1((&self.name, lens, ids, seconds, kinds, rows)).map(drop)
+            })
+        }));
+    }
+
     fn numbers(&self, view: &View<'_>, tasks: &[TaskId]) -> Vec<f64> {
         self.ask(Source::Cell(view.snapshot), tasks)
     }
@@ -72,7 +90,9 @@ impl Methods {
             return Err(bad_base("it is not built in: inherit from a custom policy instead"));
         }
         if !base.abilities().plans && self.judge.is_some() {
-            return Err(bad_base("a Kubernetes base takes only `admit` and `schedule`"));
+            return Err(bad_base(
+                "a Kubernetes base takes only `admit` and `schedule`, and hears events",
+            ));
         }
         judged.queue = base.queue;
         let mut hooks = self.noise.into_iter().fold(Hooks::default(), Hooks::oracle);
@@ -100,6 +120,7 @@ impl Methods {
                     let tasks: Vec<TaskId> = jobs.iter().map(|&job| round.tasks(job)[0]).collect();
                     it.ask::<f64>(Source::Queue(round, jobs), &tasks);
                 }),
+                "on_events" => hooks.on_events(move |view, events| it.tell(view, events)),
                 _ => hooks,
             };
         }

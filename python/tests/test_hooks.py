@@ -174,6 +174,48 @@ def test_a_policy_sees_the_past():
     assert sum(seen["running.initial"]) > 100 and max(seen["running.logical_name"]) > 0
 
 
+@pytest.mark.parametrize("base", ["borg-hybrid", "kube-default"])
+def test_a_policy_hears_of_every_arrival_start_and_end(base):
+    heard = []
+
+    def on_events(self, events, cell):
+        assert events.seconds.max() <= cell.now
+        assert set(events[events.kind == "submit"].machine) <= {-1}
+        heard.extend(zip(events.seconds, events.kind, events.job, events.machine, strict=True))
+
+    replay(policy(base=base, on_events=on_events), job("a", 0, 10), job("b", 5, 20))
+    assert heard == [
+        (0, "submit", "a", -1),
+        (0, "schedule", "a", 0),
+        (5, "submit", "b", -1),
+        (10, "finish", "a", 0),
+        (10, "schedule", "b", 0),
+        (30, "finish", "b", 0),
+    ]
+
+
+def test_events_come_before_the_next_decision():
+    class TakeTurns(fm.Policy):
+        last = None
+
+        def on_events(self, events, cell):
+            self.last = [self.last, *events[events.kind == "finish"].user][-1]
+
+        def order(self, waiting, cell):
+            return waiting.user == self.last
+
+    jobs = [job("a1", 0, 10), job("a2", 1, 10), job("b", 2, 10, user="bob"), job("a3", 3, 10)]
+    assert of_jobs(replay(TakeTurns, *jobs)) == {"a1": 0, "b": 10, "a2": 20, "a3": 30}
+    assert of_jobs(replay("borg-hybrid", *jobs))["a2"] == 10
+
+
+@pytest.mark.parametrize(("name", "said"), [("on_event", "is no hook"), ("on_events", "is not called")])
+def test_a_method_that_resembles_on_events_gets_a_warning(name, said):
+    mine = policy(order=lambda self, waiting, cell: waiting.cpu, **{name: lambda self: None})
+    with pytest.warns(UserWarning, match=f"{name} {said}"):
+        assert of_jobs(replay(mine, job("a", 0, 10))) == {"a": 0}
+
+
 def test_run_times_need_a_declared_oracle():
     def foreseen(seed=1, **members):
         seen = []

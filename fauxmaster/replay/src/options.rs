@@ -131,10 +131,10 @@ impl Options {
         format!("{}{}", self.policy.name(), self.search_steps.map_or("", |_| Self::OPTIMISED))
     }
 
-    /// Returns the options of the scheduler's passes.
+    /// Returns the options of the scheduler's passes in one replay, which share the policy's state.
     pub(crate) fn of_passes<'a>(&self) -> PassOptions<'a> {
         PassOptions {
-            policy: self.policy.clone(),
+            policy: self.policy.for_run().into_owned(),
             queue: self.queue,
             seed: self.seed,
             speed: self.speed,

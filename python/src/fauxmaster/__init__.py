@@ -30,7 +30,7 @@ from ._replay import Replay, replay
 from ._serve import serve
 from ._study import Study, gather, study
 from ._traces import jobs
-from ._view import BatchQueue, CellMachines, CellView, FinishedJobs, Tasks
+from ._view import BatchQueue, CellMachines, CellView, FinishedJobs, TaskEvents, Tasks
 
 __all__ = [
     "BatchQueue",
@@ -51,6 +51,7 @@ __all__ = [
     "Replay",
     "Study",
     "Task",
+    "TaskEvents",
     "Tasks",
     "Verification",
     "by_class",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import inspect
+import warnings
 from collections.abc import Callable
 from datetime import timedelta
 from numbers import Real
@@ -12,7 +13,7 @@ from typing import Any
 import numpy as np
 
 from . import _native
-from ._view import BatchQueue, CellView, Joined, Tasks
+from ._view import BatchQueue, CellView, Joined, TaskEvents, Tasks
 
 _PARAMETERS = {
     "order": "waiting, cell",
@@ -24,6 +25,7 @@ _PARAMETERS = {
     "reserve": "running, cell",
     "peak": "cell",
     "timer": "cell",
+    "on_events": "events, cell",
 }
 
 
@@ -38,6 +40,7 @@ class Policy:
     - `reserve(running, cell)`: `(cpu, ram)`, with a reservation for each task.
     - `peak(cell)`: `(cpu, ram)`, with a predicted peak for each machine.
     - `timer(cell)`: `{id of a task: row of its new machine, or -1 to evict it}`.
+    - `on_events(events, cell)`: hears of the `TaskEvents` since its last call, to keep state in `self`.
 
     `cell` is a `CellView`; `waiting` and `running` are `Tasks`, whose columns `task` and `queue` have too.
     """
@@ -66,11 +69,23 @@ def place_of(function: Callable[..., Any], name: str) -> str:
     return f"{name} ({code.co_filename}, line {code.co_firstlineno})" if code else name
 
 
+def _takes(method: Any, parameters: str) -> bool:
+    try:
+        inspect.signature(method).bind(*parameters.split())
+    except TypeError:
+        return False
+    return True
+
+
 class Bound:
     """The methods of an instance in the form that the native part reads."""
 
     def __init__(self, policy: Policy, name: str, by_class: bool) -> None:
         self._methods = {hook: it for hook in _PARAMETERS if (it := getattr(policy, hook, None)) is not None}
+        # Policies that are older than this hook may have a helper or an attribute of its name.
+        if "on_events" in self._methods and not _takes(self._methods["on_events"], "events, cell"):
+            warnings.warn(f"{name}.on_events is not called: it needs (self, events, cell)", stacklevel=2)
+            del self._methods["on_events"]
         self.places = {hook: place_of(it, f"{name}.{hook}") for hook, it in self._methods.items()}
         self._check(policy, name, by_class)
         self.base = policy.base
@@ -85,18 +100,19 @@ class Bound:
             if (
                 meant
                 and meant[0] not in self._methods
+                and other not in _PARAMETERS
                 and other[0] != "_"
                 and callable(getattr(policy, other))
             ):
-                raise TypeError(
-                    f"{name}.{other} is no hook: call it {meant[0]}, or _{other} if it is a helper"
-                )
+                problem = f"{name}.{other} is no hook: call it {meant[0]}, or _{other} if it is a helper"
+                if meant[0] != "on_events":
+                    raise TypeError(problem)
+                # Policies that are older than this hook may have such a helper.
+                warnings.warn(problem, stacklevel=2)
         for hook, method in self._methods.items():
             parameters = "task, machines" if by_class and hook == "score" else _PARAMETERS[hook]
-            try:
-                inspect.signature(method).bind(*parameters.split())
-            except TypeError:
-                raise TypeError(f"{self.places[hook]} has to be a method of (self, {parameters})") from None
+            if not _takes(method, parameters):
+                raise TypeError(f"{self.places[hook]} has to be a method of (self, {parameters})")
         if {"score", "plan"} <= self._methods.keys():
             raise TypeError(f"{name} has both score and plan, but only one can choose machines")
         if not isinstance(policy.base, str):
@@ -111,10 +127,13 @@ class Bound:
     def _judge(self, wanted: Any, machines: _native.Machines, lens: _native.Lens, ids: np.ndarray) -> Any:
         return self._choose(Joined(wanted, Tasks(lens, ids)), machines, CellView(lens))
 
-    def call(self, hook: str, lens: _native.Lens, ids: np.ndarray) -> np.ndarray:
+    def call(self, hook: str, lens: _native.Lens, ids: np.ndarray, *of_events: np.ndarray) -> np.ndarray:
         """Ask a method, and return its answer as a flat array."""
         tasks, cell = Tasks(lens, ids), CellView(lens)
         try:
+            if of_events:
+                self._methods[hook](TaskEvents(lens, ids, *of_events), cell)
+                return np.empty(0)
             return self._ask(hook, tasks, cell)
         except Exception as error:
             # This raises if a hook inside has failed, whose exception then wins.

@@ -92,6 +92,42 @@ class Tasks(_Table):
         return self._lens.usage(self._rows, of_ram, count).reshape(len(self), count)[:, ::-1]
 
 
+class TaskEvents(_Table):
+    """Arrivals, starts and ends of tasks, oldest first, as read-only numpy columns."""
+
+    job = _Column("Name of the job.")
+    index = _Column("Number of the task in its job.")
+    user = _Column("Name of the user.")
+    priority = _Column("As in `Tasks`.")
+    band = _Column("As in `Tasks`.")
+    cpu_limit = _Column("CPU that the task asked for.")
+    ram_limit = _Column("RAM that it asked for.")
+    gpu = _Column("GPUs in devices.")
+
+    def __init__(self, lens: _native.Lens, rows: np.ndarray, *columns: np.ndarray) -> None:
+        super().__init__(lens, rows)
+        self._columns = columns
+
+    def __getitem__(self, chosen: Any) -> Self:
+        """Return some rows, by a mask, a slice or positions."""
+        return type(self)(self._lens, *(np.atleast_1d(it[chosen]) for it in (self._rows, *self._columns)))
+
+    @property
+    def seconds(self) -> np.ndarray:
+        """Time on the trace's clock."""
+        return self._columns[0]
+
+    @property
+    def kind(self) -> np.ndarray:
+        """One of submit, schedule, evict, fail, finish, kill and lost."""
+        return self._columns[1]
+
+    @property
+    def machine(self) -> np.ndarray:
+        """Row of the machine on which the task started or ended; -1 if it had none."""
+        return self._columns[2]
+
+
 class CellMachines(_Table):
     """All machines as read-only numpy columns, in the order of their rows."""
 

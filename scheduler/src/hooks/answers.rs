@@ -1,6 +1,7 @@
 //! Hooks as stages: asks them, and checks their answers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cell::TaskId;
@@ -8,7 +9,8 @@ use cell::TaskId;
 use super::Hooks;
 use crate::queue::{Round, Schedule};
 use crate::random::mix;
-use crate::stage::{Admit, Maintain, Move, Order, Victims, sort};
+use crate::score::judge::{Asked, Judge, Scene, Stopped, Wanted};
+use crate::stage::{Admit, Event, Listen, Maintain, Move, Order, Victims, sort};
 use crate::state::amounts::UNITS;
 use crate::state::snapshot::Snapshot;
 use crate::state::view::View;
@@ -16,6 +18,7 @@ use crate::state::view::View;
 /// What the numbers of an answer have to be, in words and as a test.
 type Rule = (&'static str, fn(f64) -> bool);
 const NUMBER: Rule = ("a number", |it| !it.is_nan());
+const FINITE: Rule = ("a finite number", f64::is_finite);
 const COST: Rule = ("a cost of at least 0", |it| it >= 0.0);
 const AMOUNT: Rule = ("an amount of at least 0", |it| it >= 0.0 || it.is_nan());
 
@@ -26,7 +29,7 @@ impl Admit for Hooks {
             return Vec::new();
         };
         let view = View::of(snapshot);
-        let times = hook(&view, tasks);
+        let times = hook(&self.state, &view, tasks);
         self.check_tasks("admit", times.iter().copied(), NUMBER, snapshot, tasks);
         // Rounding to the clock's microseconds keeps the error of a sum from costing a millisecond.
         let us = |seconds: f64| (seconds * 1e6).round();
@@ -40,7 +43,7 @@ impl Admit for Hooks {
 impl Order for Hooks {
     fn keys(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<f64> {
         let Some(hook) = &self.order else { return vec![0.0; tasks.len()] };
-        let keys = hook(&View::of(snapshot), tasks);
+        let keys = hook(&self.state, &View::of(snapshot), tasks);
         self.check_tasks("order", keys.iter().copied(), NUMBER, snapshot, tasks);
         keys
     }
@@ -53,16 +56,42 @@ impl Schedule for Hooks {
         jobs.retain(|&job| round.is_possible(job));
         sort(self, round.snapshot(), &mut jobs, |job| round.tasks(job)[0]);
         match &self.schedule {
-            Some(schedule) if !jobs.is_empty() => schedule(round, &jobs),
+            Some(schedule) if !jobs.is_empty() => schedule(&self.state, round, &jobs),
             _ => jobs.into_iter().for_each(|job| _ = round.start(job)),
         }
     }
 }
 
+/// [`Hooks::score`] as a judge.
+pub(crate) struct Scorer(pub Arc<Hooks>);
+
+impl Judge for Scorer {
+    fn asked(&self) -> Asked {
+        Asked::EachTask
+    }
+
+    fn score(&self, task: Wanted<'_>, rows: &[u32], scene: Scene<'_>) -> Result<Vec<f64>, Stopped> {
+        let (hook, snapshot) = (self.0.score.as_ref().ok_or(Stopped)?, scene.snapshot);
+        let rows: Vec<usize> = rows.iter().map(|&row| row as usize).collect();
+        let scores = hook(&self.0.state, &View::of(snapshot), task.id, &rows);
+        self.0.check("score", scores.iter().copied(), FINITE, (rows.len(), "machine"), |at| {
+            let machine = snapshot.cell.machine(snapshot.slot(rows[at]).machine);
+            format!("{} (task {})", machine.name, snapshot.cell.task_name(task.id))
+        });
+        Ok(scores)
+    }
+
+    fn plan(&self, _: &[Wanted<'_>], _: Scene<'_>) -> Result<Vec<Option<u32>>, Stopped> {
+        Err(Stopped)
+    }
+
+    fn refused(&self, _: Wanted<'_>, _: u32) {}
+}
+
 impl Victims for Hooks {
     fn costs(&self, snapshot: &Snapshot<'_>, preemptor: TaskId, tasks: &[TaskId]) -> Vec<f64> {
         let Some(hook) = &self.victims else { return Vec::new() };
-        let costs = hook(&View::of(snapshot), preemptor, tasks);
+        let costs = hook(&self.state, &View::of(snapshot), preemptor, tasks);
         self.check_tasks("victims", costs.iter().copied(), COST, snapshot, tasks);
         costs
     }
@@ -79,6 +108,12 @@ impl Maintain for Hooks {
 
     fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move> {
         Self::moves(self, snapshot)
+    }
+}
+
+impl Listen for Hooks {
+    fn hear(&self, snapshot: &Snapshot<'_>, events: &[Event]) {
+        self.on_events.iter().for_each(|hook| hook(&self.state, &View::of(snapshot), events));
     }
 }
 
@@ -146,8 +181,8 @@ impl Hooks {
                     Some((amount.min(view.limit(task)[at]) * UNITS[at] + 1e-6) as u64);
             }
         };
-        let amounts = self.reserve.as_ref().map(|hook| hook(&view, &tasks));
-        let peaks = self.peak.as_ref().map(|hook| hook(&view));
+        let amounts = self.reserve.as_ref().map(|hook| hook(&self.state, &view, &tasks));
+        let peaks = self.peak.as_ref().map(|hook| hook(&self.state, &view));
         for at in 0..2 {
             if let Some(amounts) = &amounts {
                 self.check_tasks(
@@ -181,7 +216,7 @@ impl Hooks {
     #[must_use]
     pub fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move> {
         let view = View::of(snapshot);
-        let moves = self.timer.as_ref().map_or(Vec::new(), |it| it.2(&view));
+        let moves = self.timer.as_ref().map_or(Vec::new(), |it| it.2(&self.state, &view));
         let mut seen = BTreeSet::new();
         for &(task, row) in &moves {
             if !view.has(task) {

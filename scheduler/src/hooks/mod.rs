@@ -1,38 +1,47 @@
 //! Hooks: functions from outside of this workspace as stages. Users find them in `own`.
 
 mod answers;
+mod stateful;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::Location;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cell::TaskId;
 
+pub(crate) use self::answers::Scorer;
+use self::stateful::State;
+pub use self::stateful::Stateful;
 use crate::queue::{Queued, Round};
-use crate::stage::Move;
+use crate::stage::{Event, Move};
 use crate::state::view::View;
 
-type OfTasks<T> = Box<dyn Fn(&View<'_>, &[TaskId]) -> Vec<T> + Send + Sync>;
-type OfCell<T> = Box<dyn Fn(&View<'_>) -> Vec<T> + Send + Sync>;
-type OfVictims = Box<dyn Fn(&View<'_>, TaskId, &[TaskId]) -> Vec<f64> + Send + Sync>;
-type OfQueue = Box<dyn Fn(&mut Round<'_, '_, '_>, &[Queued]) + Send + Sync>;
+type OfTasks<T> = Arc<dyn Fn(&State, &View<'_>, &[TaskId]) -> Vec<T> + Send + Sync>;
+type OfCell<T> = Arc<dyn Fn(&State, &View<'_>) -> Vec<T> + Send + Sync>;
+type ForTask<T> = Arc<dyn Fn(&State, &View<'_>, TaskId, &[T]) -> Vec<f64> + Send + Sync>;
+type OfQueue = Arc<dyn Fn(&State, &mut Round<'_, '_, '_>, &[Queued]) + Send + Sync>;
+type OfEvents = Arc<dyn Fn(&State, &View<'_>, &[Event]) + Send + Sync>;
 
 /// The decisions that a policy leaves to functions. A wrong answer ends the run with a panic that names the hook,
 /// its line and the task.
 #[derive(Default)]
 pub struct Hooks {
-    pub(crate) order: Option<OfTasks<f64>>,
-    pub(crate) admit: Option<OfTasks<f64>>,
-    pub(crate) schedule: Option<OfQueue>,
-    pub(crate) victims: Option<OfVictims>,
+    order: Option<OfTasks<f64>>,
+    admit: Option<OfTasks<f64>>,
+    schedule: Option<OfQueue>,
+    pub(crate) score: Option<ForTask<usize>>,
+    victims: Option<ForTask<TaskId>>,
     reserve: Option<OfTasks<[f64; 2]>>,
     peak: Option<OfCell<[f64; 2]>>,
     timer: Option<(Duration, Duration, OfCell<Move>)>,
+    on_events: Option<OfEvents>,
+    state: State,
     noise: Option<f64>,
     /// Name, file and line of each hook that is set.
     places: BTreeMap<&'static str, String>,
-    on_mistake: Option<Box<dyn Fn(String) + Send + Sync>>,
+    on_mistake: Option<Arc<dyn Fn(String) + Send + Sync>>,
 }
 
 impl fmt::Debug for Hooks {
@@ -57,7 +66,8 @@ impl Hooks {
         self,
         hook: impl Fn(&View<'_>, &[TaskId]) -> Vec<f64> + Send + Sync + 'static,
     ) -> Self {
-        Self { order: Some(Box::new(hook)), ..self }.here("order")
+        Self { order: Some(Arc::new(move |_, cell, tasks| hook(cell, tasks))), ..self }
+            .here("order")
     }
 
     /// Gives each task that has never run the time before which it stays out of the queue. At that time the hook is
@@ -68,7 +78,8 @@ impl Hooks {
         self,
         hook: impl Fn(&View<'_>, &[TaskId]) -> Vec<f64> + Send + Sync + 'static,
     ) -> Self {
-        Self { admit: Some(Box::new(hook)), ..self }.here("admit")
+        Self { admit: Some(Arc::new(move |_, cell, tasks| hook(cell, tasks))), ..self }
+            .here("admit")
     }
 
     /// Takes the place of [`Discipline::schedule`](crate::queue::Discipline::schedule). It gets the waiting jobs in
@@ -79,7 +90,20 @@ impl Hooks {
         self,
         hook: impl Fn(&mut Round<'_, '_, '_>, &[Queued]) + Send + Sync + 'static,
     ) -> Self {
-        Self { schedule: Some(Box::new(hook)), ..self }.here("schedule")
+        Self { schedule: Some(Arc::new(move |_, round, jobs| hook(round, jobs))), ..self }
+            .here("schedule")
+    }
+
+    /// Gives a finite score to each row on which a task fits, in place of the policy's whole score. The largest wins.
+    /// It is asked for every task, and so is slower than a [`Score`](crate::own::score::Score), but may depend on anything.
+    #[must_use]
+    #[track_caller]
+    pub fn score(
+        self,
+        hook: impl Fn(&View<'_>, TaskId, &[usize]) -> Vec<f64> + Send + Sync + 'static,
+    ) -> Self {
+        Self { score: Some(Arc::new(move |_, cell, task, rows| hook(cell, task, rows))), ..self }
+            .here("score")
     }
 
     /// Gives each possible victim of a preemptor a cost: at least 0, or infinity to spare it. On each machine the
@@ -90,7 +114,11 @@ impl Hooks {
         self,
         hook: impl Fn(&View<'_>, TaskId, &[TaskId]) -> Vec<f64> + Send + Sync + 'static,
     ) -> Self {
-        Self { victims: Some(Box::new(hook)), ..self }.here("victims")
+        Self {
+            victims: Some(Arc::new(move |_, cell, task, running| hook(cell, task, running))),
+            ..self
+        }
+        .here("victims")
     }
 
     /// Gives each running task its reservation of CPU and RAM every five minutes. It is capped at the limit, and NaN
@@ -101,7 +129,8 @@ impl Hooks {
         self,
         hook: impl Fn(&View<'_>, &[TaskId]) -> Vec<[f64; 2]> + Send + Sync + 'static,
     ) -> Self {
-        Self { reserve: Some(Box::new(hook)), ..self }.here("reserve")
+        Self { reserve: Some(Arc::new(move |_, cell, tasks| hook(cell, tasks))), ..self }
+            .here("reserve")
     }
 
     /// Predicts the peak CPU and RAM of each machine, which its tasks then reserve in proportion to their limits.
@@ -109,7 +138,7 @@ impl Hooks {
     #[must_use]
     #[track_caller]
     pub fn peak(self, hook: impl Fn(&View<'_>) -> Vec<[f64; 2]> + Send + Sync + 'static) -> Self {
-        Self { peak: Some(Box::new(hook)), ..self }.here("peak")
+        Self { peak: Some(Arc::new(move |_, cell| hook(cell))), ..self }.here("peak")
     }
 
     /// Migrates or evicts tasks at regular times. A migration adds `cost` to the task's run time. Moves that would
@@ -122,7 +151,17 @@ impl Hooks {
         cost: Duration,
         hook: impl Fn(&View<'_>) -> Vec<Move> + Send + Sync + 'static,
     ) -> Self {
-        Self { timer: Some((every, cost, Box::new(hook))), ..self }.here("timer")
+        Self { timer: Some((every, cost, Arc::new(move |_, cell| hook(cell)))), ..self }
+            .here("timer")
+    }
+
+    /// Hears of all arrivals, starts and ends since its last call, oldest first: before each pass and timer, and at the
+    /// end. Tasks that are there at the beginning arrive and start then.
+    #[must_use]
+    #[track_caller]
+    pub fn on_events(self, hook: impl Fn(&View<'_>, &[Event]) + Send + Sync + 'static) -> Self {
+        Self { on_events: Some(Arc::new(move |_, cell, events| hook(cell, events))), ..self }
+            .here("on_events")
     }
 
     /// Declares that the policy sees true run times, each multiplied by a seeded log-normal factor with this σ.
@@ -140,7 +179,7 @@ impl Hooks {
         on_mistake: impl Fn(String) + Send + Sync + 'static,
     ) -> Self {
         self.places.iter_mut().for_each(|(name, it)| *it = place(name));
-        Self { on_mistake: Some(Box::new(on_mistake)), ..self }
+        Self { on_mistake: Some(Arc::new(on_mistake)), ..self }
     }
 
     #[track_caller]
@@ -159,7 +198,7 @@ impl Hooks {
     /// Returns the same for the hooks that only a replay asks.
     #[must_use]
     pub fn needs_replay(&self) -> Option<&str> {
-        self.first_of(&["admit", "schedule", "reserve", "peak", "timer", "oracle"])
+        self.first_of(&["admit", "schedule", "reserve", "peak", "timer", "oracle", "on_events"])
     }
 
     /// Whether a hook is the discipline of the batch queue.
@@ -192,6 +231,25 @@ impl Hooks {
 pub struct HookError(String);
 
 impl Hooks {
+    /// Returns the same hooks with a fresh state; `None` if they keep none, or belong to a run already.
+    pub(crate) fn for_run(&self) -> Option<Self> {
+        Some(Self {
+            state: self.state.for_run()?,
+            order: self.order.clone(),
+            admit: self.admit.clone(),
+            schedule: self.schedule.clone(),
+            score: self.score.clone(),
+            victims: self.victims.clone(),
+            reserve: self.reserve.clone(),
+            peak: self.peak.clone(),
+            timer: self.timer.clone(),
+            on_events: self.on_events.clone(),
+            noise: self.noise,
+            places: self.places.clone(),
+            on_mistake: self.on_mistake.clone(),
+        })
+    }
+
     /// Checks the settings. `plans` says whether the base can be asked about single tasks and victims.
     pub(crate) fn check_settings(&self, plans: bool) -> Result<(), HookError> {
         const YEAR: Duration = Duration::from_secs(365 * 86_400);
@@ -200,8 +258,8 @@ impl Hooks {
         for (is_wrong, names, problem) in [
             (
                 !plans,
-                &["order", "victims", "reserve", "peak", "timer"][..],
-                "a Kubernetes base takes only `admit` and `schedule`",
+                &["order", "score", "victims", "reserve", "peak", "timer"][..],
+                "a Kubernetes base takes only `admit` and `schedule`, and hears events",
             ),
             (
                 self.timing().is_some_and(is_odd),

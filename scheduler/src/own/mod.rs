@@ -13,7 +13,7 @@
 
 pub mod score;
 
-pub use crate::hooks::{HookError, Hooks};
+pub use crate::hooks::{HookError, Hooks, Stateful};
 #[cfg(doc)]
 use crate::policy::Policy;
 pub use crate::policy::{NameTaken, Own, add_policy};
@@ -21,7 +21,7 @@ pub use crate::policy::{NameTaken, Own, add_policy};
 use crate::score::RowScore;
 pub use crate::score::columns::Machines;
 pub use crate::score::judge::{Asked, Fitting, Judge, Scene, Stopped, Wanted};
-pub use crate::stage::Move;
+pub use crate::stage::{Event, EventKind, Move};
 pub use crate::state::view::{self, View};
 
 pub mod hooks {

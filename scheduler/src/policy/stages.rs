@@ -1,11 +1,13 @@
 //! Makes the stages of a policy.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
 use cell::TaskId;
 
 use super::{Base, Policy};
+use crate::hooks::Scorer;
 use crate::kube::Reason;
 use crate::kube_pass::driver::Driver;
 use crate::kube_pass::standing::Standing;
@@ -17,9 +19,12 @@ use crate::peers::{
     random_fit,
 };
 use crate::queue::Schedule;
+use crate::score::judge::Judged;
 use crate::score::{RowScore, best_fit, e_pvm, hybrid};
 use crate::speed::Speed;
-use crate::stage::{Admit, Maintain, Order, PendingLimit, Place, QueueOrder, Settings, Victims};
+use crate::stage::{
+    Admit, Listen, Maintain, Order, PendingLimit, Place, QueueOrder, Settings, Victims,
+};
 use crate::state::snapshot::Snapshot;
 
 /// The options of a pass.
@@ -45,6 +50,7 @@ pub(crate) struct Stages {
     pub schedule: Option<Arc<dyn Schedule>>,
     pub victims: Option<Arc<dyn Victims>>,
     pub maintain: Option<Arc<dyn Maintain>>,
+    pub listen: Option<Arc<dyn Listen>>,
 }
 
 impl Stages {
@@ -56,6 +62,7 @@ impl Stages {
             schedule: with(&["order", "schedule"]).map(|it| it as _),
             victims: with(&["victims"]).map(|it| it as _),
             maintain: with(&["reserve", "peak", "timer"]).map(|it| it as _),
+            listen: with(&["on_events"]).map(|it| it as _),
         }
     }
 }
@@ -67,6 +74,7 @@ impl<'a> PassOptions<'a> {
         snapshot: Snapshot<'c>,
     ) -> (Box<dyn Place<'c> + 'a>, Stages) {
         let Self { ref policy, queue, seed, speed, pending_limit } = *self;
+        let policy = &*policy.for_run();
         let stages = Stages::of(policy);
         let (order, victims) = (stages.order.clone(), stages.victims.clone());
         let options = Settings { queue, seed, speed, pending_limit, order, victims };
@@ -75,6 +83,17 @@ impl<'a> PassOptions<'a> {
 }
 
 impl Policy {
+    /// Returns the policy with a fresh state, which all passes and sessions of the result share. Without this call, each
+    /// has its own. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_run(&self) -> Cow<'_, Self> {
+        match self.hooks.as_ref().and_then(|it| it.for_run()) {
+            Some(hooks) => Cow::Owned(Self { hooks: Some(Arc::new(hooks)), ..self.clone() }),
+            None => Cow::Borrowed(self),
+        }
+    }
+
     fn place<'a, 'c: 'a>(
         &self,
         snapshot: Snapshot<'c>,
@@ -82,6 +101,9 @@ impl Policy {
     ) -> Box<dyn Place<'c> + 'a> {
         let (weights, examine, judge_preempts) = (self.weights, self.examine, self.hooks.is_some());
         let pass = Setup { snapshot, options, weights, examine, judge_preempts };
+        if let Some(hooks) = self.hooks.clone().filter(|it| it.score.is_some()) {
+            return pass.scored_by(Judged(Arc::new(Scorer(hooks))));
+        }
         match self.base {
             Base::Hybrid => pass.scored_by(hybrid::Hybrid),
             Base::BestFit => pass.scored_by(best_fit::BestFit),

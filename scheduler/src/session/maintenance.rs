@@ -12,6 +12,7 @@ use crate::stage::Move;
 impl Session<'_, '_> {
     /// Returns the milli-cores and bytes that the policy reserves for running tasks, where it has an opinion.
     pub fn reservations(&mut self) -> BTreeMap<TaskId, [Option<u64>; 2]> {
+        self.flush_events();
         let stage = self.stages.maintain.as_ref();
         stage.map(|it| it.reservations(self.placer.snapshot())).unwrap_or_default()
     }
@@ -24,6 +25,7 @@ impl Session<'_, '_> {
 
     /// Returns the migrations and evictions that the policy proposes.
     pub fn moves(&mut self) -> Vec<Move> {
+        self.flush_events();
         let stage = self.stages.maintain.as_ref();
         stage.map(|it| it.moves(self.placer.snapshot())).unwrap_or_default()
     }

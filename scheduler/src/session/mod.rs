@@ -10,6 +10,7 @@
 //! With a [`JobQueue`], tasks that come with a [`Ticket`] wait there instead. A pass places the others first.
 
 mod admission;
+mod events;
 mod improve;
 mod maintenance;
 mod unlimited;
@@ -21,7 +22,7 @@ pub use self::improve::Improve;
 use self::unlimited::Unlimited;
 use crate::policy::{PassOptions, Stages};
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
-use crate::stage::{Assignment, Place, Step};
+use crate::stage::{Assignment, Event, Place, Step};
 use crate::state::snapshot::{Placement, Snapshot};
 use crate::state::view::View;
 
@@ -34,6 +35,8 @@ pub struct Session<'a, 'c> {
     /// Number of submissions so far, if every job is a gang.
     gang_turn: Option<u64>,
     admission: Admission,
+    /// Events of which the stages have not heard yet.
+    events: Vec<Event>,
 }
 
 impl std::fmt::Debug for Session<'_, '_> {
@@ -57,6 +60,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         Self {
             placer,
             stages,
+            events: Vec::new(),
             improve: None,
             jobs: None,
             gang_turn: None,
@@ -272,6 +276,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Tries to place the tasks in the queue. Those that find no place stay in it.
     pub fn pass(&mut self, now_ms: u64) -> Vec<Step> {
+        self.flush_events();
         if let Some(mut stage) = self.improve.take() {
             let steps = stage.pass(self, now_ms);
             self.improve = Some(stage);

@@ -9,7 +9,10 @@
 //! | [`Victims`] | who makes room | hooks; without one, the rules of the [`Place`] stage |
 //! | `session::Improve` | better decisions than those of the pass | the optimizer's search |
 //! | [`Maintain`] | reservations and migrations of running tasks | hooks |
+//!
+//! A stage is made for one run, so it may keep state. With [`Listen`] it hears of arrivals, starts and ends.
 
+mod events;
 mod order;
 mod place;
 mod plan;
@@ -21,6 +24,8 @@ use std::time::Duration;
 
 use cell::TaskId;
 
+pub(crate) use self::events::Listen;
+pub use self::events::{Event, EventKind};
 pub use self::order::QueueOrder;
 pub(crate) use self::order::{Order, Queue, sort};
 pub(crate) use self::place::{Place, Settings};

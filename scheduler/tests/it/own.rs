@@ -316,3 +316,25 @@ fn a_wrong_answer_of_a_hook_names_the_task() {
         .with_hooks("mine", Hooks::default().order(|_, _| vec![0.0]));
     place(&cell(&[4], &[(100, 1, 2, false)]), policy.unwrap(), Accounting::Limits);
 }
+
+#[test]
+fn each_packing_gets_a_fresh_state() {
+    let in_turn = Hooks::with_state(|| 0).score(|turn, _, _, rows| {
+        *turn += 1;
+        rows.iter().map(|&row| f64::from(row == (*turn - 1) % 3)).collect()
+    });
+    let policy = Policy::by_name("best-fit").unwrap().with_hooks("mine", in_turn.into()).unwrap();
+    let cell = cell(&[8, 8, 8], &[(100, 1, 4, false)]);
+    for _ in 0..2 {
+        let plan = place(&cell, policy.clone(), Accounting::Limits);
+        assert_eq!(plan.assignments.iter().map(|it| it.row).collect::<Vec<_>>(), [0, 1, 2, 0]);
+    }
+}
+
+#[test]
+#[should_panic(expected = "returned NaN for machine m0 (task j0/0): a finite number is needed")]
+fn a_wrong_score_of_a_hook_names_machine_and_task() {
+    let hooks = Hooks::default().score(|_, _, _| vec![f64::NAN]);
+    let policy = Policy::by_name("best-fit").unwrap().with_hooks("mine", hooks);
+    place(&cell(&[4], &[(100, 1, 2, false)]), policy.unwrap(), Accounting::Limits);
+}

@@ -416,6 +416,9 @@ impl<'a> Engine<'a, '_> {
         if self.is_held(task) && !self.options.is_unlimited {
             return;
         }
+        if self.session.listens() {
+            self.tell(task, kind, machine);
+        }
         let version = self.tasks[task as usize].version;
         let event =
             Happened { time_us, task: version, id: self.ids[version as usize], kind, machine };

@@ -176,6 +176,7 @@ pub fn replay_scenario(
             }
         };
         let is_over = engine.run();
+        engine.session.flush_events();
         if is_over || is_last {
             return engine.finish();
         }

@@ -1,10 +1,12 @@
-//! Keeps the past that the hooks of a policy see. Without hooks there is none.
+//! Keeps the past that the hooks of a policy see, and tells them of events. Without hooks there is none.
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
+use cell::MachineId;
 use scheduler::mix;
 use scheduler::own::view::{FinishedJob, Past, Timeline};
-use traces::events::TaskKey;
+use scheduler::own::{Event, EventKind};
+use traces::events::{TaskEventKind, TaskKey};
 use traces::history::{History, TaskNumber};
 
 use super::Engine;
@@ -31,6 +33,22 @@ pub(super) fn begin(
 impl Engine<'_, '_> {
     pub(super) fn timeline(&self) -> Option<RwLockWriteGuard<'_, Timeline>> {
         self.timeline.as_ref().map(|it| it.write().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn tell(&mut self, number: TaskNumber, kind: TaskEventKind, on: Option<MachineId>) {
+        let kind = match kind {
+            TaskEventKind::Submit => EventKind::Submit,
+            TaskEventKind::Schedule => EventKind::Schedule,
+            TaskEventKind::Evict => EventKind::Evict,
+            TaskEventKind::Fail => EventKind::Fail,
+            TaskEventKind::Finish => EventKind::Finish,
+            TaskEventKind::Kill => EventKind::Kill,
+            TaskEventKind::Lost => EventKind::Lost,
+            TaskEventKind::UpdatePending | TaskEventKind::UpdateRunning => return,
+        };
+        let TaskKey { job, index } = self.history.lives[number as usize].key;
+        let (time, row) = (seconds(self.now_us), on.map(MachineId::index));
+        self.session.tell(Event::new(time, kind, self.id(number), (job, index), row));
     }
 
     /// Shows a task that has begun to wait or to run.

@@ -6,4 +6,5 @@ mod acts_and_facts;
 mod autoscale;
 mod conservation;
 mod describe;
+mod state;
 mod stretches;
