@@ -60,7 +60,8 @@ pub use state::snapshot::{Gpus, Placement, Slot, Snapshot};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::policy::{Abilities, System};
-    pub use crate::session::Improve;
+    pub use crate::session::{Improve, Saved, SavedSearch};
+    pub use crate::stage::Renamed;
 }
 
 /// Earlier names, kept for programs that use them.

@@ -345,7 +345,7 @@ pub fn spool(
     let mut reader = Reader::new(&named, options, of);
     let tables = Tables::of(&named, &mut reader.examiner)?;
     let Some((spool, first)) = Spool::read(&tables, &mut reader)? else { return Ok(None) };
-    let said = "it lasts more than a day, so it is replayed in stretches, in each of which the scheduler begins anew";
+    let said = "it lasts more than a day, so it is replayed in stretches";
     reader.examiner.tell(named.name, said.to_owned());
     Ok(Some((
         spool,

@@ -81,10 +81,6 @@ fn resolve(args: &Arguments, checkpoint: Option<&Checkpoint>) -> anyhow::Result<
 /// Finds the policy, and reads the workload for it.
 fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
     let saves = args.checkpoint.is_some();
-    ensure!(
-        !saves || run.discipline().is_none(),
-        "--checkpoint does not keep the reservations and the order of a --queue discipline"
-    );
     let real = run.real_scheduler()?;
     ensure!(
         !saves || real.is_none(),

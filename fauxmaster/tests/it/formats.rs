@@ -327,14 +327,16 @@ fn a_replay_and_a_cell_file_export_as_traces() {
 fn a_trace_of_days_is_replayed_in_stretches_to_the_result_of_the_whole() {
     let folder = TempDir::new().unwrap();
     json(folder.path(), "replay --trace synthetic:1.2,from=part:12:google-2011-4h --events events");
-    // With room for all, neither the order of tasks nor a new beginning of the scheduler matters.
-    let line = "replay --trace 'google-2011:events --tables' --usage-ratio cpu=0.001,ram=0.001 --accounting right-sized --pass-every 0s";
+    let line = "replay --trace 'google-2011:events --tables' --accounting limits --start empty";
     assert!(run(folder.path(), &format!("{line} --until 25h")).2.contains("in stretches"));
-    let [stretched, whole] =
-        ["", "--load 1"].map(|more| json(folder.path(), &format!("{line} {more}")));
-    assert!(whole["tasks"]["ended"].as_u64() > Some(500));
-    for key in ["tasks", "allocation", "end_s"] {
-        assert_eq!(stretched[key], whole[key], "{key}");
+    for scheduler in ["--policy nomad-binpack", "--policy kube-default", "--queue conservative"] {
+        let [stretched, whole] =
+            ["", "--load 1"].map(|more| json(folder.path(), &format!("{line} {scheduler} {more}")));
+        assert!(whole["tasks"]["ended"].as_u64() > Some(500));
+        assert!(whole["tasks"]["waiting"].as_u64() > Some(0), "the cell is full");
+        for key in ["tasks", "bands", "allocation", "end_s"] {
+            assert_eq!(stretched[key], whole[key], "{scheduler}: {key}");
+        }
     }
 }
 

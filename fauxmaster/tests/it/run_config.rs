@@ -192,6 +192,21 @@ fn records_and_checkpoints_leave_a_job_log_on_its_pool() {
 }
 
 /// Keeps the state after the first hour.
+#[test]
+fn a_checkpoint_changes_no_result_on_a_full_cell_or_under_a_discipline() {
+    let (log, mut google) = (job_log(), job_log());
+    google.trace = "part:40:google-2011-4h".to_owned();
+    let tight = "--start empty --offered-load 1.05 --accounting limits --until 150m --policy";
+    for (site, options) in [
+        (&log, "--drain --queue conservative".to_owned()),
+        (&google, format!("{tight} borg-hybrid")),
+        (&google, format!("{tight} kube-default")),
+    ] {
+        let whole = site.replay(&options);
+        assert_eq!(site.replay(&format!("{options} --checkpoint state")), whole, "{options}");
+    }
+}
+
 #[derive(Default)]
 struct FirstPause(Option<String>);
 
@@ -225,7 +240,10 @@ fn a_checkpoint_of_an_earlier_release_resumes_with_the_command_that_wrote_it() {
         File::create(site.folder.path().join("state")).unwrap(),
         Compression::fast(),
     );
-    write!(file, "{header}\n{}", first.0.unwrap()).unwrap();
+    // Releases saved no scheduler.
+    let mut state = first.0.unwrap();
+    state.drain(state.find(r#""carried":"#).unwrap()..state.rfind(r#""devices":"#).unwrap());
+    write!(file, "{header}\n{state}").unwrap();
     file.finish().unwrap();
     let resume = |more: &str| {
         let output =

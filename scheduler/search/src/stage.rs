@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cell::{JobKind, TaskId};
-use scheduler::internal::Improve;
+use scheduler::internal::{Improve, Renamed, SavedSearch};
 use scheduler::{Assignment, Placement, Session, Snapshot, Step};
 
 use crate::budget::Budget;
@@ -61,6 +61,25 @@ impl<'c> Improve<'c> for Stage<'c> {
 
     fn set_open(&mut self, row: usize, is_open: bool) {
         self.state.set_open(row, is_open);
+    }
+
+    fn save(&self) -> SavedSearch {
+        let snapshot = self.state.snapshot();
+        let running = (0..snapshot.machine_count()).flat_map(|row| snapshot.tasks_on(row));
+        SavedSearch {
+            began_ms: self.began_ms,
+            started_ms: self.state.objective.started_ms.clone().into_iter().collect(),
+            running: running.copied().collect(),
+        }
+    }
+
+    fn restore(&mut self, saved: SavedSearch, renamed: Renamed<'_>) {
+        self.began_ms = saved.began_ms;
+        let started = saved.started_ms.into_iter().filter_map(|it| Some((renamed(it.0)?, it.1)));
+        self.state.objective.started_ms = started.collect();
+        for task in saved.running.into_iter().filter_map(renamed) {
+            self.state.set(task, Held::of(self.state.snapshot(), task));
+        }
     }
 }
 

@@ -7,7 +7,9 @@ use cell::kube::{NodeAffinity, SpreadConstraint};
 use super::fit::{ResourceWeight, Strategy};
 
 /// A kube-scheduler plugin that this crate models. Variants are in the order in which filters run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum Plugin {
     /// [`super::node_unschedulable`].
     NodeUnschedulable,

@@ -11,6 +11,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use serde::{Deserialize, Serialize};
+
 use super::cluster::{PodIndex, TemplateIndex};
 use super::profile::{Backoff, Plugin};
 
@@ -63,6 +65,24 @@ impl Event {
 struct Entry {
     template: TemplateIndex,
     priority: i32,
+    failure_count: u32,
+    timestamp_ms: u64,
+    rejected_by: BTreeSet<Plugin>,
+}
+
+/// The part of the queue in which a pod waits.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Part {
+    Active,
+    BackingOff,
+    Unschedulable,
+}
+
+/// A pod of a saved queue.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SavedPod {
+    pub pod: PodIndex,
+    part: Part,
     failure_count: u32,
     timestamp_ms: u64,
     rejected_by: BTreeSet<Plugin>,
@@ -124,12 +144,44 @@ impl Queue {
 
     /// Adds a new pod.
     pub fn add(&mut self, pod: PodIndex, template: TemplateIndex, priority: i32, now_ms: u64) {
-        let entry = Entry { template, priority, timestamp_ms: now_ms, ..Entry::default() };
+        self.enter(pod, Entry { template, priority, timestamp_ms: now_ms, ..Entry::default() });
+        self.activate(pod);
+    }
+
+    fn enter(&mut self, pod: PodIndex, entry: Entry) {
         if pod >= self.entries.len() {
             self.entries.resize(pod + 1, Entry::default());
         }
         self.entries[pod] = entry;
-        self.activate(pod);
+    }
+
+    /// Returns all pods, each part in its order.
+    pub(crate) fn save(&self) -> Vec<SavedPod> {
+        let active = self.active.values().flatten().map(|&pod| (pod, Part::Active));
+        let backing_off = self.backing_off.iter().map(|it| (it.3, Part::BackingOff));
+        let unschedulable = self.unschedulable().map(|pod| (pod, Part::Unschedulable));
+        let saved = |(pod, part): (PodIndex, Part)| {
+            let Entry { failure_count, timestamp_ms, rejected_by, .. } = self.entries[pod].clone();
+            SavedPod { pod, part, failure_count, timestamp_ms, rejected_by }
+        };
+        active.chain(backing_off).chain(unschedulable).map(saved).collect()
+    }
+
+    /// Adds a saved pod behind the others of its part.
+    pub(super) fn restore(&mut self, saved: SavedPod, template: TemplateIndex, priority: i32) {
+        let SavedPod { pod, part, failure_count, timestamp_ms, rejected_by } = saved;
+        self.enter(
+            pod,
+            Entry { template, priority, failure_count, timestamp_ms, ..Entry::default() },
+        );
+        match part {
+            Part::Active => self.activate(pod),
+            Part::BackingOff => self.back_off(pod, timestamp_ms),
+            Part::Unschedulable => {
+                self.put_back(pod, rejected_by, timestamp_ms);
+                self.entries[pod].failure_count = failure_count;
+            }
+        }
     }
 
     fn activate(&mut self, pod: PodIndex) {
@@ -267,6 +319,10 @@ impl Queue {
 
     fn release(&mut self, pod: PodIndex, now_ms: u64) {
         self.wakes(pod);
+        self.back_off(pod, now_ms);
+    }
+
+    fn back_off(&mut self, pod: PodIndex, now_ms: u64) {
         let entry = &self.entries[pod];
         let expiry_ms = entry.timestamp_ms + backoff_ms(self.backoff, entry.failure_count);
         if expiry_ms > now_ms {

@@ -10,7 +10,7 @@ use super::framework;
 use super::inter_pod_affinity;
 use super::potential::{Potentials, potential};
 use super::profile::{Plugin, Profile, Version};
-use super::queue::{Event, Queue};
+use super::queue::{Event, Queue, SavedPod};
 use super::room::{Ranked, Rooms, VictimTables, may_hold};
 use super::sampling::feasible_limit;
 use super::status::{Rejection, Verdict};
@@ -146,6 +146,26 @@ impl Scheduler {
         let template = self.cluster.pod(pod).template;
         let priority = self.cluster.templates[template].pod.priority;
         self.queue.add(pod, template, priority, now_ms);
+    }
+
+    /// Returns where the next search starts, and the number of attempts, on which random choices depend.
+    pub(crate) fn position(&self) -> (usize, u64) {
+        (self.start, self.attempt_count)
+    }
+
+    pub(crate) fn set_position(&mut self, position: (usize, u64)) {
+        (self.start, self.attempt_count) = position;
+    }
+
+    /// Puts a pod of a saved queue back.
+    pub(crate) fn restore(&mut self, saved: SavedPod) {
+        let template = self.cluster.pod(saved.pod).template;
+        self.queue.restore(saved, template, self.cluster.templates[template].pod.priority);
+    }
+
+    /// Ends a pod's wait for an event, if it waits for one.
+    pub(crate) fn release(&mut self, pod: PodIndex, now_ms: u64) {
+        self.queue.release_if_waiting(pod, now_ms);
     }
 
     /// Tries to place the next pod of the queue, if there is one. A pod that fits is bound at

@@ -8,7 +8,7 @@ use cell::TaskId;
 use super::{Model, World};
 use crate::kube::external::{Changes, Decision, External};
 use crate::kube::{Outcome, PodIndex, fit, node_unschedulable};
-use crate::stage::{Place, Plan, Queue, QueueOrder, Settings, Step};
+use crate::stage::{Place, Plan, Queue, QueueOrder, SavedPlace, Settings, Step};
 use crate::state::snapshot::Snapshot;
 
 /// An external scheduler with the cluster that it is told of.
@@ -170,6 +170,12 @@ impl<'c> Place<'c> for Driver<'c> {
     fn set_open(&mut self, row: usize, is_open: bool, _now_ms: u64) {
         self.world.set_open(row, is_open, 0);
         self.changes.nodes.push(self.world.node(row));
+    }
+
+    /// The scheduler itself cannot be saved: it is told of a new cluster.
+    fn save(&self) -> SavedPlace {
+        let waiting = self.waiting.iter().map(|&pod| self.world.task_of[pod]).collect();
+        SavedPlace { waiting, ..SavedPlace::default() }
     }
 
     /// Fails the run, because the batch queue asks about a single pod.

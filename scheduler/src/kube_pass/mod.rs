@@ -2,10 +2,11 @@
 //! no pod can be placed any more.
 //!
 //! - `translation`: machines, tasks and rules as nodes, pods and rules.
-//! - `standing`: the stage itself, which stays while the cluster changes.
+//! - `standing`: the stage itself, which stays while the cluster changes. `saved` takes it over a pause.
 //! - `driver`: the stage of an external scheduler, such as the real binary.
 
 pub(crate) mod driver;
+mod saved;
 pub(crate) mod standing;
 mod translation;
 
@@ -320,12 +321,17 @@ impl<'c> World<'c> {
     fn enqueue(&mut self, task: TaskId, now_ms: u64) {
         let pod = self.pod(task);
         self.scheduler.cluster_mut().set_start(pod, None);
+        self.waits(pod);
+        self.scheduler.enqueue(pod, now_ms);
+    }
+
+    /// Counts a pod that joins the queue.
+    fn waits(&mut self, pod: PodIndex) {
         let template = self.scheduler.cluster().pod(pod).template;
         if template >= self.waiting_counts.len() {
             self.waiting_counts.resize(template + 1, 0);
         }
         self.waiting_counts[template] += 1;
-        self.scheduler.enqueue(pod, now_ms);
     }
 
     fn pod(&mut self, task: TaskId) -> PodIndex {

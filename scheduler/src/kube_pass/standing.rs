@@ -1,13 +1,12 @@
 //! kube-scheduler as it runs beside a changing cluster, for [`crate::Session`].
 
-use std::collections::BTreeSet;
-
 use cell::TaskId;
 
+use super::saved::Gone;
 use super::{Model, Tried, World};
-use crate::kube::cluster::{NodeIndex, PodState, TemplateIndex};
+use crate::kube::cluster::PodState;
 use crate::kube::queue::Event;
-use crate::stage::{Place, Plan, Settings, Step};
+use crate::stage::{Place, Plan, Renamed, SavedPlace, Settings, Step};
 use crate::state::snapshot::Snapshot;
 
 /// A scheduler with its cluster and its queue.
@@ -16,13 +15,13 @@ pub(crate) struct Standing<'a, 'c> {
     world: World<'c>,
     /// Nodes that pods have left since the last pass, with the pods' templates. The queue hears of
     /// them together, because it would release the same pods for each of them.
-    gone: BTreeSet<(NodeIndex, TemplateIndex)>,
+    gone: Gone,
 }
 
 impl<'a, 'c> Standing<'a, 'c> {
     pub(crate) fn new(model: Model<'_>, snapshot: Snapshot<'c>, options: Settings<'a>) -> Self {
         let world = World::new(model, snapshot, options.seed, options.speed);
-        Self { options, world, gone: BTreeSet::new() }
+        Self { options, world, gone: Gone::new() }
     }
 }
 
@@ -76,6 +75,35 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
 
     fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
         self.world.set_open(row, is_open, now_ms);
+    }
+
+    fn save(&self) -> SavedPlace {
+        let (start, decision_count) = self.world.scheduler.position();
+        let kube = self.world.save(&self.gone);
+        let waiting = kube.queue.iter().map(|it| kube.tasks[it.pod]).collect();
+        SavedPlace { waiting, start, decision_count, pass: None, kube: Some(kube) }
+    }
+
+    fn prepare(&mut self, saved: &SavedPlace, renamed: Renamed<'_>) {
+        saved.kube.iter().for_each(|kube| drop(self.world.pods_of(kube, renamed)));
+    }
+
+    fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, now_ms: u64) {
+        self.world.scheduler.set_position((saved.start, saved.decision_count));
+        match saved.kube {
+            Some(kube) => self.gone = self.world.restore(kube, renamed),
+            None => {
+                saved.waiting.into_iter().filter_map(renamed).for_each(|it| self.submit(it, now_ms))
+            }
+        }
+    }
+
+    /// The queue hears of a running pod that was resized as of one that has left.
+    fn resized(&mut self, task: TaskId, now_ms: u64) {
+        let pod = self.world.pod(task);
+        let &PodState { node, template, .. } = self.world.scheduler.cluster().pod(pod);
+        self.gone.extend(node.map(|node| (node, template)));
+        self.world.scheduler.release(pod, now_ms);
     }
 
     fn wakes_at_ms(&self) -> Option<u64> {

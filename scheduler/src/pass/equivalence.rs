@@ -143,6 +143,15 @@ impl Class {
         (row_tie ^ self.tie).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40
     }
 
+    /// Returns a hash of all that tells the class from others, which is the same in every pass with the same seed.
+    pub(crate) fn fingerprint(&self) -> u64 {
+        let Demand { prod_limit, unstated, .. } = self.demand;
+        let [cpu, ram] = prod_limit.map_or([-1; 2], |it| [it.cpu, it.ram]).map(i64::cast_unsigned);
+        let only_on = self.only_on.map_or(u64::MAX, |it| it.0.into());
+        let rest = [cpu, ram, only_on, unstated.cpu.into(), unstated.ram.into()];
+        rest.into_iter().fold(self.tie, |hash, it| mix(hash ^ it))
+    }
+
     fn new(snapshot: &Snapshot<'_>, task: TaskId, demand: Demand, seed: u64) -> Self {
         let job = snapshot.cell.job(task.job);
         let cell::Task { avoid, only_on, .. } = snapshot.cell.task(task);

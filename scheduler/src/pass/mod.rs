@@ -57,6 +57,7 @@ mod score_table;
 mod shuffle;
 mod standing;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{JobId, Priority, TaskId};
@@ -144,7 +145,7 @@ pub(crate) struct Pass<'a, 'c, S: RowScore> {
     pub(crate) shuffle: Shuffle,
     /// Packages that each machine has installed beyond its own list, by row: those of the
     /// jobs that run there.
-    installed: BTreeMap<usize, BTreeSet<&'c str>>,
+    installed: BTreeMap<usize, BTreeSet<Cow<'c, str>>>,
     /// Created when the first task finds no feasible host.
     evictions: Option<preempt::Ledger>,
     picky: Option<Picky<'a>>,
@@ -718,7 +719,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         if !packages.is_empty() {
             let machine_row = self.snapshot.hosts[row].machine_row;
             let installed = self.installed.entry(machine_row).or_default();
-            installed.extend(packages.iter().map(String::as_str));
+            installed.extend(packages.iter().map(|it| Cow::Borrowed(it.as_str())));
             if machine_row != row && machine_row < self.rows.len() {
                 self.changed(machine_row);
             }

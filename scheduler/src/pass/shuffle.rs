@@ -3,17 +3,18 @@
 //!
 //! No table of scores is kept: scoring the few visited machines is cheaper.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{JobId, TaskId};
 
-use crate::pass::Pass;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::score_table::{Best, score_of};
+use crate::pass::{Examine, Pass};
 use crate::peers::nomad;
 use crate::peers::shuffle::Limit;
 use crate::random::mix;
 use crate::score::RowScore;
+use crate::stage::SavedPass;
 use crate::state::feasible::soft_satisfied;
 
 /// Maximum number of visited machines with a score of 0 or less that Nomad sets aside (`maxSkip`).
@@ -29,6 +30,8 @@ pub(crate) struct Shuffle {
     /// Classes that found no feasible machine. Each has the position in the pass's journal of freed
     /// rows at that time.
     barren: BTreeMap<ClassIndex, usize>,
+    /// The same from before a pause: fingerprints of classes, and the position that holds for all of them.
+    inherited: (BTreeSet<u64>, usize),
     /// Whether each draw begins from the original order after all.
     pub(crate) is_restored: bool,
 }
@@ -40,12 +43,14 @@ impl Shuffle {
             drawn_count: 0,
             state: 0,
             barren: BTreeMap::new(),
+            inherited: Default::default(),
             is_restored: false,
         }
     }
 
     pub(crate) fn forget_failures(&mut self) {
         self.barren.clear();
+        self.inherited.0.clear();
     }
 
     /// Puts all machines back and sets the seed of the next draws.
@@ -76,6 +81,28 @@ impl Shuffle {
     }
 }
 
+impl<S: RowScore> Pass<'_, '_, S> {
+    /// Saves what later shuffles depend on. Even one that fails changes the order, so it matters which are skipped.
+    pub(super) fn save_shuffle(&self, saved: &mut SavedPass) {
+        let Shuffle { rows, barren, inherited, is_restored, .. } = &self.shuffle;
+        if *is_restored || !matches!(self.examine, Examine::Shuffled(_)) {
+            return;
+        }
+        let now = self.freed.now();
+        let own = barren.iter().filter(|it| *it.1 == now).map(|it| self.class(*it.0).fingerprint());
+        saved.barren =
+            own.chain(inherited.0.iter().copied().filter(|_| inherited.1 == now)).collect();
+        saved.shuffled.clone_from(rows);
+    }
+
+    pub(super) fn restore_shuffle(&mut self, saved: &SavedPass) {
+        if saved.shuffled.len() == self.shuffle.rows.len() {
+            self.shuffle.rows.clone_from(&saved.shuffled);
+        }
+        self.shuffle.inherited = (saved.barren.iter().copied().collect(), self.freed.now());
+    }
+}
+
 /// Chooses the host for a task among the machines that its policy looks at.
 pub(crate) fn choose<S: RowScore>(
     pass: &mut Pass<'_, '_, S>,
@@ -83,7 +110,11 @@ pub(crate) fn choose<S: RowScore>(
     task: TaskId,
     limit: Limit,
 ) -> Option<Best> {
-    let freed = pass.shuffle.barren.get(&class).and_then(|&seen| pass.freed.since(seen));
+    let Shuffle { barren, inherited: (inherited, inherited_at), .. } = &pass.shuffle;
+    let is_inherited =
+        || !inherited.is_empty() && inherited.contains(&pass.class(class).fingerprint());
+    let seen = barren.get(&class).or_else(|| is_inherited().then_some(inherited_at));
+    let freed = seen.and_then(|&seen| pass.freed.since(seen));
     if freed.is_some_and(<[usize]>::is_empty) {
         return None;
     }

@@ -10,7 +10,7 @@ use super::desk::Desk;
 use super::{Decisions, Examine, Pass};
 use crate::score::RowScore;
 use crate::speed::Speed;
-use crate::stage::{Assignment, Place, Plan, Step};
+use crate::stage::{Assignment, Place, Plan, Renamed, SavedPass, SavedPlace, Step};
 use crate::state::feasible;
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -117,6 +117,31 @@ impl<'c, S: RowScore> Place<'c> for Standing<'_, 'c, S> {
             steps.push(Step::Placed { task: by, row: assignment.row });
         }
         steps
+    }
+
+    fn save(&self) -> SavedPlace {
+        let Pass { installed, decision_count, .. } = &self.pass;
+        let installed =
+            installed.iter().map(|(&row, it)| (row, it.iter().map(ToString::to_string).collect()));
+        let mut pass = SavedPass { installed: installed.collect(), ..SavedPass::default() };
+        self.pass.save_shuffle(&mut pass);
+        let (waiting, decision_count) = (self.waiting(), *decision_count);
+        SavedPlace { waiting, decision_count, pass: Some(pass), ..SavedPlace::default() }
+    }
+
+    fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, now_ms: u64) {
+        saved.waiting.into_iter().filter_map(renamed).for_each(|task| self.submit(task, now_ms));
+        let (pass, own) = (&mut self.pass, saved.pass.unwrap_or_default());
+        pass.decision_count = saved.decision_count;
+        pass.restore_shuffle(&own);
+        for (row, packages) in own.installed {
+            pass.installed.entry(row).or_default().extend(packages.into_iter().map(Into::into));
+            pass.changed(row);
+        }
+    }
+
+    fn resized(&mut self, _task: TaskId, _now_ms: u64) {
+        self.pass.shuffle.forget_failures();
     }
 
     fn waiting(&self) -> Vec<TaskId> {

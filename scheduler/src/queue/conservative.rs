@@ -36,6 +36,14 @@ impl Discipline for Conservative {
         self.end_count += 1;
     }
 
+    fn save(&self) -> Vec<u64> {
+        vec![self.end_count]
+    }
+
+    fn restore(&mut self, saved: &[u64]) {
+        self.end_count = saved.first().copied().unwrap_or(0);
+    }
+
     fn room_appeared(&mut self) {
         self.end_count += 1;
     }

@@ -4,6 +4,8 @@
 //! Waiting jobs that nothing but their submission tells apart form a class, and a pass visits only the first of each.
 //! So its cost follows the number of classes, not the length of the queue.
 
+pub(super) mod saved;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -37,6 +37,7 @@ use std::fmt::Debug;
 pub use cell::queue::{QueueSettings, Rack};
 
 pub use self::forecast::{Forecast, Reason};
+pub(crate) use self::jobs::saved::SavedQueue;
 pub use self::jobs::{JobQueue, Queued};
 pub use self::round::Round;
 pub use self::ticket::{Gang, Ticket};
@@ -65,6 +66,14 @@ pub trait Discipline: Debug + Send + Sync {
 
     /// Is called when room may have appeared without such an end: a machine has opened, or a service has gone.
     fn room_appeared(&mut self) {}
+
+    /// Returns what the discipline has to keep over a pause, beside the marks of its jobs.
+    fn save(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// Goes on from what [`Discipline::save`] returned.
+    fn restore(&mut self, _saved: &[u64]) {}
 }
 
 /// A policy's own replacement of [`Discipline::schedule`].

@@ -1,9 +1,11 @@
 //! What the batch queue knows of a task beside the cell.
 
 use cell::queue::Rack;
+use serde::{Deserialize, Serialize};
 
 /// The rule that a job's tasks start and are evicted together.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Gang {
     /// Least number of tasks that run together; `None`: all that have not ended.
@@ -13,7 +15,8 @@ pub struct Gang {
 }
 
 /// A task's claim in the batch queue. The queue keeps its times current when it evicts the task.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Ticket {
     /// Time or serial number of the submission. Ties go by the order of the cell's tasks.

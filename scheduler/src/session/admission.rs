@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 
 use cell::{JobId, TaskId};
+use serde::{Deserialize, Serialize};
 
 use crate::queue::Ticket;
-use crate::stage::Admit;
+use crate::stage::{Admit, Renamed};
 use crate::state::snapshot::Snapshot;
 
 /// From this time on, a task is held until something happens. No trace lasts 30,000 years.
 const NEVER_MS: u64 = 1_000_000_000_000_000;
 
 /// A task that is not admitted yet.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Held {
     pub task: TaskId,
     pub ticket: Option<Ticket>,
@@ -29,7 +30,37 @@ pub(super) struct Admission {
     retries_at_ms: Option<u64>,
 }
 
+/// The same for a pause.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct SavedAdmission {
+    held: Vec<Held>,
+    passed_over: Vec<(TaskId, u64)>,
+    retries_at_ms: Option<u64>,
+}
+
 impl Admission {
+    pub(super) fn save(&self) -> SavedAdmission {
+        SavedAdmission {
+            held: self.held.values().copied().collect(),
+            passed_over: self.passed_over.clone().into_iter().collect(),
+            retries_at_ms: self.retries_at_ms,
+        }
+    }
+
+    pub(super) fn restore(saved: SavedAdmission, renamed: Renamed<'_>) -> Self {
+        let held = |it: &Held| renamed(it.task).map(|task| (task, Held { task, ..*it }));
+        Self {
+            held: saved.held.iter().filter_map(held).collect(),
+            turn_count: saved.held.iter().map(|it| it.turn).max().unwrap_or(0),
+            passed_over: saved
+                .passed_over
+                .iter()
+                .filter_map(|it| Some((renamed(it.0)?, it.1)))
+                .collect(),
+            retries_at_ms: saved.retries_at_ms,
+        }
+    }
+
     pub(super) fn hold(&mut self, task: TaskId, ticket: Option<Ticket>) {
         self.turn_count += 1;
         self.held.insert(task, Held { task, ticket, turn: self.turn_count, until_ms: 0 });

@@ -13,12 +13,14 @@ mod admission;
 mod events;
 mod improve;
 mod maintenance;
+mod saved;
 mod unlimited;
 
 use cell::{Bytes, MilliCpu, TaskId};
 
 use self::admission::{Admission, Held};
-pub use self::improve::Improve;
+pub use self::improve::{Improve, SavedSearch};
+pub use self::saved::Saved;
 use self::unlimited::Unlimited;
 use crate::policy::{PassOptions, Stages};
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};

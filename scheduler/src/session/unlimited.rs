@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 
-use crate::stage::{Place, Plan, Step};
+use crate::stage::{Place, Plan, Renamed, SavedPlace, Step};
 use crate::state::snapshot::Snapshot;
 
 /// The cell and the queue.
@@ -41,6 +41,16 @@ impl<'c> Place<'c> for Unlimited<'c> {
 
     fn set_open(&mut self, row: usize, is_open: bool, _now_ms: u64) {
         if is_open { self.snapshot.open(row) } else { self.snapshot.close(row) }
+    }
+
+    fn save(&self) -> SavedPlace {
+        let waiting = self.waiting.iter().copied().collect();
+        SavedPlace { waiting, start: self.last_row, ..SavedPlace::default() }
+    }
+
+    fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, _now_ms: u64) {
+        self.waiting = saved.waiting.into_iter().filter_map(renamed).collect();
+        self.last_row = saved.start;
     }
 
     /// Nothing queues where there is always room.

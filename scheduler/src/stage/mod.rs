@@ -16,6 +16,7 @@ mod events;
 mod order;
 mod place;
 mod plan;
+mod saved;
 mod victims;
 
 use std::collections::BTreeMap;
@@ -31,6 +32,8 @@ pub(crate) use self::order::{Order, Queue, sort};
 pub(crate) use self::place::{Place, Settings};
 pub(crate) use self::plan::Picky;
 pub use self::plan::{Assignment, PendingLimit, Plan, Step};
+pub use self::saved::Renamed;
+pub(crate) use self::saved::{SavedKube, SavedPass, SavedPlace};
 pub(crate) use self::victims::{Costs, Victims};
 use crate::state::snapshot::Snapshot;
 

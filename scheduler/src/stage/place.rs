@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use cell::{Bytes, MilliCpu, TaskId};
 
-use super::{Assignment, Order, PendingLimit, Plan, QueueOrder, Step, Victims};
+use super::{
+    Assignment, Order, PendingLimit, Plan, QueueOrder, Renamed, SavedPlace, Step, Victims,
+};
 use crate::speed::Speed;
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -36,6 +38,18 @@ pub(crate) trait Place<'c> {
     fn remove(&mut self, task: TaskId) -> Vec<TaskId>;
     fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64);
     fn pass(&mut self, now_ms: u64) -> Vec<Step>;
+
+    fn save(&self) -> SavedPlace;
+
+    /// Begins to go on from a saved state, before the running tasks are put back.
+    fn prepare(&mut self, _saved: &SavedPlace, _renamed: Renamed<'_>) {}
+
+    /// Does the rest after that.
+    fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, now_ms: u64) {
+        saved.waiting.into_iter().filter_map(renamed).for_each(|task| self.submit(task, now_ms));
+    }
+
+    fn resized(&mut self, _task: TaskId, _now_ms: u64) {}
 
     fn waiting(&self) -> Vec<TaskId> {
         Vec::new()

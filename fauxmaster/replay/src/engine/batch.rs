@@ -1,7 +1,5 @@
 //! The batch queue of a replay: which tasks wait there, what it is told about them, and their time limits.
 
-use cell::UserId;
-use cell::queue::PastUsage;
 use scheduler::Session;
 use scheduler::queue::{Gang, JobQueue, Named, Ticket, discipline_of};
 use traces::history::{History, TaskNumber};
@@ -16,7 +14,6 @@ pub(super) fn set_up<'a>(
     session: &mut Session<'a, 'a>,
     history: &History,
     (options, scenario): (&Options, &Scenario),
-    usages: &[(u32, PastUsage)],
 ) {
     let Queueing { settings, rack, .. } = &scenario.queueing;
     if history.gangs {
@@ -28,7 +25,6 @@ pub(super) fn set_up<'a>(
     if rack.is_none() && has_discipline(options, scenario) {
         queue.pool_if_alike(session.snapshot());
     }
-    usages.iter().for_each(|&(user, past)| queue.set_usage(UserId(user), past));
     session.set_job_queue(queue);
 }
 

@@ -59,7 +59,6 @@ impl<'a, 'w> Engine<'a, 'w> {
             start_count: 0,
             scheduler_work: Default::default(),
             is_oracle: false,
-            usages: Vec::new(),
             cpu_shortages: 0,
             migrations: 0,
             refused_moves: None,
@@ -83,8 +82,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         engine
     }
 
-    /// Goes on where another stretch ended. Only the scheduler begins anew, as when a master fails
-    /// over: the queue keeps its order, but pauses of Kubernetes' policies are forgotten.
+    /// Goes on where another stretch ended.
     pub(super) fn resume(
         stretch: Stretch<'a>,
         (options, scenario): (&'a Options, &Scenario),
@@ -103,6 +101,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             deciding,
             shared,
             nodes,
+            carried,
             ..
         } = paused;
         let cell = &stretch.history.cell;
@@ -124,42 +123,28 @@ impl<'a, 'w> Engine<'a, 'w> {
         engine.decision_count =
             stretch.history.decisions.partition_point(|it| it.time_us <= now_us);
         due.into_iter().for_each(|due| engine.due.push(due));
-        let (mut running, mut waiting) = (Vec::new(), Vec::new());
-        for (number, task) in tasks {
+        for &(number, task) in &tasks {
             engine.tasks[number as usize] = task;
             engine.first_of[task.version as usize] = number;
-            match task.phase {
-                Phase::Running { since, on } => running.push((since, number, on)),
-                Phase::Waiting { since } => waiting.push((since, number)),
-                Phase::Stranded { on } => engine.stranded.entry(on).or_default().push(number),
-                Phase::Absent | Phase::Held | Phase::Between | Phase::Gone => {}
-            }
-        }
-        // Kubernetes' policies evict those first that began last.
-        running.sort_unstable();
-        for (since, number, on) in running {
-            let id = engine.id(number);
-            engine.session.put(id, on.index(), devices.get(&number).copied(), since / 1000);
-            engine.adopt(number, since);
-            engine.show(number);
-            engine.charge(number, 1);
-            if options.reclaim.is_some() && engine.session.reclaims() {
-                engine.reserve(number, engine.tasks[number as usize].reserved);
-            }
         }
         (engine.decider.next_at, engine.decider.current) = deciding;
         engine.shared = shared;
         if let Some(pool) = &mut engine.pool {
             pool.restore(nodes);
         }
-        let current: BTreeSet<&TaskNumber> = engine.decider.current.iter().collect();
-        waiting.retain(|(_, number)| !current.contains(number));
-        waiting.sort_unstable();
-        for (since, number) in waiting {
-            match engine.tasks[number as usize].is_undecided {
-                true if scenario.schedulers.is_some() => {}
-                true => engine.offer(number),
-                false => engine.hand_over(number, since),
+        engine.index_dependencies();
+        match carried {
+            Some(carried) => engine.take_over(*carried),
+            None => engine.restart_scheduler(&tasks, &devices),
+        }
+        // Resized tasks are charged already, if anything is.
+        engine.charged = [0; 6];
+        for (number, task) in tasks {
+            engine.charge(number, 1);
+            if matches!(task.phase, Phase::Running { .. } | Phase::Waiting { .. })
+                && !task.is_undecided
+            {
+                engine.show(number);
             }
         }
         for (&parent, children) in &mut engine.children {
@@ -170,8 +155,45 @@ impl<'a, 'w> Engine<'a, 'w> {
         }
         engine.count_parents();
         engine.index_jobs();
-        engine.index_dependencies();
         engine
+    }
+
+    /// Goes on from a checkpoint of `c19999f` or before, which has no scheduler. That begins anew, as when a master
+    /// fails over: tasks wait in the order of their submission, and Kubernetes' back-off is forgotten.
+    fn restart_scheduler(
+        &mut self,
+        tasks: &[(TaskNumber, Task)],
+        devices: &BTreeMap<TaskNumber, u16>,
+    ) {
+        let (mut running, mut waiting) = (Vec::new(), Vec::new());
+        for &(number, task) in tasks {
+            match task.phase {
+                Phase::Running { since, on } => running.push((since, number, on)),
+                Phase::Waiting { since } => waiting.push((since, number)),
+                Phase::Stranded { on } => self.stranded.entry(on).or_default().push(number),
+                Phase::Absent | Phase::Held | Phase::Between | Phase::Gone => {}
+            }
+        }
+        // Kubernetes' policies evict those first that began last.
+        running.sort_unstable();
+        for (since, number, on) in running {
+            let id = self.id(number);
+            self.session.put(id, on.index(), devices.get(&number).copied(), since / 1000);
+            self.adopt(number, since);
+            if self.options.reclaim.is_some() && self.session.reclaims() {
+                self.reserve(number, self.tasks[number as usize].reserved);
+            }
+        }
+        let current: BTreeSet<&TaskNumber> = self.decider.current.iter().collect();
+        waiting.retain(|(_, number)| !current.contains(number));
+        waiting.sort_unstable();
+        for (since, number) in waiting {
+            match self.tasks[number as usize].is_undecided {
+                true if self.scenario.schedulers.is_some() => {}
+                true => self.offer(number),
+                false => self.hand_over(number, since),
+            }
+        }
     }
 
     /// Makes an engine in which no task has arrived.
@@ -241,7 +263,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         if scenario.start == Start::Empty {
             session.shuffle_independently();
         }
-        super::batch::set_up(&mut session, history, (options, scenario), &record.usages);
+        super::batch::set_up(&mut session, history, (options, scenario));
         session.advance(history.begin_us / 1000);
         let budget = Budget::Steps(options.search_steps.unwrap_or(0));
         optimizer_search::internal::add_search(&mut session, budget);

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use cell::{JobId, Priority};
+use cell::{JobId, Priority, TaskId};
 use traces::history::TaskNumber;
 
 use super::Engine;
@@ -22,6 +22,26 @@ pub(super) struct Decider {
     pub(super) current: Vec<TaskNumber>,
     /// When the current decision ends and the next begins; `None` while idle.
     pub(super) next_at: Option<u64>,
+}
+
+impl Decider {
+    /// Adds a task to its job, and a new job to the queue.
+    pub(super) fn push(&mut self, job: JobId, priority: Priority, task: TaskNumber) {
+        let tasks = self.tasks.entry(job).or_default();
+        if tasks.is_empty() {
+            self.turn_count += 1;
+            self.order.insert((Reverse(priority), self.turn_count), job);
+        }
+        tasks.push(task);
+    }
+
+    /// Returns the jobs in their order, each as its first task, with the tasks that wait.
+    pub(super) fn undecided(&self) -> Vec<(TaskId, Vec<TaskNumber>)> {
+        self.order
+            .values()
+            .map(|&job| (TaskId { job, position: 0 }, self.tasks[&job].clone()))
+            .collect()
+    }
 }
 
 impl Engine<'_, '_> {
@@ -42,15 +62,8 @@ impl Engine<'_, '_> {
             return self.want_pass();
         }
         self.tasks[number as usize].is_undecided = true;
-        let decider = &mut self.decider;
-        let tasks = decider.tasks.entry(id.job).or_default();
-        if tasks.is_empty() {
-            decider.turn_count += 1;
-            let priority = self.history.cell.job(id.job).priority;
-            decider.order.insert((Reverse(priority), decider.turn_count), id.job);
-        }
-        tasks.push(number);
-        decider.next_at.get_or_insert(self.now_us);
+        self.decider.push(id.job, self.history.cell.job(id.job).priority, number);
+        self.decider.next_at.get_or_insert(self.now_us);
     }
 
     /// Ends the current decision, and begins the next.

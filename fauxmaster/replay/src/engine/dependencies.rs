@@ -13,7 +13,7 @@ pub(super) struct Dependencies {
     /// For each job that others follow: its tasks that have not ended, and these others.
     awaited: BTreeMap<u64, (u32, Vec<u64>)>,
     /// Tasks that would have arrived by now.
-    blocked: BTreeMap<u64, Vec<TaskNumber>>,
+    pub(super) blocked: BTreeMap<u64, Vec<TaskNumber>>,
 }
 
 impl Engine<'_, '_> {

@@ -19,7 +19,7 @@ pub(super) struct Drain {
     /// The latest scheduled event of a finite task when they were last searched.
     awaited: Option<Due>,
     /// Since when no finite task has run.
-    idle_since_us: Option<u64>,
+    pub(super) idle_since_us: Option<u64>,
     /// Number of calls of the timer that moved tasks since a task last ended.
     pub(super) futile_tick_count: u32,
 }

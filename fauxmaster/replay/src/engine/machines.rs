@@ -54,6 +54,7 @@ impl Engine<'_, '_> {
             if let Phase::Running { since, .. } = task.phase {
                 task.phase = Phase::Running { since, on: to };
                 self.adopt(number, since);
+                self.show(number);
             }
             self.charge(number, 1);
         }

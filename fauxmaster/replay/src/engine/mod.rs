@@ -7,6 +7,7 @@
 pub(crate) mod autoscale;
 mod batch;
 mod begin;
+mod carried;
 mod deciding;
 mod dependencies;
 mod finish;
@@ -210,9 +211,6 @@ struct Record {
     /// Whether the discipline has seen a true run time.
     #[serde(default)]
     is_oracle: bool,
-    /// Past usage by user, at the end of the last stretch.
-    #[serde(default)]
-    usages: Vec<(u32, cell::queue::PastUsage)>,
     #[serde(default)]
     cpu_shortages: u64,
     // Replays with hooks are not saved.
@@ -227,8 +225,9 @@ struct Record {
 }
 
 impl<'a> Engine<'a, '_> {
-    /// Goes through the stretch. Returns whether the observer ended the replay.
-    fn run(&mut self) -> bool {
+    /// Goes through the stretch. Returns whether the replay ends in it, because it has drained or the observer says so.
+    /// `is_whole` says that the history has all that will ever arrive.
+    fn run(&mut self, is_whole: bool) -> bool {
         // Whole hours and the like on the trace's clock.
         let every_us = self.options.sample_every_us;
         let next_sample = |now_us: u64| (now_us / every_us + 1) * every_us;
@@ -236,7 +235,8 @@ impl<'a> Engine<'a, '_> {
         let mut sample_at = if is_first { self.now_us } else { next_sample(self.now_us) };
         let mut review_at = self.next_review();
         let mut tick_at = self.next_tick();
-        let drains = self.scenario.drains && self.end_us >= self.history.end_us;
+        let is_last = self.end_us >= self.history.end_us;
+        let drains = self.scenario.drains && (is_last || is_whole);
         loop {
             let next = self.next_event();
             let event_at = next.map_or(u64::MAX, |(at, _)| at);
@@ -247,9 +247,9 @@ impl<'a> Engine<'a, '_> {
             // Endless tasks run at least to the end of the history.
             let is_idle = self.record.tallies.0.iter().all(|tally| tally.running.count == 0);
             if drains && !goes_on && (is_idle || self.now_us > self.end_us) {
-                return false;
+                return true;
             }
-            if !goes_on && timer_at.min(event_at).min(decide_at) > self.end_us {
+            if !(goes_on && is_last) && timer_at.min(event_at).min(decide_at) > self.end_us {
                 break;
             }
             if decide_at < event_at && decide_at <= timer_at {

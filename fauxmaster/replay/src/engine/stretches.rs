@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use traces::history::{History, TaskNumber};
 
+use super::carried::Carried;
 use super::shared_state::SharedState;
 use super::tasks::{Phase, Task};
 use super::{Engine, Record, Watch};
@@ -34,6 +35,12 @@ pub trait Stretches {
     fn groups(&self) -> Vec<[u64; 2]> {
         Vec::new()
     }
+
+    /// Whether each stretch has the whole history, so that a drain knows in each whether more arrives.
+    #[doc(hidden)]
+    fn is_whole(&self) -> bool {
+        false
+    }
 }
 
 /// A whole history, with a pause after every `pause_every_us`.
@@ -46,6 +53,10 @@ pub struct Whole<'a> {
 }
 
 impl Stretches for Whole<'_> {
+    fn is_whole(&self) -> bool {
+        true
+    }
+
     fn next(&mut self, paused: Option<&mut Paused>) -> Option<Stretch<'_>> {
         let History { begin_us, end_us, .. } = *self.history;
         let now_us = match paused {
@@ -67,7 +78,10 @@ pub struct Paused {
     pub(super) now_us: u64,
     /// All tasks that have arrived, or were changed before.
     pub(super) tasks: Vec<(TaskNumber, Task)>,
-    /// GPU devices of running tasks, one bit each.
+    /// `None` in the checkpoints of `c19999f` and before.
+    #[serde(default)]
+    pub(super) carried: Option<Box<Carried>>,
+    /// GPU devices of running tasks, one bit each; only in those.
     pub(super) devices: BTreeMap<TaskNumber, u16>,
     pub(super) due: Vec<Due>,
     pub(super) pass_at: Option<u64>,
@@ -113,6 +127,7 @@ impl Paused {
         self.nodes = nodes.filter_map(|(task, nodes)| Some((new(task)?, nodes))).collect();
         self.deciding.1 = self.deciding.1.iter().filter_map(|&task| new(task)).collect();
         self.shared.renumber(&new);
+        self.carried.iter_mut().for_each(|it| it.renumber(&new));
         self.due.retain_mut(|due| {
             let number = new(due.task);
             due.task = number.unwrap_or(due.task);
@@ -165,6 +180,7 @@ pub fn replay_scenario(
 ) -> Result<Report, Unbalanced> {
     assert!(options.autoscaling.is_none(), "autoscaling needs `replay_autoscaled`");
     let pass_options = options.of_passes();
+    let is_whole = stretches.is_whole();
     let mut stretch = stretches.next(paused.as_mut()).expect("there is a first stretch");
     loop {
         let is_last = stretch.until_us >= stretch.history.end_us;
@@ -175,7 +191,7 @@ pub fn replay_scenario(
                 Engine::resume(stretch, (options, &scenario), &pass_options, watch, paused)
             }
         };
-        let is_over = engine.run();
+        let is_over = engine.run(is_whole);
         engine.session.flush_events();
         if is_over || is_last {
             return engine.finish();
@@ -191,15 +207,7 @@ impl Engine<'_, '_> {
     pub(super) fn pause(mut self) -> Paused {
         self.record.finished =
             self.timeline().map_or(Vec::new(), |mut it| std::mem::take(&mut it.finished));
-        let usages = self.session.job_queue().into_iter().flat_map(|queue| queue.usages());
-        self.record.usages = usages.map(|(user, past)| (user.0, past)).collect();
-        let is_running = |number: &TaskNumber| {
-            matches!(self.tasks[*number as usize].phase, Phase::Running { .. })
-        };
-        let running = (0..).take(self.tasks.len()).filter(is_running);
-        let devices = running
-            .filter_map(|number| Some((number, self.devices_of(self.id(number))?)))
-            .collect();
+        let carried = Some(Box::new(self.carry()));
         let tasks = self.tasks;
         let is_valid =
             |due: &Due| due.what == DueKind::Kill || tasks[due.task as usize].stamp == due.stamp;
@@ -217,7 +225,8 @@ impl Engine<'_, '_> {
             nodes: self.pool.map(Pool::save).unwrap_or_default(),
             now_us,
             tasks,
-            devices,
+            carried,
+            devices: BTreeMap::new(),
             due,
             pass_at,
             is_up,

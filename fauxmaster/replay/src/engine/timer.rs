@@ -42,7 +42,8 @@ impl Engine<'_, '_> {
     pub(super) fn tick(&mut self) {
         let mut disrupted = BTreeMap::new();
         let moves = self.session.moves();
-        self.drain.futile_tick_count += u32::from(self.now_us > self.end_us && !moves.is_empty());
+        self.drain.futile_tick_count +=
+            u32::from(self.now_us > self.history.end_us && !moves.is_empty());
         for (task, to) in moves {
             if let Err(reason) = self.carry_out(task, to, &mut disrupted) {
                 let first =

@@ -46,6 +46,11 @@ struct DrawnTask {
 }
 
 pub(crate) fn drawn() -> impl Strategy<Value = Drawn> {
+    drawn_of(24)
+}
+
+/// Draws fewer tasks than `count`.
+pub(crate) fn drawn_of(count: usize) -> impl Strategy<Value = Drawn> {
     let outage = proptest::option::weighted(0.4, (600..900_u64, 1..300_u64));
     let run = (0..20_u64, 0..200_u64, 2..6_u8);
     let task = (
@@ -71,7 +76,7 @@ pub(crate) fn drawn() -> impl Strategy<Value = Drawn> {
         updated_s,
     });
     let machine = (4..11_u64, outage);
-    (prop::collection::vec(machine, 1..5), prop::collection::vec(task, 1..24))
+    (prop::collection::vec(machine, 1..5), prop::collection::vec(task, 1..count))
         .prop_map(|(machines, tasks)| Drawn { machines, tasks })
 }
 
@@ -337,7 +342,7 @@ fn the_trace_s_own_table_of_usage_is_read() {
 }
 
 /// Returns a number from 0 to 9 for each task, which changes with the time.
-fn noise(view: &View<'_>, tasks: &[TaskId]) -> Vec<f64> {
+pub(crate) fn noise(view: &View<'_>, tasks: &[TaskId]) -> Vec<f64> {
     let of =
         |it: &TaskId| scheduler::mix(view.now().to_bits() ^ u64::from(it.job.0 << 8 | it.position));
     tasks.iter().map(|it| (of(it) % 10) as f64).collect()

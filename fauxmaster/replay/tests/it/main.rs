@@ -6,5 +6,6 @@ mod acts_and_facts;
 mod autoscale;
 mod conservation;
 mod describe;
+mod pauses;
 mod state;
 mod stretches;

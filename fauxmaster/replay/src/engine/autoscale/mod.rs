@@ -4,8 +4,7 @@
 //! of the work as submitted.
 //!
 //! A scheduler's session borrows its cell, so limits cannot change under it. The replay therefore pauses every five
-//! minutes, writes the limits into a copy of the history, and goes on with a new session. The replay as submitted
-//! pauses alike, so that the two differ in nothing but the rules.
+//! minutes, writes the limits into a copy of the history, and restores the session on that.
 //!
 //! - `window`: what tasks used in five minutes, and the order of what follows from it.
 //! - `count` and `limits`: feed the autoscaler, as `borgmaster-core` does in a live cell.
@@ -149,7 +148,7 @@ impl<'s> Side<'s> {
                 paused,
             ),
         };
-        let is_over = engine.run();
+        let is_over = engine.run(false);
         self.now_us = engine.now_us;
         if self.now_us == window_end_us {
             self.pilot.close_window(&mut engine, &self.submitted);
@@ -174,9 +173,9 @@ fn limits_in(history: &History) -> Vec<[u64; 2]> {
 }
 
 /// Writes the limits in force to where the scheduler reads them.
-fn write_limits(history: &mut History, paused: &Paused) {
+fn write_limits(history: &mut History, paused: &mut Paused) {
     let ids = history.ids();
-    for (_, task) in &paused.tasks {
+    for (number, task) in &paused.tasks {
         let id = ids[task.version as usize];
         let old = history.cell.task(id).limit;
         let new = (MilliCpu(task.load.milli_cpu), Bytes(task.load.bytes));
@@ -184,6 +183,7 @@ fn write_limits(history: &mut History, paused: &Paused) {
         if (old.cpu, old.ram) != new {
             let limit = &mut history.cell.jobs[id.job.index()].tasks[id.position as usize].limit;
             (limit.cpu, limit.ram) = new;
+            paused.carried.iter_mut().for_each(|it| it.resized.push(*number));
         }
     }
 }

@@ -1,0 +1,89 @@
+//! What the scheduler and the queues in front of it carry over a pause, so that it changes no decision.
+
+use std::collections::BTreeMap;
+
+use cell::{MachineId, TaskId};
+use scheduler::internal::Saved;
+use serde::{Deserialize, Serialize};
+use traces::history::TaskNumber;
+
+use super::Engine;
+
+/// The session, and the order of the engine's own lists. Tasks keep their ids and numbers from before the pause.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Carried {
+    session: Saved,
+    /// The jobs that wait for their decision time, in their order: one of its tasks, and those that wait.
+    undecided: Vec<(TaskId, Vec<TaskNumber>)>,
+    stranded: Vec<(MachineId, Vec<TaskNumber>)>,
+    /// Tasks that wait for other jobs, in the order of their arrival within each job.
+    blocked: Vec<TaskNumber>,
+    drain: (Option<u64>, u32),
+    /// The number of each job's first task, and then the number of all tasks.
+    starts: Vec<TaskNumber>,
+    /// The number that each task has now; `None` if all have kept theirs.
+    numbers: Option<Vec<Option<TaskNumber>>>,
+    /// Tasks whose limits have changed during the pause, by their present numbers.
+    #[serde(skip)]
+    pub(super) resized: Vec<TaskNumber>,
+}
+
+impl Carried {
+    /// Does the same as [`super::Paused::renumber`].
+    pub(super) fn renumber(&mut self, new: &impl Fn(TaskNumber) -> Option<TaskNumber>) {
+        let count = self.starts.last().copied().unwrap_or(0);
+        let numbers = self.numbers.get_or_insert_with(|| (0..count).map(Some).collect());
+        numbers.iter_mut().for_each(|it| *it = it.and_then(new));
+    }
+}
+
+impl Engine<'_, '_> {
+    pub(super) fn carry(&self) -> Carried {
+        let counts = self.history.cell.jobs.iter().map(|job| job.tasks.len());
+        let ends = counts.scan(0, |end: &mut TaskNumber, count| {
+            *end += TaskNumber::try_from(count).expect("each task has a number");
+            Some(*end)
+        });
+        Carried {
+            session: self.session.save(),
+            undecided: self.decider.undecided(),
+            stranded: self.stranded.clone().into_iter().collect(),
+            blocked: self.dependencies.blocked.values().flatten().copied().collect(),
+            drain: (self.drain.idle_since_us, self.drain.futile_tick_count),
+            starts: std::iter::once(0).chain(ends).collect(),
+            numbers: None,
+            resized: Vec::new(),
+        }
+    }
+
+    /// Goes on from what was carried. The engine has its tasks already.
+    pub(super) fn take_over(&mut self, carried: Carried) {
+        let Carried { session, undecided, stranded, blocked, drain, starts, numbers, resized } =
+            carried;
+        let number = |old: TaskNumber| numbers.as_ref().map_or(Some(old), |it| it[old as usize]);
+        let all = |old: Vec<TaskNumber>| old.into_iter().filter_map(number).collect::<Vec<_>>();
+        let ids = self.ids.clone();
+        let renamed =
+            |old: TaskId| Some(ids[number(starts[old.job.index()] + old.position)? as usize]);
+        self.session.restore(session, &renamed, self.now_ms());
+        for (one, tasks) in undecided {
+            for task in all(tasks) {
+                let job = renamed(one).unwrap_or_else(|| self.id(task)).job;
+                self.decider.push(job, self.history.cell.job(job).priority, task);
+            }
+        }
+        self.stranded = stranded.into_iter().map(|(on, tasks)| (on, all(tasks))).collect();
+        let turns: BTreeMap<TaskNumber, usize> = all(blocked).into_iter().zip(0..).collect();
+        for tasks in self.dependencies.blocked.values_mut() {
+            tasks.sort_by_key(|task| turns.get(task));
+        }
+        (self.drain.idle_since_us, self.drain.futile_tick_count) = drain;
+        for task in resized {
+            let id = self.id(task);
+            self.session.resized(id, self.now_ms());
+            if self.options.reclaim.is_some() && self.session.snapshot().placement(id).is_some() {
+                self.reserve(task, self.tasks[task as usize].reserved);
+            }
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! A pause changes nothing, under any policy and any discipline.
+
+use std::time::Duration;
+
+use cell::live::estimate::Estimator;
+use proptest::prelude::*;
+use proptest::sample::select;
+use replay::{
+    DecisionTime, Options, Paused, Report, Scenario, Schedulers, Start, Watch, Whole,
+    replay_scenario,
+};
+use scheduler::own::Hooks;
+use scheduler::queue::DISCIPLINES;
+use scheduler::{Accounting, Examine, Policy};
+use traces::events::Happened;
+use traces::history::History;
+
+use crate::conservation::{drawn_of, noise, read, seeded};
+
+const SECOND: u64 = 1_000_000;
+
+/// All events, and each pause as text with the number of events before it.
+#[derive(Default)]
+struct Log {
+    events: Vec<String>,
+    pauses: Vec<(usize, String)>,
+}
+
+impl Watch for Log {
+    fn happened(&mut self, event: Happened, _: &History) {
+        self.events.push(format!("{event:?}"));
+    }
+
+    fn paused(&mut self, paused: &Paused) {
+        self.pauses.push((self.events.len(), serde_json::to_string(paused).unwrap()));
+    }
+}
+
+/// Replays without pauses, with pauses, and from the text of one of these.
+fn check(history: &History, (options, scenario): &(Options, Scenario), every_us: u64) {
+    let run = |pause_every_us, paused| -> (Report, Log) {
+        let (mut work, mut log) = (Whole { history, pause_every_us }, Log::default());
+        (replay_scenario(&mut work, options, scenario.clone(), &mut log, paused).unwrap(), log)
+    };
+    let same = |ours: &[String], theirs: &[String]| {
+        ours.iter().zip(theirs).for_each(|(ours, theirs)| assert_eq!(ours, theirs));
+        assert_eq!(ours.len(), theirs.len());
+    };
+    let ((whole, all), (paused, log)) = (run(None, None), run(Some(every_us), None));
+    same(&log.events, &all.events);
+    assert_eq!(paused, whole);
+    // The counts of a timer's moves are not saved.
+    let saved = log.pauses.get(log.pauses.len() / 3).filter(|_| options.policy.hooks().is_none());
+    if let Some((event_count, text)) = saved {
+        let (resumed, rest) = run(None, Some(serde_json::from_str(text).unwrap()));
+        same(&rest.events, &all.events[*event_count..]);
+        assert_eq!(resumed, whole);
+    }
+}
+
+/// Returns a policy of each family.
+fn policy(name: &str) -> Policy {
+    let mut hybrid = Policy::by_name("borg-hybrid").unwrap();
+    match name {
+        "sampled" => hybrid.examine = Examine::Relaxed { enough: 2 },
+        "optimizer" | "omega" => {}
+        "hooks" => {
+            let hooks = Hooks::default()
+                .admit(|cell, tasks| {
+                    noise(cell, tasks).iter().map(|it| cell.now() + 4.0 * it - 16.0).collect()
+                })
+                .victims(|cell, _, tasks| tasks.iter().map(|&it| cell.age(it)).collect())
+                .timer(Duration::from_secs(41), Duration::from_secs(1), |cell| {
+                    cell.running().into_iter().zip([Some(0), None]).collect()
+                });
+            return hybrid.with_hooks("hooks", hooks).unwrap();
+        }
+        _ => return Policy::by_name(name).unwrap(),
+    }
+    hybrid
+}
+
+fn setting() -> impl Strategy<Value = (Options, Scenario)> {
+    let policies = select(vec![
+        "borg-hybrid",
+        "sampled",
+        "nomad-binpack",
+        "random-fit",
+        "fgd",
+        "kube-default",
+        "kube-1.20",
+        "optimizer",
+        "omega",
+        "hooks",
+    ]);
+    let discipline =
+        prop::option::of(select(DISCIPLINES.iter().map(|it| it.name).collect::<Vec<_>>()));
+    let flags = prop::array::uniform5(any::<bool>());
+    (policies, discipline, flags).prop_map(
+        |(name, discipline, [reclaims, is_empty, drains, is_slow, is_rare])| {
+            let accounting = if reclaims { Accounting::Recorded } else { Accounting::Limits };
+            let options = Options {
+                reclaim: reclaims.then_some(Estimator { hold_ms: 60_000, margin_permille: 50 }),
+                search_steps: (name == "optimizer").then_some(50),
+                pass_every_us: if is_rare { 20 * SECOND } else { 0 },
+                sample_every_us: 300 * SECOND,
+                warm_up_us: 0,
+                ..Options::new(policy(name), accounting)
+            };
+            let mut scenario = Scenario::default();
+            scenario.start = if is_empty { Start::Empty } else { Start::Recorded };
+            scenario.drains = drains;
+            if is_slow || name == "omega" {
+                scenario.decision_time = DecisionTime { job_us: 9 * SECOND, task_us: SECOND };
+            }
+            if name == "omega" {
+                scenario.schedulers = Some(Schedulers::default());
+            } else {
+                scenario.queueing.settings.discipline = discipline.map(str::to_owned);
+                scenario.queueing.settings.thresholds_ms = vec![100_000];
+            }
+            (options, scenario)
+        },
+    )
+}
+
+proptest! {
+    #![proptest_config(seeded(400))]
+
+    #[test]
+    fn a_pause_changes_no_decision_and_no_metric(
+        drawn in drawn_of(60),
+        setting in setting(),
+        has_gangs in prop::bool::weighted(0.2),
+        every_us in 7 * SECOND..150 * SECOND,
+    ) {
+        let folder = tempfile::tempdir().unwrap();
+        drawn.write(folder.path());
+        drawn.relate(folder.path());
+        let mut history = read(folder.path());
+        history.gangs = has_gangs;
+        check(&history, &setting, every_us);
+    }
+}

@@ -1,0 +1,51 @@
+//! What a [`Place`](super::Place) stage has to keep over a pause, beside the places of tasks: all on which its
+//! decisions depend. Caches are made anew.
+//!
+//! These types are part of the checkpoints of replays: a new field needs a default, and none may be renamed.
+
+use cell::TaskId;
+use serde::{Deserialize, Serialize};
+
+use crate::kube::queue::SavedPod;
+use crate::kube::{NodeIndex, PodIndex};
+
+/// Gives a saved task its id in the cell of the new session; `None` if it has ended, and that cell lacks it.
+pub type Renamed<'r> = &'r dyn Fn(TaskId) -> Option<TaskId>;
+
+/// The state of any such stage.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct SavedPlace {
+    /// The queue of single tasks, in its order.
+    pub waiting: Vec<TaskId>,
+    /// The row at which the next search starts.
+    pub start: usize,
+    /// Number of decisions so far, from which each gets its random numbers.
+    pub decision_count: u64,
+    pub pass: Option<SavedPass>,
+    pub kube: Option<SavedKube>,
+}
+
+/// What only Borg's pass has.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct SavedPass {
+    /// The order in which the last shuffle left the machines; empty if the next does not depend on it.
+    pub shuffled: Vec<usize>,
+    /// Fingerprints of the classes for which no shuffle is made, because no room has appeared since one failed.
+    pub barren: Vec<u64>,
+    /// Rows with the packages that tasks have left there.
+    pub installed: Vec<(usize, Vec<String>)>,
+}
+
+/// What only the model of kube-scheduler has.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct SavedKube {
+    /// The task of each pod. The order of pods, and of their templates, breaks ties in the queue.
+    pub tasks: Vec<TaskId>,
+    pub queue: Vec<SavedPod>,
+    /// The pods of each node in its order, with their starts.
+    pub bound: Vec<Vec<(PodIndex, Option<i64>)>>,
+    pub nominated: Vec<(NodeIndex, PodIndex)>,
+    pub started_count: i64,
+    /// Nodes that a pod like this one has left, of which the queue has not heard yet.
+    pub gone: Vec<(NodeIndex, Option<PodIndex>)>,
+}
