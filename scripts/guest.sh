@@ -104,6 +104,7 @@ fetch() {
 # started its first process within three minutes; five seconds is usual.
 start() {
     local second
+    rm -f "$work/output"
     setpriv --pdeathsig TERM timeout --foreground --kill-after 5 "${GUEST_SECONDS:-1200}" "${qemu[@]}" \
         -machine pc -accel tcg,thread=multi -cpu max -smp 2 -m 3G -nodefaults -no-user-config -display none -no-reboot \
         -kernel "$cache/kernel/vmlinuz" -initrd "$work/initramfs" \
@@ -127,6 +128,23 @@ start() {
 
 has_started() { grep -q '^guest: runs' "$work/output" 2>/dev/null; }
 
+# Waits for QEMU to end. Fails, and ends it, if the kernel reports a soft lockup of 100 seconds or
+# more: shorter ones may only mean that this machine is busy.
+survives() {
+    while kill -0 "$pid" 2>/dev/null; do
+        if grep -qE 'soft lockup - CPU#[0-9]+ stuck for [0-9]{3,}s' "$work/output"; then
+            echo "guest: the kernel has locked up" >&2
+            kill "$pid" 2>/dev/null || true
+            wait "$pid" || true
+            pid=
+            return 1
+        fi
+        sleep 1
+    done
+}
+
+attempt() { start && survives; }
+
 run() {
     local code root=$work/root
     is_ready || fail "QEMU or its kernel is missing: run scripts/guest.sh --fetch"
@@ -139,8 +157,9 @@ run() {
     (cd "$root" && find . | "$cache/kernel/busybox" cpio -o -H newc 2>/dev/null) >"$work/initramfs"
 
     # On a busy machine the emulated timers are late, and the kernel sometimes hangs while it tests
-    # them: try again.
-    start || start || start || fail "the kernel did not start in three attempts"
+    # them. Rarely, both emulated processors lock up in the kernel later. Neither is the program's
+    # fault: try again.
+    attempt || attempt || attempt || fail "the kernel did not start, or locked up, in three attempts"
     wait "$pid" && code=0 || code=$?
     pid=
     [[ $code != 124 && $code != 137 ]] || exit 124
