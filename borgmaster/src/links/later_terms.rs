@@ -9,21 +9,25 @@ use std::time::{Duration, Instant};
 
 use cell::MachineId;
 
-/// Shortest time between two claims of a machine that a replica believes.
+/// Shortest time between two different claims of a machine that a replica believes.
 const BELIEVE_EVERY: Duration = Duration::from_secs(300);
 
-/// The time at which each machine was last believed. It outlasts the replica's terms as leader.
+/// The term that each machine was last believed to have heard, and when. It outlasts the replica's terms as leader.
 #[derive(Debug, Default)]
-pub(super) struct LaterTerms(Mutex<BTreeMap<MachineId, Instant>>);
+pub(super) struct LaterTerms(Mutex<BTreeMap<MachineId, (u64, Instant)>>);
 
 impl LaterTerms {
-    pub(super) fn believes(&self, machine: MachineId, now: Instant) -> bool {
+    /// The same claim is believed again, because a replica that is already stepping down for another machine ignores
+    /// it. It still forces one election at most, after which the replica's term is later than the claimed one.
+    pub(super) fn believes(&self, machine: MachineId, term: u64, now: Instant) -> bool {
         let mut believed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due = believed.get(&machine).is_none_or(|&at| now >= at + BELIEVE_EVERY);
-        if is_due {
-            believed.insert(machine, now);
+        match believed.get(&machine) {
+            Some(&(before, at)) if now < at + BELIEVE_EVERY => before == term,
+            Some(_) | None => {
+                believed.insert(machine, (term, now));
+                true
+            }
         }
-        is_due
     }
 }
 
@@ -34,9 +38,17 @@ mod tests {
     #[test]
     fn one_machine_cannot_depose_a_replica_again_and_again() {
         let (terms, begin) = (LaterTerms::default(), Instant::now());
-        assert!(terms.believes(MachineId(1), begin));
-        assert!(!terms.believes(MachineId(1), begin + BELIEVE_EVERY / 2));
-        assert!(terms.believes(MachineId(2), begin + BELIEVE_EVERY / 2));
-        assert!(terms.believes(MachineId(1), begin + BELIEVE_EVERY));
+        assert!(terms.believes(MachineId(1), 4, begin));
+        assert!(!terms.believes(MachineId(1), 6, begin + BELIEVE_EVERY / 2));
+        assert!(terms.believes(MachineId(2), 6, begin + BELIEVE_EVERY / 2));
+        assert!(terms.believes(MachineId(1), 8, begin + BELIEVE_EVERY));
+    }
+
+    #[test]
+    fn a_claim_that_had_no_effect_is_believed_again_but_no_other() {
+        let (terms, begin) = (LaterTerms::default(), Instant::now());
+        assert!(terms.believes(MachineId(1), 9, begin));
+        assert!(terms.believes(MachineId(1), 9, begin + BELIEVE_EVERY / 2));
+        assert!(!terms.believes(MachineId(1), 7, begin + BELIEVE_EVERY / 2));
     }
 }

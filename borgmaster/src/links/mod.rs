@@ -253,9 +253,9 @@ impl Task {
     }
 
     fn said(&mut self, address: &str, message: FromMachine) {
-        let name = match &message {
-            FromMachine::Report(report) => &report.machine,
-            FromMachine::Refusal(refusal) => &refusal.machine,
+        let (name, heard_term) = match &message {
+            FromMachine::Report(report) => (&report.machine, report.term),
+            FromMachine::Refusal(refusal) => (&refusal.machine, refusal.highest.term),
         };
         // A report counts only if it comes from the machine's own address.
         let Some(&id) = self.ids.get(name) else { return };
@@ -270,7 +270,7 @@ impl Task {
         out.retain(|output| {
             let is_later =
                 matches!(output, ShardOutput::Deposed { term } if *term > self.later_term);
-            !is_later || self.later_terms.believes(id, Instant::now())
+            !is_later || self.later_terms.believes(id, heard_term, Instant::now())
         });
         self.follow(out);
     }
@@ -298,7 +298,7 @@ impl Task {
                         tracing::info!(
                             own = self.term,
                             later = term,
-                            "a borglet has heard of a leader with a later term"
+                            "a borglet has heard of another leader, so this one joins a later term"
                         );
                     }
                 }
