@@ -58,9 +58,10 @@ pub enum ShardOutput {
     Wanted(MachineId, Wanted),
     /// Pass news from a machine to the core.
     Heard(Heard),
-    /// Step down: a borglet has heard of a leader with a later term.
+    /// Step down: a borglet has heard of a leader with a later term, or of another cell's leader with
+    /// the same one.
     Deposed {
-        /// The later term.
+        /// Term to join; always later than the shard's own.
         term: u64,
     },
 }
@@ -183,6 +184,14 @@ impl LinkShard {
         match refusal.reason {
             RefusalReason::Older if refusal.highest.term > self.term => {
                 out.push(ShardOutput::Deposed { term: refusal.highest.term });
+            }
+            // Generations only rise, so this leader never sent that fence: it is from a cell whose machines
+            // this one took over, and only a later term gets past it.
+            RefusalReason::Older
+                if refusal.highest > (Fence { term: self.term, generation: link.generation }) =>
+            {
+                link.sent = None;
+                out.push(ShardOutput::Deposed { term: self.term + 1 });
             }
             RefusalReason::Older
             | RefusalReason::Busy
@@ -486,6 +495,23 @@ mod tests {
         let next = changed(6, vec![task(1, 0)], &[]);
         let told = sent(shard.step(Timestamp(3), ShardInput::Wanted(next)));
         assert_eq!(told, [(None, vec![1], vec![])]);
+    }
+
+    #[test]
+    fn a_leader_steps_down_for_any_fence_that_it_never_sent() {
+        let joins = |term, generation| {
+            let (highest, reason) = (Fence { term, generation }, RefusalReason::Older);
+            let refusal = Refusal { machine: String::new(), highest, reason };
+            let input = ShardInput::Refused(MACHINE, refusal);
+            match shard_with(Vec::new()).step(Timestamp(2), input)[..] {
+                [] => None,
+                [ShardOutput::Deposed { term }] => Some(term),
+                ref other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(joins(1, 5), None, "one of its own messages overtook another");
+        assert_eq!(joins(1, 6), Some(2));
+        assert_eq!(joins(4, 0), Some(4));
     }
 
     #[test]

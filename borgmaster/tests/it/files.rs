@@ -1,5 +1,6 @@
 //! Cell files written by a running cell, and restored into one.
 
+use cell::borglet::Fence;
 use cell::file::CellFile;
 use cell::live::view::{Answer, JobStatus, PhaseKind, Question};
 use cell::live::{Done, Op, Rejected, Request};
@@ -197,36 +198,81 @@ async fn a_named_restore_is_carried_out_once_by_whichever_replica_is_asked() {
     three.agrees(2).await;
 }
 
+/// Restores a lost cell's file into a new cell, which has to run `web` and one more job on the same two machines.
+async fn take_over(machines: &Machines, file: &[u8], others: &[&str]) {
+    let (folder, address) = (TempDir::new().unwrap(), free_address());
+    let _daemon = Daemon::alone(folder.path(), &address);
+    Restore::of(file).ask(&address).await.unwrap();
+    let mut session = Session::open(&address, "admin").await;
+    session.ask(&address, job("more", 1)).await.unwrap();
+    for (name, count) in others.iter().map(|&name| (name, 1)).chain([("web", 2), ("more", 1)]) {
+        until_in_phase(&address, name, PhaseKind::Running, count).await;
+    }
+    let mut all: Vec<String> = others.iter().map(|name| format!("{name}/0")).collect();
+    all.extend(["more/0", "web/0", "web/1"].map(str::to_owned));
+    all.sort_unstable();
+    until("both machines are up, and run what the state has", || async {
+        let status = cell(&address, Consistency::Linearizable).await;
+        let is_up = status.machine_count == 2 && status.machine_down_count == 0;
+        (is_up && machines.alive() == all).then_some(())
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cell_takes_over_the_machines_of_a_lost_one() {
     let (folder, address) = (TempDir::new().unwrap(), free_address());
-    let mut daemon = Daemon::alone(&folder.path().join("lost"), &address);
+    let mut daemon = Daemon::alone(folder.path(), &address);
     let mut session = Session::open(&address, "admin").await;
     let machines = Machines::start(2, &mut session, &address).await;
     session.ask(&address, job("web", 2)).await.unwrap();
     until_in_phase(&address, "web", PhaseKind::Running, 2).await;
     // Each start begins a later term, and the machines refuse earlier ones.
-    for name in ["one", "two", "three"] {
+    let others = ["one", "two", "three"];
+    for name in others {
         daemon.kill();
-        daemon = Daemon::alone(&folder.path().join("lost"), &address);
+        daemon = Daemon::alone(folder.path(), &address);
         session.ask(&address, job(name, 1)).await.unwrap();
         until_in_phase(&address, name, PhaseKind::Running, 1).await;
     }
     let file = checkpoint_bytes(&address, None).await.unwrap();
     daemon.kill();
+    take_over(&machines, &file, &others).await;
+}
 
-    let address = free_address();
-    let _daemon = Daemon::alone(&folder.path().join("new"), &address);
-    Restore::of(&file).ask(&address).await.unwrap();
-    until("its machines are up", || async {
-        let status = cell(&address, Consistency::Linearizable).await;
-        (status.machine_count == 2 && status.machine_down_count == 0).then_some(())
-    })
-    .await;
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cell_takes_over_from_one_that_was_lost_in_its_first_term() {
+    let (folder, address) = (TempDir::new().unwrap(), free_address());
+    let mut daemon = Daemon::alone(folder.path(), &address);
     let mut session = Session::open(&address, "admin").await;
-    session.ask(&address, job("more", 1)).await.unwrap();
-    until_in_phase(&address, "more", PhaseKind::Running, 1).await;
-    assert_eq!(machines.alive(), ["more/0", "one/0", "three/0", "two/0", "web/0", "web/1"]);
+    let machines = Machines::start(2, &mut session, &address).await;
+    // Both cells lead in the same term. Generations are indexes of the log, so a long log puts
+    // the machines' fences above all that the new cell sends.
+    for _ in 0..100 {
+        Session::open(&address, "admin").await;
+    }
+    session.ask(&address, job("web", 2)).await.unwrap();
+    until_in_phase(&address, "web", PhaseKind::Running, 2).await;
+    let file = checkpoint_bytes(&address, None).await.unwrap();
+    daemon.kill();
+    take_over(&machines, &file, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cell_takes_over_machines_that_have_heard_different_terms() {
+    let (folder, address) = (TempDir::new().unwrap(), free_address());
+    let mut daemon = Daemon::alone(folder.path(), &address);
+    let mut session = Session::open(&address, "admin").await;
+    let machines = Machines::start(4, &mut session, &address).await;
+    daemon.kill();
+    // A new leader hears all of these at once, and steps down for the first.
+    for (machine, term) in [("m-0", 10), ("m-1", 11), ("m-2", 20), ("m-3", 30)] {
+        machines.obey(machine, Fence { term, generation: 1_000 });
+    }
+    let _daemon = Daemon::alone(folder.path(), &address);
+    session.ask(&address, job("everywhere", 16)).await.unwrap();
+    until_in_phase(&address, "everywhere", PhaseKind::Running, 16).await;
+    assert_eq!(machines.alive().len(), 16);
 }
 
 #[tokio::test(flavor = "multi_thread")]

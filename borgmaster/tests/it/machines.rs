@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use borglet_agent::fake::{Behaviour, FakeBorglet, OnSigterm};
 use borglet_agent::{Action, Config, Input};
-use cell::borglet::{ExitCause, MachineCapacity, Usage, WantedTask};
+use cell::borglet::{ExitCause, Fence, MachineCapacity, Usage, Wanted, WantedTask};
 use cell::live::Op;
 use proto::link::{FromMachine, MasterMessage, ToMachine, batches, read_from_master};
 use proto::wire;
@@ -73,6 +73,15 @@ impl Machines {
         let mut names: Vec<String> = alive.map(|task| task.name.clone()).collect();
         names.sort_unstable();
         names
+    }
+
+    /// Lets the leader of another cell tell a machine to run nothing.
+    pub(crate) fn obey(&self, machine: &str, fence: Fence) {
+        let wanted = Wanted { fence, base: None, tasks: Vec::new(), gone: Vec::new() };
+        let mut borglets = self.borglets.lock().unwrap();
+        let borglet = borglets.get_mut(machine).unwrap();
+        borglet.input(self.now_ms(), Input::Wanted(wanted), &behaviour);
+        assert_eq!(borglet.agent().fence(), fence);
     }
 
     fn now_ms(&self) -> u64 {
