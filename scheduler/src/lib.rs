@@ -20,6 +20,7 @@
 //! - `pass`: Borg's pass: chooses a host by a score, and preempts if necessary.
 //! - `kube_pass`: the same stage by the rules of [`kube`].
 //! - [`queue`]: the batch queue with its gangs and disciplines.
+//! - `dispatch`: decision time, and Omega's schedulers.
 //! - `hooks`: functions from outside as stages.
 //! - `policy`: the registry, which gives each name its stages.
 //! - `session`: drives the stages while a cell changes.
@@ -33,6 +34,7 @@ pub mod queue;
 pub mod score;
 pub mod why;
 
+mod dispatch;
 mod draft;
 mod hooks;
 mod kube_pass;
@@ -59,9 +61,13 @@ pub use state::snapshot::{Gpus, Placement, Slot, Snapshot};
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::policy::{Abilities, System};
+    pub use crate::dispatch::{
+        Arrival, DecisionTime, Dispatched, JobClass, SavedDispatch, SavedSerial, SavedShared,
+        Schedulers, Undecided, Work,
+    };
+    pub use crate::policy::{Abilities, Additions, System};
     pub use crate::session::{Improve, Saved, SavedSearch};
-    pub use crate::stage::Renamed;
+    pub use crate::stage::{Renamed, TaskNumber};
 }
 
 /// Earlier names, kept for programs that use them.

@@ -7,7 +7,7 @@
 //!
 //! - `engine`: the events, in their order, and what follows from each for tasks and machines.
 //! - `engine::autoscale`: limits and numbers of tasks that the autoscaler sets.
-//! - `engine::shared_state`: Omega's schedulers, with stale snapshots and conflicts.
+//! - `engine::dispatch`: what follows from decision time, and from Omega's schedulers.
 //! - `engine::batch`: the batch queue and time limits. `pool`: the nodes of a job log.
 //! - `due`: events that follow from running, by their time.
 //! - `progress`: a task's way through its acts.

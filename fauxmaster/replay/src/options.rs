@@ -50,6 +50,13 @@ pub struct Away {
     pub every_us: u64,
 }
 
+impl Away {
+    /// Returns the first time from this one on at which the master is there. Both count from the beginning, when it is.
+    pub(crate) fn end_at(self, us: u64) -> u64 {
+        if us < self.every_us { us } else { us.max(us - us % self.every_us + self.for_us) }
+    }
+}
+
 /// The options of a replay.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -150,14 +157,9 @@ impl Options {
             every => since.div_ceil(every) * every,
         };
         let at = on_grid(now_us - begin_us);
-        let Some(Away { for_us, every_us }) = self.away else { return begin_us + at };
-        // The cell begins with a master.
-        let is_away = |at: u64| at >= every_us && at % every_us < for_us;
-        if !is_away(at) {
-            return begin_us + at;
-        }
-        let back = on_grid(at - at % every_us + for_us);
-        if is_away(back) { u64::MAX } else { begin_us + back }
+        let Some(away) = self.away else { return begin_us + at };
+        let back = on_grid(away.end_at(at));
+        if away.end_at(back) > back { u64::MAX } else { begin_us + back }
     }
 }
 

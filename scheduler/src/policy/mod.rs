@@ -18,7 +18,7 @@ pub use self::abilities::{Abilities, System};
 pub use self::list::{NameTaken, add_policy, policies};
 pub use self::single_pass::{pass, pass_on};
 pub(crate) use self::stages::Stages;
-pub use self::stages::{Own, PassOptions};
+pub use self::stages::{Additions, Own, PassOptions};
 use crate::hooks::{HookError, Hooks};
 use crate::kube::external::External;
 use crate::kube::{Profile, Release, Version};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cell::TaskId;
 
 use super::{Base, Policy};
+use crate::dispatch::{DecisionTime, Dispatch, Schedulers, Serial, SharedState};
 use crate::hooks::Scorer;
 use crate::kube::Reason;
 use crate::kube_pass::driver::Driver;
@@ -42,9 +43,19 @@ pub struct PassOptions<'a> {
     pub pending_limit: Option<PendingLimit<'a>>,
 }
 
+/// The stages that the options of a run add to those of its policy.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Additions {
+    /// The time that one server takes for each job; none by default.
+    pub decision_time: DecisionTime,
+    /// Omega's schedulers, in the place of that server.
+    pub schedulers: Option<Schedulers>,
+}
+
 /// The stages around [`Place`] that a policy has.
 #[derive(Debug, Default)]
 pub(crate) struct Stages {
+    pub dispatch: Option<Box<dyn Dispatch>>,
     pub admit: Option<Arc<dyn Admit>>,
     pub order: Option<Arc<dyn Order>>,
     pub schedule: Option<Arc<dyn Schedule>>,
@@ -57,12 +68,23 @@ impl Stages {
     fn of(policy: &Policy) -> Self {
         let with = |names| policy.hooks.clone().filter(|it| it.first_of(names).is_some());
         Self {
+            dispatch: None,
             admit: with(&["admit"]).map(|it| it as _),
             order: with(&["order"]).map(|it| it as _),
             schedule: with(&["order", "schedule"]).map(|it| it as _),
             victims: with(&["victims"]).map(|it| it as _),
             maintain: with(&["reserve", "peak", "timer"]).map(|it| it as _),
             listen: with(&["on_events"]).map(|it| it as _),
+        }
+    }
+
+    pub(crate) fn add(&mut self, additions: Additions, snapshot: &Snapshot<'_>) {
+        if let Some(settings) = additions.schedulers {
+            let (admit, order) = (self.admit.clone(), self.order.clone());
+            let stage = SharedState::new(settings, snapshot.machine_count(), admit, order);
+            self.dispatch = Some(Box::new(stage));
+        } else if additions.decision_time != DecisionTime::default() {
+            self.dispatch = Some(Box::new(Serial::new(additions.decision_time)));
         }
     }
 }

@@ -5,7 +5,7 @@
 //! Source for racks: Kueue's topology-aware scheduling (KEP 2724).
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::queue::Rack;
 use cell::{Constraint, Job, JobId, MachineId, TaskId};
@@ -66,6 +66,22 @@ pub(super) fn open_rows<'s>(snapshot: &'s Snapshot<'_>) -> impl Iterator<Item = 
 /// Returns the rack of a row. A machine without one is a rack of its own.
 pub(super) fn rack_of<'c>(snapshot: &Snapshot<'c>, row: usize) -> Result<&'c str, usize> {
     snapshot.cell.machine(snapshot.slot(row).machine).rack.as_deref().ok_or(row)
+}
+
+/// Chooses racks for a gang, and returns the open rows of all others; `None` if the gang does not fit now.
+pub(crate) fn rows_outside_racks(
+    snapshot: &Snapshot<'_>,
+    tasks: &[TaskId],
+    rack: Rack,
+) -> Option<Vec<usize>> {
+    if tasks.len() < 2 {
+        return Some(Vec::new());
+    }
+    let rooms = open_rows(snapshot).map(|row| (row, free(snapshot, row))).collect();
+    let shape = Shape::of(snapshot, &mut tasks.to_vec(), Some(rack));
+    let plan = shape.fit(snapshot, tasks[0].job, rooms)?;
+    let racks: BTreeSet<_> = plan.iter().map(|it| rack_of(snapshot, it.0)).collect();
+    Some(open_rows(snapshot).filter(|&row| !racks.contains(&rack_of(snapshot, row))).collect())
 }
 
 /// Tasks of a job that are alike.

@@ -6,11 +6,8 @@ use cell::{JobId, TaskId};
 use serde::{Deserialize, Serialize};
 
 use crate::queue::Ticket;
-use crate::stage::{Admit, Renamed};
+use crate::stage::{Admit, NEVER_MS, Renamed};
 use crate::state::snapshot::Snapshot;
-
-/// From this time on, a task is held until something happens. No trace lasts 30,000 years.
-const NEVER_MS: u64 = 1_000_000_000_000_000;
 
 /// A task that is not admitted yet.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -10,6 +10,7 @@
 //! With a [`JobQueue`], tasks that come with a [`Ticket`] wait there instead. A pass places the others first.
 
 mod admission;
+mod dispatch;
 mod events;
 mod improve;
 mod maintenance;
@@ -22,7 +23,7 @@ use self::admission::{Admission, Held};
 pub use self::improve::{Improve, SavedSearch};
 pub use self::saved::Saved;
 use self::unlimited::Unlimited;
-use crate::policy::{PassOptions, Stages};
+use crate::policy::{Additions, PassOptions, Stages};
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
 use crate::stage::{Assignment, Event, Place, Step};
 use crate::state::snapshot::{Placement, Snapshot};
@@ -39,6 +40,7 @@ pub struct Session<'a, 'c> {
     admission: Admission,
     /// Events of which the stages have not heard yet.
     events: Vec<Event>,
+    now_ms: u64,
 }
 
 impl std::fmt::Debug for Session<'_, '_> {
@@ -63,6 +65,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             placer,
             stages,
             events: Vec::new(),
+            now_ms: 0,
             improve: None,
             jobs: None,
             gang_turn: None,
@@ -75,6 +78,12 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     #[must_use]
     pub fn unlimited(snapshot: Snapshot<'c>) -> Self {
         Self::of(Box::new(Unlimited::new(snapshot)), Stages::default())
+    }
+
+    /// Adds the stages that the options of a run ask for. This is unstable.
+    #[doc(hidden)]
+    pub fn add_stages(&mut self, additions: Additions) {
+        self.stages.add(additions, self.placer.snapshot());
     }
 
     /// Makes the session give all waiting tasks of a job their places at once, or none: jobs of
@@ -125,6 +134,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Tells the batch queue the time of the changes that follow.
     pub fn advance(&mut self, now_ms: u64) {
+        self.now_ms = now_ms;
         self.jobs.iter_mut().for_each(|jobs| jobs.advance(now_ms));
     }
 
@@ -305,7 +315,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Returns the number of tasks that [`Hooks::admit`](crate::own::Hooks::admit) holds back.
     #[must_use]
     pub fn unadmitted_count(&self) -> usize {
-        self.admission.len()
+        self.admission.len() + self.stages.dispatch.as_ref().map_or(0, |it| it.unadmitted_count())
     }
 
     fn place_admitted(&mut self, now_ms: u64) -> Vec<Step> {

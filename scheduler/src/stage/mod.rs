@@ -3,6 +3,7 @@
 //!
 //! | stage | decides | implementations |
 //! |---|---|---|
+//! | `dispatch::Dispatch` | when an arriving job is decided, in simulated time | one server, Omega's schedulers |
 //! | [`Admit`] | when a task joins the queue | hooks |
 //! | [`Order`] | whose turn it is | `QueueOrder`, hooks; for whole jobs, a `queue::Discipline` |
 //! | [`Place`] | the host | `pass`, `kube_pass`, an external kube-scheduler |
@@ -36,6 +37,12 @@ pub use self::saved::Renamed;
 pub(crate) use self::saved::{SavedKube, SavedPass, SavedPlace};
 pub(crate) use self::victims::{Costs, Victims};
 use crate::state::snapshot::Snapshot;
+
+/// The owner's number of a task, which stays the same when an update gives the task another id.
+pub type TaskNumber = u32;
+
+/// From this time on, a task is held until something happens. No trace lasts 30,000 years.
+pub(crate) const NEVER_MS: u64 = 1_000_000_000_000_000;
 
 /// The stage that holds tasks back before their first run.
 pub(crate) trait Admit: Debug + Send + Sync {

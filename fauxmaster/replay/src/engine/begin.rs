@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::{Host, MachineId, TaskState};
 use optimizer_search::budget::Budget;
 use optimizer_search::objective::Objective;
+use scheduler::internal::SavedDispatch;
 use scheduler::{PassOptions, Session, Slot, Snapshot};
 use traces::events::TaskEventKind;
 use traces::history::{Arrival, History, TaskNumber};
@@ -127,23 +128,19 @@ impl<'a, 'w> Engine<'a, 'w> {
             engine.tasks[number as usize] = task;
             engine.first_of[task.version as usize] = number;
         }
-        (engine.decider.next_at, engine.decider.current) = deciding;
-        engine.shared = shared;
         if let Some(pool) = &mut engine.pool {
             pool.restore(nodes);
         }
         engine.index_dependencies();
         match carried {
-            Some(carried) => engine.take_over(*carried),
-            None => engine.restart_scheduler(&tasks, &devices),
+            Some(carried) => engine.take_over(*carried, (deciding, shared)),
+            None => engine.restart_scheduler(&tasks, &devices, (deciding, shared)),
         }
         // Resized tasks are charged already, if anything is.
         engine.charged = [0; 6];
         for (number, task) in tasks {
             engine.charge(number, 1);
-            if matches!(task.phase, Phase::Running { .. } | Phase::Waiting { .. })
-                && !task.is_undecided
-            {
+            if matches!(task.phase, Phase::Running { .. } | Phase::Waiting { .. }) {
                 engine.show(number);
             }
         }
@@ -164,6 +161,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         &mut self,
         tasks: &[(TaskNumber, Task)],
         devices: &BTreeMap<TaskNumber, u16>,
+        dispatch: SavedDispatch,
     ) {
         let (mut running, mut waiting) = (Vec::new(), Vec::new());
         for &(number, task) in tasks {
@@ -184,8 +182,9 @@ impl<'a, 'w> Engine<'a, 'w> {
                 self.reserve(number, self.tasks[number as usize].reserved);
             }
         }
-        let current: BTreeSet<&TaskNumber> = self.decider.current.iter().collect();
+        let current: BTreeSet<&TaskNumber> = dispatch.0.current.iter().collect();
         waiting.retain(|(_, number)| !current.contains(number));
+        self.session.restore_dispatch(dispatch, &|_| None, &|_| None);
         waiting.sort_unstable();
         for (since, number) in waiting {
             match self.tasks[number as usize].is_undecided {
@@ -263,6 +262,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         if scenario.start == Start::Empty {
             session.shuffle_independently();
         }
+        session.add_stages(super::dispatch::additions(history, options, scenario));
         super::batch::set_up(&mut session, history, (options, scenario));
         session.advance(history.begin_us / 1000);
         let budget = Budget::Steps(options.search_steps.unwrap_or(0));
@@ -271,8 +271,6 @@ impl<'a, 'w> Engine<'a, 'w> {
             scenario: scenario.clone(),
             discipline: super::batch::named(scenario),
             pool: Pool::of(&history.nodes),
-            decider: Default::default(),
-            shared: Default::default(),
             decision_count: 0,
             knows_machines: !scenario.is_recorded || super::recorded::knows_machines(history),
             keeps_ledger: record.large_task.is_some(),

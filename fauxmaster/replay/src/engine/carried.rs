@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 
 use cell::{MachineId, TaskId};
-use scheduler::internal::Saved;
+use scheduler::internal::{Saved, SavedDispatch};
 use serde::{Deserialize, Serialize};
 use traces::history::TaskNumber;
 
 use super::Engine;
+use super::dispatch::undecided;
 
 /// The session, and the order of the engine's own lists. Tasks keep their ids and numbers from before the pause.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Carried {
     session: Saved,
-    /// The jobs that wait for their decision time, in their order: one of its tasks, and those that wait.
-    undecided: Vec<(TaskId, Vec<TaskNumber>)>,
     stranded: Vec<(MachineId, Vec<TaskNumber>)>,
     /// Tasks that wait for other jobs, in the order of their arrival within each job.
     blocked: Vec<TaskNumber>,
@@ -46,7 +45,6 @@ impl Engine<'_, '_> {
         });
         Carried {
             session: self.session.save(),
-            undecided: self.decider.undecided(),
             stranded: self.stranded.clone().into_iter().collect(),
             blocked: self.dependencies.blocked.values().flatten().copied().collect(),
             drain: (self.drain.idle_since_us, self.drain.futile_tick_count),
@@ -57,21 +55,15 @@ impl Engine<'_, '_> {
     }
 
     /// Goes on from what was carried. The engine has its tasks already.
-    pub(super) fn take_over(&mut self, carried: Carried) {
-        let Carried { session, undecided, stranded, blocked, drain, starts, numbers, resized } =
-            carried;
+    pub(super) fn take_over(&mut self, carried: Carried, dispatch: SavedDispatch) {
+        let Carried { session, stranded, blocked, drain, starts, numbers, resized } = carried;
         let number = |old: TaskNumber| numbers.as_ref().map_or(Some(old), |it| it[old as usize]);
         let all = |old: Vec<TaskNumber>| old.into_iter().filter_map(number).collect::<Vec<_>>();
         let ids = self.ids.clone();
         let renamed =
             |old: TaskId| Some(ids[number(starts[old.job.index()] + old.position)? as usize]);
         self.session.restore(session, &renamed, self.now_ms());
-        for (one, tasks) in undecided {
-            for task in all(tasks) {
-                let job = renamed(one).unwrap_or_else(|| self.id(task)).job;
-                self.decider.push(job, self.history.cell.job(job).priority, task);
-            }
-        }
+        self.session.restore_dispatch(dispatch, &renamed, &undecided(&self.tasks, &ids));
         self.stranded = stranded.into_iter().map(|(on, tasks)| (on, all(tasks))).collect();
         let turns: BTreeMap<TaskNumber, usize> = all(blocked).into_iter().zip(0..).collect();
         for tasks in self.dependencies.blocked.values_mut() {

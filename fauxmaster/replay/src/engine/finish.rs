@@ -78,7 +78,7 @@ impl Engine<'_, '_> {
         }
         let tasks = self.count_tasks()?;
         self.close_all();
-        self.close_schedulers();
+        self.follow_up(self.session.unfinished(self.now_us));
         let [cpu, memory] = self.record.capacity_us;
         let capacity_us = [cpu, memory, self.record.gpu_capacity_us];
         let is_fifo = self.history.gangs

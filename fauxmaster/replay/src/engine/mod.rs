@@ -8,15 +8,14 @@ pub(crate) mod autoscale;
 mod batch;
 mod begin;
 mod carried;
-mod deciding;
 mod dependencies;
+mod dispatch;
 mod finish;
 mod ledger;
 mod machines;
 mod passes;
 mod reclaim;
 mod recorded;
-mod shared_state;
 mod stretches;
 mod tasks;
 mod timeline;
@@ -155,8 +154,6 @@ struct Engine<'a, 'w> {
     scenario: Scenario,
     discipline: &'static scheduler::queue::Named,
     pool: Option<Pool>,
-    decider: deciding::Decider,
-    shared: shared_state::SharedState,
     /// Number of the trace's own decisions that were carried out.
     decision_count: usize,
     /// Whether tasks are on the machines that were chosen for them.
@@ -241,7 +238,7 @@ impl<'a> Engine<'a, '_> {
             let next = self.next_event();
             let event_at = next.map_or(u64::MAX, |(at, _)| at);
             let pass_at = self.pass_at.unwrap_or(u64::MAX);
-            let decide_at = self.decider.next_at.or(self.shared.next_at).unwrap_or(u64::MAX);
+            let decide_at = self.next_decision();
             let timer_at = pass_at.min(sample_at).min(review_at).min(tick_at);
             let goes_on = drains && !self.is_drained(pass_at.min(decide_at));
             // Endless tasks run at least to the end of the history.

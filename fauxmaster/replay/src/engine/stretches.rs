@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use scheduler::internal::{SavedSerial, SavedShared};
 use serde::{Deserialize, Serialize};
 use traces::history::{History, TaskNumber};
 
 use super::carried::Carried;
-use super::shared_state::SharedState;
 use super::tasks::{Phase, Task};
 use super::{Engine, Record, Watch};
 use crate::due::{Due, DueKind};
@@ -85,11 +85,10 @@ pub struct Paused {
     pub(super) devices: BTreeMap<TaskNumber, u16>,
     pub(super) due: Vec<Due>,
     pub(super) pass_at: Option<u64>,
-    /// The end of the decision in progress, and its tasks.
     #[serde(default)]
-    pub(super) deciding: (Option<u64>, Vec<TaskNumber>),
+    pub(super) deciding: SavedSerial,
     #[serde(default)]
-    pub(super) shared: SharedState,
+    pub(super) shared: SavedShared,
     /// The nodes of the running jobs of a pool.
     #[serde(default)]
     pub(super) nodes: Shares,
@@ -125,7 +124,7 @@ impl Paused {
         self.devices = devices.filter_map(|(task, devices)| Some((new(task)?, devices))).collect();
         let nodes = std::mem::take(&mut self.nodes).into_iter();
         self.nodes = nodes.filter_map(|(task, nodes)| Some((new(task)?, nodes))).collect();
-        self.deciding.1 = self.deciding.1.iter().filter_map(|&task| new(task)).collect();
+        self.deciding.renumber(&new);
         self.shared.renumber(&new);
         self.carried.iter_mut().for_each(|it| it.renumber(&new));
         self.due.retain_mut(|due| {
@@ -208,6 +207,7 @@ impl Engine<'_, '_> {
         self.record.finished =
             self.timeline().map_or(Vec::new(), |mut it| std::mem::take(&mut it.finished));
         let carried = Some(Box::new(self.carry()));
+        let (deciding, shared) = self.session.save_dispatch();
         let tasks = self.tasks;
         let is_valid =
             |due: &Due| due.what == DueKind::Kill || tasks[due.task as usize].stamp == due.stamp;
@@ -217,8 +217,7 @@ impl Engine<'_, '_> {
             task.phase == Phase::Absent && task.version == number && !task.is_blocked
         };
         let tasks = (0..).zip(tasks).filter(|(number, task)| !is_new(*number, task)).collect();
-        let Self { now_us, pass_at, is_up, record, shared, .. } = self;
-        let deciding = (self.decider.next_at, self.decider.current);
+        let Self { now_us, pass_at, is_up, record, .. } = self;
         Paused {
             deciding,
             shared,

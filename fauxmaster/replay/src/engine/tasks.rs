@@ -189,7 +189,7 @@ impl Engine<'_, '_> {
         self.adopt(number, self.now_us);
         let limit_us = self.limit_us(number);
         self.record.start_count += 1;
-        self.shared.note_start(on.index(), self.record.start_count);
+        self.session.started(on.index());
         let life = &self.history.lives[number as usize];
         let task = &mut self.tasks[number as usize];
         task.start_index = self.record.start_count;
@@ -445,7 +445,9 @@ impl Engine<'_, '_> {
                 }
                 self.record.tallies[was.band].waiting -= was.load;
                 self.record.tallies[band].waiting += load;
-                if !was.is_undecided {
+                if was.is_undecided {
+                    self.show(number);
+                } else {
                     self.session.withdraw(old);
                     self.hand_over(number, self.now_us);
                     self.want_pass();

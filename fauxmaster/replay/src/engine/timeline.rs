@@ -55,6 +55,10 @@ impl Engine<'_, '_> {
     pub(super) fn show(&self, number: TaskNumber) {
         let Some(mut timeline) = self.timeline() else { return };
         let (task, key) = (&self.tasks[number as usize], self.history.lives[number as usize].key);
+        // Behind a single server, hooks see a task only when its decision time is over.
+        if task.is_undecided && self.scenario.schedulers.is_none() {
+            return;
+        }
         let mut past = Past::default();
         past.submitted = seconds(task.arrived_us);
         if let Phase::Running { since, on } = task.phase {

@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 
 use cell::{Band, Cell};
+use scheduler::internal::JobClass;
 use traces::sample::ByBand;
 
 use super::jobs::{Jobs, Outcome};
-use super::schedulers::{Activity, JobClass, Work};
+use super::schedulers::{Activity, Work};
 use super::{Metric, Packing, Scope, Summary, Unit, Value};
 use crate::records::seconds;
 use crate::tally::Tally;

@@ -1,22 +1,7 @@
 //! What is kept about the work of [Omega's schedulers](crate::Schedulers).
 
-use cell::Band;
+use scheduler::internal::{self, JobClass};
 use serde::{Deserialize, Serialize};
-
-/// Omega's two kinds of jobs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum JobClass {
-    /// Below production.
-    Batch,
-    /// Production and monitoring.
-    Service,
-}
-
-impl JobClass {
-    pub(crate) fn of(band: Band) -> Self {
-        if band.is_prod() { Self::Service } else { Self::Batch }
-    }
-}
 
 /// The schedulers' work for one class of jobs, after the warm-up.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -31,6 +16,29 @@ pub(crate) struct Work {
     /// Numbers of transactions with a conflict, and without.
     pub conflict_count: u64,
     pub success_count: u64,
+}
+
+impl Work {
+    pub(crate) fn add(&mut self, work: internal::Work, now_us: u64, warm_us: u64) {
+        match work {
+            internal::Work::Waited { arrived_us, is_attempted } if arrived_us >= warm_us => {
+                self.job_count += 1;
+                self.wait_us += now_us - arrived_us;
+                self.unattempted_count += u64::from(!is_attempted);
+            }
+            internal::Work::Busy { from_us, until_us } => {
+                self.busy_us += until_us.saturating_sub(from_us.max(warm_us));
+            }
+            internal::Work::Committed { has_claims, has_conflict, is_abandoned }
+                if now_us >= warm_us =>
+            {
+                self.conflict_count += u64::from(has_conflict);
+                self.success_count += u64::from(has_claims && !has_conflict);
+                self.abandoned_count += u64::from(is_abandoned);
+            }
+            internal::Work::Waited { .. } | internal::Work::Committed { .. } => {}
+        }
+    }
 }
 
 /// That work by [`JobClass`], with the schedulers that did it.
