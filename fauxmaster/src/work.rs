@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
+use replay::internal::replay_with_baseline;
 use replay::offered_load::OfferedLoad;
 use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
 use replay::{
-    Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole,
-    replay_autoscaled_scenario, replay_scenario,
+    Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole, replay_scenario,
 };
 use traces::history::{History, HistoryOptions};
 use traces::{ReadOptions, Reading, Spool, Trace};
@@ -222,7 +222,7 @@ impl Work {
     }
 
     /// Replays the work under a policy. With `pauses`, the observer now and then gets a state from
-    /// which the replay can go on, as `paused`. A replay under the autoscaler has no such states, and begins anew.
+    /// which the replay can go on, as `paused`.
     ///
     /// # Errors
     /// If tasks were lost or counted twice, which would be an error of this program.
@@ -233,17 +233,12 @@ impl Work {
         pauses: bool,
         paused: Option<Paused>,
     ) -> Result<Report, Unbalanced> {
+        let mut stretches = self.stretches(pauses, paused.as_ref());
         let mut report = if options.autoscaling.is_some() {
-            let (mut first, mut second) =
-                (self.stretches(false, None), self.stretches(false, None));
-            replay_autoscaled_scenario(
-                [first.as_mut(), second.as_mut()],
-                options,
-                self.scenario.clone(),
-                watch,
-            )?
+            let mut second = self.stretches(pauses, paused.as_ref().and_then(Paused::baseline));
+            let copies: [&mut dyn Stretches; 2] = [stretches.as_mut(), second.as_mut()];
+            replay_with_baseline(copies, options, &self.scenario, watch, pauses, paused)?
         } else {
-            let mut stretches = self.stretches(pauses, paused.as_ref());
             replay_scenario(stretches.as_mut(), options, self.scenario.clone(), watch, paused)?
         };
         report.offered_load = match self.loads.get(&load::follows_usage(options)) {

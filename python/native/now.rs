@@ -36,6 +36,10 @@ impl Clock {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn reset(&self) {
+        *self.moment() = Moment::default();
+    }
+
     pub(crate) fn set(&self, time_us: u64) {
         self.moment().seconds = seconds(time_us);
     }

@@ -143,6 +143,14 @@ impl Watch for Onlooker<'_> {
         self.meter.set(minutes(time_us - self.began_us));
     }
 
+    fn follows_baseline(&self) -> bool {
+        self.judge.is_some()
+    }
+
+    fn baseline_begins(&mut self) {
+        self.clock.into_iter().for_each(Clock::reset);
+    }
+
     fn is_over(&mut self) -> bool {
         if let Some(judge) = self.judge {
             judge.look_up();

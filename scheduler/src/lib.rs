@@ -21,6 +21,7 @@
 //! - `kube_pass`: the same stage by the rules of [`kube`].
 //! - [`queue`]: the batch queue with its gangs and disciplines.
 //! - `dispatch`: decision time, and Omega's schedulers.
+//! - `maintain`: the stage that looks after running tasks, and the autoscaler.
 //! - `hooks`: functions from outside as stages.
 //! - `policy`: the registry, which gives each name its stages.
 //! - `session`: drives the stages while a cell changes.
@@ -38,6 +39,7 @@ mod dispatch;
 mod draft;
 mod hooks;
 mod kube_pass;
+mod maintain;
 mod pass;
 mod policy;
 mod random;
@@ -64,6 +66,9 @@ pub mod internal {
     pub use crate::dispatch::{
         Arrival, DecisionTime, Dispatched, JobClass, SavedDispatch, SavedSerial, SavedShared,
         Schedulers, Undecided, Work,
+    };
+    pub use crate::maintain::{
+        CountRule, JobKey, JobKind, JobUse, LimitRule, Rules, Size, TaskUse,
     };
     pub use crate::policy::{Abilities, Additions, System};
     pub use crate::session::{Improve, Saved, SavedSearch};

@@ -59,3 +59,9 @@ pub use progress::Progress;
 pub use report::{Allocation, BandReport, Point, Quantiles, Report, TaskCounts, Unbalanced};
 pub use scenario::{Commit, Conflicts, DecisionTime, Queueing, Scenario, Schedulers, Start};
 pub use waits::Waits;
+
+/// What the other crates of this workspace need. It is unstable: any release may change it.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::engine::autoscale::replay_with_baseline;
+}

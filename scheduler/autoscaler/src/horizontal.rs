@@ -38,7 +38,7 @@ pub enum Verdict {
 }
 
 /// Memory of one job's proposals and changes, each with its time in milliseconds.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Scaler {
     proposed: Vec<(u64, u32)>,
     added: Vec<(u64, u32)>,

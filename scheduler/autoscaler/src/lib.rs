@@ -15,6 +15,7 @@
 //!
 //! Replays can choose two other rules: Autopilot's for the number, in `peak_count`, and Kubernetes' for limits, in `vpa`.
 
+mod bits;
 mod horizontal;
 mod pace;
 mod peak_count;

@@ -14,10 +14,11 @@ const WINDOW_COUNT: usize = 864;
 const FALL: f64 = 0.9438743126816935;
 
 /// Memory of one job's load and number of tasks.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct PeakCount {
     loads: VecDeque<u64>,
     /// Number of tasks before rounding: a small job loses less than one in a window, and would never shrink.
+    #[serde(with = "crate::bits")]
     level: f64,
 }
 

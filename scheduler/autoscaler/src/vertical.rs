@@ -16,7 +16,7 @@ const PEAK_WINDOW_COUNT: usize = 576;
 const STEADY_WINDOW_COUNT: usize = 12;
 
 /// The use that a limit has to cover.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Statistic {
     /// The mean: CPU of batch jobs.
     Average,
@@ -29,14 +29,16 @@ pub enum Statistic {
 }
 
 /// Past use of one resource by the tasks of one job.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Recommender {
+    #[serde(with = "crate::bits")]
     fade: f64,
     /// Amount from which a limit counts as large, and has the smaller margin.
     large: u64,
     /// Number of samples in the open window, by the upper end of their bucket.
     open: BTreeMap<u64, u32>,
     /// Weight of the samples in closed windows, likewise.
+    #[serde(with = "crate::bits")]
     weights: BTreeMap<u64, f64>,
     peaks: VecDeque<u64>,
     recent: VecDeque<u64>,

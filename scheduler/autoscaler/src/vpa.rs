@@ -12,12 +12,14 @@ const DAY: u32 = 288;
 const FADE: f64 = 0.9975961328836203;
 
 /// Past use of one resource by the tasks of one job.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Vpa {
     /// Width of the first bucket. Each further one is 5 % wider.
+    #[serde(with = "crate::bits")]
     first_width: f64,
     least: u64,
     /// Weight of the samples, by the upper end of their bucket.
+    #[serde(with = "crate::bits")]
     weights: BTreeMap<u64, f64>,
     /// Bucket of each task's peak in the present day. `None` for CPU, of which every sample counts.
     peaks: Option<BTreeMap<u32, u64>>,

@@ -7,10 +7,11 @@ use std::time::Duration;
 use cell::TaskId;
 
 use super::Hooks;
+use crate::maintain::Maintain;
 use crate::queue::{Round, Schedule};
 use crate::random::mix;
 use crate::score::judge::{Asked, Judge, Scene, Stopped, Wanted};
-use crate::stage::{Admit, Event, Listen, Maintain, Move, Order, Victims, sort};
+use crate::stage::{Admit, Event, Listen, Move, Order, Victims, sort};
 use crate::state::amounts::UNITS;
 use crate::state::snapshot::Snapshot;
 use crate::state::view::View;
@@ -97,17 +98,17 @@ impl Victims for Hooks {
     }
 }
 
-impl Maintain for Hooks {
+impl Maintain for Arc<Hooks> {
     fn reservations(&self, snapshot: &Snapshot<'_>) -> BTreeMap<TaskId, [Option<u64>; 2]> {
-        Self::reservations(self, snapshot)
+        Hooks::reservations(self, snapshot)
     }
 
     fn timing(&self) -> Option<(Duration, Duration)> {
-        Self::timing(self)
+        Hooks::timing(self)
     }
 
     fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move> {
-        Self::moves(self, snapshot)
+        Hooks::moves(self, snapshot)
     }
 }
 

@@ -13,6 +13,7 @@ use crate::kube::Reason;
 use crate::kube_pass::driver::Driver;
 use crate::kube_pass::standing::Standing;
 use crate::kube_pass::{self, Model};
+use crate::maintain::{Autoscaler, Maintain, Rules};
 use crate::pass::Setup;
 use crate::peers::fragmentation::Fragmentation;
 use crate::peers::{
@@ -23,9 +24,7 @@ use crate::queue::Schedule;
 use crate::score::judge::Judged;
 use crate::score::{RowScore, best_fit, e_pvm, hybrid};
 use crate::speed::Speed;
-use crate::stage::{
-    Admit, Listen, Maintain, Order, PendingLimit, Place, QueueOrder, Settings, Victims,
-};
+use crate::stage::{Admit, Listen, Order, PendingLimit, Place, QueueOrder, Settings, Victims};
 use crate::state::snapshot::Snapshot;
 
 /// The options of a pass.
@@ -50,6 +49,8 @@ pub struct Additions {
     pub decision_time: DecisionTime,
     /// Omega's schedulers, in the place of that server.
     pub schedulers: Option<Schedulers>,
+    /// The rules of the autoscaler.
+    pub autoscaling: Option<Rules>,
 }
 
 /// The stages around [`Place`] that a policy has.
@@ -60,7 +61,7 @@ pub(crate) struct Stages {
     pub order: Option<Arc<dyn Order>>,
     pub schedule: Option<Arc<dyn Schedule>>,
     pub victims: Option<Arc<dyn Victims>>,
-    pub maintain: Option<Arc<dyn Maintain>>,
+    pub maintain: Vec<Box<dyn Maintain>>,
     pub listen: Option<Arc<dyn Listen>>,
 }
 
@@ -73,12 +74,16 @@ impl Stages {
             order: with(&["order"]).map(|it| it as _),
             schedule: with(&["order", "schedule"]).map(|it| it as _),
             victims: with(&["victims"]).map(|it| it as _),
-            maintain: with(&["reserve", "peak", "timer"]).map(|it| it as _),
+            maintain: with(&["reserve", "peak", "timer"])
+                .map(|it| Box::new(it) as _)
+                .into_iter()
+                .collect(),
             listen: with(&["on_events"]).map(|it| it as _),
         }
     }
 
     pub(crate) fn add(&mut self, additions: Additions, snapshot: &Snapshot<'_>) {
+        self.maintain.extend(additions.autoscaling.map(|it| Box::new(Autoscaler::new(it)) as _));
         if let Some(settings) = additions.schedulers {
             let (admit, order) = (self.admit.clone(), self.order.clone());
             let stage = SharedState::new(settings, snapshot.machine_count(), admit, order);

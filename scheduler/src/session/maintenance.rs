@@ -6,6 +6,7 @@ use std::time::Duration;
 use cell::TaskId;
 
 use super::Session;
+use crate::maintain::{JobKey, JobUse, Size};
 use crate::stage::Move;
 
 #[doc(hidden)]
@@ -13,20 +14,24 @@ impl Session<'_, '_> {
     /// Returns the milli-cores and bytes that the policy reserves for running tasks, where it has an opinion.
     pub fn reservations(&mut self) -> BTreeMap<TaskId, [Option<u64>; 2]> {
         self.flush_events();
-        let stage = self.stages.maintain.as_ref();
-        stage.map(|it| it.reservations(self.placer.snapshot())).unwrap_or_default()
+        self.stages.maintain.iter().flat_map(|it| it.reservations(self.placer.snapshot())).collect()
     }
 
     /// Returns the period of [`Session::moves`], and the cost of a migration.
     #[must_use]
     pub fn timing(&self) -> Option<(Duration, Duration)> {
-        self.stages.maintain.as_ref()?.timing()
+        self.stages.maintain.iter().find_map(|it| it.timing())
     }
 
     /// Returns the migrations and evictions that the policy proposes.
     pub fn moves(&mut self) -> Vec<Move> {
         self.flush_events();
-        let stage = self.stages.maintain.as_ref();
-        stage.map(|it| it.moves(self.placer.snapshot())).unwrap_or_default()
+        self.stages.maintain.iter().flat_map(|it| it.moves(self.placer.snapshot())).collect()
+    }
+
+    /// Tells what all jobs have used in a window of five minutes, and returns the sizes that they should have.
+    pub fn sizes(&mut self, jobs: &BTreeMap<JobKey, JobUse>) -> Vec<(JobKey, Size)> {
+        let (snapshot, now_ms) = (self.placer.snapshot(), self.now_ms);
+        self.stages.maintain.iter_mut().flat_map(|it| it.sizes(snapshot, jobs, now_ms)).collect()
     }
 }

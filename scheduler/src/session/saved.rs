@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Session;
 use super::admission::{Admission, SavedAdmission};
 use super::improve::SavedSearch;
+use crate::maintain::Autoscaler;
 use crate::queue::SavedQueue;
 use crate::stage::{Renamed, SavedPlace};
 
@@ -19,6 +20,7 @@ pub struct Saved {
     jobs: Option<SavedQueue>,
     gang_turn: Option<u64>,
     search: Option<SavedSearch>,
+    autoscaler: Option<Autoscaler>,
 }
 
 /// A task, its row, its GPU devices, and its CPU and RAM if a reservation has changed its charge.
@@ -48,6 +50,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             jobs: self.jobs.as_ref().map(|it| it.save()),
             gang_turn: self.gang_turn,
             search: self.improve.as_ref().map(|it| it.save()),
+            autoscaler: self.stages.maintain.iter().find_map(|it| it.autoscaler()).cloned(),
         }
     }
 
@@ -72,10 +75,13 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         if let Some((search, saved)) = self.improve.as_mut().zip(saved.search) {
             search.restore(saved, renamed);
         }
+        let stage = self.stages.maintain.iter_mut().find(|it| it.autoscaler().is_some());
+        stage.zip(saved.autoscaler).into_iter().for_each(|(stage, it)| *stage = Box::new(it));
     }
 
     /// Has to be called after [`Session::restore`] for each task whose limits differ from those in the saved cell.
     pub fn resized(&mut self, task: TaskId, now_ms: u64) {
         self.placer.resized(task, now_ms);
+        self.jobs.iter_mut().for_each(|jobs| jobs.resized(self.placer.snapshot(), task));
     }
 }

@@ -9,7 +9,7 @@
 //! | [`Place`] | the host | `pass`, `kube_pass`, an external kube-scheduler |
 //! | [`Victims`] | who makes room | hooks; without one, the rules of the [`Place`] stage |
 //! | `session::Improve` | better decisions than those of the pass | the optimizer's search |
-//! | [`Maintain`] | reservations and migrations of running tasks | hooks |
+//! | `maintain::Maintain` | reservations, migrations, limits and numbers of running tasks | hooks, the autoscaler |
 //!
 //! A stage is made for one run, so it may keep state. With [`Listen`] it hears of arrivals, starts and ends.
 
@@ -20,9 +20,7 @@ mod plan;
 mod saved;
 mod victims;
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::time::Duration;
 
 use cell::TaskId;
 
@@ -52,15 +50,3 @@ pub(crate) trait Admit: Debug + Send + Sync {
 
 /// A running task, and the row to which it migrates; `None` evicts it.
 pub type Move = (TaskId, Option<usize>);
-
-/// The stage that looks after running tasks. The owner of the cell checks its answers and carries them out.
-pub(crate) trait Maintain: Debug + Send + Sync {
-    /// Returns the milli-cores and bytes that running tasks reserve. The owner's estimator decides about the rest.
-    fn reservations(&self, snapshot: &Snapshot<'_>) -> BTreeMap<TaskId, [Option<u64>; 2]>;
-
-    /// Returns the period of [`Maintain::moves`] and the cost of a migration; `None` if no task moves.
-    fn timing(&self) -> Option<(Duration, Duration)>;
-
-    /// Returns moves, each of another running task.
-    fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move>;
-}

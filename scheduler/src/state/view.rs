@@ -36,10 +36,12 @@ pub struct Past {
     pub logical_name: Option<usize>,
     /// The owner's numbers of job and task.
     pub key: (u64, u32),
+    /// The milli-cores and bytes that it was submitted with, if an autoscaler may have changed its limits.
+    pub submitted_limit: Option<[u64; 2]>,
 }
 
 /// A job that has ended.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct FinishedJob {
     /// Its name.
@@ -213,13 +215,12 @@ impl<'a> View<'a> {
         reason = "times are not negative"
     )]
     pub fn usage(&self, task: TaskId) -> impl Iterator<Item = [f64; 2]> {
-        let (key, limit) = (self.past(task).key, self.snapshot.cell.task(task).limit);
+        let (past, limit) = (self.past(task), self.snapshot.cell.task(task).limit);
+        let submitted = past.submitted_limit.unwrap_or([limit.cpu.0, limit.ram.0]);
         let windows = ((self.now() - self.age(task)).round() as u64).div_ceil(WINDOW_S)
             ..self.now() as u64 / WINDOW_S;
         let usage = self.timeline.as_ref().and_then(|it| it.usage.as_ref());
-        windows.rev().map_while(move |window| {
-            Some(in_units(usage?(key, [limit.cpu.0, limit.ram.0], window)))
-        })
+        windows.rev().map_while(move |window| Some(in_units(usage?(past.key, submitted, window))))
     }
 }
 

@@ -27,7 +27,7 @@ use crate::tally::{Load, Tally};
 impl<'a, 'w> Engine<'a, 'w> {
     /// Begins with the initial tasks.
     pub(super) fn new(
-        stretch: Stretch<'a>,
+        (stretch, original): (Stretch<'a>, &'a History),
         (options, scenario): (&'a Options, &Scenario),
         pass_options: &'a PassOptions<'a>,
         watch: &'w mut dyn Watch,
@@ -61,12 +61,13 @@ impl<'a, 'w> Engine<'a, 'w> {
             scheduler_work: Default::default(),
             is_oracle: false,
             cpu_shortages: 0,
+            windows: Default::default(),
             migrations: 0,
             refused_moves: None,
             finished: Vec::new(),
         };
         let mut engine = Self::assemble(
-            stretch,
+            (stretch, original),
             (options, scenario),
             (snapshot, pass_options),
             watch,
@@ -85,7 +86,7 @@ impl<'a, 'w> Engine<'a, 'w> {
 
     /// Goes on where another stretch ended.
     pub(super) fn resume(
-        stretch: Stretch<'a>,
+        (stretch, original): (Stretch<'a>, &'a History),
         (options, scenario): (&'a Options, &Scenario),
         pass_options: &'a PassOptions<'a>,
         watch: &'w mut dyn Watch,
@@ -108,7 +109,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         let cell = &stretch.history.cell;
         let snapshot = Snapshot::empty(cell, &Slot::all(cell), options.accounting);
         let mut engine = Self::assemble(
-            stretch,
+            (stretch, original),
             (options, scenario),
             (snapshot, pass_options),
             watch,
@@ -197,7 +198,7 @@ impl<'a, 'w> Engine<'a, 'w> {
 
     /// Makes an engine in which no task has arrived.
     fn assemble(
-        Stretch { history, until_us }: Stretch<'a>,
+        (Stretch { history, until_us }, original): (Stretch<'a>, &'a History),
         (options, scenario): (&'a Options, &Scenario),
         (mut snapshot, pass_options): (Snapshot<'a>, &'a PassOptions<'a>),
         watch: &'w mut dyn Watch,
@@ -282,6 +283,8 @@ impl<'a, 'w> Engine<'a, 'w> {
             hooks,
             timeline,
             history,
+            original,
+            resized: Vec::new(),
             end_us: until_us,
             options,
             watch,

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use cell::{MachineId, TaskId};
 use scheduler::internal::{Saved, SavedDispatch};
 use serde::{Deserialize, Serialize};
+use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
 use super::Engine;
 use super::dispatch::undecided;
+use super::tasks::Phase;
 
 /// The session, and the order of the engine's own lists. Tasks keep their ids and numbers from before the pause.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -22,9 +24,9 @@ pub(super) struct Carried {
     starts: Vec<TaskNumber>,
     /// The number that each task has now; `None` if all have kept theirs.
     numbers: Option<Vec<Option<TaskNumber>>>,
-    /// Tasks whose limits have changed during the pause, by their present numbers.
+    /// Tasks whose limits have changed. The replay goes on from such a pause at once, so it is never stored.
     #[serde(skip)]
-    pub(super) resized: Vec<TaskNumber>,
+    resized: Vec<TaskNumber>,
 }
 
 impl Carried {
@@ -50,7 +52,7 @@ impl Engine<'_, '_> {
             drain: (self.drain.idle_since_us, self.drain.futile_tick_count),
             starts: std::iter::once(0).chain(ends).collect(),
             numbers: None,
-            resized: Vec::new(),
+            resized: self.resized.clone(),
         }
     }
 
@@ -75,6 +77,15 @@ impl Engine<'_, '_> {
             self.session.resized(id, self.now_ms());
             if self.options.reclaim.is_some() && self.session.snapshot().placement(id).is_some() {
                 self.reserve(task, self.tasks[task as usize].reserved);
+            }
+            match self.tasks[task as usize].phase {
+                Phase::Running { .. } => self.count(task, TaskEventKind::UpdateRunning, None),
+                Phase::Waiting { .. } => self.count(task, TaskEventKind::UpdatePending, None),
+                Phase::Absent
+                | Phase::Held
+                | Phase::Stranded { .. }
+                | Phase::Between
+                | Phase::Gone => {}
             }
         }
     }

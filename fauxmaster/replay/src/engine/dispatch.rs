@@ -5,6 +5,7 @@ use scheduler::internal::{self, Additions, Arrival, Dispatched};
 use traces::history::{History, TaskNumber};
 
 use super::Engine;
+use super::autoscale::Autoscaling;
 use super::tasks::Task;
 use crate::options::Options;
 use crate::scenario::{Commit, Conflicts, DecisionTime, Scenario};
@@ -21,7 +22,8 @@ pub(super) fn additions(history: &History, options: &Options, scenario: &Scenari
         rack: scenario.queueing.rack,
         seed: options.seed,
     });
-    Additions { decision_time: time(scenario.decision_time), schedulers }
+    let autoscaling = options.autoscaling.map(Autoscaling::rules);
+    Additions { decision_time: time(scenario.decision_time), schedulers, autoscaling }
 }
 
 /// Returns what tells the id of each task that waits for its decision.

@@ -102,6 +102,17 @@ pub trait Watch {
     /// Is called for each sample, with every machine and task.
     fn cell_sampled(&mut self, _cell: &SampledCell<'_>) {}
 
+    /// Says whether the observer turns the clock of a policy that serves one replay at a time. Then the baseline of
+    /// autoscaling comes after the autoscaled replay, and the observer is told of its passes and events too.
+    #[doc(hidden)]
+    fn follows_baseline(&self) -> bool {
+        false
+    }
+
+    /// Is called before that.
+    #[doc(hidden)]
+    fn baseline_begins(&mut self) {}
+
     /// Is called for each sample. To break ends the replay there.
     fn sampled(&mut self, _point: &Point) -> ControlFlow<()> {
         ControlFlow::Continue(())
@@ -125,7 +136,11 @@ pub struct SampledCell<'a> {
 }
 
 struct Engine<'a, 'w> {
+    /// The history with the limits in force, and as submitted.
     history: &'a History,
+    original: &'a History,
+    /// Tasks that have other limits than `history` and the session know.
+    resized: Vec<TaskNumber>,
     /// Time at which this stretch of the history ends.
     end_us: u64,
     options: &'a Options,
@@ -210,21 +225,31 @@ struct Record {
     is_oracle: bool,
     #[serde(default)]
     cpu_shortages: u64,
-    // Replays with hooks are not saved.
-    #[serde(skip)]
+    #[serde(default)]
+    windows: autoscale::Sums,
+    #[serde(default)]
     migrations: u64,
     /// Number of the timer's moves that were refused, and the first one.
-    #[serde(skip)]
+    #[serde(default)]
     refused_moves: Option<(u64, String)>,
     /// [`Timeline::finished`] between two stretches.
-    #[serde(skip)]
+    #[serde(default)]
     finished: Vec<FinishedJob>,
 }
 
+/// What has ended when the engine stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    /// The time in which limits stayed the same.
+    Limits,
+    Stretch,
+    /// The whole replay, because it has drained or the observer says so.
+    Replay,
+}
+
 impl<'a> Engine<'a, '_> {
-    /// Goes through the stretch. Returns whether the replay ends in it, because it has drained or the observer says so.
-    /// `is_whole` says that the history has all that will ever arrive.
-    fn run(&mut self, is_whole: bool) -> bool {
+    /// Goes through the stretch. `is_whole` says that the history has all that will ever arrive.
+    fn run(&mut self, is_whole: bool) -> End {
         // Whole hours and the like on the trace's clock.
         let every_us = self.options.sample_every_us;
         let next_sample = |now_us: u64| (now_us / every_us + 1) * every_us;
@@ -232,6 +257,7 @@ impl<'a> Engine<'a, '_> {
         let mut sample_at = if is_first { self.now_us } else { next_sample(self.now_us) };
         let mut review_at = self.next_review();
         let mut tick_at = self.next_tick();
+        let mut window_at = self.next_window();
         let is_last = self.end_us >= self.history.end_us;
         let drains = self.scenario.drains && (is_last || is_whole);
         loop {
@@ -244,16 +270,25 @@ impl<'a> Engine<'a, '_> {
             // Endless tasks run at least to the end of the history.
             let is_idle = self.record.tallies.0.iter().all(|tally| tally.running.count == 0);
             if drains && !goes_on && (is_idle || self.now_us > self.end_us) {
-                return true;
-            }
-            if !(goes_on && is_last) && timer_at.min(event_at).min(decide_at) > self.end_us {
                 break;
             }
-            if decide_at < event_at && decide_at <= timer_at {
+            let others_at = timer_at.min(event_at).min(decide_at);
+            if !(goes_on && is_last) && others_at.min(window_at) > self.end_us {
+                self.advance(self.end_us);
+                return End::Stretch;
+            }
+            if window_at < others_at {
+                self.advance(window_at);
+                self.close_window();
+                window_at = self.next_window();
+                if !self.resized.is_empty() {
+                    return End::Limits;
+                }
+            } else if decide_at < event_at && decide_at <= timer_at {
                 self.advance(decide_at);
                 self.decide();
                 if self.scenario.schedulers.is_some() && self.watch.is_over() {
-                    return true;
+                    break;
                 }
             } else if review_at < event_at && review_at <= timer_at {
                 self.advance(review_at);
@@ -267,12 +302,12 @@ impl<'a> Engine<'a, '_> {
                 self.advance(pass_at);
                 self.pass();
                 if self.watch.is_over() {
-                    return true;
+                    break;
                 }
             } else if sample_at < event_at {
                 self.advance(sample_at);
                 if self.sample().is_break() {
-                    return true;
+                    break;
                 }
                 sample_at = next_sample(sample_at);
             } else if let Some((at, _)) = next {
@@ -280,8 +315,10 @@ impl<'a> Engine<'a, '_> {
                 self.step();
             }
         }
-        self.advance(self.end_us);
-        false
+        if window_at == self.now_us {
+            self.close_window();
+        }
+        End::Replay
     }
 
     /// Returns the time and rank of the next event.

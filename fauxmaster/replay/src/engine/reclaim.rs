@@ -163,6 +163,12 @@ impl Engine<'_, '_> {
         [load.milli_cpu, load.bytes]
     }
 
+    /// Returns the limits that the trace has for a task.
+    pub(super) fn submitted_limit(&self, number: TaskNumber) -> [u64; 2] {
+        let limit = self.original.cell.task(self.id(number)).limit;
+        [limit.cpu.0, limit.ram.0]
+    }
+
     fn usage_of(&self, number: TaskNumber, at_us: u64) -> [u64; 2] {
         self.demand_of(number, self.limit_of(number), at_us)
     }

@@ -3,13 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use scheduler::PassOptions;
 use scheduler::internal::{SavedSerial, SavedShared};
 use serde::{Deserialize, Serialize};
 use traces::history::{History, TaskNumber};
 
+use super::autoscale::{Efficiency, write_limits};
 use super::carried::Carried;
 use super::tasks::{Phase, Task};
-use super::{Engine, Record, Watch};
+use super::{End, Engine, Record, Watch};
 use crate::due::{Due, DueKind};
 use crate::options::Options;
 use crate::pool::{Pool, Shares};
@@ -96,6 +98,8 @@ pub struct Paused {
     pub(super) record: Record,
     /// [`Stretches::groups`] at the end of the stretch.
     pub(crate) groups: Vec<[u64; 2]>,
+    #[serde(default)]
+    pub(super) baseline: Option<Box<Paused>>,
 }
 
 impl Paused {
@@ -103,6 +107,13 @@ impl Paused {
     #[must_use]
     pub fn now_us(&self) -> u64 {
         self.now_us
+    }
+
+    /// Returns the latest pause of the replay as submitted, if this is one of an autoscaled replay. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn baseline(&self) -> Option<&Self> {
+        self.baseline.as_deref()
     }
 
     /// Returns the numbers of the tasks that have arrived and not ended for good.
@@ -175,30 +186,77 @@ pub fn replay_scenario(
     options: &Options,
     scenario: Scenario,
     watch: &mut dyn Watch,
-    mut paused: Option<Paused>,
+    paused: Option<Paused>,
 ) -> Result<Report, Unbalanced> {
     assert!(options.autoscaling.is_none(), "autoscaling needs `replay_autoscaled`");
-    let pass_options = options.of_passes();
-    let is_whole = stretches.is_whole();
-    let mut stretch = stretches.next(paused.as_mut()).expect("there is a first stretch");
+    let mut replay = Replay::new(stretches, options, &scenario, paused);
     loop {
-        let is_last = stretch.until_us >= stretch.history.end_us;
-        watch.begins(stretch.history);
-        let mut engine = match paused.take() {
-            None => Engine::new(stretch, (options, &scenario), &pass_options, watch),
-            Some(paused) => {
-                Engine::resume(stretch, (options, &scenario), &pass_options, watch, paused)
-            }
-        };
-        let is_over = engine.run(is_whole);
-        engine.session.flush_events();
-        if is_over || is_last {
-            return engine.finish();
+        match replay.go_on(None, watch)? {
+            Some((report, _)) => return Ok(report),
+            None => replay.paused.iter().for_each(|paused| watch.paused(paused)),
         }
-        let now = paused.insert(engine.pause());
-        now.groups = stretches.groups();
-        watch.paused(now);
-        stretch = stretches.next(Some(now)).expect("the history goes on");
+    }
+}
+
+/// A replay from stretch to stretch.
+pub(super) struct Replay<'s> {
+    stretches: &'s mut dyn Stretches,
+    options: &'s Options,
+    scenario: &'s Scenario,
+    pass_options: PassOptions<'static>,
+    /// `None` before the first stretch and after the last.
+    pub(super) paused: Option<Paused>,
+    pub(super) now_us: u64,
+}
+
+impl<'s> Replay<'s> {
+    pub(super) fn new(
+        stretches: &'s mut dyn Stretches,
+        options: &'s Options,
+        scenario: &'s Scenario,
+        paused: Option<Paused>,
+    ) -> Self {
+        Self { stretches, options, scenario, pass_options: options.of_passes(), paused, now_us: 0 }
+    }
+
+    /// Goes through the next stretch, at most up to `end_us`. Returns the results if the replay has ended.
+    pub(super) fn go_on(
+        &mut self,
+        end_us: Option<u64>,
+        watch: &mut dyn Watch,
+    ) -> Result<Option<(Report, Efficiency)>, Unbalanced> {
+        let is_whole = self.stretches.is_whole();
+        let stretch = self.stretches.next(self.paused.as_mut()).expect("the history goes on");
+        let (original, end_us) = (stretch.history, end_us.unwrap_or(u64::MAX));
+        let (until_us, settings) = (stretch.until_us.min(end_us), (self.options, self.scenario));
+        watch.begins(original);
+        let mut copy = self.options.autoscaling.and_then(|it| it.limits).map(|_| original.clone());
+        loop {
+            if let Some((copy, paused)) = copy.as_mut().zip(self.paused.as_ref()) {
+                write_limits(copy, original, paused);
+            }
+            let stretch = Stretch { history: copy.as_ref().unwrap_or(original), until_us };
+            let histories = (stretch, original);
+            let mut engine = match self.paused.take() {
+                None => Engine::new(histories, settings, &self.pass_options, watch),
+                Some(it) => Engine::resume(histories, settings, &self.pass_options, watch, it),
+            };
+            let end = engine.run(is_whole);
+            engine.session.flush_events();
+            self.now_us = engine.now_us;
+            if end == End::Replay || end == End::Stretch && until_us >= original.end_us.min(end_us)
+            {
+                let windows = engine.record.windows.clone();
+                let report = engine.finish()?;
+                let efficiency = windows.efficiency(&report);
+                return Ok(Some((report, efficiency)));
+            }
+            let paused = self.paused.insert(engine.pause());
+            if end == End::Stretch {
+                paused.groups = self.stretches.groups();
+                return Ok(None);
+            }
+        }
     }
 }
 
@@ -231,6 +289,7 @@ impl Engine<'_, '_> {
             is_up,
             record,
             groups: Vec::new(),
+            baseline: None,
         }
     }
 }

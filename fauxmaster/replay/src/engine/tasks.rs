@@ -55,8 +55,8 @@ pub(super) struct Task {
     pub(super) arrived_us: u64,
     /// Whether the task got other limits or another priority since it last waited.
     pub(super) is_changed: bool,
-    /// Whether scaling took the task away: it is [`Phase::Between`] until it is needed. Such replays are not saved.
-    #[serde(skip)]
+    /// Whether scaling took the task away: it is [`Phase::Between`] until it is needed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_spare: bool,
     /// Number of failures in a row.
     pub(super) failure_count: u32,

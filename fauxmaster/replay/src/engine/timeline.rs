@@ -71,6 +71,7 @@ impl Engine<'_, '_> {
         past.run_time = self.foreseen_us(number).map(|us| us.map_or(f64::INFINITY, seconds));
         past.logical_name = self.history.kinship.name_of(original_job(key.job));
         past.key = (key.job, key.index);
+        past.submitted_limit = self.options.autoscaling.map(|_| self.submitted_limit(number));
         timeline.tasks.insert(self.id(number), past);
     }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Entry, JobQueue, Member, Queued};
 use crate::queue::Ticket;
 use crate::queue::calendar::Reservation;
-use crate::queue::fit::{Room, Rooms, Shape};
+use crate::queue::fit::{Room, Rooms, Shape, plus};
 use crate::stage::Renamed;
 use crate::state::snapshot::Snapshot;
 
@@ -125,6 +125,23 @@ impl JobQueue {
         saved.accounts.into_iter().for_each(|(user, past)| self.set_usage(UserId(user), past));
         (self.wakes_at_ms, self.has_new_room, self.news) =
             (saved.wakes_at_ms, saved.has_new_room, saved.news);
+    }
+
+    /// Forgets what was planned for a waiting job with other limits. A running one may have given room back.
+    pub(crate) fn resized(&mut self, snapshot: &Snapshot<'_>, task: TaskId) {
+        self.has_new_room = true;
+        let Some(id) = self.members.get(&task).and_then(|it| it.entry) else { return };
+        if self.entry(id).started_ms.is_some() {
+            let charges = self.tasks_of(id).map(|task| snapshot.charged(task));
+            let total = charges.fold([0; 6], plus);
+            Arc::make_mut(&mut self.entry_mut(id).shape).total = total;
+            return;
+        }
+        self.release(id);
+        self.protected.retain(|_, it| *it != id);
+        if self.entry_mut(id).is_possible.take() == Some(false) {
+            self.set_waiting(id, true);
+        }
     }
 
     fn restore_entry(

@@ -1,10 +1,10 @@
 //! Applies the autoscaler's decisions to the tasks of a replay.
 
 use cell::{Bytes, MilliCpu, Resources};
+use scheduler::internal::JobUse;
 use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
-use super::window::Job;
 use crate::engine::Engine;
 use crate::engine::tasks::{Phase, Stop};
 use crate::records::FinalState;
@@ -24,7 +24,7 @@ impl Engine<'_, '_> {
     }
 
     /// Takes tasks away, the waiting ones first, or brings spare ones back, until `count` run or wait.
-    pub(super) fn set_count(&mut self, job: &Job, count: usize) {
+    pub(super) fn set_count(&mut self, job: &JobUse, count: usize) {
         let present = job.running.iter().map(|task| &task.number).chain(&job.waiting);
         for &number in present.skip(count) {
             self.take_away(number);
@@ -73,6 +73,9 @@ impl Engine<'_, '_> {
         }
         if let Phase::Running { on, .. } = self.tasks[number as usize].phase {
             limit = self.claim(number, limit, &mut free[on.index()]);
+        }
+        if limit != self.limit_of(number) {
+            self.resized.push(number);
         }
         let task = &mut self.tasks[number as usize];
         let new = Load { milli_cpu: limit[0], bytes: limit[1], ..task.load };

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use cell::Cell;
+use scheduler::internal::{JobKey, JobUse};
+use serde::{Deserialize, Serialize};
 use traces::sample::Pair;
 
-use super::window::{Job, JobKey};
-use crate::engine::Engine;
 use crate::report::{Report, ratio};
+use crate::tally::Load;
 
 /// Number of windows in a day.
 const DAY: u128 = 288;
@@ -51,7 +52,7 @@ pub struct Efficiency {
 }
 
 impl Autoscaled {
-    pub(super) fn of([as_submitted, autoscaled]: [Efficiency; 2]) -> Self {
+    pub(in crate::engine) fn of([as_submitted, autoscaled]: [Efficiency; 2]) -> Self {
         Self {
             as_submitted,
             autoscaled,
@@ -61,8 +62,8 @@ impl Autoscaled {
 }
 
 /// Sums over windows. Pairs are CPU and memory.
-#[derive(Debug, Default)]
-pub(super) struct Sums {
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(in crate::engine) struct Sums {
     window_count: u32,
     task_count: u128,
     limits: [u128; 2],
@@ -72,17 +73,17 @@ pub(super) struct Sums {
     unplaced: u128,
     task_shortages: u64,
     machine_shortages: u64,
-    machines_by: [f64; 2],
-    machines: f64,
+    /// Machines by CPU, by memory and by the greater. The floats are kept as bits, which JSON does not round.
+    machines: [u64; 3],
 }
 
 impl Sums {
     /// Adds a window.
-    pub(super) fn add(&mut self, engine: &Engine<'_, '_>, jobs: &BTreeMap<JobKey, Job>) {
+    pub(super) fn add(&mut self, jobs: &BTreeMap<JobKey, JobUse>, cell: &Cell, up: Load) {
         self.window_count += 1;
         self.unplaced += jobs.values().map(|job| u128::from(job.unplaced_milli_cpu)).sum::<u128>();
         let before = self.limits;
-        let mut bytes_on = vec![0; engine.is_up.len()];
+        let mut bytes_on = vec![0; cell.machines.len()];
         for task in jobs.values().flat_map(|job| &job.running) {
             self.task_count += 1;
             self.task_shortages += u64::from(task.is_starved());
@@ -93,20 +94,21 @@ impl Sums {
                 self.used[resource] += u128::from(used);
             }
         }
-        for (machine, bytes) in engine.history.cell.machines.iter().zip(bytes_on) {
+        for (machine, bytes) in cell.machines.iter().zip(bytes_on) {
             self.machine_shortages += u64::from(bytes > machine.capacity.ram.0);
         }
-        let capacity = [engine.capacity.milli_cpu, engine.capacity.bytes];
+        let capacity = [up.milli_cpu, up.bytes];
         let [cpu, memory] = [0, 1].map(|resource| {
             let limits = self.limits[resource] - before[resource];
-            ratio(limits * u128::from(engine.capacity.count), capacity[resource].into())
+            ratio(limits * u128::from(up.count), capacity[resource].into())
         });
-        self.machines_by = [self.machines_by[0] + cpu, self.machines_by[1] + memory];
-        self.machines += cpu.max(memory);
+        for (sum, machines) in self.machines.iter_mut().zip([cpu, memory, cpu.max(memory)]) {
+            *sum = (f64::from_bits(*sum) + machines).to_bits();
+        }
     }
 
-    pub(super) fn efficiency(&self, report: &Report) -> Efficiency {
-        let mean = |sum: f64| sum / f64::from(self.window_count.max(1));
+    pub(in crate::engine) fn efficiency(&self, report: &Report) -> Efficiency {
+        let mean = |sum: u64| f64::from_bits(sum) / f64::from(self.window_count.max(1));
         let slack = |resource: usize| {
             ratio(self.limits[resource] - self.used[resource], self.limits[resource])
         };
@@ -119,8 +121,8 @@ impl Sums {
             machine_shortages: self.machine_shortages,
             load_above_limits: ratio(self.demand - self.used[0], load),
             load_without_place: ratio(self.unplaced, load),
-            machines_by: Pair { cpu: mean(self.machines_by[0]), memory: mean(self.machines_by[1]) },
-            machines: mean(self.machines),
+            machines_by: Pair { cpu: mean(self.machines[0]), memory: mean(self.machines[1]) },
+            machines: mean(self.machines[2]),
             task_hours_pending: bands().fold(0.0, |sum, band| sum + band.task_hours_pending),
             evictions: bands()
                 .map(|band| band.preempted + band.machine_removed + band.out_of_room)

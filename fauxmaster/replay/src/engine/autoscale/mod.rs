@@ -1,34 +1,50 @@
-//! Replays in which the crate `autoscaler` sets limits and numbers of tasks.
+//! Replays in which the scheduler's autoscaler sets limits and numbers of tasks.
 //!
-//! In: the same work twice, and the rules. Out: the report of the autoscaled replay, with its figures beside those
-//! of the work as submitted.
+//! In: the same work twice, and the rules. Out: the report of the autoscaled replay, with its metrics beside those
+//! of the work as submitted, which is a second ordinary replay.
 //!
-//! A scheduler's session borrows its cell, so limits cannot change under it. The replay therefore pauses every five
-//! minutes, writes the limits into a copy of the history, and restores the session on that.
+//! A scheduler's session borrows its cell, so limits cannot change under it. When they do, the engine pauses, and goes
+//! on in a copy of the history that has them.
 //!
 //! - `window`: what tasks used in five minutes, and the order of what follows from it.
-//! - `count` and `limits`: feed the autoscaler, as `borgmaster-core` does in a live cell.
-//! - `changes`: carries its decisions out.
+//! - `changes`: carries the decisions out.
 //! - `figures`: slack, shortages, load not served, and machines.
 
 mod changes;
-mod count;
 mod figures;
-mod limits;
 mod window;
 
 use cell::{Bytes, MilliCpu};
+use scheduler::internal::{CountRule, LimitRule};
+use traces::events::Happened;
 use traces::history::History;
 
-pub use self::count::ScaleRule;
+pub(super) use self::figures::Sums;
 pub use self::figures::{Autoscaled, Efficiency};
-pub use self::limits::LimitsRule;
-use self::window::Pilot;
-use super::{Engine, Paused, Stretch, Stretches, Watch};
+use super::stretches::Replay;
+use super::{Paused, Stretches, Watch};
 use crate::options::Options;
 use crate::report::{Report, Unbalanced};
 use crate::scenario::Scenario;
 use crate::usage::WINDOW_US;
+
+/// A rule for the number of tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScaleRule {
+    /// Kubernetes' horizontal pod autoscaler, as in a live cell.
+    Hpa,
+    /// Autopilot's rule: enough tasks for the peak of three days.
+    Autopilot,
+}
+
+/// A rule for limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LimitsRule {
+    /// Autopilot's moving windows, as in a live cell.
+    Autopilot,
+    /// Kubernetes' vertical pod autoscaler.
+    Vpa,
+}
 
 /// The rules by which jobs are autoscaled. The default leaves them as submitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,10 +58,22 @@ pub struct Autoscaling {
 impl Autoscaling {
     /// Time between two measurements, and two decisions.
     pub const EVERY_US: u64 = WINDOW_US;
+
+    pub(super) fn rules(self) -> (Option<CountRule>, Option<LimitRule>) {
+        let count = self.scale.map(|rule| match rule {
+            ScaleRule::Hpa => CountRule::Hpa,
+            ScaleRule::Autopilot => CountRule::Autopilot,
+        });
+        let limits = self.limits.map(|rule| match rule {
+            LimitsRule::Autopilot => LimitRule::Autopilot,
+            LimitsRule::Vpa => LimitRule::Vpa,
+        });
+        (count, limits)
+    }
 }
 
 /// Replays two copies of the same work, one under [`Options::autoscaling`] and one as submitted. The observer sees
-/// the first, and none of its pauses. Both take turns, so that they cover the same time if the observer ends them.
+/// the first, and none of its pauses. Both cover the same time if the observer ends them.
 ///
 /// # Errors
 /// As [`crate::replay`].
@@ -60,130 +88,96 @@ pub fn replay_autoscaled(
     replay_autoscaled_scenario(copies, options, Scenario::default(), watch)
 }
 
-/// Does the same as [`replay_autoscaled`] in any scenario without a drain.
+/// Does the same as [`replay_autoscaled`] in any scenario.
 ///
 /// # Errors
 /// As [`crate::replay`].
 ///
 /// # Panics
-/// As [`replay_autoscaled`], and if the scenario drains.
+/// As [`replay_autoscaled`].
 pub fn replay_autoscaled_scenario(
-    [first, second]: [&mut dyn Stretches; 2],
+    copies: [&mut dyn Stretches; 2],
     options: &Options,
     scenario: Scenario,
     watch: &mut dyn Watch,
 ) -> Result<Report, Unbalanced> {
-    assert!(!scenario.drains, "both replays have to cover the same time");
-    let with = |rules| (Options { autoscaling: Some(rules), ..options.clone() }, scenario.clone());
-    let mut scaled = Side::new(first, with(options.autoscaling.unwrap_or_default()), watch);
-    let mut plain = Side::new(second, with(Autoscaling::default()), &mut ());
-    loop {
-        let Some(report) = scaled.step(None, watch)? else {
-            plain.step(None, &mut ())?;
-            continue;
-        };
-        let submitted = plain.step(Some(scaled.now_us), &mut ())?.expect("told to end");
-        let autoscaling = Autoscaled::of([
-            plain.pilot.sums.efficiency(&submitted),
-            scaled.pilot.sums.efficiency(&report),
-        ]);
-        return Ok(Report { autoscaling: Some(autoscaling), ..report });
+    replay_with_baseline(copies, options, &scenario, watch, false, None)
+}
+
+/// Does the same from the beginning or from a pause. With `pauses` the observer gets these, each with the
+/// [baseline](Paused::baseline) in it.
+///
+/// # Errors
+/// As [`crate::replay`].
+pub fn replay_with_baseline(
+    [first, second]: [&mut dyn Stretches; 2],
+    options: &Options,
+    scenario: &Scenario,
+    watch: &mut dyn Watch,
+    pauses: bool,
+    mut paused: Option<Paused>,
+) -> Result<Report, Unbalanced> {
+    let with = |rules| Options { autoscaling: Some(rules), ..options.clone() };
+    let options = [options.autoscaling.unwrap_or_default(), Autoscaling::default()].map(with);
+    let mut latest = paused.as_mut().and_then(|it| it.baseline.take());
+    let mut plain = Replay::new(second, &options[1], scenario, latest.as_deref().cloned());
+    let mut scaled = Replay::new(first, &options[0], scenario, paused);
+    let mut baseline = None;
+    let (report, efficiency) = loop {
+        if let Some(ended) = scaled.go_on(None, watch)? {
+            break ended;
+        }
+        if baseline.is_none() && !watch.follows_baseline() {
+            baseline = plain.go_on(None, &mut ())?;
+        }
+        if let Some(paused) = scaled.paused.as_mut().filter(|_| pauses) {
+            paused.baseline = plain.paused.clone().map(Box::new).or(latest);
+            watch.paused(paused);
+            latest = paused.baseline.take();
+        }
+    };
+    // Each drains for as long as it needs.
+    let end_us = (!scenario.drains || watch.is_over()).then_some(scaled.now_us);
+    let mut follower = Follower(watch.follows_baseline().then_some(watch));
+    follower.0.iter_mut().for_each(|watch| watch.baseline_begins());
+    let (_, as_submitted) = loop {
+        match baseline {
+            Some(ended) => break ended,
+            None => baseline = plain.go_on(end_us, &mut follower)?,
+        }
+    };
+    Ok(Report { autoscaling: Some(Autoscaled::of([as_submitted, efficiency])), ..report })
+}
+
+/// Tells an observer of the baseline as much as its policy needs.
+struct Follower<'w>(Option<&'w mut dyn Watch>);
+
+impl Watch for Follower<'_> {
+    fn happened(&mut self, event: Happened, history: &History) {
+        self.0.iter_mut().for_each(|watch| watch.happened(event, history));
+    }
+
+    fn passes(&mut self, time_us: u64) {
+        self.0.iter_mut().for_each(|watch| watch.passes(time_us));
+    }
+
+    fn is_over(&mut self) -> bool {
+        self.0.as_mut().is_some_and(|watch| watch.is_over())
     }
 }
 
-/// A replay of the comparison: autoscaled, or as submitted.
-struct Side<'s> {
-    stretches: &'s mut dyn Stretches,
-    options: Options,
-    scenario: Scenario,
-    /// The present stretch, with the limits in force.
-    history: History,
-    /// Limits in the trace, by the numbers of the tasks' versions.
-    submitted: Vec<[u64; 2]>,
-    now_us: u64,
-    /// End of the present stretch.
-    until_us: u64,
-    paused: Option<Paused>,
-    pilot: Pilot,
-}
-
-impl<'s> Side<'s> {
-    fn new(
-        stretches: &'s mut dyn Stretches,
-        (options, scenario): (Options, Scenario),
-        watch: &mut dyn Watch,
-    ) -> Self {
-        let Stretch { history, until_us } = stretches.next(None).expect("there is a first stretch");
-        watch.begins(history);
-        Self {
-            submitted: limits_in(history),
-            now_us: history.begin_us,
-            history: history.clone(),
-            stretches,
-            options,
-            scenario,
-            until_us,
-            paused: None,
-            pilot: Pilot::default(),
-        }
-    }
-
-    /// Goes on to the next pause, or ends at `end_us`. Returns the report if the replay has ended.
-    fn step(
-        &mut self,
-        end_us: Option<u64>,
-        watch: &mut dyn Watch,
-    ) -> Result<Option<Report>, Unbalanced> {
-        let window_end_us = (self.now_us / WINDOW_US + 1) * WINDOW_US;
-        let until_us = end_us.unwrap_or(window_end_us.min(self.until_us));
-        let stretch = Stretch { history: &self.history, until_us };
-        let pass_options = self.options.of_passes();
-        let mut engine = match self.paused.take() {
-            None => Engine::new(stretch, (&self.options, &self.scenario), &pass_options, watch),
-            Some(paused) => Engine::resume(
-                stretch,
-                (&self.options, &self.scenario),
-                &pass_options,
-                watch,
-                paused,
-            ),
-        };
-        let is_over = engine.run(false);
-        self.now_us = engine.now_us;
-        if self.now_us == window_end_us {
-            self.pilot.close_window(&mut engine, &self.submitted);
-        }
-        if is_over || end_us.is_some() || self.now_us >= self.history.end_us {
-            return engine.finish().map(Some);
-        }
-        let paused = self.paused.insert(engine.pause());
-        if self.now_us == self.until_us {
-            let next = self.stretches.next(Some(paused)).expect("the history goes on");
-            watch.begins(next.history);
-            self.submitted = limits_in(next.history);
-            (self.history, self.until_us) = (next.history.clone(), next.until_us);
-        }
-        write_limits(&mut self.history, paused);
-        Ok(None)
-    }
-}
-
-fn limits_in(history: &History) -> Vec<[u64; 2]> {
-    history.cell.tasks().map(|(.., task)| [task.limit.cpu.0, task.limit.ram.0]).collect()
-}
-
-/// Writes the limits in force to where the scheduler reads them.
-fn write_limits(history: &mut History, paused: &mut Paused) {
-    let ids = history.ids();
-    for (number, task) in &paused.tasks {
+/// Gives the copy of a history the limits that are in force at a pause.
+pub(super) fn write_limits(copy: &mut History, original: &History, paused: &Paused) {
+    copy.cell.jobs.clone_from(&original.cell.jobs);
+    let ids = original.ids();
+    for (_, task) in &paused.tasks {
         let id = ids[task.version as usize];
-        let old = history.cell.task(id).limit;
+        let old = original.cell.task(id).limit;
         let new = (MilliCpu(task.load.milli_cpu), Bytes(task.load.bytes));
-        // A write copies the job's tasks, which are shared with the recording until then.
+        // A write copies the job's tasks, which are shared with the original until then.
         if (old.cpu, old.ram) != new {
-            let limit = &mut history.cell.jobs[id.job.index()].tasks[id.position as usize].limit;
+            let limit = &mut copy.cell.jobs[id.job.index()].tasks[id.position as usize].limit;
             (limit.cpu, limit.ram) = new;
-            paused.carried.iter_mut().for_each(|it| it.resized.push(*number));
         }
     }
 }

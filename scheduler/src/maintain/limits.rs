@@ -2,12 +2,13 @@
 
 use autoscaler::{Recommender, Statistic, Vpa, after_out_of_memory, is_worth_changing};
 use cell::container::{CPU_MILLI_MIN, RAM_BYTES_MIN};
+use serde::{Deserialize, Serialize};
 
-use super::window::{JobKey, Kind, Running};
+use super::{JobKey, JobKind, TaskUse};
 
 /// A rule for limits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LimitsRule {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LimitRule {
     /// Autopilot's moving windows, as in a live cell.
     Autopilot,
     /// Kubernetes' vertical pod autoscaler.
@@ -15,35 +16,35 @@ pub enum LimitsRule {
 }
 
 /// Past use and present limit of one job, for CPU and for memory.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Limits {
     past: [Past; 2],
     present: [u64; 2],
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 enum Past {
     Autopilot(Recommender, Statistic),
     Vpa(Vpa),
 }
 
 impl Limits {
-    pub(super) fn new(rule: LimitsRule, key: &JobKey) -> Self {
+    pub(super) fn new(rule: LimitRule, key: &JobKey) -> Self {
         let [cpu, ram] = key.submitted;
         let of_cpu =
-            if key.kind == Kind::Batch { Statistic::Average } else { Statistic::OfLoad(90) };
+            if key.kind == JobKind::Batch { Statistic::Average } else { Statistic::OfLoad(90) };
         let past = match rule {
-            LimitsRule::Autopilot => [
+            LimitRule::Autopilot => [
                 Past::Autopilot(Recommender::of_cpu(cpu), of_cpu),
                 Past::Autopilot(Recommender::of_ram(ram), Statistic::Peak),
             ],
-            LimitsRule::Vpa => [Vpa::of_cpu(), Vpa::of_ram()].map(Past::Vpa),
+            LimitRule::Vpa => [Vpa::of_cpu(), Vpa::of_ram()].map(Past::Vpa),
         };
         Self { past, present: key.submitted }
     }
 
     /// Closes a window, and returns the limits that the job's tasks should have.
-    pub(super) fn decide(&mut self, key: &JobKey, running: &[Running], most: [u64; 2]) -> [u64; 2] {
+    pub(super) fn decide(&mut self, key: &JobKey, running: &[TaskUse], most: [u64; 2]) -> [u64; 2] {
         let [cpu, ram] = &mut self.past;
         for task in running {
             cpu.sample(task.index, task.used()[0]);
