@@ -67,6 +67,7 @@ pub mod internal {
         Arrival, DecisionTime, Dispatched, JobClass, SavedDispatch, SavedSerial, SavedShared,
         Schedulers, Undecided, Work,
     };
+    pub use crate::hooks::{DECIDES_ALONE, NO_RECLAMATION};
     pub use crate::maintain::{
         CountRule, JobKey, JobKind, JobUse, LimitRule, Rules, Size, TaskUse,
     };

@@ -58,8 +58,7 @@ pub enum Commit {
     AllOrNothing,
 }
 
-/// Schedulers that plan jobs on snapshots and commit them optimistically. They need a policy that is not
-/// Kubernetes', without the optimizer.
+/// Schedulers that plan jobs on snapshots and commit them optimistically.
 ///
 /// Source: Omega (EuroSys '13) §3.4.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -87,6 +86,8 @@ pub struct Queueing {
     pub preemption_us: u64,
     /// The wish of all gangs for one rack.
     pub rack: Option<Rack>,
+    /// Whether users take turns also where the queue is FIFO by default: under a Kubernetes policy, and with their gangs.
+    pub takes_turns: bool,
 }
 
 /// Settings of a replay beside its [`Options`](crate::Options).

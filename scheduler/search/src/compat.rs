@@ -22,10 +22,12 @@ impl<'a, 'c> Deref for Session<'a, 'c> {
 }
 
 impl<'a, 'c: 'a> Session<'a, 'c> {
-    /// Searches within a budget in each pass.
+    /// Searches within a budget in each pass. Greedy's plans stand under a Kubernetes policy.
     #[must_use]
     pub fn new(mut greedy: scheduler::Session<'a, 'c>, budget: Budget) -> Self {
-        add_search(&mut greedy, budget);
+        if greedy.reclaims() {
+            add_search(&mut greedy, budget);
+        }
         Self(greedy)
     }
 

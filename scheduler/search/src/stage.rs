@@ -14,13 +14,12 @@ use crate::objective::Objective;
 use crate::online::{improve, may_gain};
 use crate::state::{Held, State};
 
-/// Makes a session search within a budget in each pass. Greedy's plans stand under a Kubernetes policy, and in a cell
-/// with allocs. Beside a batch queue, the search only makes room for more of the tasks whose turn it is.
+/// Makes a session search within a budget in each pass. Greedy's plans stand in a cell with allocs. Beside a batch queue
+/// and under a Kubernetes policy, the search only makes room for more of the tasks whose turn it is.
 pub fn add_search<'a, 'c: 'a>(session: &mut Session<'a, 'c>, budget: Budget) {
     let start = session.snapshot();
-    let searches = !budget.is_zero()
-        && session.reclaims()
-        && start.cell().jobs.iter().all(|job| job.kind == JobKind::Job);
+    let searches =
+        !budget.is_zero() && start.cell().jobs.iter().all(|job| job.kind == JobKind::Job);
     if searches {
         let state = State::new(start.clone(), Objective::of(start.cell(), start.accounting()));
         session.improve_by(Stage { state, budget, began_ms: None });
@@ -43,9 +42,9 @@ impl<'c> Improve<'c> for Stage<'c> {
         let state = &mut self.state;
         let elapsed_ms = now_ms.saturating_sub(*self.began_ms.get_or_insert(now_ms));
         state.objective.elapsed_ms = elapsed_ms;
-        let steps = match greedy.job_queue() {
-            None => improved_pass(greedy, state, self.budget, now_ms),
-            Some(_) => extended_pass(greedy, state, self.budget, now_ms),
+        let steps = match greedy.job_queue().is_none() && greedy.reclaims() {
+            true => improved_pass(greedy, state, self.budget, now_ms),
+            false => extended_pass(greedy, state, self.budget, now_ms),
         };
         for step in &steps {
             if let Step::Placed { task, .. } = step {
@@ -53,6 +52,18 @@ impl<'c> Improve<'c> for Stage<'c> {
             }
         }
         steps
+    }
+
+    fn plan(&mut self, tasks: &[TaskId], greedy: &[Assignment]) -> Option<Vec<Assignment>> {
+        let (state, mut meter) = (&mut self.state, self.budget.start());
+        let better = may_gain(state.snapshot(), tasks, greedy).then(|| {
+            improve(state, tasks, greedy, |search| {
+                search.max_victims = Some(0);
+                search.sweep(&mut meter);
+            })
+        });
+        state.rewind();
+        better.flatten()
     }
 
     fn follow(&mut self, snapshot: &Snapshot<'c>, task: TaskId) {
@@ -91,7 +102,7 @@ fn extended_pass<'a, 'c: 'a>(
     budget: Budget,
     now_ms: u64,
 ) -> Vec<Step> {
-    let (mut meter, steps) = (budget.start(), greedy.pass(now_ms));
+    let (mut meter, steps) = (budget.start(), greedy.place_admitted(now_ms));
     let evicts = steps.iter().any(|step| matches!(step, Step::Evicted { .. }));
     let first = assignments(greedy, &steps);
     let mut tasks: Vec<TaskId> = first.iter().map(|it| it.task).collect();
@@ -103,7 +114,9 @@ fn extended_pass<'a, 'c: 'a>(
         it.victims.is_empty() && (row == Some(it.row) || greedy.leaves_open(it.task, it.row))
     };
     let starts_all = || first.iter().all(|it| state.snapshot().placement(it.task).is_some());
-    if let Some(better) = better.flatten().filter(|it| it.iter().all(is_allowed) && starts_all()) {
+    let better = better.flatten().filter(|it| it.iter().all(is_allowed) && starts_all());
+    // The search knows Borg's rules, but not all filters of Kubernetes.
+    if let Some(better) = better.filter(|it| greedy.reclaims() || greedy.admits_all(it)) {
         state.commit();
         let place =
             |it: &Assignment| (it.task, Placement { row: it.row, gpu_devices: it.gpu_devices });
@@ -127,11 +140,12 @@ fn improved_pass<'a, 'c: 'a>(
     now_ms: u64,
 ) -> Vec<Step> {
     let (mut meter, tasks) = (budget.start(), greedy.waiting());
-    let steps = greedy.pass(now_ms);
+    let steps = greedy.place_admitted(now_ms);
     let first = assignments(greedy, &steps);
     let better = may_gain(state.snapshot(), &tasks, &first)
         .then(|| improve(state, &tasks, &first, |search| search.sweep(&mut meter)));
-    let Some(better) = better.flatten() else {
+    let Some(better) = better.flatten().filter(|it| !it.iter().any(|it| greedy.spares(it))) else {
+        state.rewind();
         first.iter().for_each(|assignment| state.assign(assignment));
         state.commit();
         return steps;
@@ -183,7 +197,7 @@ fn correct<'a, 'c: 'a>(
     }
     for task in tasks {
         let Some(held) = Held::of(state.snapshot(), task) else {
-            greedy.submit(task, now_ms);
+            greedy.put_back(task, now_ms);
             continue;
         };
         greedy.put(task, held.at.row, Some(held.at.gpu_devices), now_ms);

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use cell::TaskId;
 
-pub(crate) use self::answers::Scorer;
+use self::answers::Scorer;
 use self::stateful::State;
 pub use self::stateful::Stateful;
 use crate::queue::{Queued, Round};
+use crate::score::judge::Judge;
 use crate::stage::{Event, Move};
 use crate::state::view::View;
 
@@ -31,7 +32,8 @@ pub struct Hooks {
     order: Option<OfTasks<f64>>,
     admit: Option<OfTasks<f64>>,
     schedule: Option<OfQueue>,
-    pub(crate) score: Option<ForTask<usize>>,
+    score: Option<ForTask<usize>>,
+    judge: Option<Arc<dyn Judge>>,
     victims: Option<ForTask<TaskId>>,
     reserve: Option<OfTasks<[f64; 2]>>,
     peak: Option<OfCell<[f64; 2]>>,
@@ -182,6 +184,26 @@ impl Hooks {
         Self { on_mistake: Some(Arc::new(on_mistake)), ..self }
     }
 
+    /// Takes a judge in the place of [`Hooks::score`]. It has to end a run by a panic. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judged_by(self, judge: Arc<dyn Judge>) -> Self {
+        Self { judge: Some(judge), ..self }
+    }
+
+    /// Returns what scores machines in the place of the base.
+    pub(crate) fn judge(self: &Arc<Self>) -> Option<Arc<dyn Judge>> {
+        let scorer = self.score.as_ref().map(|_| Arc::new(Scorer(Arc::clone(self))) as _);
+        scorer.or_else(|| self.judge.clone())
+    }
+
+    /// Whether the hooks were made by [`Hooks::with_state`]. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_state(&self) -> bool {
+        self.state.is_there()
+    }
+
     #[track_caller]
     fn here(mut self, name: &'static str) -> Self {
         let at = Location::caller();
@@ -225,6 +247,13 @@ impl Hooks {
     }
 }
 
+/// Why a Kubernetes base takes no `reserve` and no `peak`.
+pub const NO_RECLAMATION: &str = "Kubernetes charges a pod its requests, and reclaims nothing";
+
+/// Why a real kube-scheduler takes no other stage that orders or places.
+pub const DECIDES_ALONE: &str =
+    "it is an outside program, which binds pod by pod from its own queue";
+
 /// The error for hooks that a policy cannot honour.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -239,6 +268,7 @@ impl Hooks {
             admit: self.admit.clone(),
             schedule: self.schedule.clone(),
             score: self.score.clone(),
+            judge: self.judge.clone(),
             victims: self.victims.clone(),
             reserve: self.reserve.clone(),
             peak: self.peak.clone(),
@@ -250,17 +280,18 @@ impl Hooks {
         })
     }
 
-    /// Checks the settings. `plans` says whether the base can be asked about single tasks and victims.
-    pub(crate) fn check_settings(&self, plans: bool) -> Result<(), HookError> {
+    /// Checks the settings, and that the base can honour each hook.
+    pub(crate) fn check_settings(
+        &self,
+        reclaims: bool,
+        is_external: bool,
+    ) -> Result<(), HookError> {
         const YEAR: Duration = Duration::from_secs(365 * 86_400);
         let is_odd =
             |(every, cost)| !(Duration::from_secs(1)..=YEAR).contains(&every) || cost > YEAR;
         for (is_wrong, names, problem) in [
-            (
-                !plans,
-                &["order", "score", "victims", "reserve", "peak", "timer"][..],
-                "a Kubernetes base takes only `admit` and `schedule`, and hears events",
-            ),
+            (!reclaims, &["reserve", "peak"][..], NO_RECLAMATION),
+            (is_external, &["order", "score", "victims", "timer"], DECIDES_ALONE),
             (
                 self.timing().is_some_and(is_odd),
                 &["timer"],

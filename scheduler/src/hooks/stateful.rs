@@ -28,6 +28,10 @@ impl State {
         Some(Self { value: Some(self.make.as_ref()?()), make: None })
     }
 
+    pub(super) fn is_there(&self) -> bool {
+        self.value.is_some()
+    }
+
     fn lock<S: 'static>(&self) -> &Mutex<S> {
         let value = self.value.as_ref().and_then(|it| it.downcast_ref());
         value.expect("`Stateful<S>` has put an `S` there")

@@ -137,6 +137,11 @@ impl Queue {
         self.pops_from_back_off = pops_from_back_off;
     }
 
+    /// Lets an event release all pods that it may help, for a caller who has an order of its own.
+    pub(crate) fn release_together(&mut self) {
+        self.releases_one_by_one = false;
+    }
+
     /// Returns the next time at which a pod can be tried again without any event.
     pub(crate) fn wakes_at_ms(&self) -> Option<u64> {
         self.backing_off.first().map(|&(expiry_s, ..)| expiry_s * 1000)

@@ -1,6 +1,7 @@
 //! The scheduler: takes pods from the queue one at a time, and binds each to a node or
 //! preempts others for it.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -42,6 +43,26 @@ pub enum Outcome {
     /// No node fits, and preemption does not help.
     Unschedulable,
 }
+
+/// Has the last word on nodes and victims, as an extender of kube-scheduler does.
+pub(crate) trait Extender {
+    /// Whether [`Extender::choose`] is to be asked.
+    fn scores(&self) -> bool {
+        false
+    }
+
+    /// Chooses among all feasible nodes. `draw` is a random number for ties.
+    fn choose(&mut self, _cluster: &Cluster, nodes: &[NodeIndex], _draw: u64) -> NodeIndex {
+        nodes[0]
+    }
+
+    /// Returns which candidates of a preemption are left for kube-scheduler's own rules; `None` for all.
+    fn narrow(&mut self, _candidates: &[&Candidate]) -> Option<Vec<bool>> {
+        None
+    }
+}
+
+impl Extender for () {}
 
 /// A scheduler with its cluster.
 #[derive(Debug)]
@@ -130,6 +151,11 @@ impl Scheduler {
         self.queue.stay(
             self.profile.version != Version::V1_20 && self.cluster.release().pops_from_back_off(),
         );
+    }
+
+    /// Does the same as [`Queue::release_together`].
+    pub(crate) fn release_together(&mut self) {
+        self.queue.release_together();
     }
 
     /// Lets nodes hold any number of pods.
@@ -288,35 +314,61 @@ impl Scheduler {
 
     /// Tries to place a pod.
     pub fn attempt(&mut self, pod: PodIndex) -> Outcome {
-        self.attempt_count += 1;
-        let template = self.cluster.pod(pod).template;
-        let mut cache = self.take_cache(template);
-        let outcome = self.attempt_in(&mut cache, pod);
-        self.put_cache_back(template, cache);
-        outcome
+        self.attempt_with(pod, true, &mut ())
     }
 
-    /// Does the same as [`Scheduler::attempt`] without preemption.
-    pub(crate) fn attempt_without_victims(&mut self, pod: PodIndex) -> Outcome {
-        let preemption = self.profile.preemption.take();
-        let outcome = self.attempt(pod);
+    /// Does the same with or without preemption, and with an extender.
+    pub(crate) fn attempt_with(
+        &mut self,
+        pod: PodIndex,
+        preempts: bool,
+        extender: &mut dyn Extender,
+    ) -> Outcome {
+        self.attempt_count += 1;
+        let preemption = self.profile.preemption;
+        self.profile.preemption = preemption.filter(|_| preempts);
+        let template = self.cluster.pod(pod).template;
+        let mut cache = self.take_cache(template);
+        let outcome = self.attempt_in(&mut cache, pod, extender);
+        self.put_cache_back(template, cache);
         self.profile.preemption = preemption;
         outcome
     }
 
-    fn attempt_in(&mut self, cache: &mut TemplateCache, pod: PodIndex) -> Outcome {
+    /// Whether a pod passes all filters on a node.
+    pub(crate) fn fits(&mut self, pod: PodIndex, node: NodeIndex) -> bool {
+        let template = self.cluster.pod(pod).template;
+        let cache = self.take_cache(template);
+        let verdict = cache.check(&self.profile, &self.cluster, node, Some(pod), &[]);
+        self.put_cache_back(template, cache);
+        verdict == Verdict::Success
+    }
+
+    fn attempt_in(
+        &mut self,
+        cache: &mut TemplateCache,
+        pod: PodIndex,
+        extender: &mut dyn Extender,
+    ) -> Outcome {
         if let Some(node) = self.cluster.pod(pod).nominated
             && cache.check(&self.profile, &self.cluster, node, Some(pod), &[]) == Verdict::Success
         {
             self.cluster.bind(pod, node);
             return Outcome::Bound(node);
         }
-        if let Some(node) = self.find(cache) {
+        if let Some(mut node) = self.find(cache) {
+            if extender.scores() {
+                let view =
+                    View { profile: &self.profile, cluster: &self.cluster, rows: &self.rows };
+                let nodes: Vec<NodeIndex> = cache.totals(&view).iter().map(|it| it.0).collect();
+                let draw = mix(mix(self.seed ^ TIES) ^ self.attempt_count);
+                node = extender.choose(&self.cluster, &nodes, draw);
+            }
             self.cluster.bind(pod, node);
             return Outcome::Bound(node);
         }
         self.rejected_by = cache.rejected_by();
-        match self.preempt(cache, pod) {
+        match self.preempt(cache, pod, extender) {
             Some(candidate) => {
                 self.nominate(pod, candidate.node);
                 Outcome::Nominated(candidate)
@@ -358,7 +410,12 @@ impl Scheduler {
         default_preemption::is_eligible(&self.cluster, pod, verdict)
     }
 
-    fn preempt(&mut self, cache: &mut TemplateCache, pod: PodIndex) -> Option<Candidate> {
+    fn preempt(
+        &mut self,
+        cache: &mut TemplateCache,
+        pod: PodIndex,
+        extender: &mut dyn Extender,
+    ) -> Option<Candidate> {
         let args = self.profile.preemption?;
         if !self.is_eligible(cache, pod) {
             return None;
@@ -382,7 +439,7 @@ impl Scheduler {
         let offset = usize::try_from(draw).expect("a position");
         let table = self.victims.of(&self.cluster, template);
         let needs_only_room = cache.needs_only_room(&self.cluster);
-        let candidates = default_preemption::candidates(args, &potential, offset, |node| {
+        let mut candidates = default_preemption::candidates(args, &potential, offset, |node| {
             let table = needs_only_room.then_some(&mut *table);
             if may_fit(node) {
                 cache.cached_dry_run(&self.profile, &self.cluster, pod, node, table)
@@ -390,6 +447,10 @@ impl Scheduler {
                 None
             }
         });
+        let all: Vec<&Candidate> = candidates.iter().map(Borrow::borrow).collect();
+        if let Some(mut are_left) = extender.narrow(&all).map(Vec::into_iter) {
+            candidates.retain(|_| are_left.next() == Some(true));
+        }
         Ranked::best(&candidates)
     }
 

@@ -58,12 +58,6 @@ impl<'c> Driver<'c> {
         pod
     }
 
-    fn unbind(&mut self, task: TaskId) -> Vec<TaskId> {
-        let pod = self.world.pod(task);
-        self.world.scheduler.cluster_mut().unbind(pod);
-        self.world.snapshot.remove(task)
-    }
-
     fn carry_out(&mut self, decision: Decision) -> Result<Step, String> {
         let (cluster, cell) = (self.world.scheduler.cluster(), self.world.snapshot.cell);
         let task_of = |pod: PodIndex| {
@@ -113,7 +107,7 @@ impl<'c> Driver<'c> {
                 if !cluster.template_of(victim).is_terminating {
                     self.waiting.insert(victim);
                 }
-                self.unbind(task);
+                self.world.unbind(task);
                 Ok(Step::Evicted { task, by })
             }
         }
@@ -164,7 +158,7 @@ impl<'c> Place<'c> for Driver<'c> {
 
     fn remove(&mut self, task: TaskId) -> Vec<TaskId> {
         self.withdraw(task);
-        self.unbind(task)
+        self.world.unbind(task)
     }
 
     fn set_open(&mut self, row: usize, is_open: bool, _now_ms: u64) {

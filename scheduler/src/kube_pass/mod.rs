@@ -3,9 +3,11 @@
 //!
 //! - `translation`: machines, tasks and rules as nodes, pods and rules.
 //! - `standing`: the stage itself, which stays while the cluster changes. `saved` takes it over a pause.
+//! - `extender`: hooks that choose among feasible nodes, and among victims.
 //! - `driver`: the stage of an external scheduler, such as the real binary.
 
 pub(crate) mod driver;
+pub(crate) mod extender;
 mod saved;
 pub(crate) mod standing;
 mod translation;
@@ -14,6 +16,7 @@ use std::collections::BTreeMap;
 
 use cell::{JobId, JobKind, TaskId};
 
+use self::extender::{Attempt, Extensions};
 use self::translation::Translation;
 use crate::kube::cluster::{Cluster, NodeIndex, PodIndex, PodState, TemplateIndex};
 use crate::kube::queue::Event;
@@ -40,7 +43,7 @@ fn run<'c>(mut world: World<'c>, tasks: &[TaskId], options: &Settings<'_>) -> Pl
     // kube-scheduler takes pods of one priority in the order of submission, so any other queue
     // order is expressed by submitting in that order.
     let mut order = Queue::new(cell, tasks, options.queue);
-    while let Some(task) = order.pop() {
+    while let Some(task) = order.next(options.order.as_deref(), &world.snapshot) {
         world.enqueue(task, 0);
     }
     let mut assignments = Vec::with_capacity(tasks.len());
@@ -146,6 +149,7 @@ struct World<'c> {
     pub scheduler: Scheduler,
     pub snapshot: Snapshot<'c>,
     translation: Translation<'c>,
+    extensions: Extensions,
     pub task_of: Vec<TaskId>,
     /// The pod of each task that has one, by job and position.
     pod_of: Vec<Vec<Option<PodIndex>>>,
@@ -184,6 +188,7 @@ impl<'c> World<'c> {
             scheduler: Scheduler::new(model.profile.clone(), cluster, seed, speed),
             snapshot,
             translation,
+            extensions: Extensions::default(),
             task_of: Vec::new(),
             pod_of: vec![Vec::new(); cell.jobs.len()],
             waiting_counts: Vec::new(),
@@ -261,10 +266,23 @@ impl<'c> World<'c> {
         self.node_of_row[row]
     }
 
+    fn attempt(&mut self, pod: PodIndex, preempts: bool) -> Outcome {
+        let Self { extensions: stages, snapshot, task_of, .. } = self;
+        let mut extender = Attempt { stages, snapshot, task_of, task: task_of[pod] };
+        self.scheduler.attempt_with(pod, preempts, &mut extender)
+    }
+
+    /// Takes a task off its node without telling the queue, and returns all tasks that were removed.
+    fn unbind(&mut self, task: TaskId) -> Vec<TaskId> {
+        let pod = self.pod(task);
+        self.scheduler.cluster_mut().unbind(pod);
+        self.snapshot.remove(task)
+    }
+
     /// Tries to place a pod that was taken off the queue, and carries out what follows.
     fn try_to_place(&mut self, pod: PodIndex, now_ms: u64) -> Tried {
         let PodState { nominated, template, .. } = *self.scheduler.cluster().pod(pod);
-        let outcome = self.scheduler.attempt(pod);
+        let outcome = self.attempt(pod, true);
         // The room that was kept for the pod is free for others. Other cells keep the retries that they were released with.
         if self.snapshot.cluster.is_some()
             && nominated.is_some_and(|it| outcome != Outcome::Bound(it))

@@ -2,12 +2,15 @@
 
 use cell::TaskId;
 
+use super::extender::Extensions;
 use super::saved::Gone;
 use super::{Model, Tried, World};
-use crate::kube::cluster::PodState;
+use crate::kube::cluster::{PodIndex, PodState};
 use crate::kube::queue::Event;
-use crate::stage::{Place, Plan, Renamed, SavedPlace, Settings, Step};
-use crate::state::snapshot::Snapshot;
+use crate::stage::{
+    Assignment, Place, Plan, Queue, QueueOrder, Renamed, SavedPlace, Settings, Step,
+};
+use crate::state::snapshot::{Placement, Snapshot};
 
 /// A scheduler with its cluster and its queue.
 pub(crate) struct Standing<'a, 'c> {
@@ -16,12 +19,39 @@ pub(crate) struct Standing<'a, 'c> {
     /// Nodes that pods have left since the last pass, with the pods' templates. The queue hears of
     /// them together, because it would release the same pods for each of them.
     gone: Gone,
+    /// The order of the pods that are ready, if it is not that of `PrioritySort`.
+    sorts: Option<QueueOrder>,
+    /// The tasks for which the last pass found neither room nor victims.
+    refused: Vec<TaskId>,
 }
 
 impl<'a, 'c> Standing<'a, 'c> {
-    pub(crate) fn new(model: Model<'_>, snapshot: Snapshot<'c>, options: Settings<'a>) -> Self {
-        let world = World::new(model, snapshot, options.seed, options.speed);
-        Self { options, world, gone: Gone::new() }
+    pub(crate) fn new(
+        model: Model<'_>,
+        snapshot: Snapshot<'c>,
+        options: Settings<'a>,
+        extensions: Extensions,
+    ) -> Self {
+        let world =
+            World { extensions, ..World::new(model, snapshot, options.seed, options.speed) };
+        Self { options, world, gone: Gone::new(), sorts: None, refused: Vec::new() }
+    }
+
+    /// Orders the pods as a `QueueSort` plugin would. It has to see all that an event may help.
+    fn sort_by(&mut self, order: QueueOrder) {
+        self.sorts = Some(order);
+        self.world.scheduler.release_together();
+    }
+
+    fn try_to_place(&mut self, pod: PodIndex, now_ms: u64, steps: &mut Vec<Step>) {
+        let by = self.world.task_of[pod];
+        match self.world.try_to_place(pod, now_ms) {
+            Tried::Placed(row) => steps.push(Step::Placed { task: by, row }),
+            Tried::Preempted(victims) => {
+                steps.extend(victims.into_iter().map(|task| Step::Evicted { task, by }));
+            }
+            Tried::Rejected => self.refused.push(by),
+        }
     }
 }
 
@@ -33,6 +63,21 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     fn stay(&mut self) {
         self.world.is_standing = true;
         self.world.scheduler.stay();
+        if self.options.order.is_some() {
+            self.sort_by(QueueOrder::Fifo);
+        }
+    }
+
+    fn take_turns(&mut self) {
+        self.sort_by(QueueOrder::RoundRobin);
+    }
+
+    fn refused(&self) -> Vec<TaskId> {
+        let mut tasks = self.refused.clone();
+        tasks.retain(|&task| self.world.snapshot.placement(task).is_none());
+        tasks.sort_unstable();
+        tasks.dedup();
+        tasks
     }
 
     fn keep_victims_out(&mut self) -> bool {
@@ -69,8 +114,7 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         let pod = self.world.pod(task);
         let &PodState { node, template, .. } = self.world.scheduler.cluster().pod(pod);
         self.gone.extend(node.map(|node| (node, template)));
-        self.world.scheduler.cluster_mut().unbind(pod);
-        self.world.snapshot.remove(task)
+        self.world.unbind(task)
     }
 
     fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
@@ -115,17 +159,44 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
             self.world.scheduler.react(Event::PodDeleted, template, Some(node), now_ms);
         }
         let mut steps = Vec::new();
+        self.refused.clear();
         while let Some(pod) = self.world.scheduler.pop(now_ms) {
-            let by = self.world.task_of[pod];
-            match self.world.try_to_place(pod, now_ms) {
-                Tried::Placed(row) => steps.push(Step::Placed { task: by, row }),
-                Tried::Preempted(victims) => {
-                    steps.extend(victims.into_iter().map(|task| Step::Evicted { task, by }));
-                }
-                Tried::Rejected => {}
+            let Some(order) = self.sorts else {
+                self.try_to_place(pod, now_ms, &mut steps);
+                continue;
+            };
+            let World { scheduler, task_of, snapshot, .. } = &mut self.world;
+            let ready = std::iter::successors(Some(pod), |_| scheduler.pop(now_ms));
+            let tasks: Vec<TaskId> = ready.map(|pod| task_of[pod]).collect();
+            let mut queue = Queue::new(snapshot.cell, &tasks, order);
+            while let Some(task) = queue.next(self.options.order.as_deref(), &self.world.snapshot) {
+                let pod = self.world.pod(task);
+                self.try_to_place(pod, now_ms, &mut steps);
             }
         }
+        // No event says when a hook stops sparing a victim, so these pods try again after their back-off.
+        for task in std::mem::take(&mut self.world.extensions.spared_for) {
+            let pod = self.world.pod(task);
+            self.world.scheduler.release(pod, now_ms);
+        }
         steps
+    }
+
+    fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
+        let order = self.sorts.unwrap_or(QueueOrder::Fifo);
+        let (mut queue, mut plan) = (Queue::new(self.snapshot().cell, tasks, order), Vec::new());
+        while let Some(task) = queue.next(self.options.order.as_deref(), &self.world.snapshot) {
+            let row = self.place_one(task, false, 0, &mut Vec::new());
+            plan.extend(row.map(|row| self.world.assignment(task, row, Vec::new())));
+        }
+        plan.iter().rev().for_each(|it| drop(self.world.unbind(it.task)));
+        plan
+    }
+
+    fn admits(&mut self, task: TaskId, Placement { row, gpu_devices }: Placement) -> bool {
+        let (pod, snapshot) = (self.world.pod(task), &self.world.snapshot);
+        snapshot.gpus(row).fits_on(gpu_devices, snapshot.demand(task).gpu)
+            && self.world.scheduler.fits(pod, self.world.node(row))
     }
 
     /// Places one pod past kube-scheduler's queue, as the coscheduling plugin and Kueue do, and returns its row.
@@ -139,14 +210,14 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         let (world, mut preempts) = (&mut self.world, preempts);
         let pod = world.pod(task);
         loop {
-            let outcome = match std::mem::take(&mut preempts) {
-                true => world.scheduler.attempt(pod),
-                false => world.scheduler.attempt_without_victims(pod),
-            };
+            let outcome = world.attempt(pod, std::mem::take(&mut preempts));
             match world.carry_out(pod, outcome, now_ms) {
                 Tried::Placed(row) => return Some(row),
                 Tried::Preempted(tasks) => victims.extend(tasks),
-                Tried::Rejected => return None,
+                Tried::Rejected => {
+                    world.extensions.spared_for.clear();
+                    return None;
+                }
             }
         }
     }

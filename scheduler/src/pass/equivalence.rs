@@ -12,7 +12,7 @@ use crate::random::mix;
 use crate::score::Ask;
 use crate::state::cluster_rules::PodKey;
 use crate::state::job_state;
-use crate::state::snapshot::{Demand, Snapshot, exact};
+use crate::state::snapshot::{Demand, Snapshot};
 
 /// Index of a class among the classes of a pass.
 pub(crate) type ClassIndex = usize;
@@ -155,19 +155,9 @@ impl Class {
     fn new(snapshot: &Snapshot<'_>, task: TaskId, demand: Demand, seed: u64) -> Self {
         let job = snapshot.cell.job(task.job);
         let cell::Task { avoid, only_on, .. } = snapshot.cell.task(task);
-        #[expect(clippy::cast_precision_loss, reason = "at most 16 devices of 1000")]
-        let gpu = demand.gpu.total().0 as f64;
-        // Under Borg's rule, production tasks are scored by their limits in the account of limits.
-        let scored = demand.prod_limit.unwrap_or(demand.charge);
         Self {
             demand,
-            ask: Ask {
-                cpu: exact(scored.cpu),
-                ram: exact(scored.ram),
-                disk: exact(demand.charge.disk),
-                gpu,
-                gpu_request: demand.gpu,
-            },
+            ask: Ask::of(&demand),
             job: task.job,
             task,
             is_own: job_state::has_own_rules(job),

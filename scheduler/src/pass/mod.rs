@@ -76,7 +76,7 @@ use crate::random::mix;
 use crate::score::judge::Asked;
 use crate::score::terms::Weights;
 use crate::score::{HostView, RowScore};
-use crate::stage::{Assignment, Picky, Place, Queue, Settings, sort};
+use crate::stage::{Assignment, Picky, Place, Queue, Settings};
 use crate::state::feasible::{self, HardRules};
 use crate::state::job_state::JobState;
 use crate::state::snapshot::{Snapshot, exact};
@@ -283,12 +283,8 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         Decisions { pending, is_complete, ..decisions }
     }
 
-    /// Takes the next task, in the order of that stage if there is one.
     fn next(&self, queue: &mut Queue) -> Option<TaskId> {
-        if let Some(order) = &self.options.order {
-            sort(&**order, &self.snapshot, queue.unsorted(), |task| task);
-        }
-        queue.pop()
+        queue.next(self.options.order.as_deref(), &self.snapshot)
     }
 
     /// Evicts the victims and places the task.

@@ -22,10 +22,9 @@ pub enum System {
 pub struct Abilities {
     /// It charges running tasks their reservations, which may follow their usage.
     pub reclaims: bool,
-    /// It plans any tasks on a snapshot, and preempts by Borg's rules. The optimizer, Omega's schedulers, proposals to
-    /// a master and most hooks need that.
+    /// It preempts by Borg's rules, which a plan for a master and a plan of a judge have to follow.
     pub plans: bool,
-    /// In a session it has a FIFO queue of its own, whatever the options say.
+    /// In a session it has a FIFO queue of its own, whatever [`PassOptions::queue`](super::PassOptions) says.
     pub has_own_queue: bool,
     /// It samples machines by its own rule, whatever [`Policy::examine`] says.
     pub has_own_sampling: bool,

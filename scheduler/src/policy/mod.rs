@@ -120,13 +120,13 @@ impl Policy {
     /// Makes a policy that decides as this one does, except where it has a hook.
     ///
     /// # Errors
-    /// If a setting is out of range, or a hook would replace a part of kube-scheduler's model.
+    /// If a setting is out of range, or a hook sets reservations on a Kubernetes base.
     pub fn with_hooks(
         self,
         name: impl Into<Cow<'static, str>>,
         hooks: Hooks,
     ) -> Result<Self, HookError> {
-        hooks.check_settings(self.abilities().plans)?;
+        hooks.check_settings(self.abilities().reclaims, self.external.is_some())?;
         let (about, hooks) = ("a custom policy with hooks", Some(Arc::new(hooks)));
         Ok(Self { name: name.into(), about, hooks, ..self })
     }

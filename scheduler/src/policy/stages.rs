@@ -8,9 +8,10 @@ use cell::TaskId;
 
 use super::{Base, Policy};
 use crate::dispatch::{DecisionTime, Dispatch, Schedulers, Serial, SharedState};
-use crate::hooks::Scorer;
+use crate::hooks::Hooks;
 use crate::kube::Reason;
 use crate::kube_pass::driver::Driver;
+use crate::kube_pass::extender::Extensions;
 use crate::kube_pass::standing::Standing;
 use crate::kube_pass::{self, Model};
 use crate::maintain::{Autoscaler, Maintain, Rules};
@@ -49,6 +50,8 @@ pub struct Additions {
     pub decision_time: DecisionTime,
     /// Omega's schedulers, in the place of that server.
     pub schedulers: Option<Schedulers>,
+    /// Whether users take turns also where the queue is FIFO by default: under Kubernetes, and with their gangs.
+    pub takes_turns: bool,
     /// The rules of the autoscaler.
     pub autoscaling: Option<Rules>,
 }
@@ -128,8 +131,9 @@ impl Policy {
     ) -> Box<dyn Place<'c> + 'a> {
         let (weights, examine, judge_preempts) = (self.weights, self.examine, self.hooks.is_some());
         let pass = Setup { snapshot, options, weights, examine, judge_preempts };
-        if let Some(hooks) = self.hooks.clone().filter(|it| it.score.is_some()) {
-            return pass.scored_by(Judged(Arc::new(Scorer(hooks))));
+        let judge = self.hooks.as_ref().and_then(Hooks::judge);
+        if let Some(judge) = judge.clone().filter(|_| !matches!(self.base, Base::Kube(_))) {
+            return pass.scored_by(Judged(judge));
         }
         match self.base {
             Base::Hybrid => pass.scored_by(hybrid::Hybrid),
@@ -155,7 +159,10 @@ impl Policy {
                     (Model { profile, release: self.release }, pass);
                 match &self.external {
                     Some(external) => Box::new(Driver::new(external, model, snapshot, &options)),
-                    None => Box::new(Standing::new(model, snapshot, options)),
+                    None => {
+                        let extensions = Extensions::new(&snapshot, judge, options.victims.clone());
+                        Box::new(Standing::new(model, snapshot, options, extensions))
+                    }
                 }
             }
         }

@@ -105,6 +105,8 @@ pub struct JobQueue {
     /// Lowest priority of a job that may be a victim.
     pub(super) lowest: Option<Priority>,
     pub(crate) preempts: bool,
+    /// Whether a job of each user in turn starts if it fits, in the place of the discipline.
+    pub(crate) takes_turns: bool,
     pub(crate) schedule: Option<Arc<dyn Schedule>>,
     pub(crate) victims: Option<Arc<dyn Victims>>,
     pub(super) wakes_at_ms: Option<u64>,
@@ -139,6 +141,7 @@ impl JobQueue {
             slot: None,
             lowest: None,
             preempts: true,
+            takes_turns: false,
             schedule: None,
             victims: None,
             wakes_at_ms: None,
@@ -296,6 +299,9 @@ impl JobQueue {
     pub(crate) fn pass(&mut self, placer: &mut dyn Place<'_>, steps: &mut Vec<Step>) {
         match self.schedule.clone() {
             Some(own) => self.visit(placer, steps, |_, round| own.schedule(round)),
+            None if self.takes_turns => self.visit(placer, steps, |_, round| {
+                round.waiting().into_iter().for_each(|job| _ = round.start(job));
+            }),
             None => self.visit(placer, steps, |discipline, round| discipline.schedule(round)),
         }
     }

@@ -112,6 +112,16 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
     pub fn waiting(&self) -> Vec<Queued> {
         let mut turns: Vec<_> = self.level().classes.values().flatten().collect();
         turns.sort_unstable();
+        if self.queue.takes_turns {
+            // Users take turns in the order of their first jobs.
+            let mut users = BTreeMap::new();
+            turns.sort_by_cached_key(|turn| {
+                let next = users.len();
+                let (count, rank) = users.entry(self.queue.entry(turn.3).user).or_insert((0, next));
+                *count += 1;
+                (*count, *rank)
+            });
+        }
         turns.into_iter().map(|turn| turn.3).collect()
     }
 

@@ -20,7 +20,7 @@ use cell::{GPU_DEVICE_COUNT_MAX, GpuRequest, MachineId};
 
 use self::judge::Judge;
 pub use crate::state::snapshot::GpuTally;
-use crate::state::snapshot::{HostInfo, exact};
+use crate::state::snapshot::{Demand, HostInfo, exact};
 
 /// A task's charge in the form that scores read. The floats are exact.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,6 +35,21 @@ pub struct Ask {
     pub gpu: f64,
     /// The GPU request: number of devices, and the share of each.
     pub gpu_request: GpuRequest,
+}
+
+impl Ask {
+    #[expect(clippy::cast_precision_loss, reason = "at most 16 devices of 1000")]
+    pub(crate) fn of(demand: &Demand) -> Self {
+        // Under Borg's rule, production tasks are scored by their limits in the account of limits.
+        let scored = demand.prod_limit.unwrap_or(demand.charge);
+        Self {
+            cpu: exact(scored.cpu),
+            ram: exact(scored.ram),
+            disk: exact(demand.charge.disk),
+            gpu: demand.gpu.total().0 as f64,
+            gpu_request: demand.gpu,
+        }
+    }
 }
 
 /// A host in the form that scores read.

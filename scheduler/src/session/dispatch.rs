@@ -80,7 +80,11 @@ impl<'a, 'c: 'a> Planner<'c> for Session<'a, 'c> {
     }
 
     fn plan(&mut self, tasks: &[TaskId], rack: Option<Rack>) -> Vec<Assignment> {
-        let Some(rack) = rack else { return self.placer.plan(tasks) };
+        let Some(rack) = rack else {
+            let greedy = self.placer.plan(tasks);
+            let better = self.improve.as_mut().and_then(|it| it.plan(tasks, &greedy));
+            return better.filter(|it| self.admits_all(it)).unwrap_or(greedy);
+        };
         let Some(others) = rows_outside_racks(self.snapshot(), tasks, rack) else {
             return Vec::new();
         };

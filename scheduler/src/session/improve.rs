@@ -4,8 +4,8 @@ use cell::TaskId;
 use serde::{Deserialize, Serialize};
 
 use super::Session;
-use crate::stage::{Renamed, Step};
-use crate::state::snapshot::Snapshot;
+use crate::stage::{Assignment, Costs, Renamed, Step};
+use crate::state::snapshot::{Placement, Snapshot};
 
 /// What a search keeps over a pause.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -20,10 +20,13 @@ pub struct SavedSearch {
 
 /// A search that makes each pass of a session better. It keeps its own copy of the cell.
 pub trait Improve<'c> {
-    /// Makes a pass of `greedy`, which is the session without this stage, and corrects it.
+    /// Lets `greedy`, which is the session without this stage, place the admitted tasks, and corrects it.
     fn pass<'a>(&mut self, greedy: &mut Session<'a, 'c>, now_ms: u64) -> Vec<Step>
     where
         'c: 'a;
+
+    /// Returns a better plan for these tasks that evicts nobody, if it finds one. The cell stays as it is.
+    fn plan(&mut self, tasks: &[TaskId], greedy: &[Assignment]) -> Option<Vec<Assignment>>;
 
     /// Is told that the place or the reservation of a task has changed between passes.
     fn follow(&mut self, snapshot: &Snapshot<'c>, task: TaskId);
@@ -43,6 +46,44 @@ impl<'a, 'c> Session<'a, 'c> {
     #[doc(hidden)]
     pub fn improve_by(&mut self, stage: impl Improve<'c> + 'a) {
         self.improve = Some(Box::new(stage));
+    }
+
+    /// Whether the policy's hard rules allow all these places together. This is unstable.
+    #[doc(hidden)]
+    pub fn admits_all(&mut self, plan: &[Assignment]) -> bool {
+        let (placer, now_ms) = (&mut self.placer, self.now_ms);
+        let place = |it: &Assignment| Some((it.task, placer.snapshot().placement(it.task)?));
+        let before: Vec<_> = plan.iter().filter_map(place).collect();
+        before.iter().for_each(|it| drop(placer.remove(it.0)));
+        let is_taken = |&&Assignment { task, row, gpu_devices, .. }: &&Assignment| {
+            let is_admitted = placer.admits(task, Placement { row, gpu_devices });
+            if is_admitted {
+                placer.put(task, row, Some(gpu_devices), now_ms);
+            }
+            is_admitted
+        };
+        let count = plan.iter().take_while(is_taken).count();
+        plan[..count].iter().for_each(|it| drop(placer.remove(it.task)));
+        for (task, at) in before {
+            placer.put(task, at.row, Some(at.gpu_devices), now_ms);
+        }
+        count == plan.len()
+    }
+
+    /// Whether the stage that chooses victims spares one of these that still runs. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spares(&self, Assignment { task, victims, .. }: &Assignment) -> bool {
+        let snapshot = self.placer.snapshot();
+        let running = victims.iter().copied().filter(|&it| snapshot.placement(it).is_some());
+        let costs = Costs::of(self.stages.victims.as_deref(), snapshot, *task, running);
+        costs.key(victims) == f64::INFINITY.to_bits()
+    }
+
+    /// Adds a task to the queue again that was admitted before. This is unstable.
+    #[doc(hidden)]
+    pub fn put_back(&mut self, task: TaskId, now_ms: u64) {
+        self.placer.submit(task, now_ms);
     }
 
     pub(super) fn changed(&mut self, task: TaskId) {

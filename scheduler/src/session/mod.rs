@@ -80,10 +80,14 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         Self::of(Box::new(Unlimited::new(snapshot)), Stages::default())
     }
 
-    /// Adds the stages that the options of a run ask for. This is unstable.
+    /// Adds the stages that the options of a run ask for, after the batch queue if there is to be one. This is unstable.
     #[doc(hidden)]
     pub fn add_stages(&mut self, additions: Additions) {
         self.stages.add(additions, self.placer.snapshot());
+        if additions.takes_turns {
+            self.placer.take_turns();
+            self.jobs.iter_mut().for_each(|jobs| jobs.takes_turns = true);
+        }
     }
 
     /// Makes the session give all waiting tasks of a job their places at once, or none: jobs of
@@ -273,7 +277,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// cell stays as it is.
     ///
     /// # Panics
-    /// Under a Kubernetes policy, and if there is always room.
+    /// Under a real kube-scheduler, and if there is always room.
     pub fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
         self.placer.plan(tasks)
     }
@@ -289,11 +293,6 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Tries to place the tasks in the queue. Those that find no place stay in it.
     pub fn pass(&mut self, now_ms: u64) -> Vec<Step> {
         self.flush_events();
-        if let Some(mut stage) = self.improve.take() {
-            let steps = stage.pass(self, now_ms);
-            self.improve = Some(stage);
-            return steps;
-        }
         if let Some(admit) = &self.stages.admit {
             for Held { task, ticket, .. } in
                 self.admission.release(&**admit, self.placer.snapshot(), now_ms)
@@ -304,7 +303,12 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
                 }
             }
         }
-        let steps = self.place_admitted(now_ms);
+        let mut improve = self.improve.take();
+        let steps = match &mut improve {
+            Some(stage) => stage.pass(self, now_ms),
+            None => self.place_admitted(now_ms),
+        };
+        self.improve = improve;
         self.admission.pass_over(self.placer.take_held_back(), now_ms);
         if !steps.is_empty() {
             self.admission.tasks_started(now_ms);
@@ -318,7 +322,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         self.admission.len() + self.stages.dispatch.as_ref().map_or(0, |it| it.unadmitted_count())
     }
 
-    fn place_admitted(&mut self, now_ms: u64) -> Vec<Step> {
+    /// Makes a pass without the stages that admit and improve. This is unstable.
+    #[doc(hidden)]
+    pub fn place_admitted(&mut self, now_ms: u64) -> Vec<Step> {
         let Some(jobs) = &mut self.jobs else { return self.placer.pass(now_ms) };
         jobs.advance(now_ms);
         let (mut steps, mut known) = (self.placer.pass(now_ms), 0);
@@ -338,10 +344,10 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         steps
     }
 
-    /// Returns the single tasks of the batch queue whose turn it was in the last pass, and that found no room.
+    /// Returns the single tasks of the batch queue, and of kube-scheduler's, whose turn it was in the last pass, and that found no room.
     #[must_use]
     pub fn refused(&self) -> Vec<TaskId> {
-        self.jobs.iter().flat_map(|jobs| jobs.refused()).collect()
+        self.jobs.iter().flat_map(|jobs| jobs.refused()).chain(self.placer.refused()).collect()
     }
 
     /// Whether [`Session::rearrange`] may put a task on a row: nothing is reserved there, and its rack does not matter.

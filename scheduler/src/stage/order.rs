@@ -89,6 +89,18 @@ impl Queue {
         }
     }
 
+    /// Takes the next task, in the order of that stage if there is one.
+    pub(crate) fn next(
+        &mut self,
+        order: Option<&dyn Order>,
+        snapshot: &Snapshot<'_>,
+    ) -> Option<TaskId> {
+        if let Some(order) = order {
+            sort(order, snapshot, self.unsorted(), |task| task);
+        }
+        self.pop()
+    }
+
     pub(crate) fn pop(&mut self) -> Option<TaskId> {
         let mut level = self.levels.last_entry()?;
         let task = level.get_mut().pop_front();

@@ -59,6 +59,14 @@ pub(crate) trait Place<'c> {
         None
     }
 
+    /// Lets users take turns in a queue that would not by the settings alone.
+    fn take_turns(&mut self) {}
+
+    /// Returns the tasks that found no room in the last pass, if [`Place::waiting`] does not have them.
+    fn refused(&self) -> Vec<TaskId> {
+        Vec::new()
+    }
+
     fn lift_pod_limit(&mut self) {}
     fn shuffle_independently(&mut self) {}
 

@@ -263,8 +263,8 @@ impl<'a, 'w> Engine<'a, 'w> {
         if scenario.start == Start::Empty {
             session.shuffle_independently();
         }
-        session.add_stages(super::dispatch::additions(history, options, scenario));
         super::batch::set_up(&mut session, history, (options, scenario));
+        session.add_stages(super::dispatch::additions(history, options, scenario));
         session.advance(history.begin_us / 1000);
         let budget = Budget::Steps(options.search_steps.unwrap_or(0));
         optimizer_search::internal::add_search(&mut session, budget);

@@ -23,7 +23,12 @@ pub(super) fn additions(history: &History, options: &Options, scenario: &Scenari
         seed: options.seed,
     });
     let autoscaling = options.autoscaling.map(Autoscaling::rules);
-    Additions { decision_time: time(scenario.decision_time), schedulers, autoscaling }
+    Additions {
+        decision_time: time(scenario.decision_time),
+        schedulers,
+        autoscaling,
+        takes_turns: scenario.queueing.takes_turns,
+    }
 }
 
 /// Returns what tells the id of each task that waits for its decision.

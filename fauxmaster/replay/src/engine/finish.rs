@@ -98,7 +98,7 @@ impl Engine<'_, '_> {
             },
             queue: if self.hooks.is_some_and(|it| it.first_of(&["order", "schedule"]).is_some()) {
                 "custom"
-            } else if is_fifo {
+            } else if is_fifo && !self.scenario.queueing.takes_turns {
                 self.discipline.name
             } else {
                 "round-robin"

@@ -187,10 +187,8 @@ impl Engine<'_, '_> {
     pub(super) fn runs(&mut self, number: TaskNumber, on: MachineId) {
         self.log_start(number, on);
         self.adopt(number, self.now_us);
-        let limit_us = self.limit_us(number);
         self.record.start_count += 1;
         self.session.started(on.index());
-        let life = &self.history.lives[number as usize];
         let task = &mut self.tasks[number as usize];
         task.start_index = self.record.start_count;
         task.phase = Phase::Running { since: self.now_us, on };
@@ -200,13 +198,32 @@ impl Engine<'_, '_> {
         if task.is_placed {
             tally.placed += task.load;
         }
-        if let Some(left_us) = task.progress.left_within(life, &self.history.acts, limit_us) {
-            let time_us = self.now_us + left_us;
+        self.charge(number, 1);
+        self.foresee(number);
+    }
+
+    /// Foresees the end of a running task's act, and its next submissions.
+    fn foresee(&mut self, number: TaskNumber) {
+        let (task, life) = (&self.tasks[number as usize], &self.history.lives[number as usize]);
+        let left_us = task.progress.left_within(life, &self.history.acts, self.limit_us(number));
+        if let (Phase::Running { since, .. }, Some(left_us)) = (task.phase, left_us) {
+            let time_us = since + left_us;
             self.due.push(Due { time_us, what: DueKind::End, task: number, stamp: task.stamp });
         }
-        self.charge(number, 1);
         self.foresee_submissions(number);
         self.show(number);
+    }
+
+    /// Adds running time to a task that stays where it is.
+    pub(super) fn delay(&mut self, number: TaskNumber, us: u64) {
+        let weight = u128::from(self.is_warm());
+        let task = &mut self.tasks[number as usize];
+        task.progress.added_us += us;
+        task.log.lost_us += us;
+        task.stamp += 1;
+        self.record.tallies[task.band].counts.wasted_milli_cpu_us +=
+            weight * u128::from(us) * u128::from(task.load.milli_cpu);
+        self.foresee(number);
     }
 
     /// Foresees when a running task submits others next.

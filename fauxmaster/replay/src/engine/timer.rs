@@ -1,6 +1,6 @@
 //! The timer of a policy: checks its migrations and evictions, and carries them out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cell::{JobId, MachineId, TaskId};
@@ -44,15 +44,38 @@ impl Engine<'_, '_> {
         let moves = self.session.moves();
         self.drain.futile_tick_count +=
             u32::from(self.now_us > self.history.end_us && !moves.is_empty());
-        for (task, to) in moves {
+        let before: Vec<_> =
+            moves.iter().map(|it| self.session.snapshot().placement(it.0)).collect();
+        for &(task, to) in &moves {
             if let Err(reason) = self.carry_out(task, to, &mut disrupted) {
                 let first =
                     || (0, format!("{}, because {reason}", self.history.cell.task_name(task)));
                 self.record.refused_moves.get_or_insert_with(first).0 += 1;
             }
         }
+        if self.history.gangs {
+            let place = |task| self.session.snapshot().placement(task);
+            let moved = moves
+                .iter()
+                .zip(before)
+                .filter(|(it, at)| place(it.0).is_some() && place(it.0) != *at);
+            self.stall_gangs(&moved.map(|(it, _)| it.0).collect());
+        }
         // The policy may also have changed its mind about tasks that it holds back.
         self.frees_room();
+    }
+
+    /// Lets the other tasks of each gang wait for as long as its migrations take.
+    fn stall_gangs(&mut self, moved: &BTreeSet<TaskId>) {
+        let [_, cost_us] = self.timing_us().unwrap_or_default();
+        for job in moved.iter().map(|task| task.job).collect::<BTreeSet<_>>() {
+            for position in (0..).take(self.history.cell.job(job).tasks.len()) {
+                let task = TaskId { job, position };
+                if !moved.contains(&task) && self.session.snapshot().placement(task).is_some() {
+                    self.delay(self.number(task), cost_us);
+                }
+            }
+        }
     }
 
     fn carry_out(
@@ -76,9 +99,6 @@ impl Engine<'_, '_> {
             }
             None if job.priority.band().is_prod() => return Err("production is never evicted"),
             None => self.evict(number, Stop::Preempted),
-            Some(_) if size > 1 => {
-                return Err("a gang does not migrate");
-            }
             Some(row) => {
                 let is_open = !snapshot.is_closed(row) && self.session.leaves_open(task, row);
                 let at = snapshot
@@ -97,8 +117,13 @@ impl Engine<'_, '_> {
     fn migrate(&mut self, number: TaskNumber, to: Placement) {
         let (id, on) = (self.id(number), MachineId::from_index(to.row));
         let from = self.stop(number, Stop::Migrated);
-        self.session.remove(id);
-        self.session.put(id, to.row, Some(to.gpu_devices), self.now_ms());
+        // The batch queue keeps a gang as one job; a single task gets a new ticket with the cost in it.
+        if self.history.gangs && self.history.cell.job(id.job).tasks.len() > 1 {
+            self.session.rearrange(&[(id, to)], self.now_ms());
+        } else {
+            self.session.remove(id);
+            self.session.put(id, to.row, Some(to.gpu_devices), self.now_ms());
+        }
         self.record.begun_count += self.weight(number);
         self.count(number, TaskEventKind::Evict, Some(from));
         self.count(number, TaskEventKind::Submit, None);

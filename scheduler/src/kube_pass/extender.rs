@@ -1,0 +1,88 @@
+//! A custom score and the stage `Victims` as an extender of kube-scheduler's model.
+
+use std::sync::Arc;
+
+use cell::TaskId;
+
+use crate::kube::cluster::{Cluster, NodeIndex};
+use crate::kube::default_preemption::Candidate;
+use crate::kube::scheduler::Extender;
+use crate::random::mix;
+use crate::score::columns::Machines;
+use crate::score::judge::{Fitting, Judge, Scene, Wanted};
+use crate::score::{Ask, HostView};
+use crate::stage::{Costs, Victims};
+use crate::state::snapshot::{Demand, Snapshot};
+
+/// The stages that a policy has beside the model.
+#[derive(Default)]
+pub(crate) struct Extensions {
+    /// With the columns that it sees, which are current for the machines that it is asked about.
+    judge: Option<(Arc<dyn Judge>, Machines)>,
+    victims: Option<Arc<dyn Victims>>,
+    /// Tasks that wait because all their victims were spared.
+    pub(super) spared_for: Vec<TaskId>,
+}
+
+impl Extensions {
+    pub(crate) fn new(
+        snapshot: &Snapshot<'_>,
+        judge: Option<Arc<dyn Judge>>,
+        victims: Option<Arc<dyn Victims>>,
+    ) -> Self {
+        Self {
+            judge: judge.map(|it| (it, Machines::of(snapshot))),
+            victims,
+            spared_for: Vec::new(),
+        }
+    }
+}
+
+/// Those stages in the attempt to place one task.
+pub(super) struct Attempt<'a> {
+    pub stages: &'a mut Extensions,
+    pub snapshot: &'a Snapshot<'a>,
+    pub task_of: &'a [TaskId],
+    pub task: TaskId,
+}
+
+impl Extender for Attempt<'_> {
+    fn scores(&self) -> bool {
+        self.stages.judge.is_some()
+    }
+
+    fn choose(&mut self, cluster: &Cluster, nodes: &[NodeIndex], draw: u64) -> NodeIndex {
+        let (snapshot, id) = (self.snapshot, self.task);
+        let (judge, machines) = self.stages.judge.as_mut().expect("it scores");
+        let mut nodes = nodes.to_vec();
+        nodes.sort_unstable_by_key(|&node| cluster.source(node));
+        let mut rows = Vec::with_capacity(nodes.len());
+        for row in nodes.iter().map(|&node| cluster.source(node)) {
+            let host = &snapshot.hosts[row];
+            machines.set(row, &HostView::of(host), host.tasks.len());
+            rows.push(u32::try_from(row).expect("fewer than 2^32 machines"));
+        }
+        let ask = Ask::of(&Demand { prod_limit: None, ..snapshot.demand(id) });
+        let task = Wanted { id, job: snapshot.cell.job(id.job), task: snapshot.cell.task(id), ask };
+        let fitting = Fitting { task_count: 1, rows: &|_| rows.clone() };
+        let scores = judge.score(task, &rows, Scene { machines, snapshot, fitting });
+        let scored = scores.expect("hooks end a run by a panic").into_iter().zip(nodes);
+        let tie = |node: NodeIndex| mix(draw ^ node as u64);
+        let best =
+            scored.max_by(|a, b| (a.0 + 0.0).total_cmp(&(b.0 + 0.0)).then(tie(a.1).cmp(&tie(b.1))));
+        best.expect("a node is feasible").1
+    }
+
+    /// Keeps the candidates whose victims cost least, unless one of these is spared.
+    fn narrow(&mut self, candidates: &[&Candidate]) -> Option<Vec<bool>> {
+        let stage = self.stages.victims.as_deref()?;
+        let tasks = |it: &&Candidate| it.victims.iter().map(|&pod| self.task_of[pod]).collect();
+        let victims: Vec<Vec<TaskId>> = candidates.iter().map(tasks).collect();
+        let all = victims.iter().flatten().copied();
+        let costs = Costs::of(Some(stage), self.snapshot, self.task, all);
+        let keys: Vec<u64> = victims.iter().map(|it| costs.key(it)).collect();
+        let least = Some(*keys.iter().min()?).filter(|&it| it < f64::INFINITY.to_bits());
+        self.stages.spared_for.extend(least.is_none().then_some(self.task));
+        Some(keys.into_iter().map(|key| Some(key) == least).collect())
+    }
+}
