@@ -5,7 +5,7 @@ use scheduler::{Policy, UnknownPolicy};
 use crate::args::{CompactShape, PackShape};
 use crate::kube::config::policy_by_name;
 use crate::measure::Setup;
-pub use crate::run::{Run, RunConfig};
+pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table};
 use crate::{CompactOptions, PackOptions};
 
 /// Does the same as [`policy_by_name`], for the released errors that hold an [`UnknownPolicy`].

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cell::TaskId;
-use fauxmaster::internal::find_policy;
+use fauxmaster::internal::{Feature, exclude, find_policy};
 use numpy::{Element, PyArray1, PyArrayMethods};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use scheduler::Policy;
-use scheduler::own::{Event, Hooks, View};
+use scheduler::own::{Asked, Event, Hooks, Judge, View};
 
 use crate::columns;
 use crate::judge::Function;
@@ -89,13 +89,16 @@ impl Methods {
         if base.is_own() {
             return Err(bad_base("it is not built in: inherit from a custom policy instead"));
         }
-        if !base.abilities().plans && self.judge.is_some() {
-            return Err(bad_base(
-                "a Kubernetes base takes only `admit` and `schedule`, and hears events",
-            ));
+        let mut hooks = self.noise.into_iter().fold(Hooks::default(), Hooks::oracle);
+        // Kubernetes' model keeps its filters, its queue and its preemption, and asks the function among feasible nodes.
+        let extends = !base.abilities().plans && self.judge.is_some();
+        if extends {
+            let features = [Feature::Kubernetes, Feature::PlanHook];
+            let plans = matches!(function.asked(), Asked::Queue(_));
+            exclude(&features[..1 + usize::from(plans)]).map_err(|it| bad_base(&it.to_string()))?;
+            hooks = hooks.judged_by(Arc::clone(function) as _);
         }
         judged.queue = base.queue;
-        let mut hooks = self.noise.into_iter().fold(Hooks::default(), Hooks::oracle);
         for name in self.places.keys() {
             let it = Method {
                 name: name.clone(),
@@ -129,6 +132,8 @@ impl Methods {
             |hook: &str| self.places.get(hook).cloned().unwrap_or_else(|| format!("{name}.{hook}"));
         let hooks =
             hooks.foreign(place, move |text| function.or_fail(Err(PyValueError::new_err(text))));
-        if self.judge.is_some() { judged } else { base }.with_hooks(name, hooks).map_err(wrong)
+        if self.judge.is_some() && !extends { judged } else { base }
+            .with_hooks(name, hooks)
+            .map_err(wrong)
     }
 }

@@ -130,10 +130,33 @@ def test_a_migration_costs_its_time_and_keeps_the_rules():
     assert (of_jobs(moved, "finish_time"), moved.report["migrations"]) == ({"a": 107}, 1)
     full = replay(swap, job("a", 0, 100), job("b", 0, 100), machines=2)
     assert full.report["migrations"] == 0 and "2 of its moves were refused" in full.summary()
-    assert "a gang does not migrate" in replay(swap, job("a", 0, 100, nodes=2), machines=2).summary()
+    assert of_jobs(replay(swap, job("a", 0, 100, 2, nodes=2), machines=2), "finish_time") == {"a": 107}
     swap.to = lambda self, it: np.where(it.index == 0, -1, it.machine)
     evicted = replay(swap, job("gang", 0, 100, nodes=2), job("prod", 0, 100, 1, priority=200), machines=2)
     assert of_jobs(evicted, "preemptions") == {"gang": 2, "prod": 0}
+
+
+def test_a_score_chooses_among_the_nodes_that_a_kubernetes_base_leaves():
+    last = policy(base="kube-default", score=lambda self, task, machines, cell: machines.row)
+    result = replay(last, job("a", 0, 100, 2), job("b", 1, 100, 2), job("c", 2, 100, 2), machines=3)
+    assert of_jobs(result, "allocated_resources") == {"a": "2", "b": "2", "c": "1"}
+
+
+def test_a_function_serves_the_autoscaled_replay_and_then_its_baseline():
+    times = []
+
+    def tightest(task, machines, now):
+        times.append(now.seconds)
+        return -machines.free_cpu
+
+    options = {"until": "2h", "accounting": "limits", "start": "empty"}
+    scaled = fm.replay("part:20:google-2011-4h", tightest, auto_limits="autopilot", **options)
+    assert (np.diff(times) < 0).sum() == 1, "the clock goes back once"
+    plain = fm.replay("part:20:google-2011-4h", tightest, **options)
+    both = scaled.report["autoscaling"]
+    waited = sum(band["task_hours_pending"] for band in plain.report["bands"])
+    assert both["as_submitted"]["task_hours_pending"] == pytest.approx(waited)
+    assert both["autoscaled"]["slack"]["cpu"] < both["as_submitted"]["slack"]["cpu"]
 
 
 def test_a_policy_sees_the_past():
@@ -254,7 +277,8 @@ PLACE = r" \(.*test_hooks.py, line \d+\) "
         ({"peak": lambda s, c: 0}, "needs .*reclaim"),
         ({"victim": lambda s, t, r, c: 0}, "call it victims"),
         ({"order": lambda s, w: 0}, "self, waiting, cell"),
-        ({"order": lambda s, w, c: 0, "base": "kube-default"}, "a Kubernetes base"),
+        ({"peak": lambda s, c: 0, "base": "kube-default"}, "reclaims nothing"),
+        ({"plan": lambda s, q, m, c: 0, "base": "kube-default"}, "a Kubernetes base does not go with"),
         ({"base": "none"}, "Mine.base: unknown policy"),
     ],
 )

@@ -78,11 +78,6 @@ impl ReplayPlan {
         if design.seeds > SEEDS_MAX {
             return Err(ReplayError::Seeds(design.seeds));
         }
-        if design.explore && design.config.autoscaling().is_some() {
-            return Err(
-                anyhow::anyhow!("--explore does not go with --scale and --auto-limits").into()
-            );
-        }
         design.config.offered_load.sort_by_key(|load| load.0.0);
         design.config.offered_load.dedup();
         let run = design.config.clone().unchecked(&design.policies);

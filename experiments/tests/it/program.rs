@@ -607,6 +607,7 @@ fn an_autoscaled_replay_has_its_table_and_is_the_same_on_any_number_of_threads()
         arguments.extend([
             "--scale",
             "--auto-limits=vpa",
+            "--explore",
             "--quiet",
             "--out",
             threads,
@@ -622,6 +623,8 @@ fn an_autoscaled_replay_has_its_table_and_is_the_same_on_any_number_of_threads()
         assert!(page.contains(part), "{part} is not on the page");
     }
     assert!(!page.contains("--accounting"));
+    let explored = fs::read_to_string(folder.join("1/explore.html")).unwrap();
+    assert_eq!(explored.matches(r#""samples":[{"#).count(), 3, "one replay of each policy");
     assert!(succeeds(&experiments(folder, &["verify", "1"])).contains("all the same"));
 }
 

@@ -69,8 +69,8 @@ fn a_mistake_is_named_by_line_and_field() {
     check(REPLAY, "  until: 5m\nvary: { policy: [e-pvm] }", "4: field `options.until`: --warm-up");
     check(
         REPLAY,
-        "  drain: true\n  queue: round-robin",
-        "5: field `options.queue`: --queue round-robin: the gangs",
+        "  drain: true\n  commit: incremental\n  schedulers: 2",
+        "5: field `options.commit`: --commit incremental: the gangs",
     );
     check(
         REPLAY,

@@ -1,5 +1,4 @@
-//! All refusals of a replay: of options that exclude each other or would have no effect, that the policy cannot honour, and
-//! that the workload cannot give.
+//! Refuses options that would have no effect, that the policy cannot honour, and that the workload cannot give.
 
 use std::time::Duration;
 
@@ -11,8 +10,8 @@ use scheduler::{Examine, UsageRatio};
 use super::choices::{AfterEvictionName, CommitName};
 use super::config::DEFAULT;
 use super::values::{BandRatioArg, TimeArg};
-use super::{Run, RunConfig};
-use crate::args::{AccountingName, QueueName};
+use super::{Feature, Run, RunConfig, exclude};
+use crate::args::AccountingName;
 use crate::kube::real;
 use crate::work::Work;
 
@@ -47,14 +46,7 @@ impl Run {
     /// Refuses options that exclude each other, or that would have no effect under these policies.
     pub(crate) fn check(&self, policies: &[String]) -> anyhow::Result<()> {
         self.check_queue()?;
-        if let Some(name) = policies.iter().find(|it| real::is_named(it)) {
-            ensure!(self.queue == DEFAULT.queue, "--queue: {name} has its own queue");
-            ensure!(self.reclaim.is_none(), "--reclaim: {name} has no reclamation");
-            ensure!(
-                self.accounting_name() != AccountingName::Reclaimed,
-                "--accounting: {name} has no reclamation; it takes limits or right-sized"
-            );
-        }
+        policies.iter().try_for_each(|name| exclude(&self.features(name)))?;
         self.check_accounting()?;
         self.check_schedulers()?;
         ensure!(
@@ -62,10 +54,6 @@ impl Run {
                 || policies.iter().any(|it| it.ends_with(Options::OPTIMISED)),
             "--budget needs a policy whose name ends in {}",
             Options::OPTIMISED
-        );
-        ensure!(
-            !self.drain || self.autoscaling().is_none(),
-            "--drain does not go with --scale and --auto-limits, whose two replays cover the same time"
         );
         ensure!(
             self.offered_load.iter().all(|load| load.0.0 > 0),
@@ -93,10 +81,6 @@ impl Run {
         ensure!(
             !self.oracle || named.reads_times,
             "--oracle needs a --queue that plans by run times"
-        );
-        ensure!(
-            self.discipline().is_none() || self.autoscaling().is_none(),
-            "--queue: a discipline does not go with --scale and --auto-limits, because its reservations do not follow a change of limits"
         );
         ensure!(
             self.preemption_cost.0.is_zero() || self.after_eviction == AfterEvictionName::Continue,
@@ -139,13 +123,7 @@ impl Run {
             ] {
                 ensure!(!is_given, "--{option} needs --schedulers");
             }
-            return Ok(());
         }
-        ensure!(self.master_away.is_none(), "--master-away does not go with --schedulers");
-        ensure!(
-            self.discipline().is_none() && self.gang_rack.is_none(),
-            "--schedulers have queues of their own, without a --queue discipline or --gang-rack"
-        );
         Ok(())
     }
 
@@ -177,16 +155,7 @@ impl Run {
     pub(crate) fn check_policy(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
         let (name, has_gangs) = (options.name(), work.recording.gangs);
         let abilities = options.policy.abilities();
-        if self.order() == QueueName::RoundRobin {
-            ensure!(
-                !abilities.has_own_queue,
-                "--queue round-robin: in a replay {name} has kube-scheduler's queue, which is FIFO"
-            );
-            ensure!(
-                !has_gangs,
-                "--queue round-robin: the gangs of a job log are tried in FIFO order"
-            );
-        }
+        self.exclude_for(options, has_gangs.then_some(Feature::Gangs))?;
         ensure!(
             !(abilities.has_own_sampling
                 && matches!(options.policy.examine, Examine::Relaxed { .. })),
@@ -196,38 +165,10 @@ impl Run {
             !self.spread || abilities.spreads,
             "--spread, which a --preset includes: {name} gives no weight to spreading"
         );
-        ensure!(
-            !has_gangs || !real::is_named(&name),
-            "{name}: the trace has gangs, and kube-scheduler places one pod at a time"
-        );
         real::check_cell(&name, &work.recording.cell)?;
-        if self.schedulers.is_some() {
-            ensure!(
-                abilities.plans,
-                "--schedulers: {name} binds pod by pod from kube-scheduler's own queue"
-            );
-            ensure!(options.search_steps.is_none(), "--schedulers: {name} plans whole passes");
-        }
-        self.check_hooks(options)
-    }
-
-    fn check_hooks(&self, options: &Options) -> anyhow::Result<()> {
-        let Some(hooks) = options.policy.hooks() else { return Ok(()) };
-        ensure!(
-            self.schedulers.is_none()
-                && options.search_steps.is_none()
-                && options.autoscaling.is_none(),
-            "{}: hooks do not go with --schedulers, --scale, --auto-limits and the optimizer",
-            options.name()
-        );
-        if let Some(place) = hooks.first_of(&["order", "schedule"]) {
-            ensure!(self.discipline().is_none(), "{place} takes the place of a --queue discipline");
-        }
-        if let Some(place) = hooks.first_of(&["reserve", "peak"]) {
-            ensure!(
-                options.reclaim.is_some(),
-                "{place} needs --reclaim, with which reservations follow usage"
-            );
+        let hook = options.policy.hooks().and_then(|it| it.first_of(&["reserve", "peak"]));
+        if let Some(place) = hook.filter(|_| options.reclaim.is_none()) {
+            bail!("{place} needs --reclaim, with which reservations follow usage");
         }
         Ok(())
     }

@@ -11,12 +11,13 @@
 //! Only values count, never whether the user wrote them, so writing a default changes nothing.
 //!
 //! - `config`: the options. `choices` and `values`: their types.
-//! - `resolve`: the defaults. `check`: all refusals.
+//! - `resolve`: the defaults. `exclusions`: features that do not combine. `check`: all other refusals.
 //! - `settings` and `workload`: what the options mean to the engine and to the trace.
 
 mod check;
 pub(crate) mod choices;
 mod config;
+mod exclusions;
 mod resolve;
 mod settings;
 pub(crate) mod values;
@@ -33,6 +34,7 @@ pub use self::check::check_recorded;
 use self::choices::CommitName;
 pub use self::config::RunConfig;
 pub(crate) use self::config::queues;
+pub use self::exclusions::{Feature, exclude, exclusion_table};
 pub use self::resolve::is_of_google;
 use self::values::TimeArg;
 use crate::args::AccountingName;

@@ -14,7 +14,7 @@ use super::choices::{
     AfterEvictionName, CommitName, ConflictsName, InitialState, NeverRanName, RackName,
 };
 use crate::QueueChoice;
-use crate::args::choose_policy;
+use crate::args::{QueueName, choose_policy};
 use crate::kube::real::RealScheduler;
 
 impl Run {
@@ -30,7 +30,7 @@ impl Run {
     /// in its place.
     ///
     /// # Errors
-    /// If there is no such policy, the optimizer cannot improve it, or a time is out of range.
+    /// If there is no such policy or a time is out of range.
     pub fn options(&self, custom: Option<Policy>) -> anyhow::Result<Options> {
         let name = self.policy_name();
         match custom {
@@ -39,14 +39,7 @@ impl Run {
                 self.options_of(Policy::by_name("best-fit")?, Accounting::Limits)
             }
             None => self.options_by(name, |it| choose_policy(it, self.sample, None), self.charge()),
-            Some(_) => {
-                // It would be asked by two replays in turn, and its clock follows only one.
-                ensure!(
-                    self.autoscaling().is_none(),
-                    "--scale and --auto-limits need a built-in policy"
-                );
-                self.options_of(choose_policy(name, self.sample, custom)?, self.charge())
-            }
+            Some(_) => self.options_of(choose_policy(name, self.sample, custom)?, self.charge()),
         }
     }
 
@@ -59,10 +52,6 @@ impl Run {
     ) -> anyhow::Result<Options> {
         let base = name.strip_suffix(Options::OPTIMISED);
         let policy = find(base.unwrap_or(name))?;
-        ensure!(
-            base.is_none() || policy.abilities().plans,
-            "{name}: the optimizer keeps Borg's rules of preemption, and so improves no policy of Kubernetes"
-        );
         let search_steps = base.map(|_| self.budget);
         Ok(Options { search_steps, ..self.options_of(policy, accounting)? })
     }
@@ -166,6 +155,7 @@ impl Run {
         if let Err(error) = settings.check() {
             bail!("--{}: {}", error.field.trim_end_matches("_ms").replace('_', "-"), error.problem);
         }
+        queueing.takes_turns = self.order() == QueueName::RoundRobin;
         queueing.is_oracle = self.oracle;
         queueing.preemption_us = self.preemption_cost.micros();
         ensure!(queueing.preemption_us <= 86_400_000_000, "--preemption-cost is at most 24h");

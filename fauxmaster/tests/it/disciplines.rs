@@ -260,7 +260,7 @@ fn options_of_the_queue_are_honoured_or_refused() {
         ("--queue drf --weights 1=0", "1..=1000000"),
         ("--queue fcfs --oracle", "--oracle needs"),
         ("--queue tiresias --thresholds 2h,1h", "--thresholds: "),
-        ("--queue easy --schedulers 2", "--schedulers have queues"),
+        ("--queue easy --schedulers 2", "does not go with"),
         ("--gang-rack required", "name their racks"),
         ("--preemption-cost 1s --after-eviction restart", "--after-eviction continue"),
     ] {

@@ -140,7 +140,7 @@ fn what_the_binary_cannot_do_is_refused() {
             "panic: out of luck",
         ),
         (&new, &["replay", "--queue", "easy"], "its own queue"),
-        (&new, &["replay", "--accounting", "reclaimed"], "no reclamation"),
+        (&new, &["replay", "--accounting", "reclaimed"], "reclaims nothing"),
         (&new, &["replay", "--trace", &log], "gangs"),
         (&new, &["compact"], "runs only in"),
         (&format!("{new},confg=x"), &["pack"], "config=FILE"),

@@ -110,8 +110,6 @@ fn each_option_is_honoured_or_refused() {
     }
     assert!(ignored.is_empty(), "{ignored:#?}");
     OPTIONS.iter().for_each(|(it, _)| assert!(honoured.contains(it), "{it} never has an effect"));
-    let gangs = Site::swf(2, [(0, 9, 1), (1, 9, 1)]);
-    assert!(outcome(&gangs, "--queue round-robin").is_none());
 }
 
 #[test]

@@ -87,6 +87,30 @@ fn transactions_under_way_survive_a_checkpoint() {
     assert_eq!(site.replay(&format!("{options} --checkpoint state"))["metrics"], whole);
 }
 
+#[test]
+fn nothing_is_planned_or_committed_while_the_master_is_away() {
+    // It is away from 900 s to 1,020 s. The first decision ends in that time, and the second would begin in it.
+    let site = Site::google(&[(32.0, 128.0)], &[service(895, 1.0), Job::new(950, 100, 1.0)]);
+    let report = site.replay(&format!("{SLOW} --schedulers 1 --master-outage 2m/5m"));
+    assert_eq!(starts(&site), "1020 1030");
+    // The replay lasts from 600 s to 1,130 s, and waiting for the master is no work.
+    assert_near(
+        &report["metrics"]["scheduler_busyness"]["by_class"]["service"],
+        10.0 / 530.0,
+        1e-3,
+    );
+}
+
+#[test]
+fn kube_schedulers_conflict_too() {
+    let site = Site::google(&[(8.0, 32.0)], &[service(700, 6.0), Job::new(705, 100, 6.0)]);
+    let options = SLOW.replace("best-fit", "kube-default");
+    let report = site.replay(&format!("{options} --schedulers 1"));
+    // An attempt begins every 11 s from 716 s on, and that of 815 s is the first to find the machine empty.
+    assert_eq!(starts(&site), "710 825");
+    assert_eq!(report["metrics"]["conflict_fraction"]["by_class"]["batch"], 1.0);
+}
+
 /// In the bundled hours a batch job of 34.9 tasks arrives every 5.27 s: (0.1 + 34.9 · 0.005) / 5.27 = 5.2 %.
 #[test]
 fn a_batch_scheduler_of_the_bundled_cell_is_as_busy_as_arithmetic_says() {
@@ -101,8 +125,7 @@ fn what_the_schedulers_cannot_honour_is_refused() {
     for (options, said) in [
         ("--conflicts coarse", "--schedulers"),
         ("--schedulers 0", "or monolithic"),
-        ("--schedulers 2 --policy kube-default", "own queue"),
-        ("--schedulers 2 --master-outage 1m/1h", "does not go with"),
+        ("--schedulers 2 --queue easy", "does not go with"),
         ("--schedulers 2 --commit incremental", "start as a whole"),
     ] {
         let output = site.run(&format!("replay --warm-up 0s {options} --trace"));

@@ -5,9 +5,10 @@ use std::time::Duration;
 use cell::live::estimate::Estimator;
 use proptest::prelude::*;
 use proptest::sample::select;
+use replay::internal::replay_with_baseline;
 use replay::{
-    DecisionTime, Options, Paused, Report, Scenario, Schedulers, Start, Watch, Whole,
-    replay_scenario,
+    Autoscaling, DecisionTime, LimitsRule, Options, Paused, Report, ScaleRule, Scenario,
+    Schedulers, Start, Watch, Whole, replay_scenario,
 };
 use scheduler::own::Hooks;
 use scheduler::queue::DISCIPLINES;
@@ -39,8 +40,20 @@ impl Watch for Log {
 /// Replays without pauses, with pauses, and from the text of one of these.
 fn check(history: &History, (options, scenario): &(Options, Scenario), every_us: u64) {
     let run = |pause_every_us, paused| -> (Report, Log) {
-        let (mut work, mut log) = (Whole { history, pause_every_us }, Log::default());
-        (replay_scenario(&mut work, options, scenario.clone(), &mut log, paused).unwrap(), log)
+        let ([mut work, mut copy], mut log) =
+            ([Whole { history, pause_every_us }; 2], Log::default());
+        let report = match options.autoscaling {
+            None => replay_scenario(&mut work, options, scenario.clone(), &mut log, paused),
+            Some(_) => replay_with_baseline(
+                [&mut work, &mut copy],
+                options,
+                scenario,
+                &mut log,
+                true,
+                paused,
+            ),
+        };
+        (report.unwrap(), log)
     };
     let same = |ours: &[String], theirs: &[String]| {
         ours.iter().zip(theirs).for_each(|(ours, theirs)| assert_eq!(ours, theirs));
@@ -49,75 +62,74 @@ fn check(history: &History, (options, scenario): &(Options, Scenario), every_us:
     let ((whole, all), (paused, log)) = (run(None, None), run(Some(every_us), None));
     same(&log.events, &all.events);
     assert_eq!(paused, whole);
-    // The counts of a timer's moves are not saved.
-    let saved = log.pauses.get(log.pauses.len() / 3).filter(|_| options.policy.hooks().is_none());
-    if let Some((event_count, text)) = saved {
+    if let Some((event_count, text)) = log.pauses.get(log.pauses.len() / 3) {
         let (resumed, rest) = run(None, Some(serde_json::from_str(text).unwrap()));
         same(&rest.events, &all.events[*event_count..]);
         assert_eq!(resumed, whole);
     }
 }
 
-/// Returns a policy of each family.
-fn policy(name: &str) -> Policy {
-    let mut hybrid = Policy::by_name("borg-hybrid").unwrap();
-    match name {
-        "sampled" => hybrid.examine = Examine::Relaxed { enough: 2 },
-        "optimizer" | "omega" => {}
-        "hooks" => {
-            let hooks = Hooks::default()
-                .admit(|cell, tasks| {
-                    noise(cell, tasks).iter().map(|it| cell.now() + 4.0 * it - 16.0).collect()
-                })
-                .victims(|cell, _, tasks| tasks.iter().map(|&it| cell.age(it)).collect())
-                .timer(Duration::from_secs(41), Duration::from_secs(1), |cell| {
-                    cell.running().into_iter().zip([Some(0), None]).collect()
-                });
-            return hybrid.with_hooks("hooks", hooks).unwrap();
-        }
-        _ => return Policy::by_name(name).unwrap(),
+/// Returns a policy of each family, with or without hooks.
+fn policy(name: &str, has_hooks: bool) -> Policy {
+    let mut base = Policy::by_name(name.trim_end_matches(", sampled")).unwrap();
+    if name.ends_with("sampled") {
+        base.examine = Examine::Relaxed { enough: 2 };
     }
-    hybrid
+    let hooks = Hooks::default()
+        .admit(|cell, tasks| {
+            noise(cell, tasks).iter().map(|it| cell.now() + 4.0 * it - 16.0).collect()
+        })
+        .victims(|cell, _, tasks| tasks.iter().map(|&it| cell.age(it)).collect())
+        .timer(Duration::from_secs(41), Duration::from_secs(1), |cell| {
+            cell.running().into_iter().zip([Some(0), None]).collect()
+        });
+    if has_hooks { base.with_hooks("hooks", hooks).unwrap() } else { base }
 }
 
 fn setting() -> impl Strategy<Value = (Options, Scenario)> {
     let policies = select(vec![
         "borg-hybrid",
-        "sampled",
+        "borg-hybrid, sampled",
         "nomad-binpack",
         "random-fit",
         "fgd",
         "kube-default",
         "kube-1.20",
-        "optimizer",
-        "omega",
-        "hooks",
     ]);
-    let discipline =
-        prop::option::of(select(DISCIPLINES.iter().map(|it| it.name).collect::<Vec<_>>()));
+    let disciplines = DISCIPLINES.iter().map(|it| it.name);
+    let queues = select(disciplines.chain(["", "turns", "omega"].repeat(4)).collect::<Vec<_>>());
+    let rules = (
+        prop::option::of(select(vec![ScaleRule::Hpa, ScaleRule::Autopilot])),
+        prop::option::of(select(vec![LimitsRule::Autopilot, LimitsRule::Vpa])),
+    );
     let flags = prop::array::uniform5(any::<bool>());
-    (policies, discipline, flags).prop_map(
-        |(name, discipline, [reclaims, is_empty, drains, is_slow, is_rare])| {
+    let extras = prop::array::uniform3(prop::bool::weighted(0.25));
+    (policies, queues, rules, flags, extras).prop_map(
+        |(name, queue, (scale, limits), flags, extras)| {
+            let ([reclaims, is_empty, drains, is_slow, is_rare], [has_hooks, searches, scales]) =
+                (flags, extras);
             let accounting = if reclaims { Accounting::Recorded } else { Accounting::Limits };
             let options = Options {
                 reclaim: reclaims.then_some(Estimator { hold_ms: 60_000, margin_permille: 50 }),
-                search_steps: (name == "optimizer").then_some(50),
+                search_steps: searches.then_some(50),
+                autoscaling: scales.then_some(Autoscaling { scale, limits }),
                 pass_every_us: if is_rare { 20 * SECOND } else { 0 },
                 sample_every_us: 300 * SECOND,
                 warm_up_us: 0,
-                ..Options::new(policy(name), accounting)
+                ..Options::new(policy(name, has_hooks), accounting)
             };
             let mut scenario = Scenario::default();
             scenario.start = if is_empty { Start::Empty } else { Start::Recorded };
             scenario.drains = drains;
-            if is_slow || name == "omega" {
+            if is_slow || queue == "omega" {
                 scenario.decision_time = DecisionTime { job_us: 9 * SECOND, task_us: SECOND };
             }
-            if name == "omega" {
-                scenario.schedulers = Some(Schedulers::default());
-            } else {
-                scenario.queueing.settings.discipline = discipline.map(str::to_owned);
-                scenario.queueing.settings.thresholds_ms = vec![100_000];
+            scenario.queueing.settings.thresholds_ms = vec![100_000];
+            match queue {
+                "" => {}
+                "turns" => scenario.queueing.takes_turns = true,
+                "omega" => scenario.schedulers = Some(Schedulers::default()),
+                _ => scenario.queueing.settings.discipline = Some(queue.to_owned()),
             }
             (options, scenario)
         },

@@ -1,0 +1,140 @@
+//! The features of a replay that exclude each other. This table gives the messages and `docs/combinations.md`.
+//!
+//! A pair belongs here only if it has no meaning, or needs the state of something outside that cannot be saved.
+
+use anyhow::bail;
+use replay::Options;
+use scheduler::internal::{DECIDES_ALONE, NO_RECLAMATION};
+
+use self::Feature as F;
+use super::Run;
+use super::config::DEFAULT;
+use crate::args::AccountingName;
+use crate::kube::real;
+
+/// A feature that excludes another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "`Feature::name` says what each is")]
+pub enum Feature {
+    Autoscaling,
+    Checkpoint,
+    Discipline,
+    Gangs,
+    HookState,
+    Kubernetes,
+    Optimizer,
+    OrderHook,
+    PlanHook,
+    Queue,
+    Real,
+    Reclamation,
+    ReserveHook,
+    ScheduleHook,
+    Schedulers,
+}
+
+const ONE_ORDER: &str = "each decides alone whose turn it is";
+
+const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
+    (F::Schedulers, F::Discipline, ONE_ORDER),
+    (F::Schedulers, F::ScheduleHook, ONE_ORDER),
+    (F::OrderHook, F::Discipline, ONE_ORDER),
+    (F::ScheduleHook, F::Discipline, ONE_ORDER),
+    (F::Kubernetes, F::ReserveHook, NO_RECLAMATION),
+    (F::Kubernetes, F::PlanHook, "kube-scheduler decides about one pod at a time"),
+    (F::Checkpoint, F::HookState, "the state is an object of your program, which cannot be saved"),
+    (F::Real, F::Checkpoint, "it is an outside program, whose state cannot be saved"),
+    (
+        F::Real,
+        F::Autoscaling,
+        "it is an outside program, whose state cannot be saved when limits change",
+    ),
+    (F::Real, F::Reclamation, NO_RECLAMATION),
+    (F::Real, F::Queue, DECIDES_ALONE),
+    (F::Real, F::Gangs, DECIDES_ALONE),
+    (F::Real, F::Schedulers, DECIDES_ALONE),
+    (F::Real, F::Optimizer, DECIDES_ALONE),
+];
+
+impl Feature {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Autoscaling => "`--scale` or `--auto-limits`",
+            Self::Checkpoint => "`--checkpoint`",
+            Self::Discipline => "a `--queue` discipline",
+            Self::Gangs => "a trace with gangs",
+            Self::HookState => "`Hooks::with_state`",
+            Self::Kubernetes => "a Kubernetes base",
+            Self::Optimizer => "`+optimizer`",
+            Self::OrderHook => "the hook `order`",
+            Self::PlanHook => "the hook `plan`",
+            Self::Queue => "`--queue`",
+            Self::Real => "a real kube-scheduler",
+            Self::Reclamation => "`--reclaim` or `--accounting reclaimed`",
+            Self::ReserveHook => "the hook `reserve` or `peak`",
+            Self::ScheduleHook => "the hook `schedule`",
+            Self::Schedulers => "`--schedulers`",
+        }
+    }
+}
+
+/// Refuses the first two of these features that exclude each other.
+///
+/// # Errors
+/// If there are such.
+pub fn exclude(features: &[Feature]) -> anyhow::Result<()> {
+    match EXCLUSIONS.iter().find(|it| features.contains(&it.0) && features.contains(&it.1)) {
+        Some((one, other, reason)) => bail!(
+            "{} does not go with {}: {reason}",
+            one.name().replace('`', ""),
+            other.name().replace('`', "")
+        ),
+        None => Ok(()),
+    }
+}
+
+/// Returns the table in Markdown.
+#[must_use]
+pub fn exclusion_table() -> String {
+    let rows =
+        EXCLUSIONS.iter().map(|(a, b, why)| format!("| {} | {} | {why} |\n", a.name(), b.name()));
+    ["| this | does not go with | because |\n|---|---|---|\n".to_owned()]
+        .into_iter()
+        .chain(rows)
+        .collect()
+}
+
+fn present<const N: usize>(all: [(Feature, bool); N]) -> Vec<Feature> {
+    all.into_iter().filter_map(|(feature, is_there)| is_there.then_some(feature)).collect()
+}
+
+impl Run {
+    /// Returns the features that the options ask for under the policy of this name.
+    pub(super) fn features(&self, policy: &str) -> Vec<Feature> {
+        present([
+            (F::Autoscaling, self.autoscaling().is_some()),
+            (F::Discipline, self.discipline().is_some()),
+            (F::Optimizer, policy.ends_with(Options::OPTIMISED)),
+            (F::Queue, self.queue != DEFAULT.queue),
+            (F::Real, real::is_named(policy)),
+            (F::Reclamation, self.accounting_name() == AccountingName::Reclaimed),
+            (F::Schedulers, self.schedulers.is_some()),
+        ])
+    }
+
+    /// Refuses what excludes each other among the options, the hooks of a policy, and `more`.
+    ///
+    /// # Errors
+    /// As [`exclude`].
+    pub fn exclude_for(&self, options: &Options, more: Option<Feature>) -> anyhow::Result<()> {
+        let hooks = options.policy.hooks();
+        let has = |name| hooks.is_some_and(|it| it.first_of(&[name]).is_some());
+        let mut all = present([
+            (F::HookState, hooks.is_some_and(|it| it.has_state())),
+            (F::OrderHook, has("order")),
+            (F::ScheduleHook, has("schedule")),
+        ]);
+        all.extend(self.features(&options.name()).into_iter().chain(more));
+        exclude(&all).map_err(|error| error.context(options.name()))
+    }
+}
