@@ -18,6 +18,7 @@ use replay::Paused;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::program::outputs::SavedOutputs;
 use crate::run::{Run, RunConfig};
 
 /// Version of the format.
@@ -39,19 +40,23 @@ pub struct Checkpoint {
     /// The options of the replay, by their names.
     options: Value,
     written: Option<Instant>,
+    /// How far the files of the replay were written at the pause.
+    pub(crate) outputs: SavedOutputs,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Header {
     version: u32,
     options: Value,
+    #[serde(default)]
+    outputs: SavedOutputs,
 }
 
 impl Checkpoint {
     /// Names the file, and the replay by the options that decide its result.
     #[must_use]
     pub fn new(path: PathBuf, options: Value) -> Self {
-        Self { path, options, written: None }
+        Self { path, options, written: None, outputs: SavedOutputs::default() }
     }
 
     /// Names the file alone: [`Checkpoint::read_of`] names the replay.
@@ -61,7 +66,7 @@ impl Checkpoint {
 
     /// Resolves the options of a command. One that wrote the file with an earlier release keeps the defaults of that.
     pub(crate) fn resolve(&self, mut config: RunConfig) -> anyhow::Result<Run> {
-        if let Some((stored, _)) = self.open()? {
+        if let Some((Header { options: stored, .. }, _)) = self.open()? {
             released::keep_defaults(&stored, &mut config);
         }
         config.resolve()
@@ -72,7 +77,9 @@ impl Checkpoint {
         self.options = key_of(run)?;
         self.options[TRACE_HASH] = sha256.into();
         self.check_writable()?;
-        let Some((stored, text)) = self.open()? else { return Ok(None) };
+        let Some((Header { options: stored, outputs, .. }, text)) = self.open()? else {
+            return Ok(None);
+        };
         let config = match released::is_its(&stored) {
             true => released::config(&stored, run),
             false => config_of(&stored),
@@ -87,7 +94,7 @@ impl Checkpoint {
         }
         let paused = self.state(&theirs, text)?;
         // The header stays as it is, so that the same command goes on the next time too.
-        self.options = stored;
+        (self.options, self.outputs) = (stored, outputs);
         Ok(Some(paused))
     }
 
@@ -97,7 +104,7 @@ impl Checkpoint {
     /// If the file cannot be read, is that of another replay, or could not be written later.
     pub fn read(&self) -> anyhow::Result<Option<Paused>> {
         self.check_writable()?;
-        self.open()?.map(|(stored, text)| self.state(&stored, text)).transpose()
+        self.open()?.map(|(header, text)| self.state(&header.options, text)).transpose()
     }
 
     fn check_writable(&self) -> anyhow::Result<()> {
@@ -107,8 +114,8 @@ impl Checkpoint {
             .with_context(|| format!("cannot write `{}`", self.path.display()))
     }
 
-    /// Returns the options in the header, and the rest of the file.
-    fn open(&self) -> anyhow::Result<Option<(Value, Reader)>> {
+    /// Returns the header, and the rest of the file.
+    fn open(&self) -> anyhow::Result<Option<(Header, Reader)>> {
         let name = self.path.display();
         let file = match File::open(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -119,11 +126,11 @@ impl Checkpoint {
         let header = text.read_line(&mut line).map_err(anyhow::Error::from);
         let header = header.and_then(|_| Ok(serde_json::from_str::<Header>(&line)?));
         let no_checkpoint = || format!("`{name}` is no checkpoint of a replay: name another file");
-        let Header { version, options } = header.with_context(no_checkpoint)?;
+        let header @ Header { version, .. } = header.with_context(no_checkpoint)?;
         if version != VERSION {
             bail!("`{name}` has version {version} of the format, and this program reads {VERSION}");
         }
-        Ok(Some((options, text)))
+        Ok(Some((header, text)))
     }
 
     /// Reads the state, unless the options in its header are those of another replay.
@@ -150,7 +157,8 @@ impl Checkpoint {
         let write = || -> anyhow::Result<()> {
             let file = BufWriter::new(File::create(&draft)?);
             let mut text = BufWriter::new(GzEncoder::new(file, Compression::fast()));
-            let header = Header { version: VERSION, options: self.options.clone() };
+            let (options, outputs) = (self.options.clone(), self.outputs.clone());
+            let header = Header { version: VERSION, options, outputs };
             serde_json::to_writer(&mut text, &header)?;
             text.write_all(b"\n")?;
             serde_json::to_writer(&mut text, paused)?;

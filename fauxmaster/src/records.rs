@@ -13,13 +13,14 @@ pub fn defuse(text: &mut String) {
     }
 }
 
-/// A CSV file in the making. Dropped before [`CsvFile::finish`], it leaves nothing behind.
+/// A CSV file in the making. Dropped before [`CsvFile::finish`], it leaves nothing behind, unless a checkpoint refers to it.
 #[derive(Debug)]
 pub(crate) struct CsvFile {
     path: PathBuf,
     /// `None` for a pipe, a device or a link to one, which a rename would replace.
     draft: Option<PathBuf>,
     writer: csv::Writer<File>,
+    is_saved: bool,
 }
 
 /// Returns the name that a file has until it is complete.
@@ -41,7 +42,35 @@ impl CsvFile {
             draft => File::create(draft.as_ref().unwrap_or(&path)),
         };
         let writer = csv::Writer::from_writer(file.with_context(|| cannot_write(&path))?);
-        Ok(Self { path, draft, writer })
+        Ok(Self { path, draft, writer, is_saved: false })
+    }
+
+    /// Gives the draft a name under which the next process finds it, and keeps the first `length` bytes of that.
+    pub(crate) fn resumable(mut self, length: Option<u64>) -> anyhow::Result<Self> {
+        let name = self.path.display();
+        let own = self
+            .draft
+            .as_ref()
+            .with_context(|| format!("--checkpoint: `{name}` is no regular file"))?;
+        let draft = self.path.with_added_extension("draft");
+        let file = match length {
+            Some(length) => traces::internal::cut(&draft, length),
+            None => File::create(&draft),
+        };
+        let file = fs::remove_file(own).and(file).with_context(|| cannot_write(&self.path))?;
+        let has_header = length.is_some_and(|it| it > 0);
+        self.writer = csv::WriterBuilder::new().has_headers(!has_header).from_writer(file);
+        (self.draft, self.is_saved) = (Some(draft), length.is_some());
+        Ok(self)
+    }
+
+    /// Brings all rows to the disk, and returns their length in bytes.
+    pub(crate) fn save(&mut self) -> anyhow::Result<u64> {
+        self.is_saved = true;
+        let flushed = self.writer.flush();
+        let file = self.writer.get_ref();
+        let about = flushed.and_then(|()| file.sync_data()).and_then(|()| file.metadata());
+        Ok(about.with_context(|| cannot_write(&self.path))?.len())
     }
 
     pub(crate) fn write(&mut self, row: impl Serialize) -> anyhow::Result<()> {
@@ -56,7 +85,7 @@ impl CsvFile {
 
 impl Drop for CsvFile {
     fn drop(&mut self) {
-        if let Some(draft) = &self.draft {
+        if let Some(draft) = self.draft.as_ref().filter(|_| !self.is_saved) {
             // It is gone already if the file was finished.
             let _ = fs::remove_file(draft);
         }

@@ -543,3 +543,10 @@ fn finish(
     }
     Ok(Trace { source: source.to_owned(), cell, workload, doctor, sha256: hash.finish() })
 }
+
+/// What the other crates of this workspace need. It is unstable: any release may change it.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::export::replay::SavedExport;
+    pub use crate::google_2011::write::{SavedTables, cut};
+}

@@ -4,6 +4,7 @@
 mod cluster;
 mod describe;
 mod load;
+pub(crate) mod outputs;
 mod replay;
 
 use std::path::PathBuf;

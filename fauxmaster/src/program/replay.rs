@@ -1,14 +1,13 @@
 //! `fauxmaster replay`: lets the recorded work of a cell run again while time passes.
 
-use std::io;
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use replay::records::{JobRecord, TaskRecord};
@@ -16,21 +15,21 @@ use replay::{NeverRan, Options, Paused, Point, Report, Watch};
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
-use traces::events::{Happened, TableWriter};
-use traces::export::{ExportOptions, ReplayExport};
+use traces::events::Happened;
 use traces::history::History;
 use traces::recorded::Recorded;
 use traces::sample::Sample;
 use traces::{Doctor, ReadOptions};
 
 use super::NAME;
+use super::outputs::{OutputArgs, Outputs};
 use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
 use crate::kube::real::RealScheduler;
 use crate::metrics::CsvRow;
-use crate::records::{CsvFile, defuse};
+use crate::records::CsvFile;
 use crate::replay::{of_point, of_replay};
-use crate::run::{Run, RunConfig};
+use crate::run::{Feature, Run, RunConfig};
 use crate::work::Work;
 
 #[derive(Args, Clone, Debug)]
@@ -40,25 +39,12 @@ pub(crate) struct Arguments {
     /// Do not print warnings about the trace on stderr.
     #[arg(long)]
     quiet: bool,
-    /// Write what happens to this folder, as tables that `--trace google-2011:DIR` reads. Switches --per-processor on.
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["recorded", "scale", "auto_limits"])]
-    events: Option<PathBuf>,
-    /// Write what happens to this folder as Parquet, in the schema of Google's trace of 2019. Switches --per-processor on.
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["checkpoint", "scale", "auto_limits"])]
-    export: Option<PathBuf>,
-    /// Replace the names in the export by salted hashes, for publishing.
-    #[arg(long, requires = "export")]
-    hash_names: bool,
+    #[command(flatten)]
+    outputs: OutputArgs,
     /// Save the state to this file about every minute, and go on from it if it is there. The file is
     /// removed at the end.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["recorded", "events", "scale", "auto_limits"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "recorded")]
     checkpoint: Option<PathBuf>,
-    /// Write a row for each job to this CSV file, with Batsim's column names.
-    #[arg(long, value_name = "FILE", conflicts_with = "checkpoint")]
-    jobs: Option<PathBuf>,
-    /// Write a row for each task to this CSV file.
-    #[arg(long, value_name = "FILE", conflicts_with = "checkpoint")]
-    tasks: Option<PathBuf>,
     /// Write all metrics to this CSV file, a row for each number.
     #[arg(long, value_name = "FILE")]
     metrics: Option<PathBuf>,
@@ -71,7 +57,7 @@ pub(crate) struct Arguments {
 fn resolve(args: &Arguments, checkpoint: Option<&Checkpoint>) -> anyhow::Result<Run> {
     let mut config = args.config.clone();
     // These are traces of tasks on machines, which give the same replay again.
-    config.per_processor |= args.events.is_some() || args.export.is_some();
+    config.per_processor |= args.outputs.writes_trace();
     match checkpoint {
         Some(checkpoint) => checkpoint.resolve(config),
         None => config.resolve(),
@@ -82,25 +68,17 @@ fn resolve(args: &Arguments, checkpoint: Option<&Checkpoint>) -> anyhow::Result<
 fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
     let saves = args.checkpoint.is_some();
     let real = run.real_scheduler()?;
-    ensure!(
-        !saves || real.is_none(),
-        "--checkpoint does not keep the state of a real kube-scheduler"
-    );
     let options = run.options(real.as_ref().map(RealScheduler::policy))?;
-    ensure!(
-        !saves || options.policy.hooks().is_none(),
-        "--checkpoint does not keep the state of hooks"
-    );
-    let writes = args.events.is_some() || args.export.is_some() || saves;
+    run.exclude_for(&options, saves.then_some(Feature::Checkpoint))?;
+    let writes = args.outputs.writes_trace() || saves;
     let mut work = if writes { run.read()? } else { run.read_in_segments()? };
     let options = run.prepare(&mut work, options)?;
     Ok((work, options, real))
 }
 
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
-    let create = |path: &Option<PathBuf>| path.as_deref().map(CsvFile::create).transpose();
-    let (jobs, tasks, mut metrics) =
-        (create(&args.jobs)?, create(&args.tasks)?, create(&args.metrics)?);
+    let mut outputs = Outputs::create(&args.outputs)?;
+    let metrics = args.metrics.as_deref().map(CsvFile::create).transpose()?;
     let mut checkpoint = args.checkpoint.clone().map(Checkpoint::at);
     let run = resolve(args, checkpoint.as_ref())?;
     let (work, replay_options, real) = prepare(args, &run)?;
@@ -115,10 +93,14 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         Some(checkpoint) => checkpoint.read_of(&run, &work.recording.sha256)?,
         None => None,
     };
+    let is_resumed = paused.is_some();
+    if let Some(checkpoint) = &checkpoint {
+        outputs = outputs.resumable(is_resumed.then(|| checkpoint.outputs.clone()))?;
+    }
     let (begin_us, end_us) = work.window_us();
     let mut onlooker = Onlooker {
-        jobs,
-        tasks,
+        outputs,
+        is_generated: work.generator().is_some(),
         is_silent: args.json || args.config.recorded,
         samples_a_line: {
             let sample_count = (end_us - begin_us) / replay_options.sample_every_us;
@@ -127,12 +109,6 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         sample_count: 0,
         bar: progress_bar(),
         window_us: (begin_us, end_us),
-        folder: args.events.as_deref(),
-        tables: None,
-        export: args
-            .export
-            .as_deref()
-            .map(|folder| (folder, super::export_options(args.hash_names), None)),
         failure: None,
         real: real.as_ref(),
         is_interrupted: Arc::default(),
@@ -150,28 +126,22 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let report = work.replay(&replay_options, &mut onlooker, args.checkpoint.is_some(), paused)?;
     onlooker.bar.finish_and_clear();
     let is_interrupted = onlooker.is_interrupted.load(Ordering::Relaxed);
-    let Onlooker { tables, export, failure, checkpoint, jobs, tasks, .. } = onlooker;
+    let Onlooker { outputs, failure, checkpoint, .. } = onlooker;
     if let Some(failure) = failure {
         return Err(failure);
     }
     real.as_ref().map(RealScheduler::finish).transpose()?;
-    if let Some((mut tables, folder)) = tables.zip(args.events.as_deref()) {
-        if !is_interrupted {
-            tables.keep_workload(
-                &work.recording,
-                work.generator(),
-                replay_options.never_ran == NeverRan::Hold,
-            );
-        }
-        tables.finish().with_context(|| in_folder(folder))?;
-    }
-    if let Some((folder, _, Some(export))) = export {
-        export.finish().with_context(|| in_folder(folder))?;
-    }
-    if let Some(file) = &mut metrics {
+    if let Some(mut file) = metrics {
         report.metrics.rows().into_iter().try_for_each(|row| file.write(CsvRow::from(row)))?;
+        file.finish()?;
     }
-    [jobs, tasks, metrics].into_iter().flatten().try_for_each(CsvFile::finish)?;
+    // The files of a replay that will go on stay unfinished.
+    let goes_on =
+        is_interrupted && checkpoint.as_ref().is_some_and(|it| is_resumed || it.is_written());
+    if !goes_on {
+        let holds_never_ran = replay_options.never_ran == NeverRan::Hold;
+        outputs.finish((!is_interrupted).then_some((&work, holds_never_ran)))?;
+    }
     let changes = run.changes();
     let text = match args.json {
         _ if args.config.recorded => of_recorded(&run, &report, args.json)?,
@@ -188,7 +158,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     }
     match checkpoint {
         Some(checkpoint) if !is_interrupted => checkpoint.remove()?,
-        Some(checkpoint) if checkpoint.is_written() => {
+        Some(_) if goes_on => {
             complain(NAME, &anyhow!("the same command goes on with the replay"));
         }
         Some(_) => complain(NAME, &anyhow!("it was too early to save anything")),
@@ -204,10 +174,6 @@ fn tell(args: &Arguments, trace: &str, doctor: &Doctor) {
             complain(NAME, &anyhow::Error::msg(line));
         }
     }
-}
-
-fn in_folder(folder: &Path) -> String {
-    format!("cannot write the events to `{}`", folder.display())
 }
 
 /// Returns a progress bar, which shows only on a terminal.
@@ -227,18 +193,15 @@ const INTERRUPTED: u8 = 130;
 
 /// Prints the state at each sample, and writes what happens as tables.
 struct Onlooker<'a> {
-    /// The folder of the tables, if some are wanted.
-    folder: Option<&'a Path>,
+    outputs: Outputs<'a>,
+    /// Whether each stretch has a history of its own.
+    is_generated: bool,
     is_silent: bool,
     samples_a_line: u64,
     sample_count: u64,
     bar: ProgressBar,
     /// Beginning and end of the replay on the trace's clock.
     window_us: (u64, u64),
-    tables: Option<TableWriter>,
-    export: Option<(&'a Path, ExportOptions, Option<ReplayExport>)>,
-    jobs: Option<CsvFile>,
-    tasks: Option<CsvFile>,
     /// The first error of a file, which ends the replay.
     failure: Option<anyhow::Error>,
     real: Option<&'a RealScheduler>,
@@ -247,81 +210,46 @@ struct Onlooker<'a> {
 }
 
 impl Onlooker<'_> {
-    /// Notes the first error of the tables in a folder.
-    fn note(&mut self, done: io::Result<()>, folder: Option<&Path>) {
-        if let (None, Err(error), Some(folder)) = (&self.failure, done, folder) {
-            self.failure = Some(anyhow::Error::new(error).context(in_folder(folder)));
+    /// Writes to the files, unless that has failed before.
+    fn write(&mut self, write: impl FnOnce(&mut Self) -> anyhow::Result<()>) {
+        if self.failure.is_none() {
+            self.failure = write(self).err();
         }
     }
 }
 
 impl Watch for Onlooker<'_> {
     fn paused(&mut self, paused: &Paused) {
-        if let Some(checkpoint) = &mut self.checkpoint
-            && self.failure.is_none()
-        {
-            self.failure = checkpoint.write(paused).err();
-        }
+        self.write(|Onlooker { checkpoint, outputs, .. }| {
+            let Some(checkpoint) = checkpoint else { return Ok(()) };
+            // At every pause, so that the bytes of the files do not depend on when a checkpoint is due.
+            checkpoint.outputs = outputs.save()?;
+            checkpoint.write(paused)
+        });
     }
 
     fn begins(&mut self, history: &History) {
-        let done = match (&mut self.tables, self.folder) {
-            (Some(tables), _) => tables.go_on(history),
-            (None, Some(folder)) => {
-                TableWriter::create(folder, history).map(|tables| self.tables = Some(tables))
-            }
-            (None, None) => Ok(()),
-        };
-        self.note(done, self.folder);
-        match &mut self.export {
-            Some((.., Some(export))) => export.go_on(history),
-            Some((folder, options, export)) => {
-                let (folder, done) = (
-                    *folder,
-                    ReplayExport::create(folder, history, options).map(|it| *export = Some(it)),
-                );
-                self.note(done, Some(folder));
-            }
-            None => {}
-        }
+        self.write(|it| it.outputs.begin(history, it.is_generated));
     }
 
     fn happened(&mut self, event: Happened, history: &History) {
-        if let Some(tables) = &mut self.tables
-            && self.failure.is_none()
-        {
-            let done = tables.write(event, history);
-            self.note(done, self.folder);
-        }
-        if let (Some((folder, _, Some(export))), None) = (&mut self.export, &self.failure) {
-            let (folder, done) = (*folder, export.write(event, history));
-            self.note(done, Some(folder));
-        }
+        self.write(|it| it.outputs.write_event(event, history));
     }
 
     fn wants_records(&self) -> bool {
-        self.jobs.is_some() || self.tasks.is_some()
+        self.outputs.jobs.is_some() || self.outputs.tasks.is_some()
     }
 
     fn wants_processors(&self) -> bool {
-        self.tasks.is_some()
+        self.outputs.tasks.is_some()
     }
 
-    fn task_ended(&mut self, mut record: TaskRecord) {
-        if let (Some(file), None) = (&mut self.tasks, &self.failure) {
-            [&mut record.job_id, &mut record.user]
-                .into_iter()
-                .chain(&mut record.machine)
-                .for_each(defuse);
-            self.failure = file.write(record).err();
-        }
+    fn task_ended(&mut self, record: TaskRecord) {
+        self.write(|it| it.outputs.write_task(record));
     }
 
-    fn job_ended(&mut self, mut record: JobRecord) {
-        if let (Some(file), None) = (&mut self.jobs, &self.failure) {
-            [&mut record.job_id, &mut record.user].into_iter().for_each(defuse);
-            self.failure = file.write(record).err();
-        }
+    fn job_ended(&mut self, record: JobRecord) {
+        self.write(|it| it.outputs.write_job(record));
     }
 
     fn is_over(&mut self) -> bool {

@@ -494,10 +494,8 @@ fn a_replay_of_nothing_or_with_odd_times_is_refused() {
 }
 
 #[test]
-fn an_autoscaled_replay_is_neither_saved_nor_written_down() {
+fn the_recorded_schedule_is_not_autoscaled() {
     for option in ["--scale", "--auto-limits"] {
-        is_refused(&["replay", option, "--checkpoint", "state"], &[option, "--checkpoint"]);
-        is_refused(&["replay", option, "--events", "events"], &[option, "--events"]);
         is_refused(&["replay", option, "--recorded"], &[option, "--recorded"]);
     }
 }

@@ -8,7 +8,7 @@
 
 mod live;
 mod parquet;
-mod replay;
+pub(crate) mod replay;
 mod tables;
 
 pub use self::live::CellExport;

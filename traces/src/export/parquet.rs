@@ -24,7 +24,7 @@ pub(super) struct Table {
     /// The fields, in Parquet's own notation.
     fields: &'static str,
     rows: Vec<Vec<Leaf>>,
-    file_count: u64,
+    pub(super) file_count: u64,
     pub(super) row_count: u64,
 }
 
@@ -42,12 +42,30 @@ impl Table {
         self.rows.len()
     }
 
+    fn file_name(&self, number: u64) -> String {
+        format!("{}-{number:012}.parquet", self.name)
+    }
+
+    /// Goes on after so many files and rows, and removes the files that came later.
+    pub(super) fn resume(&mut self, folder: &Path, counts: [u64; 2]) -> io::Result<()> {
+        [self.file_count, self.row_count] = counts;
+        let path = |number| folder.join(self.file_name(number));
+        if let Some(lost) = (0..self.file_count).map(path).find(|it| !it.exists()) {
+            let problem = format!("`{}` from before the checkpoint is missing", lost.display());
+            return Err(io::Error::other(problem));
+        }
+        (self.file_count..)
+            .map(path)
+            .take_while(|it| it.exists())
+            .try_for_each(std::fs::remove_file)
+    }
+
     /// Writes the rows so far as the next file. The first file may be empty, so that queries find the table.
     pub(super) fn flush(&mut self, folder: &Path, about: &[(&str, String)]) -> io::Result<()> {
         if self.rows.is_empty() && self.file_count > 0 {
             return Ok(());
         }
-        let name = format!("{}-{:012}.parquet", self.name, self.file_count);
+        let name = self.file_name(self.file_count);
         let draft = folder.join(format!(".{}.draft", self.name));
         let file = std::fs::File::create(&draft)?;
         write(&file, self.fields, &self.rows, about).map_err(io::Error::other)?;

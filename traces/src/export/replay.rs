@@ -5,8 +5,9 @@ use std::io;
 use std::path::Path;
 
 use cell::MachineId;
+use serde::{Deserialize, Serialize};
 
-use super::tables::{Collection, Instance, Stamp, Tables, machine_id};
+use super::tables::{Collection, Instance, SavedTables, Stamp, Tables, machine_id};
 use super::{ExportOptions, Exported};
 use crate::events::{BEGIN_US, Happened, MachineEventKind};
 use crate::google_2019::rows::Kind;
@@ -25,7 +26,25 @@ pub struct ReplayExport {
     ending: (u64, Vec<(u64, Kind)>),
 }
 
-#[derive(Debug)]
+/// The same in the checkpoint of a replay.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SavedExport {
+    tables: SavedTables,
+    shift_us: u64,
+    machine_ids: Vec<u64>,
+    jobs: BTreeMap<u64, JobSoFar>,
+    ending: (u64, Vec<(u64, Kind)>),
+}
+
+impl SavedExport {
+    /// Whether names are hashed.
+    #[must_use]
+    pub fn hashes_names(&self) -> bool {
+        self.tables.salt.is_some()
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct JobSoFar {
     job: Collection,
     alive_count: u32,
@@ -61,6 +80,31 @@ impl ReplayExport {
         }
         export.go_on(history);
         Ok(export)
+    }
+
+    /// Brings all rows so far to the disk, and returns the state from which [`ReplayExport::resume`] goes on. This is unstable.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    #[doc(hidden)]
+    pub fn save(&mut self) -> io::Result<SavedExport> {
+        Ok(SavedExport {
+            tables: self.tables.save()?,
+            shift_us: self.shift_us,
+            machine_ids: self.machine_ids.clone(),
+            jobs: self.jobs.clone(),
+            ending: self.ending.clone(),
+        })
+    }
+
+    /// Goes on from a saved state, without the rows that came after it. This is unstable.
+    ///
+    /// # Errors
+    /// If the folder no longer has the rows before it.
+    #[doc(hidden)]
+    pub fn resume(folder: &Path, saved: SavedExport) -> io::Result<Self> {
+        let SavedExport { tables, shift_us, machine_ids, jobs, ending } = saved;
+        Ok(Self { tables: Tables::resume(folder, &tables)?, shift_us, machine_ids, jobs, ending })
     }
 
     fn machine(

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use cell::{DomainKind, Job, JobKind, Machine, MachineId, Resources};
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::parquet::{Leaf, Table};
@@ -60,7 +61,7 @@ pub(super) struct Stamp {
 }
 
 /// A job as the tables have it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Collection {
     pub(super) id: u64,
     pub(super) name: String,
@@ -132,6 +133,16 @@ pub(super) struct Tables {
     order: u64,
 }
 
+/// The same after a flush.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct SavedTables {
+    /// Files and rows of each table.
+    counts: [[u64; 2]; 4],
+    scale: Scale,
+    pub(super) salt: Option<[u8; 32]>,
+    order: u64,
+}
+
 impl Tables {
     /// Begins the tables in a new or empty folder. 1 stands for the largest of these machines.
     pub(super) fn create<'a>(
@@ -151,20 +162,36 @@ impl Tables {
             ));
         }
         let scale = Scale::of_largest(machines).unwrap_or(Scale::USUAL);
+        Ok(Self::new(folder, scale, options.salt))
+    }
+
+    pub(super) fn save(&mut self) -> io::Result<SavedTables> {
+        self.flush()?;
+        let counts = self.tables.each_ref().map(|it| [it.file_count, it.row_count]);
+        Ok(SavedTables { counts, scale: self.scale, salt: self.salt, order: self.order })
+    }
+
+    pub(super) fn resume(folder: &Path, saved: &SavedTables) -> io::Result<Self> {
+        let mut all = Self { order: saved.order, ..Self::new(folder, saved.scale, saved.salt) };
+        all.tables.iter_mut().zip(saved.counts).try_for_each(|(it, at)| it.resume(folder, at))?;
+        Ok(all)
+    }
+
+    fn new(folder: &Path, scale: Scale, salt: Option<[u8; 32]>) -> Self {
         let names =
             [Name::Machines, Name::Attributes, Name::Collections, Name::Instances].map(Name::name);
         let fields = [MACHINES, ATTRIBUTES, COLLECTIONS, INSTANCES];
-        Ok(Self {
+        Self {
             folder: folder.to_owned(),
             tables: std::array::from_fn(|at| Table::new(names[at], fields[at])),
             scale,
-            salt: options.salt,
+            salt,
             about: vec![
                 ("milli_cpu_of_one", scale.milli_cpu.to_string()),
                 ("ram_bytes_of_one", scale.bytes.to_string()),
             ],
             order: 0,
-        })
+        }
     }
 
     /// Adds a key to the metadata of the files.

@@ -45,7 +45,7 @@ pub struct MachineEvent {
 }
 
 /// The kind of a task event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum TaskEventKind {
     /// The task begins to wait.
     Submit,

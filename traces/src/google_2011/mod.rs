@@ -24,7 +24,7 @@ pub(crate) mod t0;
 mod tables;
 mod time_zero;
 mod usage;
-mod write;
+pub(crate) mod write;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;

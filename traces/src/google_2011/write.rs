@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use cell::{Machine, MachineId, Resources, TaskId};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use serde::{Deserialize, Serialize};
 
 use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
 use super::history::BEGIN_US;
@@ -121,7 +122,7 @@ pub fn machine_events(history: &History) -> Vec<MachineEvent> {
     present.chain(later).collect()
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct JobSoFar {
     user: String,
     class: String,
@@ -131,6 +132,16 @@ struct JobSoFar {
     alive_count: u32,
     /// Time and kind of the last end of a task.
     end: (TimeUs, TaskEventKind),
+}
+
+/// The state of a [`TableWriter`]. It is part of the checkpoints of replays.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SavedTables {
+    /// Of the tables of machines and of tasks, in bytes.
+    lengths: [u64; 2],
+    shift_us: TimeUs,
+    jobs: BTreeMap<u64, JobSoFar>,
+    header: Header,
 }
 
 type Table = BufWriter<GzEncoder<File>>;
@@ -169,6 +180,46 @@ impl TableWriter {
         };
         tables.write_machines(history, |_| true)?;
         Ok(tables)
+    }
+
+    /// Brings all rows so far to the disk, and returns the state from which [`TableWriter::resume`] goes on. This is unstable.
+    ///
+    /// # Errors
+    /// If the tables cannot be written.
+    #[doc(hidden)]
+    pub fn save(&mut self) -> io::Result<SavedTables> {
+        let mut lengths = [0; 2];
+        for (table, length) in [&mut self.machines, &mut self.tasks].into_iter().zip(&mut lengths) {
+            // A gzip file may have any number of members.
+            table.flush()?;
+            table.get_mut().try_finish()?;
+            let file = table.get_ref().get_ref().try_clone()?;
+            file.sync_all()?;
+            *length = file.metadata()?.len();
+            *table = packed(file);
+        }
+        let (jobs, header) = (self.jobs.clone(), self.header.clone());
+        Ok(SavedTables { lengths, shift_us: self.shift_us, jobs, header })
+    }
+
+    /// Goes on from a saved state, without the rows that came after it. This is unstable.
+    ///
+    /// # Errors
+    /// If the folder no longer has the rows before it.
+    #[doc(hidden)]
+    pub fn resume(folder: &Path, saved: SavedTables) -> io::Result<Self> {
+        let SavedTables { lengths, shift_us, jobs, header } = saved;
+        let open = |table, length| cut(&folder.join(table).join(UNFINISHED), length).map(packed);
+        Ok(Self {
+            folder: folder.to_owned(),
+            machines: open(MACHINE_EVENTS, lengths[0])?,
+            tasks: open(TASK_EVENTS, lengths[1])?,
+            shift_us,
+            jobs,
+            header,
+            workload: None,
+            row: String::new(),
+        })
     }
 
     /// Keeps the whole workload beside the tables, so that reading them gives the same replay again. `generator` names
@@ -323,8 +374,27 @@ pub(crate) fn tables_hash(folder: &Path) -> Result<String, TraceError> {
 }
 
 fn begin(folder: &Path, table: &str) -> io::Result<Table> {
-    let file = File::create(folder.join(table).join(UNFINISHED))?;
-    Ok(BufWriter::new(GzEncoder::new(file, Compression::default())))
+    File::create(folder.join(table).join(UNFINISHED)).map(packed)
+}
+
+fn packed(file: File) -> Table {
+    BufWriter::new(GzEncoder::new(file, Compression::default()))
+}
+
+/// Opens a file for appending after its first bytes, and drops the others.
+///
+/// # Errors
+/// If it is missing or shorter.
+pub fn cut(path: &Path, length: u64) -> io::Result<File> {
+    let file = File::options().append(true).open(path);
+    match file.and_then(|file| Ok((file.metadata()?.len(), file))) {
+        Ok((has, file)) if has >= length => file.set_len(length).map(|()| file),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        Ok(_) | Err(_) => Err(io::Error::other(format!(
+            "`{}` no longer has what was written before the checkpoint",
+            path.display()
+        ))),
+    }
 }
 
 fn end(table: Table, folder: &Path, name: &str) -> io::Result<()> {

@@ -80,7 +80,9 @@ pub(super) fn column_names() -> Vec<&'static str> {
 }
 
 /// The kind of an event, in the order of a life.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub(crate) enum Kind {
     Submit,
     Queue,

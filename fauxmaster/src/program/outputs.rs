@@ -1,0 +1,179 @@
+//! The files that a replay writes while it runs, and their state in a checkpoint.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use replay::records::{JobRecord, TaskRecord};
+use serde::{Deserialize, Serialize};
+use traces::events::{Happened, TableWriter};
+use traces::export::ReplayExport;
+use traces::history::History;
+use traces::internal::{SavedExport, SavedTables};
+
+use crate::records::{CsvFile, defuse};
+use crate::work::Work;
+
+#[derive(Args, Clone, Debug)]
+pub(super) struct OutputArgs {
+    /// Write what happens to this folder, as tables that `--trace google-2011:DIR` reads. Switches --per-processor on.
+    #[arg(long, value_name = "DIR", conflicts_with = "recorded")]
+    events: Option<PathBuf>,
+    /// Write what happens to this folder as Parquet, in the schema of Google's trace of 2019. Switches --per-processor on.
+    #[arg(long, value_name = "DIR")]
+    export: Option<PathBuf>,
+    /// Replace the names in the export by salted hashes, for publishing.
+    #[arg(long, requires = "export")]
+    hash_names: bool,
+    /// Write a row for each job to this CSV file, with Batsim's column names.
+    #[arg(long, value_name = "FILE")]
+    jobs: Option<PathBuf>,
+    /// Write a row for each task to this CSV file.
+    #[arg(long, value_name = "FILE")]
+    tasks: Option<PathBuf>,
+}
+
+impl OutputArgs {
+    /// Whether a trace of tasks on machines is written.
+    pub(super) fn writes_trace(&self) -> bool {
+        self.events.is_some() || self.export.is_some()
+    }
+}
+
+/// The files in the making. A trace begins with the first stretch.
+pub(super) struct Outputs<'a> {
+    args: &'a OutputArgs,
+    tables: Option<TableWriter>,
+    export: Option<ReplayExport>,
+    pub jobs: Option<CsvFile>,
+    pub tasks: Option<CsvFile>,
+}
+
+/// How far each file is written.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct SavedOutputs {
+    events: Option<SavedTables>,
+    export: Option<SavedExport>,
+    jobs: Option<u64>,
+    tasks: Option<u64>,
+}
+
+fn in_folder(folder: Option<&PathBuf>) -> impl FnOnce() -> String {
+    move || {
+        format!("cannot write the events to `{}`", folder.map_or(Path::new(""), |it| it).display())
+    }
+}
+
+impl<'a> Outputs<'a> {
+    pub(super) fn create(args: &'a OutputArgs) -> anyhow::Result<Self> {
+        let create = |path: &Option<PathBuf>| path.as_deref().map(CsvFile::create).transpose();
+        let (jobs, tasks) = (create(&args.jobs)?, create(&args.tasks)?);
+        Ok(Self { args, tables: None, export: None, jobs, tasks })
+    }
+
+    /// Prepares for a replay with checkpoints, which goes on from one if `saved` is there.
+    pub(super) fn resumable(self, saved: Option<SavedOutputs>) -> anyhow::Result<Self> {
+        let args = self.args;
+        if let Some(saved) = &saved {
+            for (option, was_given, is_given) in [
+                ("events", saved.events.is_some(), args.events.is_some()),
+                ("export", saved.export.is_some(), args.export.is_some()),
+                (
+                    "hash-names",
+                    saved.export.as_ref().is_some_and(SavedExport::hashes_names),
+                    args.hash_names,
+                ),
+                ("jobs", saved.jobs.is_some(), args.jobs.is_some()),
+                ("tasks", saved.tasks.is_some(), args.tasks.is_some()),
+            ] {
+                let with = if was_given { "with" } else { "without" };
+                ensure!(
+                    was_given == is_given,
+                    "the checkpoint is of a replay {with} --{option}: give the same options, or remove it"
+                );
+            }
+        }
+        let SavedOutputs { events, export, jobs, tasks } = saved.unwrap_or_default();
+        let tables = args.events.as_ref().zip(events).map(|it| TableWriter::resume(it.0, it.1));
+        let export = args.export.as_ref().zip(export).map(|it| ReplayExport::resume(it.0, it.1));
+        Ok(Self {
+            args,
+            tables: tables.transpose().with_context(in_folder(args.events.as_ref()))?,
+            export: export.transpose().with_context(in_folder(args.export.as_ref()))?,
+            jobs: self.jobs.map(|it| it.resumable(jobs)).transpose()?,
+            tasks: self.tasks.map(|it| it.resumable(tasks)).transpose()?,
+        })
+    }
+
+    pub(super) fn save(&mut self) -> anyhow::Result<SavedOutputs> {
+        let events = self.tables.as_mut().map(TableWriter::save).transpose();
+        let export = self.export.as_mut().map(ReplayExport::save).transpose();
+        Ok(SavedOutputs {
+            events: events.with_context(in_folder(self.args.events.as_ref()))?,
+            export: export.with_context(in_folder(self.args.export.as_ref()))?,
+            jobs: self.jobs.as_mut().map(CsvFile::save).transpose()?,
+            tasks: self.tasks.as_mut().map(CsvFile::save).transpose()?,
+        })
+    }
+
+    /// Begins a stretch. `is_new` says that its history is not that of the stretch before.
+    pub(super) fn begin(&mut self, history: &History, is_new: bool) -> anyhow::Result<()> {
+        let OutputArgs { events, export, hash_names, .. } = self.args;
+        match (&mut self.tables, events) {
+            (Some(tables), _) if is_new => tables.go_on(history),
+            (None, Some(folder)) => {
+                TableWriter::create(folder, history).map(|it| self.tables = Some(it))
+            }
+            _ => Ok(()),
+        }
+        .with_context(in_folder(events.as_ref()))?;
+        match (&mut self.export, export) {
+            (Some(export), _) if is_new => export.go_on(history),
+            (None, Some(folder)) => {
+                let made =
+                    ReplayExport::create(folder, history, &super::export_options(*hash_names));
+                self.export = Some(made.with_context(in_folder(Some(folder)))?);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn write_event(&mut self, event: Happened, history: &History) -> anyhow::Result<()> {
+        if let Some(tables) = &mut self.tables {
+            tables.write(event, history).with_context(in_folder(self.args.events.as_ref()))?;
+        }
+        if let Some(export) = &mut self.export {
+            export.write(event, history).with_context(in_folder(self.args.export.as_ref()))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn write_task(&mut self, mut record: TaskRecord) -> anyhow::Result<()> {
+        [&mut record.job_id, &mut record.user]
+            .into_iter()
+            .chain(&mut record.machine)
+            .for_each(defuse);
+        self.tasks.as_mut().map_or(Ok(()), |file| file.write(record))
+    }
+
+    pub(super) fn write_job(&mut self, mut record: JobRecord) -> anyhow::Result<()> {
+        [&mut record.job_id, &mut record.user].into_iter().for_each(defuse);
+        self.jobs.as_mut().map_or(Ok(()), |file| file.write(record))
+    }
+
+    /// Completes the files. `whole` is the work, and whether tasks that never ran were held, if all of it was replayed.
+    pub(super) fn finish(self, whole: Option<(&Work, bool)>) -> anyhow::Result<()> {
+        if let Some(mut tables) = self.tables {
+            if let Some((work, holds_never_ran)) = whole {
+                tables.keep_workload(&work.recording, work.generator(), holds_never_ran);
+            }
+            tables.finish().with_context(in_folder(self.args.events.as_ref()))?;
+        }
+        if let Some(export) = self.export {
+            export.finish().with_context(in_folder(self.args.export.as_ref()))?;
+        }
+        [self.jobs, self.tasks].into_iter().flatten().try_for_each(CsvFile::finish)
+    }
+}
