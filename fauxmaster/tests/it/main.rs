@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests, but for their helpers, may anyway")]
 
+mod combinations;
 mod compaction;
 mod differential;
 mod disciplines;
@@ -15,6 +16,7 @@ mod kube_binary;
 mod kube_dumps;
 mod openb;
 mod options;
+mod outputs;
 mod program;
 mod queueing;
 mod random_cluster;
