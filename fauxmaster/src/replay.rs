@@ -76,7 +76,7 @@ pub fn of_replay(report: &Report) -> String {
          the first {warm:.2} h left out of the metrics\n\
          {setting}\n{waits}\n{ends}\n{metrics}\n\
          allocation (limits of running tasks over capacity): CPU {cpu}, memory {memory}; the policy placed {placed} of \
-         the running CPU\n{shortages}\
+         the running CPU\n\
          {begun} submissions: {ended} ended, {running} run, {waiting} wait, {held} are held back or wait \
          for a machine of their own{autoscaled}",
         autoscaled = report
@@ -102,11 +102,6 @@ pub fn of_replay(report: &Report) -> String {
         running = grouped(tasks.running),
         waiting = grouped(tasks.waiting),
         held = grouped(tasks.held),
-        shortages = report.memory_shortages.map_or(String::new(), |count| {
-            format!("OOM events of machines: {} five-minute periods\n", grouped(count))
-        }) + &report
-            .migrations
-            .map_or(String::new(), |count| format!("migrations: {}\n", grouped(count))),
     )
 }
 

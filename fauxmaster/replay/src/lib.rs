@@ -11,11 +11,11 @@
 //! - `engine::batch`: the batch queue and time limits. `pool`: the nodes of a job log.
 //! - `due`: events that follow from running, by their time.
 //! - `progress`: a task's way through its acts.
-//! - `tally`: counts and integrals by band.
+//! - `tally`: amounts of tasks by band.
 //! - `usage`: what tasks use of their limits.
 //! - `waits`: quantiles of waiting times, of which some are not over.
 //! - `options`, `scenario` and `report`: what goes in, and what comes out.
-//! - [`metrics`] and [`records`]: the list of metrics, and a row for each job and task.
+//! - [`metrics`] and [`records`]: the collectors of metrics, and a row for each job and task.
 //! - [`offered_load`]: how tight a cell is.
 //! - [`synthetic`]: a month of work like that of a recording of some hours.
 //! - [`steady`]: a cell that stays as full as asked, with tasks like those of a recording.

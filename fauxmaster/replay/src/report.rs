@@ -4,7 +4,7 @@ use std::fmt;
 
 use cell::{Band, Machine};
 use optimizer_search::objective::WORTH_OF_A_MACHINE;
-use scheduler::{Accounting, Snapshot};
+use scheduler::Snapshot;
 use serde::{Deserialize, Serialize};
 use traces::history::History;
 use traces::sample::{
@@ -12,15 +12,13 @@ use traces::sample::{
 };
 
 use crate::Autoscaled;
-use crate::metrics::{Metrics, Packing};
+use crate::metrics::collectors::{Collectors, tasks};
+use crate::metrics::{HOUR_US, Metrics, Packing, Source};
 use crate::offered_load::OfferedLoad;
-use crate::options::{AfterEviction, Options};
 use crate::pool::Pool;
-use crate::scenario::Scenario;
-use crate::tally::{Counts, Integral, Load, Tally};
+use crate::tally::{Bands, Load, Tally};
 use crate::waits::Waits;
 
-const HOUR_US: f64 = 3.6e9;
 const WEEK_US: f64 = 168.0 * HOUR_US;
 
 /// The state of a replay at one moment.
@@ -271,7 +269,7 @@ pub(crate) fn point(
     history: &History,
     (snapshot, pool): (&Snapshot<'_>, Option<&Pool>),
     is_up: &[bool],
-    tallies: &ByBand<Tally>,
+    tallies: &Bands<Tally>,
     events: EventCounts,
 ) -> Point {
     let cell = &history.cell;
@@ -364,108 +362,16 @@ fn nodes(history: &History) -> &[Machine] {
     if history.nodes.is_empty() { &history.cell.machines } else { &history.nodes }
 }
 
-/// The state at the end of a replay, apart from the bands.
-pub(crate) struct End {
-    /// Name of what tasks were charged.
-    pub accounting: &'static str,
-    pub begin_us: u64,
-    pub time_us: u64,
-    /// The capacity over time, after the warm-up.
-    pub capacity_us: [u128; 3],
-    pub queue: &'static str,
-    pub oracle: bool,
-    pub scenario: Scenario,
-    pub charged: [f64; 5],
-    pub metrics: Metrics,
-    pub tasks: TaskCounts,
-    pub memory_shortages: Option<u64>,
-    pub samples: Vec<Point>,
-}
-
-/// Makes the report at the end.
-pub(crate) fn report(
-    history: &History,
-    options: &Options,
-    tallies: &ByBand<Tally>,
-    end: End,
-) -> Report {
-    let End {
-        accounting,
-        begin_us,
-        time_us: end_us,
-        capacity_us,
-        tasks,
-        memory_shortages,
-        samples,
-        queue,
-        oracle,
-        scenario,
-        charged,
-        metrics,
-    } = end;
-    let sum = |of: fn(&Tally) -> u128| tallies.0.iter().map(of).sum::<u128>();
+/// Returns the collectors' view by band.
+pub(crate) fn bands(source: &Source<'_>, history: &History) -> Vec<BandReport> {
     let largest = nodes(history).iter().map(|machine| machine.capacity.cpu.0).max();
-    let bands = Band::ALL.into_iter().filter(|&band| tallies[band].has_tasks());
-    let allocation = Pair {
-        cpu: ratio(sum(|tally| tally.ran.milli_cpu_us), capacity_us[0]),
-        memory: ratio(sum(|tally| tally.ran.byte_us), capacity_us[1]),
-    };
-    let or_recorded = |name| if scenario.is_recorded { Scenario::RECORDED } else { name };
-    Report {
-        trace: history.source.clone(),
-        trace_sha256: history.sha256.clone(),
-        policy: if scenario.is_recorded { Scenario::RECORDED.to_owned() } else { options.name() },
-        accounting,
-        usage_ratio: match options.accounting {
-            Accounting::Reclaimed(it) | Accounting::RightSized(it) => Some(Pair {
-                cpu: f64::from(it.cpu_permille) / 1e3,
-                memory: f64::from(it.ram_permille) / 1e3,
-            }),
-            Accounting::Limits | Accounting::Recorded => None,
-        },
-        start: scenario.start.name(),
-        queue: or_recorded(queue),
-        oracle,
-        drain: scenario.drains,
-        offered_load: None,
-        warnings: Vec::new(),
-        seed: options.seed,
-        begin_s: float(begin_us) / 1e6,
-        end_s: float(end_us) / 1e6,
-        warm_up_s: float(options.warm_up_us) / 1e6,
-        pass_every_s: float(options.pass_every_us) / 1e6,
-        after_eviction: match options.after_eviction {
-            AfterEviction::Continue => "continue",
-            AfterEviction::Restart => "restart",
-        },
-        allocation,
-        allocation_by_resource: Allocation {
-            pair: allocation,
-            gpu: metrics.value("gpu_allocation"),
-        },
-        charged,
-        metrics,
-        job_slowdowns: Vec::new(),
-        schedule: Vec::new(),
-        placed_by_policy: ratio(
-            sum(|tally| tally.ran_placed.milli_cpu_us),
-            sum(|tally| tally.ran.milli_cpu_us),
-        ),
-        bands: bands.map(|band| of_band(band, &tallies[band], largest.unwrap_or(1))).collect(),
-        autoscaling: None,
-        cpu_shortages: None,
-        migrations: None,
-        memory_shortages,
-        tasks,
-        samples,
-    }
+    source.busy_bands().map(|band| of_band(band, source.all, largest.unwrap_or(1))).collect()
 }
 
-fn of_band(band: Band, tally: &Tally, largest_milli_cpu: u64) -> BandReport {
-    let Tally { counts, ran, ran_placed, waited, waits, slowdowns, .. } = tally;
-    let Integral { count_us, milli_cpu_us, .. } = *ran;
-    let Counts { preempted, machine_left, out_of_room, .. } = *counts;
-    let weeks = wide(count_us) / WEEK_US;
+fn of_band(band: Band, all: &Collectors, largest_milli_cpu: u64) -> BandReport {
+    let (counts, waits, evictions) = (all.tasks.counts[band], &all.tasks.waits[band], all.evictions.0[band]);
+    let (ran, waited) = (all.allocation.ran[band], all.waiting.waited[band]);
+    let (weeks, (finished, spent)) = (wide(ran.count_us) / WEEK_US, tasks::goodput(all, band));
     BandReport {
         band,
         submitted: counts.submitted,
@@ -473,14 +379,14 @@ fn of_band(band: Band, tally: &Tally, largest_milli_cpu: u64) -> BandReport {
         wait_s: Quantiles::of(waits, 1e6),
         task_hours_pending: wide(waited.count_us) / HOUR_US,
         worth_hours_pending: wide(waited.worth_us) / float(WORTH_OF_A_MACHINE) / HOUR_US,
-        moved: counts.moved,
+        moved: evictions.moved,
         task_weeks: weeks,
-        preempted,
-        machine_removed: machine_left,
-        out_of_room,
-        evictions_per_task_week: match count_us {
+        preempted: evictions.preempted,
+        machine_removed: evictions.machine_left,
+        out_of_room: evictions.out_of_room,
+        evictions_per_task_week: match ran.count_us {
             0 => 0.0,
-            _ => float(preempted + machine_left + out_of_room) / weeks,
+            _ => float(evictions.evicted()) / weeks,
         },
         finished: counts.finished,
         failed: counts.failed,
@@ -488,11 +394,10 @@ fn of_band(band: Band, tally: &Tally, largest_milli_cpu: u64) -> BandReport {
         lost: counts.lost,
         killed_running: counts.killed_running,
         killed_waiting: counts.killed_waiting,
-        work_lost_cpu_hours: wide(counts.wasted_milli_cpu_us) / float(largest_milli_cpu) / HOUR_US,
-        goodput: (counts.spent_milli_cpu_us() > 0)
-            .then(|| ratio(counts.finished_milli_cpu_us, counts.spent_milli_cpu_us())),
-        slowdown: Quantiles::of(slowdowns, 1e3),
-        placed_by_policy: ratio(ran_placed.milli_cpu_us, milli_cpu_us),
+        work_lost_cpu_hours: wide(evictions.wasted_milli_cpu_us) / float(largest_milli_cpu) / HOUR_US,
+        goodput: (spent > 0).then(|| ratio(finished, spent)),
+        slowdown: Quantiles::of(&all.tasks.slowdowns[band], 1e3),
+        placed_by_policy: ratio(all.allocation.placed_milli_cpu_us[band], ran.milli_cpu_us),
         wait_curve: waits.curve().into_iter().map(|(us, share)| (float(us) / 1e6, share)).collect(),
     }
 }

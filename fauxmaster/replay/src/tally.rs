@@ -1,12 +1,9 @@
-//! Counts and integrals over time of one band.
+//! Amounts of tasks by band and situation, and their integrals over time.
 
-use std::ops::{Add, AddAssign, Sub, SubAssign};
+use std::ops::{Add, AddAssign, Index, IndexMut, Sub, SubAssign};
 
 use cell::Band;
 use serde::{Deserialize, Serialize};
-use traces::sample::ByBand;
-
-use crate::waits::Waits;
 
 /// Amounts of the tasks that are in one situation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,7 +72,7 @@ pub(crate) struct Integral {
 }
 
 impl Integral {
-    fn add(&mut self, load: Load, us: u64) {
+    pub(crate) fn add(&mut self, load: Load, us: u64) {
         self.count_us += u128::from(load.count) * u128::from(us);
         self.milli_cpu_us += u128::from(load.milli_cpu) * u128::from(us);
         self.worth_us += u128::from(load.worth) * u128::from(us);
@@ -84,8 +81,8 @@ impl Integral {
     }
 }
 
-/// Everything that is counted about one band.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// The tasks of one band that are there now.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Tally {
     pub running: Load,
     /// The running tasks that the policy placed, and not the recorded scheduler.
@@ -95,86 +92,28 @@ pub(crate) struct Tally {
     #[serde(default)]
     pub initial_waiting: u64,
     pub held: Load,
-    pub ran: Integral,
-    pub ran_placed: Integral,
-    pub waited: Integral,
-    /// Events after the warm-up.
-    pub counts: Counts,
-    /// Waits for a place that began after the warm-up.
-    pub waits: Waits,
-    /// Bounded slowdowns of tasks, in thousandths.
-    pub slowdowns: Waits,
 }
 
-/// Number of events of each kind, and the work that they ended.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Counts {
-    pub submitted: u64,
-    pub placed: u64,
-    pub finished: u64,
-    pub failed: u64,
-    pub restarted: u64,
-    pub lost: u64,
-    pub killed_running: u64,
-    pub killed_waiting: u64,
-    pub preempted: u64,
-    #[serde(default)]
-    pub moved: u64,
-    pub machine_left: u64,
-    pub out_of_room: u64,
-    /// CPU time of acts that finished, and of all acts that ended.
-    pub finished_milli_cpu_us: u128,
-    pub ended_milli_cpu_us: u128,
-    /// CPU time that evictions made worthless.
-    pub wasted_milli_cpu_us: u128,
-    /// Initial tasks that the first pass of an empty start left waiting, and how long they waited.
-    #[serde(default)]
-    pub initial_left: u64,
-    #[serde(default)]
-    pub initial_waited_us: u128,
-}
+/// A value for each band.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Bands<T>(pub [T; Band::ALL.len()]);
 
-impl Counts {
-    pub(crate) const fn evicted(&self) -> u64 {
-        self.preempted + self.machine_left + self.out_of_room
-    }
-
-    /// Returns the CPU time whose outcome is known: the denominator of goodput.
-    pub(crate) const fn spent_milli_cpu_us(&self) -> u128 {
-        self.ended_milli_cpu_us + self.wasted_milli_cpu_us
+impl<T> Bands<T> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Band, &T)> {
+        Band::ALL.into_iter().zip(&self.0)
     }
 }
 
-impl Tally {
-    pub(crate) const fn has_tasks(&self) -> bool {
-        self.ran.count_us + self.waited.count_us > 0 || self.counts.submitted > 0
-    }
+impl<T> Index<Band> for Bands<T> {
+    type Output = T;
 
-    /// Lets time pass.
-    pub(crate) fn advance(&mut self, us: u64) {
-        self.ran.add(self.running, us);
-        self.ran_placed.add(self.placed, us);
-        self.waited.add(self.waiting, us);
-        self.counts.initial_waited_us += u128::from(self.initial_waiting) * u128::from(us);
+    fn index(&self, band: Band) -> &T {
+        &self.0[band as usize]
     }
 }
 
-/// Stores the tallies of all bands as a list.
-pub(crate) mod of_bands {
-    use serde::{Deserializer, Serializer};
-
-    use super::{Band, ByBand, Deserialize, Serialize, Tally};
-
-    pub(crate) fn serialize<S: Serializer>(
-        tallies: &ByBand<Tally>,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        tallies.0.serialize(serializer)
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<ByBand<Tally>, D::Error> {
-        <[Tally; Band::ALL.len()]>::deserialize(deserializer).map(ByBand)
+impl<T> IndexMut<Band> for Bands<T> {
+    fn index_mut(&mut self, band: Band) -> &mut T {
+        &mut self.0[band as usize]
     }
 }

@@ -97,15 +97,13 @@ pub(super) fn of_replay(report: &Report) -> Measured {
             is_lower_bound: row.is_lower_bound,
         });
     }
+    // Stored studies have the report's own two numbers before these metrics.
+    let is_late = |it: &Number| ["cpu_shortages", "migrations"].contains(&&*it.name);
+    let late =
+        all.numbers.split_off(all.numbers.iter().position(is_late).unwrap_or(all.numbers.len()));
     report.offered_load.into_iter().for_each(|load| all.add("offered_load", load.value));
     all.add("placed_by_policy", report.placed_by_policy);
-    for (name, count) in [
-        ("cpu_shortages", report.cpu_shortages),
-        ("memory_shortages", report.memory_shortages),
-        ("migrations", report.migrations),
-    ] {
-        count.into_iter().for_each(|count| all.add(name, count as f64));
-    }
+    all.numbers.extend(late);
     for is_prod in [true, false] {
         let bands = || report.bands.iter().filter(|it| it.band.is_prod() == is_prod);
         let weeks: f64 = bands().map(|it| it.task_weeks).sum();

@@ -195,6 +195,25 @@ fn random_placement_loses_once_the_policy_places_everything() {
 }
 
 #[test]
+fn waiting_demand_is_measured_for_each_resource() {
+    let site = Site::new("jobs:@/machines.csv,@/jobs.csv");
+    site.write("machines.csv", ["name,cpu,memory,gpu", "m,4,64Gi,2"]);
+    // The second job waits for the 100 s of the first, and then runs as long.
+    site.write(
+        "jobs.csv",
+        ["id,submit,duration,cpus,memory_gib,gpus", "a,0,100,4,8,0", "b,0,100,1,16,2"],
+    );
+    let metrics = site.replay("--policy best-fit")["metrics"].clone();
+    for (key, share) in
+        [("cpu_waiting", 1.0 / 6.0), ("ram_waiting", 16.0 / 40.0), ("gpu_waiting", 0.5)]
+    {
+        assert_near(&metrics[key]["value"], share, 1e-9);
+    }
+    let without_gpus = Site::swf(2, [(0, 9, 2), (0, 9, 2)]).replay("--drain");
+    assert!(without_gpus["metrics"]["gpu_waiting"]["value"].is_null());
+}
+
+#[test]
 fn the_manual_has_every_metric_with_its_formula() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/metrics.md");
     let manual = fs::read_to_string(path).unwrap();

@@ -10,19 +10,18 @@ use scheduler::internal::SavedDispatch;
 use scheduler::{PassOptions, Session, Slot, Snapshot};
 use traces::events::TaskEventKind;
 use traces::history::{Arrival, History, TaskNumber};
-use traces::sample::{ByBand, EventCounts};
+use traces::sample::EventCounts;
 
 use super::stretches::{Paused, Stretch};
 use super::tasks::{Children, Phase, Task};
 use super::{Engine, Record, Watch};
 use crate::due::Queue;
-use crate::metrics::jobs::Jobs;
 use crate::metrics::packing::{Gauge, large_task};
 use crate::options::Options;
 use crate::pool::{self, Pool};
 use crate::progress::Progress;
 use crate::scenario::{Scenario, Start};
-use crate::tally::{Load, Tally};
+use crate::tally::Load;
 
 impl<'a, 'w> Engine<'a, 'w> {
     /// Begins with the initial tasks.
@@ -42,29 +41,8 @@ impl<'a, 'w> Engine<'a, 'w> {
         };
         let record = Record {
             began_us: history.begin_us,
-            tallies: ByBand(std::array::from_fn(|_| Tally::default())),
-            events: EventCounts::default(),
-            begun_count: 0,
-            ended_count: 0,
-            capacity_us: [0; 2],
-            points: Vec::new(),
-            memory_shortages: 0,
-            gpu_capacity_us: 0,
-            charged_us: [0; 6],
-            packing_us: [0; 5],
             large_task: (!options.is_unlimited).then(|| large_task(&snapshot)),
-            jobs: Jobs {
-                timeout_count: super::batch::has_discipline(options, scenario).then_some(0),
-                ..Jobs::default()
-            },
-            start_count: 0,
-            scheduler_work: Default::default(),
-            is_oracle: false,
-            cpu_shortages: 0,
-            windows: Default::default(),
-            migrations: 0,
-            refused_moves: None,
-            finished: Vec::new(),
+            ..Record::default()
         };
         let mut engine = Self::assemble(
             (stretch, original),

@@ -7,6 +7,7 @@ use traces::history::{History, TaskNumber};
 use super::Engine;
 use super::autoscale::Autoscaling;
 use super::tasks::Task;
+use crate::metrics::event::Event;
 use crate::options::Options;
 use crate::scenario::{Commit, Conflicts, DecisionTime, Scenario};
 
@@ -93,10 +94,7 @@ impl Engine<'_, '_> {
                     self.tasks[number as usize].is_undecided = false;
                     self.placed(number, row);
                 }
-                Dispatched::Worked(class, work) => {
-                    let (now_us, warm_us) = (self.now_us, self.warm_us());
-                    self.record.scheduler_work[class as usize].add(work, now_us, warm_us);
-                }
+                Dispatched::Worked(class, work) => self.note(Event::Scheduler(class, work)),
             }
         }
     }

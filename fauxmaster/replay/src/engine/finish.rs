@@ -2,14 +2,17 @@
 
 use scheduler::{Accounting, QueueOrder};
 use traces::history::What;
+use traces::sample::Pair;
 
 use super::Engine;
 use super::tasks::Phase;
+use crate::AfterEviction;
 use crate::due::{Due, DueKind};
-use crate::metrics::schedulers::Activity;
-use crate::metrics::{Metrics, Packing, Source};
-use crate::report::{self, End, Report, TaskCounts, Unbalanced, ratio};
-use crate::scenario::Start;
+use crate::metrics::{Metrics, Source};
+use crate::records::seconds;
+use crate::report::{self, Allocation, Report, TaskCounts, Unbalanced, ratio};
+use crate::scenario::Scenario;
+use crate::tally::Integral;
 
 /// What a draining replay waits for.
 #[derive(Debug, Default)]
@@ -79,49 +82,107 @@ impl Engine<'_, '_> {
         let tasks = self.count_tasks()?;
         self.close_all();
         self.follow_up(self.session.unfinished(self.now_us));
-        let [cpu, memory] = self.record.capacity_us;
-        let capacity_us = [cpu, memory, self.record.gpu_capacity_us];
+        let samples = std::mem::take(&mut self.record.points);
+        let report = Report { samples, ..self.report(tasks) };
+        Ok(Report { warnings: self.warnings(&report), ..report })
+    }
+
+    /// Makes all views of the collectors.
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "metrics that are counts"
+    )]
+    fn report(&self, tasks: TaskCounts) -> Report {
+        let Self { history, options, scenario, record, .. } = self;
+        let source = Source {
+            all: &record.collectors,
+            cell: &history.cell,
+            options,
+            scenario,
+            window_us: self.now_us.saturating_sub(self.warm_us()),
+            knows_jobs: self.keeps_ledger,
+            knows_machines: self.keeps_ledger && self.knows_machines,
+            has_time_limits: super::batch::has_discipline(options, scenario),
+            has_timer: self.timing_us().is_some(),
+        };
+        let (metrics, all) = (Metrics::of(&source), source.all);
+        let count = |key| metrics.value(key).map(|it| it as u64);
+        let [cpu, memory] =
+            ["cpu_allocation", "memory_allocation"].map(|key| metrics.value(key).unwrap_or(0.0));
+        let Integral { milli_cpu_us, byte_us, milli_gpu_us, .. } = all.allocation.capacity;
+        let accounts =
+            [(0, milli_cpu_us), (1, byte_us), (3, milli_gpu_us), (4, milli_cpu_us), (5, byte_us)];
+        let ran = all.allocation.ran.0.iter().map(|it| it.milli_cpu_us);
+        Report {
+            trace: history.source.clone(),
+            trace_sha256: history.sha256.clone(),
+            policy: if scenario.is_recorded {
+                Scenario::RECORDED.to_owned()
+            } else {
+                options.name()
+            },
+            accounting: match options.reclaim {
+                Some(_) if self.session.reclaims() => "usage",
+                Some(_) => Accounting::Limits.name(),
+                None => options.accounting.name(),
+            },
+            usage_ratio: match options.accounting {
+                Accounting::Reclaimed(it) | Accounting::RightSized(it) => Some(Pair {
+                    cpu: f64::from(it.cpu_permille) / 1e3,
+                    memory: f64::from(it.ram_permille) / 1e3,
+                }),
+                Accounting::Limits | Accounting::Recorded => None,
+            },
+            start: scenario.start.name(),
+            queue: self.queue_name(),
+            oracle: record.is_oracle,
+            drain: scenario.drains,
+            offered_load: None,
+            warnings: Vec::new(),
+            seed: options.seed,
+            begin_s: seconds(record.began_us),
+            end_s: seconds(self.now_us),
+            warm_up_s: seconds(options.warm_up_us),
+            pass_every_s: seconds(options.pass_every_us),
+            after_eviction: match options.after_eviction {
+                AfterEviction::Continue => "continue",
+                AfterEviction::Restart => "restart",
+            },
+            allocation: Pair { cpu, memory },
+            allocation_by_resource: Allocation {
+                pair: Pair { cpu, memory },
+                gpu: metrics.value("gpu_allocation"),
+            },
+            charged: accounts.map(|(at, capacity)| ratio(all.allocation.charged_us[at], capacity)),
+            job_slowdowns: all.jobs.outcomes.iter().map(|job| job.slowdown()).collect(),
+            schedule: all.jobs.schedule(),
+            placed_by_policy: ratio(all.allocation.placed_milli_cpu_us.0.iter().sum(), ran.sum()),
+            bands: report::bands(&source, history),
+            memory_shortages: count("memory_shortages"),
+            cpu_shortages: count("cpu_shortages"),
+            migrations: count("migrations"),
+            autoscaling: None,
+            samples: Vec::new(),
+            metrics,
+            tasks,
+        }
+    }
+
+    fn queue_name(&self) -> &'static str {
         let is_fifo = self.history.gangs
             || self.scenario.queueing.settings.discipline.is_some()
             || self.options.queue == QueueOrder::Fifo
             || self.options.policy.abilities().has_own_queue;
-        let end = End {
-            begin_us: self.record.began_us,
-            time_us: self.now_us,
-            capacity_us,
-            tasks,
-            memory_shortages: self.options.reclaim.map(|_| self.record.memory_shortages),
-            accounting: match self.options.reclaim {
-                Some(_) if self.session.reclaims() => "usage",
-                Some(_) => Accounting::Limits.name(),
-                None => self.options.accounting.name(),
-            },
-            queue: if self.hooks.is_some_and(|it| it.first_of(&["order", "schedule"]).is_some()) {
-                "custom"
-            } else if is_fifo && !self.scenario.queueing.takes_turns {
-                self.discipline.name
-            } else {
-                "round-robin"
-            },
-            oracle: self.record.is_oracle,
-            scenario: self.scenario.clone(),
-            charged: [(0, 0), (1, 1), (3, 2), (4, 0), (5, 1)].map(|(account, resource)| {
-                ratio(self.record.charged_us[account], capacity_us[resource])
-            }),
-            metrics: self.metrics(capacity_us),
-            samples: std::mem::take(&mut self.record.points),
-        };
-        let report = report::report(self.history, self.options, &self.record.tallies, end);
-        let jobs = &self.record.jobs;
-        let job_slowdowns = jobs.outcomes.iter().map(|job| job.slowdown()).collect();
-        Ok(Report {
-            warnings: self.warnings(&report),
-            cpu_shortages: self.options.reclaim.map(|_| self.record.cpu_shortages),
-            migrations: self.timing_us().map(|_| self.record.migrations),
-            job_slowdowns,
-            schedule: jobs.schedule(),
-            ..report
-        })
+        if self.scenario.is_recorded {
+            Scenario::RECORDED
+        } else if self.hooks.is_some_and(|it| it.first_of(&["order", "schedule"]).is_some()) {
+            "custom"
+        } else if is_fifo && !self.scenario.queueing.takes_turns {
+            self.discipline.name
+        } else {
+            "round-robin"
+        }
     }
 
     fn count_tasks(&self) -> Result<TaskCounts, Unbalanced> {
@@ -137,24 +198,6 @@ impl Engine<'_, '_> {
         }
         let is_balanced = begun == ended + found.running + found.waiting + found.held;
         if is_balanced { Ok(found) } else { Err(Unbalanced(found)) }
-    }
-
-    fn metrics(&self, capacity_us: [u128; 3]) -> Metrics {
-        let us = u128::from(self.now_us.saturating_sub(self.warm_us()));
-        let packing = Packing::of(self.record.packing_us.map(|sum| ratio(sum, us)));
-        Metrics::of(&Source {
-            cell: &self.history.cell,
-            tallies: &self.record.tallies,
-            jobs: &self.record.jobs,
-            capacity_us,
-            packing: (self.keeps_ledger && self.knows_machines && us > 0).then_some(packing),
-            starts_empty: self.scenario.start == Start::Empty,
-            schedulers: self.scenario.schedulers.map(|schedulers| Activity {
-                work: self.record.scheduler_work,
-                batch_count: schedulers.batch_count,
-                window_us: self.now_us.saturating_sub(self.warm_us()),
-            }),
-        })
     }
 
     fn warnings(&self, report: &Report) -> Vec<String> {
@@ -242,7 +285,8 @@ impl Engine<'_, '_> {
             let more = if *count > names.len() as u64 { " and others" } else { "" };
             warnings.push(format!("{what} {}: {}{more}", tasks(*count), names.join(", ")));
         }
-        let abandoned: u64 = self.record.scheduler_work.iter().map(|it| it.abandoned_count).sum();
+        let abandoned: u64 =
+            self.record.collectors.schedulers.0.iter().map(|it| it.abandoned_count).sum();
         if abandoned > 0 {
             warnings.push(format!(
                 "the schedulers abandoned {abandoned} of the jobs, whose tasks wait on"

@@ -8,8 +8,9 @@ use traces::events::{Happened, TaskEventKind};
 use traces::history::{Arrival, TaskNumber};
 
 use super::Engine;
+use super::job_log::JobLog;
 use super::tasks::Phase;
-use crate::metrics::jobs::{JobLog, SLOWDOWN_BOUND_US};
+use crate::metrics::event::{Closed, Event, TaskEvent};
 use crate::records::{FinalState, TaskRecord, seconds};
 use crate::scenario::Start;
 use crate::what_if::job_id;
@@ -106,17 +107,11 @@ impl Engine<'_, '_> {
 
     /// Counts a wait that ends now: by a placement, or censored.
     pub(super) fn log_wait(&mut self, number: TaskNumber, since: u64, is_over: bool) {
-        let (now_us, warm_us) = (self.now_us, self.warm_us());
         let is_initial = self.waits_initially(number);
         let task = &mut self.tasks[number as usize];
-        task.log.waited_us += now_us - since;
-        let tally = &mut self.record.tallies[task.band];
-        if is_initial {
-            tally.counts.initial_left += u64::from(now_us > since || !is_over) * task.load.count;
-            tally.initial_waiting -= task.load.count;
-        } else if since >= warm_us {
-            tally.waits.add_many(now_us - since, task.load.count, is_over);
-        }
+        task.log.waited_us += self.now_us - since;
+        self.record.tallies[task.band].initial_waiting -= u64::from(is_initial) * task.load.count;
+        self.note_task(number, TaskEvent::Waited { since_us: since, is_over, is_initial });
     }
 
     pub(super) fn log_start(&mut self, number: TaskNumber, on: MachineId) {
@@ -170,8 +165,16 @@ impl Engine<'_, '_> {
     pub(super) fn close_task(&mut self, number: TaskNumber, state: FinalState) {
         let has_arrived = self.tasks[number as usize].phase != Phase::Absent;
         let state = if self.is_held(number) { FinalState::Held } else { state };
-        if has_arrived {
-            self.log_slowdown(number, state);
+        if has_arrived && state != FinalState::Held {
+            let task = &self.tasks[number as usize];
+            let closed = Closed {
+                state,
+                arrived_us: task.arrived_us,
+                is_initial: task.log.is_initial,
+                needed_us: self.duration_us(number),
+                finishes: self.history.lives[number as usize].finishes(&self.history.acts),
+            };
+            self.note_task(number, TaskEvent::Closed(closed));
         }
         if !self.keeps_ledger {
             return;
@@ -190,21 +193,6 @@ impl Engine<'_, '_> {
         if *left == 0 {
             self.close_job(job);
         }
-    }
-
-    /// Counts the slowdown of a task that the trace has finishing.
-    fn log_slowdown(&mut self, number: TaskNumber, state: FinalState) {
-        let task = &self.tasks[number as usize];
-        let life = &self.history.lives[number as usize];
-        let acts = &self.history.acts;
-        let counts = !task.log.is_initial && task.arrived_us >= self.warm_us();
-        if !counts || state == FinalState::Held || !life.finishes(acts) {
-            return;
-        }
-        let needed_us = self.duration_us(number).unwrap_or(0).max(SLOWDOWN_BOUND_US);
-        let slowdown = ((self.now_us - task.arrived_us).saturating_mul(1000) / needed_us).max(1000);
-        let slowdowns = &mut self.record.tallies[task.band].slowdowns;
-        slowdowns.add_many(slowdown, task.load.count, state.is_complete());
     }
 
     fn add_to_job(&mut self, number: TaskNumber, state: FinalState) {
@@ -229,31 +217,15 @@ impl Engine<'_, '_> {
         if job.state != Some(FinalState::Running) && !is_settled {
             job.state = Some(state);
         }
-        let jobs = &mut self.record.jobs;
-        let is_unfinished = !state.has_ended() && needed_us.is_some();
-        jobs.unfinished_count += u64::from(is_unfinished);
-        let (first_us, last_us) = jobs.span_us.get_or_insert((task.arrived_us, task.arrived_us));
-        *first_us = task.arrived_us.min(*first_us);
-        if state.has_ended() || is_unfinished {
-            *last_us = now_us;
-        }
     }
 
     fn close_job(&mut self, key: u64) {
-        let warm_us = self.warm_us();
-        let jobs = &mut self.record.jobs;
-        let Some(job) = jobs.open.remove(&key) else { return };
-        let counts = !job.is_initial && job.submitted_us >= warm_us;
-        if counts && job.state.is_some() {
-            jobs.outcomes.push(job.outcome(key));
-            let is_timeout = job.state == Some(FinalState::Timeout);
-            jobs.timeout_count.iter_mut().for_each(|count| *count += u64::from(is_timeout));
-        }
-        let is_placed = self.scenario.start == Start::Empty && job.last_us >= warm_us;
-        if let Some(spread) = job.spread().filter(|_| counts || is_placed) {
-            let (sum, count) = &mut jobs.spreads[job.band];
-            (*sum, *count) = (*sum + spread, *count + 1);
-        }
+        let Some(job) = self.record.jobs.open.remove(&key) else { return };
+        self.note(Event::JobClosed {
+            key,
+            job: &job,
+            starts_empty: self.scenario.start == Start::Empty,
+        });
         self.show_finished(key, &job);
         if self.watch.wants_records() {
             self.watch.job_ended(job.record(key, self.history));

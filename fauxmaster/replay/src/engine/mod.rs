@@ -11,11 +11,13 @@ mod carried;
 mod dependencies;
 mod dispatch;
 mod finish;
+pub(crate) mod job_log;
 mod ledger;
 mod machines;
 mod passes;
 mod reclaim;
 mod recorded;
+mod released;
 mod stretches;
 mod tasks;
 mod timeline;
@@ -32,22 +34,23 @@ use scheduler::own::view::{FinishedJob, Timeline};
 use serde::{Deserialize, Serialize};
 use traces::events::{Happened, TaskEventKind};
 use traces::history::{History, Outside, TaskNumber, What};
-use traces::sample::{ByBand, EventCounts};
+use traces::sample::EventCounts;
 
+use self::job_log::Jobs;
 pub use self::stretches::{
     Paused, Stretch, Stretches, Whole, replay, replay_in_stretches, replay_scenario,
 };
 use self::tasks::{Children, Task};
 use crate::due::{self, Due, DueKind, Queue, Rank};
-use crate::metrics::jobs::Jobs;
+use crate::metrics::collectors::Collectors;
+use crate::metrics::event::{Clock, Event, State, TaskEvent};
 use crate::metrics::packing::{Gauge, Packing};
-use crate::metrics::schedulers::Work;
 use crate::options::Options;
 use crate::pool::Pool;
 use crate::records::{JobRecord, TaskRecord};
 use crate::report::{self, Point};
 use crate::scenario::Scenario;
-use crate::tally::{self, Load, Tally};
+use crate::tally::{Bands, Load, Tally};
 
 /// An observer of a replay.
 pub trait Watch {
@@ -187,54 +190,30 @@ struct Engine<'a, 'w> {
     timeline: Option<Arc<RwLock<Timeline>>>,
 }
 
-/// The figures of a replay so far.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// The past of a replay.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(from = "released::StoredRecord")]
 struct Record {
     /// Time at which the replay began.
     began_us: u64,
-    #[serde(with = "tally::of_bands")]
-    tallies: ByBand<Tally>,
+    tallies: Bands<Tally>,
     events: EventCounts,
     /// Number of submissions, with the tasks that were there at the beginning, and of ends.
     begun_count: u64,
     ended_count: u64,
-    /// The capacity over time, after the warm-up.
-    capacity_us: [u128; 2],
     points: Vec<Point>,
-    /// Number of times that the tasks on a machine used more memory than it has.
-    memory_shortages: u64,
-    #[serde(default)]
-    gpu_capacity_us: u128,
-    #[serde(default)]
-    charged_us: [u128; 6],
-    /// The fields of [`Packing`] in millionths, over time.
-    #[serde(default)]
-    packing_us: [u128; 5],
     /// The reference task of fragmentation; `None` if no ledger is kept.
-    #[serde(default)]
     large_task: Option<[i64; 3]>,
-    #[serde(default)]
     jobs: Jobs,
     /// Number of starts so far.
-    #[serde(default)]
     start_count: u64,
-    #[serde(default)]
-    scheduler_work: [Work; 2],
     /// Whether the discipline has seen a true run time.
-    #[serde(default)]
     is_oracle: bool,
-    #[serde(default)]
-    cpu_shortages: u64,
-    #[serde(default)]
-    windows: autoscale::Sums,
-    #[serde(default)]
-    migrations: u64,
     /// Number of the timer's moves that were refused, and the first one.
-    #[serde(default)]
     refused_moves: Option<(u64, String)>,
     /// [`Timeline::finished`] between two stretches.
-    #[serde(default)]
     finished: Vec<FinishedJob>,
+    collectors: Collectors,
 }
 
 /// What has ended when the engine stops.
@@ -351,23 +330,13 @@ impl<'a> Engine<'a, '_> {
     fn advance(&mut self, to_us: u64) {
         let warm_us = self.warm_us();
         let us = to_us.saturating_sub(self.now_us.max(warm_us));
-        if us > 0 {
-            self.record.tallies.0.iter_mut().for_each(|tally| tally.advance(us));
-            self.record.capacity_us[0] += u128::from(self.capacity.milli_cpu) * u128::from(us);
-            self.record.capacity_us[1] += u128::from(self.capacity.bytes) * u128::from(us);
-            self.record.gpu_capacity_us += u128::from(self.capacity.milli_gpu) * u128::from(us);
-            let add = |(sum, amount): (&mut u128, u64)| *sum += u128::from(amount) * u128::from(us);
-            self.record
-                .charged_us
-                .iter_mut()
-                .zip(self.charged.map(i64::unsigned_abs))
-                .for_each(add);
-            if self.keeps_ledger {
-                let packing = self.packing();
-                self.record.packing_us.iter_mut().zip(packing).for_each(add);
-            }
-        }
         self.now_us = to_us;
+        if us > 0 {
+            let packing = if self.keeps_ledger { self.packing() } else { [0; 5] };
+            let (capacity, charged, clock) = (self.capacity, self.charged, self.clock());
+            let state = State { tasks: &self.record.tallies, capacity, charged, packing };
+            self.record.collectors.hear(&Event::Elapsed(us, &state), clock);
+        }
         if let Some(mut timeline) = self.timeline() {
             timeline.now = crate::records::seconds(to_us);
         }
@@ -384,18 +353,24 @@ impl<'a> Engine<'a, '_> {
         self.tasks[task as usize].load.count
     }
 
-    /// Returns the same after the warm-up, and else 0.
-    fn warm_weight(&self, task: TaskNumber) -> u64 {
-        self.weight(task) * u64::from(self.is_warm())
+    fn clock(&self) -> Clock {
+        Clock { now_us: self.now_us, warm_us: self.warm_us() }
+    }
+
+    /// Tells the collectors of an event.
+    fn note(&mut self, event: Event<'_>) {
+        let clock = self.clock();
+        self.record.collectors.hear(&event, clock);
+    }
+
+    fn note_task(&mut self, number: TaskNumber, what: TaskEvent) {
+        let Task { band, load, .. } = self.tasks[number as usize];
+        self.note(Event::Task(band, load, what));
     }
 
     /// Returns the time at which the warm-up ends.
     fn warm_us(&self) -> u64 {
         self.record.began_us + self.options.warm_up_us
-    }
-
-    fn is_warm(&self) -> bool {
-        self.now_us >= self.warm_us()
     }
 
     fn now_ms(&self) -> u64 {

@@ -9,6 +9,7 @@ use traces::history::TaskNumber;
 
 use super::Engine;
 use super::tasks::{Phase, Stop};
+use crate::metrics::event::TaskEvent;
 
 impl Engine<'_, '_> {
     /// Wants a pass, because tasks that wait may find room now.
@@ -45,8 +46,9 @@ impl Engine<'_, '_> {
                 }
                 Step::Placed { task, row } => {
                     let number = self.number(task);
-                    let moved = if victims.contains(&task) { self.warm_weight(number) } else { 0 };
-                    self.record.tallies[self.tasks[number as usize].band].counts.moved += moved;
+                    if victims.contains(&task) {
+                        self.note_task(number, TaskEvent::Moved);
+                    }
                     self.placed(number, row);
                 }
             }
@@ -62,17 +64,15 @@ impl Engine<'_, '_> {
     pub(super) fn waits_again(&mut self, number: TaskNumber) {
         self.record.begun_count += self.weight(number);
         self.count(number, TaskEventKind::Submit, None);
-        let weight = self.warm_weight(number);
         let task = &mut self.tasks[number as usize];
         task.phase = Phase::Waiting { since: self.now_us };
         let tally = &mut self.record.tallies[task.band];
         tally.waiting += task.load;
-        tally.counts.submitted += weight;
+        self.note_task(number, TaskEvent::Submitted);
         self.show(number);
     }
 
     pub(super) fn placed(&mut self, number: TaskNumber, row: usize) {
-        let weight = self.warm_weight(number);
         let task = &mut self.tasks[number as usize];
         let Phase::Waiting { since } = task.phase else {
             unreachable!("the scheduler places what waits");
@@ -80,7 +80,7 @@ impl Engine<'_, '_> {
         task.is_placed = true;
         let tally = &mut self.record.tallies[task.band];
         tally.waiting -= task.load;
-        tally.counts.placed += weight;
+        self.note_task(number, TaskEvent::Placed);
         self.log_wait(number, since, true);
         let on = MachineId::from_index(row);
         self.count(number, TaskEventKind::Schedule, Some(on));

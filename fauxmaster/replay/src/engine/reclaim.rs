@@ -10,6 +10,7 @@ use traces::history::TaskNumber;
 
 use super::Engine;
 use super::tasks::{Phase, Stop};
+use crate::metrics::event::Event;
 use crate::usage::{self, WINDOW_US};
 
 impl Engine<'_, '_> {
@@ -90,12 +91,9 @@ impl Engine<'_, '_> {
                 }
             }
         }
-        if self.is_warm() {
-            for (machine, used) in used_on.iter().enumerate() {
-                let capacity = &self.history.cell.machines[machine].capacity;
-                self.record.cpu_shortages += u64::from(used[0] > capacity.cpu.0);
-                self.record.memory_shortages += u64::from(used[1] > capacity.ram.0);
-            }
+        for (machine, used) in self.history.cell.machines.iter().zip(used_on) {
+            let capacity = [machine.capacity.cpu.0, machine.capacity.ram.0];
+            self.note(Event::Reviewed { used, capacity });
         }
         has_risen.sort_unstable();
         has_risen.dedup();

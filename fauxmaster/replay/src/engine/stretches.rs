@@ -246,7 +246,7 @@ impl<'s> Replay<'s> {
             self.now_us = engine.now_us;
             if end == End::Replay || end == End::Stretch && until_us >= original.end_us.min(end_us)
             {
-                let windows = engine.record.windows.clone();
+                let windows = engine.record.collectors.efficiency.clone();
                 let report = engine.finish()?;
                 let efficiency = windows.efficiency(&report);
                 return Ok(Some((report, efficiency)));

@@ -8,6 +8,8 @@ use traces::history::{Act, ActEnd, TaskNumber};
 use super::Engine;
 use super::ledger::TaskLog;
 use crate::due::{Due, DueKind};
+pub(super) use crate::metrics::event::Stop;
+use crate::metrics::event::TaskEvent;
 use crate::options::{AfterEviction, NeverRan};
 use crate::progress::Progress;
 use crate::records::FinalState;
@@ -91,20 +93,6 @@ pub(super) struct Children {
     pub(super) submitted_count: usize,
 }
 
-/// Why a task stops running.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stop {
-    Ended,
-    Killed,
-    Preempted,
-    MachineLeft,
-    /// Reservations on its machine rose above the capacity.
-    OutOfRoom,
-    /// The task wanted more memory than the limit that the autoscaler gave it.
-    OutOfMemory,
-    Migrated,
-}
-
 impl Engine<'_, '_> {
     /// Lets a task wait for a place.
     pub(super) fn submit(&mut self, number: TaskNumber) {
@@ -113,7 +101,6 @@ impl Engine<'_, '_> {
         if std::mem::take(&mut self.tasks[number as usize].is_changed) {
             self.count(number, TaskEventKind::UpdatePending, None);
         }
-        let weight = self.warm_weight(number);
         let is_held = self.is_held(number);
         let is_initial = !self.has_begun && self.scenario.start == Start::Empty;
         if self.tasks[number as usize].phase == Phase::Absent {
@@ -139,7 +126,7 @@ impl Engine<'_, '_> {
         task.phase = Phase::Waiting { since: self.now_us };
         tally.waiting += task.load;
         tally.initial_waiting += u64::from(is_initial) * task.load.count;
-        tally.counts.submitted += weight;
+        self.note_task(number, TaskEvent::Submitted);
         self.offer(number);
     }
 
@@ -216,13 +203,11 @@ impl Engine<'_, '_> {
 
     /// Adds running time to a task that stays where it is.
     pub(super) fn delay(&mut self, number: TaskNumber, us: u64) {
-        let weight = u128::from(self.is_warm());
         let task = &mut self.tasks[number as usize];
         task.progress.added_us += us;
         task.log.lost_us += us;
         task.stamp += 1;
-        self.record.tallies[task.band].counts.wasted_milli_cpu_us +=
-            weight * u128::from(us) * u128::from(task.load.milli_cpu);
+        self.note_task(number, TaskEvent::LostWork(us));
         self.foresee(number);
     }
 
@@ -253,7 +238,6 @@ impl Engine<'_, '_> {
         self.hide(number);
         let [_, migration_us] = self.timing_us().unwrap_or_default();
         self.charge(number, -1);
-        let is_warm = self.is_warm();
         let task = &mut self.tasks[number as usize];
         let Phase::Running { since, on } = task.phase else {
             unreachable!("only running tasks are stopped");
@@ -283,20 +267,11 @@ impl Engine<'_, '_> {
             task.progress.added_us += lost_us;
         }
         task.log.lost_us += lost_us;
-        if is_warm {
-            tally.counts.wasted_milli_cpu_us +=
-                u128::from(lost_us) * u128::from(task.load.milli_cpu);
-            match why {
-                Stop::Ended => {}
-                Stop::Migrated => self.record.migrations += 1,
-                Stop::Killed => tally.counts.killed_running += task.load.count,
-                Stop::Preempted => tally.counts.preempted += task.load.count,
-                Stop::MachineLeft => tally.counts.machine_left += task.load.count,
-                Stop::OutOfRoom => tally.counts.out_of_room += task.load.count,
-                Stop::OutOfMemory => tally.counts.failed += task.load.count,
-            }
-        }
         let ran_us = task.progress.ran_in_all_us;
+        self.note_task(number, TaskEvent::Stopped(why));
+        if lost_us > 0 {
+            self.note_task(number, TaskEvent::LostWork(lost_us));
+        }
         self.log_stop(number, on);
         self.submit_children(number, ran_us);
         on
@@ -309,33 +284,16 @@ impl Engine<'_, '_> {
         if let Some(limit_us) =
             self.limit_us(number).filter(|&it| left_us(Some(it)) != left_us(None))
         {
-            let Task { band, load, .. } = self.tasks[number as usize];
-            let work =
-                u128::from(limit_us) * u128::from(load.milli_cpu) * u128::from(self.is_warm());
-            self.record.tallies[band].counts.ended_milli_cpu_us += work;
+            self.note_task(number, TaskEvent::ActEnded(None, limit_us));
             self.take_away(number);
             return self.is_gone(number, FinalState::Timeout);
         }
         let on = self.stop(number, Stop::Ended);
         self.session.remove(self.id(number));
         self.frees_room();
-        let is_warm = self.is_warm();
         let task = &mut self.tasks[number as usize];
         let act = task.progress.end_act(&self.history.lives[number as usize], &self.history.acts);
-        if is_warm {
-            let counts = &mut self.record.tallies[task.band].counts;
-            *match act.end {
-                ActEnd::Finish => &mut counts.finished,
-                ActEnd::Fail => &mut counts.failed,
-                ActEnd::Restart => &mut counts.restarted,
-                ActEnd::Lost => &mut counts.lost,
-            } += task.load.count;
-            let work = u128::from(act.work_us) * u128::from(task.load.milli_cpu);
-            counts.ended_milli_cpu_us += work;
-            if act.end == ActEnd::Finish {
-                counts.finished_milli_cpu_us += work;
-            }
-        }
+        self.note_task(number, TaskEvent::ActEnded(Some(act.end), act.work_us));
         let kind = match act.end {
             ActEnd::Finish => TaskEventKind::Finish,
             ActEnd::Fail => TaskEventKind::Fail,
@@ -401,7 +359,6 @@ impl Engine<'_, '_> {
     /// Ends a task's run or wait as a kill does. The caller gives it its next phase.
     pub(super) fn take_away(&mut self, number: TaskNumber) {
         let id = self.id(number);
-        let weight = self.warm_weight(number);
         let task = self.tasks[number as usize];
         let tally = &mut self.record.tallies[task.band];
         let mut machine = None;
@@ -416,7 +373,7 @@ impl Engine<'_, '_> {
             }
             Phase::Waiting { since } => {
                 tally.waiting -= task.load;
-                tally.counts.killed_waiting += weight;
+                self.note_task(number, TaskEvent::KilledWaiting);
                 self.log_wait(number, since, false);
                 self.hide(number);
                 if !std::mem::take(&mut self.tasks[number as usize].is_undecided) {

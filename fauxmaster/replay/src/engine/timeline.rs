@@ -10,8 +10,8 @@ use traces::events::{TaskEventKind, TaskKey};
 use traces::history::{History, TaskNumber};
 
 use super::Engine;
+use super::job_log::JobLog;
 use super::tasks::Phase;
-use crate::metrics::jobs::JobLog;
 use crate::records::seconds;
 use crate::usage::{self, WINDOW_US};
 use crate::what_if::original_job;

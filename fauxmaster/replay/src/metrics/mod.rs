@@ -1,15 +1,16 @@
 //! The metrics of a replay: one list, from which JSON, CSV, tables, pages and the manual are made.
 //!
-//! In: what the engine has counted. Out: [`Metrics`]. A new metric is an entry of [`METRICS`].
+//! In: the events of the engine. Out: [`Metrics`], and the other views of the collectors.
 //!
-//! - `list`: the metrics, with their formulas.
-//! - `jobs`, `packing` and `schedulers`: what is kept for them about jobs, machines and decisions.
-//! - `summary`: statistics of censored values.
+//! - `event`: what the collectors hear.
+//! - `collectors`: one file each, with its state and the formulas of its metrics.
+//! - `source`: what they compute these from. `summary`: statistics of censored values.
+//! - `packing`: measures how well the cell is packed, for them and for the samples.
 
-pub(crate) mod jobs;
-mod list;
+pub(crate) mod collectors;
+pub(crate) mod event;
 pub(crate) mod packing;
-pub(crate) mod schedulers;
+mod source;
 mod summary;
 
 use std::collections::BTreeMap;
@@ -17,8 +18,9 @@ use std::collections::BTreeMap;
 use cell::Band;
 use serde::{Serialize, Serializer};
 
-pub(crate) use self::list::Source;
-pub use self::list::{METRICS, SIZES};
+pub use self::collectors::METRICS;
+pub use self::collectors::jobs::SIZES;
+pub(crate) use self::source::{HOUR_US, Source};
 pub use self::packing::Packing;
 pub use self::summary::Summary;
 

@@ -8,10 +8,8 @@
 //!
 //! - `window`: what tasks used in five minutes, and the order of what follows from it.
 //! - `changes`: carries the decisions out.
-//! - `figures`: slack, shortages, load not served, and machines.
 
 mod changes;
-mod figures;
 mod window;
 
 use cell::{Bytes, MilliCpu};
@@ -19,10 +17,9 @@ use scheduler::internal::{CountRule, LimitRule};
 use traces::events::Happened;
 use traces::history::History;
 
-pub(super) use self::figures::Sums;
-pub use self::figures::{Autoscaled, Efficiency};
 use super::stretches::Replay;
 use super::{Paused, Stretches, Watch};
+pub use crate::metrics::collectors::efficiency::{Autoscaled, Efficiency};
 use crate::options::Options;
 use crate::report::{Report, Unbalanced};
 use crate::scenario::Scenario;

@@ -11,6 +11,7 @@ use traces::history::TaskNumber;
 
 use crate::engine::Engine;
 use crate::engine::tasks::Phase;
+use crate::metrics::event::Event;
 use crate::usage::WINDOW_US;
 
 impl Engine<'_, '_> {
@@ -25,8 +26,12 @@ impl Engine<'_, '_> {
         self.age_spares();
         let jobs = measure(self);
         // After a drain has begun, the two replays no longer cover the same time.
-        if self.now_us > self.warm_us() && self.now_us <= self.history.end_us {
-            self.record.windows.add(&jobs, &self.history.cell, self.capacity);
+        if self.now_us <= self.history.end_us {
+            self.note(Event::Window {
+                jobs: &jobs,
+                cell: &self.history.cell,
+                capacity: self.capacity,
+            });
         }
         let mut used = vec![[0; 2]; self.tasks.len()];
         for (key, job) in &jobs {

@@ -1,4 +1,4 @@
-//! What is kept about jobs: a log for each open one, and a few numbers for each closed one.
+//! The log of each open job.
 
 use std::collections::BTreeMap;
 
@@ -6,29 +6,17 @@ use cell::{Band, UserId};
 use serde::{Deserialize, Serialize};
 use traces::history::History;
 
+use crate::metrics::collectors::jobs::Outcome;
+use crate::metrics::event::Clock;
 use crate::records::{FinalState, JobRecord, interval_set, seconds};
 use crate::tally::Load;
 use crate::what_if::original_job;
 
-/// Runs shorter than this count as this long in a slowdown, or they would decide every mean.
-pub(crate) const SLOWDOWN_BOUND_US: u64 = 10_000_000;
-
-/// The jobs of a replay so far.
+/// The open jobs of a replay.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Jobs {
     /// By the trace's ids.
     pub open: BTreeMap<u64, JobLog>,
-    /// Closed jobs that arrived after the warm-up and were offered to the policy.
-    pub outcomes: Vec<Outcome>,
-    /// By band: the sum of spreads in millionths, and the number of jobs that have one.
-    pub spreads: [(u64, u64); Band::ALL.len()],
-    /// First submission and last end of any offered job.
-    pub span_us: Option<(u64, u64)>,
-    /// Number of finite tasks that had not ended with the replay.
-    pub unfinished_count: u64,
-    /// Number of counted jobs that were ended at their requested time; `None` if there are no time limits.
-    #[serde(default)]
-    pub timeout_count: Option<u64>,
     /// Number of tasks that no machine could hold, and the first few by name.
     pub unplaceable: (u64, Vec<String>),
 }
@@ -61,54 +49,12 @@ pub(crate) struct JobLog {
     pub machines: Vec<u32>,
 }
 
-/// What the metrics need of a closed job.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Outcome {
-    pub user: u32,
-    pub band: Band,
-    pub task_count: u32,
-    pub has_started: bool,
-    pub is_complete: bool,
-    /// Both up to the time of censoring, if they are not over.
-    pub wait_us: u64,
-    pub completion_us: u64,
-    /// The completion time if no task had waited or lost work.
-    pub ideal_us: u64,
-    /// The submission, and the trace's id for ties.
-    #[serde(default)]
-    pub submitted: (u64, u64),
-}
-
-/// Number of jobs in a Gantt chart: as many rows as a column of a paper shows.
-const CHARTED_COUNT: usize = 60;
-
-impl Jobs {
-    /// Returns submission, start and end in seconds of the consecutive jobs with the most work. No scheduler changes
-    /// which these are, unless it leaves some unfinished.
-    pub(crate) fn schedule(&self) -> Vec<[f64; 3]> {
-        let mut jobs: Vec<&Outcome> = self.outcomes.iter().collect();
-        jobs.sort_unstable_by_key(|job| job.submitted);
-        let work = |job: &Outcome| u128::from(job.ideal_us) * u128::from(job.task_count);
-        let (mut sum, mut best) = (0, (0, 0));
-        for (at, job) in jobs.iter().enumerate() {
-            sum =
-                sum + work(job) - at.checked_sub(CHARTED_COUNT).map_or(0, |gone| work(jobs[gone]));
-            best = best.max((sum, at + 1));
-        }
-        let times = |job: &&Outcome| {
-            [0, job.wait_us, job.completion_us].map(|us| seconds(job.submitted.0 + us))
-        };
-        jobs[best.1.saturating_sub(CHARTED_COUNT)..best.1].iter().map(times).collect()
-    }
-}
-
-impl Outcome {
-    pub(crate) fn slowdown(&self) -> f64 {
-        (self.completion_us as f64 / self.ideal_us.max(SLOWDOWN_BOUND_US) as f64).max(1.0)
-    }
-}
-
 impl JobLog {
+    /// Whether it arrived after the warm-up.
+    pub(crate) fn counts(&self, clock: Clock) -> bool {
+        !self.is_initial && self.submitted_us >= clock.warm_us
+    }
+
     pub(crate) fn outcome(&self, key: u64) -> Outcome {
         let since = |time_us: u64| time_us.saturating_sub(self.submitted_us);
         Outcome {

@@ -1,14 +1,10 @@
-//! Slack, shortages, load not served and machines: the figures by which Autopilot (EuroSys '20) is judged.
+//! Slack, shortages, load not served and machines: the metrics by which Autopilot (EuroSys '20) is judged.
 
-use std::collections::BTreeMap;
-
-use cell::Cell;
-use scheduler::internal::{JobKey, JobUse};
 use serde::{Deserialize, Serialize};
 use traces::sample::Pair;
 
+use super::{Clock, Collector, Event};
 use crate::report::{Report, ratio};
-use crate::tally::Load;
 
 /// Number of windows in a day.
 const DAY: u128 = 288;
@@ -52,7 +48,7 @@ pub struct Efficiency {
 }
 
 impl Autoscaled {
-    pub(in crate::engine) fn of([as_submitted, autoscaled]: [Efficiency; 2]) -> Self {
+    pub(crate) fn of([as_submitted, autoscaled]: [Efficiency; 2]) -> Self {
         Self {
             as_submitted,
             autoscaled,
@@ -63,7 +59,7 @@ impl Autoscaled {
 
 /// Sums over windows. Pairs are CPU and memory.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(in crate::engine) struct Sums {
+pub(crate) struct Windows {
     window_count: u32,
     task_count: u128,
     limits: [u128; 2],
@@ -77,9 +73,12 @@ pub(in crate::engine) struct Sums {
     machines: [u64; 3],
 }
 
-impl Sums {
-    /// Adds a window.
-    pub(super) fn add(&mut self, jobs: &BTreeMap<JobKey, JobUse>, cell: &Cell, up: Load) {
+impl Collector for Windows {
+    fn hear(&mut self, event: &Event<'_>, clock: Clock) {
+        let Event::Window { jobs, cell, capacity: up } = *event else { return };
+        if clock.now_us == clock.warm_us {
+            return;
+        }
         self.window_count += 1;
         self.unplaced += jobs.values().map(|job| u128::from(job.unplaced_milli_cpu)).sum::<u128>();
         let before = self.limits;
@@ -106,8 +105,10 @@ impl Sums {
             *sum = (f64::from_bits(*sum) + machines).to_bits();
         }
     }
+}
 
-    pub(in crate::engine) fn efficiency(&self, report: &Report) -> Efficiency {
+impl Windows {
+    pub(crate) fn efficiency(&self, report: &Report) -> Efficiency {
         let mean = |sum: u64| f64::from_bits(sum) / f64::from(self.window_count.max(1));
         let slack = |resource: usize| {
             ratio(self.limits[resource] - self.used[resource], self.limits[resource])

@@ -1,0 +1,67 @@
+//! The running tasks and the capacity, over time.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Clock, Collector, Event, Metric, Scope, Source, Unit, Value};
+use crate::tally::{Bands, Integral};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Allocation {
+    pub ran: Bands<Integral>,
+    /// The CPU of the tasks that the policy placed, and not the recorded scheduler.
+    pub placed_milli_cpu_us: Bands<u128>,
+    pub capacity: Integral,
+    /// [`State::charged`](crate::metrics::event::State::charged) over time.
+    pub charged_us: [u128; 6],
+}
+
+impl Collector for Allocation {
+    const METRICS: &[Metric] = &[
+        Metric {
+            key: "cpu_allocation",
+            label: "CPU allocated",
+            unit: Unit::Share,
+            negligible: 0.005,
+            definition: "∫ CPU limits of running tasks dt / ∫ capacity dt; above 1 where resources \
+            are reclaimed",
+            scope: Scope::Bands,
+            compute: |of| share(of, |it| it.milli_cpu_us),
+        },
+        Metric {
+            key: "memory_allocation",
+            label: "memory allocated",
+            unit: Unit::Share,
+            negligible: 0.005,
+            definition: "the same for memory",
+            scope: Scope::Bands,
+            compute: |of| share(of, |it| it.byte_us),
+        },
+        Metric {
+            key: "gpu_allocation",
+            label: "GPUs allocated",
+            unit: Unit::Share,
+            negligible: 0.005,
+            definition: "the same for GPUs",
+            scope: Scope::Bands,
+            compute: |of| share(of, |it| it.milli_gpu_us),
+        },
+    ];
+
+    fn hear(&mut self, event: &Event<'_>, _: Clock) {
+        let Event::Elapsed(us, state) = *event else { return };
+        let over_time = |amount: u64| u128::from(amount) * u128::from(us);
+        for (band, tasks) in state.tasks.iter() {
+            self.ran[band].add(tasks.running, us);
+            self.placed_milli_cpu_us[band] += over_time(tasks.placed.milli_cpu);
+        }
+        self.capacity.add(state.capacity, us);
+        for (sum, amount) in self.charged_us.iter_mut().zip(state.charged) {
+            *sum += over_time(amount.unsigned_abs());
+        }
+    }
+}
+
+fn share(of: &Source<'_>, amount: fn(&Integral) -> u128) -> Value {
+    let Allocation { ran, capacity, .. } = &of.all.allocation;
+    of.bands(amount(capacity) as f64, |band| amount(&ran[band]))
+}

@@ -1,0 +1,228 @@
+//! Waits, completion times and slowdowns of jobs.
+//!
+//! Source: Feitelson and Rudolph (JSSPP '98) for bounded slowdown.
+
+use std::collections::BTreeMap;
+
+use cell::{Band, Cell};
+use serde::{Deserialize, Serialize};
+
+use super::{Clock, Collector, Event, Metric, Scope, TaskEvent, Unit, Value, cell};
+use crate::metrics::Summary;
+use crate::records::{FinalState, seconds};
+
+/// Runs shorter than this count as this long in a slowdown, or they would decide every mean.
+pub(crate) const SLOWDOWN_BOUND_US: u64 = 10_000_000;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Jobs {
+    /// Closed jobs that arrived after the warm-up and were offered to the policy.
+    pub outcomes: Vec<Outcome>,
+    /// First submission and last end of any offered job.
+    pub span_us: Option<(u64, u64)>,
+    /// Number of finite tasks that had not ended with the replay.
+    pub unfinished_count: u64,
+    /// Number of counted jobs that were ended at their requested time.
+    pub timeout_count: u64,
+}
+
+impl Collector for Jobs {
+    const METRICS: &[Metric] = &[
+        Metric {
+            key: "wait_s",
+            label: "job wait",
+            unit: Unit::Seconds,
+            negligible: 2.0,
+            definition: "first start of any of its tasks − submission",
+            scope: Scope::Jobs,
+            compute: |of| {
+                of.all.jobs.distribution(of.cell, |job| (seconds(job.wait_us), !job.has_started))
+            },
+        },
+        Metric {
+            key: "completion_time_s",
+            label: "job completion time",
+            unit: Unit::Seconds,
+            negligible: 10.0,
+            definition: "end of its last task − submission",
+            scope: Scope::Jobs,
+            compute: |of| {
+                of.all
+                    .jobs
+                    .distribution(of.cell, |job| (seconds(job.completion_us), !job.is_complete))
+            },
+        },
+        Metric {
+            key: "bounded_slowdown",
+            label: "bounded slowdown",
+            unit: Unit::Number,
+            negligible: 0.05,
+            definition: "max(1, completion time / max(T, 10 s)), where T is the completion time if no \
+            task waited or lost work",
+            scope: Scope::Jobs,
+            compute: |of| {
+                of.all.jobs.distribution(of.cell, |job| (job.slowdown(), !job.is_complete))
+            },
+        },
+        Metric {
+            key: "censored_jobs",
+            label: "censored jobs",
+            unit: Unit::Share,
+            negligible: 0.01,
+            definition: "jobs that were killed or had not ended / jobs",
+            scope: Scope::Cell,
+            compute: |of| cell(of.all.jobs.censored()),
+        },
+        Metric {
+            key: "timeouts",
+            label: "jobs ended at their time limit",
+            unit: Unit::Number,
+            negligible: 1.0,
+            definition: "under a queue discipline: jobs that overran their requested time",
+            scope: Scope::Cell,
+            compute: |of| cell(of.has_time_limits.then_some(of.all.jobs.timeout_count as f64)),
+        },
+        Metric {
+            key: "makespan_s",
+            label: "makespan",
+            unit: Unit::Seconds,
+            negligible: 10.0,
+            definition: "last end − first submission, the warm-up included; a lower bound while \
+            finite tasks are left",
+            scope: Scope::Cell,
+            compute: |of| Value::Cell {
+                value: of
+                    .all
+                    .jobs
+                    .span_us
+                    .filter(|_| of.knows_jobs)
+                    .map(|(first, last)| seconds(last.saturating_sub(first))),
+                lower_bound: of.all.jobs.unfinished_count > 0,
+            },
+        },
+        Metric {
+            key: "fairness",
+            label: "fairness among users",
+            unit: Unit::Number,
+            negligible: 0.02,
+            definition: "Jain's index (Σ x)² / (n Σ x²) of the users' mean bounded slowdowns, \
+            censored ones as observed: 1 if \
+            all are equal",
+            scope: Scope::Cell,
+            compute: |of| cell(of.all.jobs.fairness()),
+        },
+    ];
+
+    const HEARS_WARM_UP: bool = true;
+
+    fn hear(&mut self, event: &Event<'_>, clock: Clock) {
+        if let Event::JobClosed { key, job, .. } = *event
+            && job.counts(clock)
+            && job.state.is_some()
+        {
+            self.outcomes.push(job.outcome(key));
+            self.timeout_count += u64::from(job.state == Some(FinalState::Timeout));
+        } else if let Event::Task(.., TaskEvent::Closed(task)) = *event {
+            let is_unfinished = !task.state.has_ended() && task.needed_us.is_some();
+            self.unfinished_count += u64::from(is_unfinished);
+            let (first_us, last_us) =
+                self.span_us.get_or_insert((task.arrived_us, task.arrived_us));
+            *first_us = task.arrived_us.min(*first_us);
+            if task.state.has_ended() || is_unfinished {
+                *last_us = clock.now_us;
+            }
+        }
+    }
+}
+
+/// Classes of jobs by their number of tasks.
+pub const SIZES: [&str; 5] = ["1", "2-9", "10-99", "100-999", "1000+"];
+
+fn size_class(task_count: u32) -> &'static str {
+    SIZES[if task_count <= 1 { 0 } else { (task_count.ilog10() as usize + 1).min(4) }]
+}
+
+/// Returns a job's value, and whether it is censored.
+type Observe = fn(&Outcome) -> (f64, bool);
+
+/// What the metrics need of a closed job.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Outcome {
+    pub user: u32,
+    pub band: Band,
+    pub task_count: u32,
+    pub has_started: bool,
+    pub is_complete: bool,
+    /// Both up to the time of censoring, if they are not over.
+    pub wait_us: u64,
+    pub completion_us: u64,
+    /// The completion time if no task had waited or lost work.
+    pub ideal_us: u64,
+    /// The submission, and the trace's id for ties.
+    #[serde(default)]
+    pub submitted: (u64, u64),
+}
+
+/// Number of jobs in a Gantt chart: as many rows as a column of a paper shows.
+const CHARTED_COUNT: usize = 60;
+
+impl Jobs {
+    fn distribution(&self, cell: &Cell, observe: Observe) -> Value {
+        let users = self.grouped(observe, |job| cell.users[job.user as usize].as_str());
+        Value::Jobs {
+            all: Summary::of(self.outcomes.iter().map(observe).collect()),
+            by_band: self.grouped(observe, |job| job.band),
+            by_size: self.grouped(observe, |job| size_class(job.task_count)),
+            by_user: users.into_iter().map(|(user, it)| (user.to_owned(), it)).collect(),
+        }
+    }
+
+    fn grouped<K: Ord>(
+        &self,
+        observe: Observe,
+        key: impl Fn(&Outcome) -> K,
+    ) -> BTreeMap<K, Summary> {
+        let mut groups: BTreeMap<K, Vec<(f64, bool)>> = BTreeMap::new();
+        for job in &self.outcomes {
+            groups.entry(key(job)).or_default().push(observe(job));
+        }
+        groups.into_iter().map(|(key, values)| (key, Summary::of(values))).collect()
+    }
+
+    fn censored(&self) -> Option<f64> {
+        let jobs = &self.outcomes;
+        let censored = jobs.iter().filter(|job| !job.is_complete).count();
+        (!jobs.is_empty()).then(|| censored as f64 / jobs.len() as f64)
+    }
+
+    fn fairness(&self) -> Option<f64> {
+        let users = self.grouped(|job| (job.slowdown(), false), |job| job.user);
+        let means = || users.values().filter_map(|user| user.mean);
+        let (sum, squares) = (means().sum::<f64>(), means().map(|it| it * it).sum::<f64>());
+        (!users.is_empty()).then(|| sum * sum / (users.len() as f64 * squares))
+    }
+
+    /// Returns submission, start and end in seconds of the consecutive jobs with the most work. No scheduler changes
+    /// which these are, unless it leaves some unfinished.
+    pub(crate) fn schedule(&self) -> Vec<[f64; 3]> {
+        let mut jobs: Vec<&Outcome> = self.outcomes.iter().collect();
+        jobs.sort_unstable_by_key(|job| job.submitted);
+        let work = |job: &Outcome| u128::from(job.ideal_us) * u128::from(job.task_count);
+        let (mut sum, mut best) = (0, (0, 0));
+        for (at, job) in jobs.iter().enumerate() {
+            sum =
+                sum + work(job) - at.checked_sub(CHARTED_COUNT).map_or(0, |gone| work(jobs[gone]));
+            best = best.max((sum, at + 1));
+        }
+        let times = |job: &&Outcome| {
+            [0, job.wait_us, job.completion_us].map(|us| seconds(job.submitted.0 + us))
+        };
+        jobs[best.1.saturating_sub(CHARTED_COUNT)..best.1].iter().map(times).collect()
+    }
+}
+
+impl Outcome {
+    pub(crate) fn slowdown(&self) -> f64 {
+        (self.completion_us as f64 / self.ideal_us.max(SLOWDOWN_BOUND_US) as f64).max(1.0)
+    }
+}

@@ -1,0 +1,27 @@
+//! Migrations of running tasks.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Clock, Collector, Event, Metric, Scope, TaskEvent, Unit, cell};
+use crate::metrics::event::Stop;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Migrations(u64);
+
+impl Collector for Migrations {
+    const METRICS: &[Metric] = &[Metric {
+        key: "migrations",
+        label: "migrations",
+        unit: Unit::Number,
+        negligible: 10.0,
+        definition: "if the policy has a timer: moves of a running task to another machine",
+        scope: Scope::Cell,
+        compute: |of| cell(of.has_timer.then_some(of.all.migrations.0 as f64)),
+    }];
+
+    fn hear(&mut self, event: &Event<'_>, _: Clock) {
+        if let Event::Task(.., TaskEvent::Stopped(Stop::Migrated)) = event {
+            self.0 += 1;
+        }
+    }
+}

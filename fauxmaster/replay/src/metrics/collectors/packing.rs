@@ -1,0 +1,85 @@
+//! Time averages of how well the cell is packed.
+//!
+//! Source: Borg (EuroSys '15) §3.2 for stranded resources.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Clock, Collector, Event, Metric, Scope, Source, Unit, cell};
+use crate::metrics::Packing;
+use crate::report::ratio;
+
+/// The fields of [`Packing`] in millionths, over time.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Averages(pub [u128; 5]);
+
+impl Collector for Averages {
+    const METRICS: &[Metric] = &[
+        Metric {
+            key: "stranded_cpu",
+            label: "stranded CPU",
+            unit: Unit::Share,
+            negligible: 0.005,
+            definition: "time average of Σ (free share of CPU − free share of the machine's scarcest \
+            resource) × its CPU / capacity, by what tasks are charged",
+            scope: Scope::Cell,
+            compute: |of| cell(average(of).map(|it| it.stranded_cpu)),
+        },
+        Metric {
+            key: "stranded_memory",
+            label: "stranded memory",
+            unit: Unit::Share,
+            negligible: 0.005,
+            definition: "the same for memory",
+            scope: Scope::Cell,
+            compute: |of| cell(average(of).map(|it| it.stranded_memory)),
+        },
+        Metric {
+            key: "stranded_gpu",
+            label: "stranded GPUs",
+            unit: Unit::Share,
+            negligible: 0.005,
+            definition: "the same for GPUs",
+            scope: Scope::Cell,
+            compute: |of| {
+                cell(
+                    average(of)
+                        .filter(|_| of.all.allocation.capacity.milli_gpu_us > 0)
+                        .map(|it| it.stranded_gpu),
+                )
+            },
+        },
+        Metric {
+            key: "fragmentation",
+            label: "fragmentation",
+            unit: Unit::Share,
+            negligible: 0.02,
+            definition: "time average of 1 − large tasks that fit on the machines / those that would \
+            fit if all free resources were on one; a large task is charged the 90th \
+            percentile of each resource",
+            scope: Scope::Cell,
+            compute: |of| cell(average(of).map(|it| it.fragmentation)),
+        },
+        Metric {
+            key: "empty_machines",
+            label: "empty machines",
+            unit: Unit::Share,
+            negligible: 0.005,
+            definition: "time average of machines without a task, pinned ones aside / machines",
+            scope: Scope::Cell,
+            compute: |of| cell(average(of).map(|it| it.empty_machines)),
+        },
+    ];
+
+    fn hear(&mut self, event: &Event<'_>, _: Clock) {
+        if let Event::Elapsed(us, state) = *event {
+            for (sum, share) in self.0.iter_mut().zip(state.packing) {
+                *sum += u128::from(share) * u128::from(us);
+            }
+        }
+    }
+}
+
+fn average(of: &Source<'_>) -> Option<Packing> {
+    let millionths = of.all.packing.0.map(|sum| ratio(sum, of.window_us.into()));
+    (of.knows_machines && of.window_us > 0).then(|| Packing::of(millionths))
+}

@@ -1,0 +1,38 @@
+//! Machines whose tasks use more than they have.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Clock, Collector, Event, Metric, Scope, Unit, cell};
+
+/// Of CPU and of memory.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Shortages(pub [u64; 2]);
+
+impl Collector for Shortages {
+    const METRICS: &[Metric] = &[
+        Metric {
+            key: "cpu_shortages",
+            label: "five-minute windows of machines short of CPU",
+            unit: Unit::Number,
+            negligible: 10.0,
+            definition: "with --reclaim: windows, over all machines, in which the tasks on one used more CPU than it has",
+            scope: Scope::Cell,
+            compute: |of| cell(of.options.reclaim.map(|_| of.all.shortages.0[0] as f64)),
+        },
+        Metric {
+            key: "memory_shortages",
+            label: "five-minute windows of machines short of memory",
+            unit: Unit::Number,
+            negligible: 10.0,
+            definition: "the same for memory: the OOM events of machines",
+            scope: Scope::Cell,
+            compute: |of| cell(of.options.reclaim.map(|_| of.all.shortages.0[1] as f64)),
+        },
+    ];
+
+    fn hear(&mut self, event: &Event<'_>, _: Clock) {
+        if let Event::Reviewed { used, capacity } = event {
+            (0..2).for_each(|at| self.0[at] += u64::from(used[at] > capacity[at]));
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! What the engine tells the collectors.
+
+use std::collections::BTreeMap;
+
+use cell::{Band, Cell};
+use scheduler::internal::{JobClass, JobKey, JobUse, Work};
+use traces::history::ActEnd;
+
+use crate::engine::job_log::JobLog;
+use crate::records::FinalState;
+use crate::tally::{Bands, Load, Tally};
+
+/// The time of an event.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clock {
+    pub now_us: u64,
+    /// The end of the warm-up.
+    pub warm_us: u64,
+}
+
+impl Clock {
+    pub(crate) const fn is_warm(self) -> bool {
+        self.now_us >= self.warm_us
+    }
+}
+
+/// Something that has happened in a replay.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Event<'a> {
+    /// So much time after the warm-up has passed with the cell in this state.
+    Elapsed(u64, &'a State<'a>),
+    /// Something has happened to a task of this band and size. In a pool it stands for [`Load::count`] processors.
+    Task(Band, Load, TaskEvent),
+    /// The job with this id in the trace has ended or was censored.
+    JobClosed { key: u64, job: &'a JobLog, starts_empty: bool },
+    /// The tasks on a machine have used these milli-cores and bytes for five minutes.
+    Reviewed { used: [u64; 2], capacity: [u64; 2] },
+    /// A window of autoscaling has ended within the trace.
+    Window { jobs: &'a BTreeMap<JobKey, JobUse>, cell: &'a Cell, capacity: Load },
+    /// One of Omega's schedulers has worked on a job.
+    Scheduler(JobClass, Work),
+}
+
+/// The cell between two events.
+#[derive(Debug)]
+pub(crate) struct State<'a> {
+    pub tasks: &'a Bands<Tally>,
+    /// Of the machines that are up.
+    pub capacity: Load,
+    /// If there is always room: what the running tasks are charged, as in [`scheduler::Snapshot::charged`].
+    pub charged: [i64; 6],
+    /// The fields of [`Packing`](super::Packing) in millionths.
+    pub packing: [u64; 5],
+}
+
+/// What has happened to a task.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TaskEvent {
+    /// It was offered to the policy, for the first time or again.
+    Submitted,
+    Placed,
+    /// It was placed in the pass that had preempted it.
+    Moved,
+    /// A wait has ended, by a placement or censored. The first one of an empty start is initial.
+    Waited {
+        since_us: u64,
+        is_over: bool,
+        is_initial: bool,
+    },
+    KilledWaiting,
+    Stopped(Stop),
+    /// So much running time was thrown away or added.
+    LostWork(u64),
+    /// An act with so much work has ended; `None` says at its time limit.
+    ActEnded(Option<ActEnd>, u64),
+    /// It has ended for good or was censored, and was not held back.
+    Closed(Closed),
+}
+
+/// The life of a task.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Closed {
+    pub state: FinalState,
+    pub arrived_us: u64,
+    pub is_initial: bool,
+    /// The time from its arrival to its end if it never waits; `None` if it is endless.
+    pub needed_us: Option<u64>,
+    /// Whether the trace has it finishing.
+    pub finishes: bool,
+}
+
+/// Why a task stops running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stop {
+    Ended,
+    Killed,
+    Preempted,
+    MachineLeft,
+    /// Reservations on its machine rose above the capacity.
+    OutOfRoom,
+    /// The task wanted more memory than the limit that the autoscaler gave it.
+    OutOfMemory,
+    Migrated,
+}
