@@ -33,7 +33,7 @@ pub struct InflateOptions {
 }
 
 /// The state of the cell after a part of the arrivals.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct InflationPoint {
     /// Number of tasks that have arrived.
     pub arrived_count: usize,

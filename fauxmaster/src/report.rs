@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// A figure per resource: `cpu`, `ram` and, where machines state them, `disk` and `gpu`.
 pub type ByResource = BTreeMap<&'static str, f64>;
@@ -11,7 +11,7 @@ pub type ByResource = BTreeMap<&'static str, f64>;
 pub type ByBand = BTreeMap<&'static str, usize>;
 
 /// The result of packing a workload onto machines once.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PackReport {
     /// Name of the policy.
     pub policy: String,
@@ -53,7 +53,7 @@ pub struct PackReport {
 }
 
 /// The result of cell compaction.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CompactReport {
     /// Name of the policy.
     pub policy: String,
@@ -97,7 +97,7 @@ pub struct CompactReport {
 }
 
 /// The charged share of one machine after a packing.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MachineFill {
     /// Fraction of CPU charged, 0..=1.
     pub cpu: f64,

@@ -17,7 +17,7 @@ const ACCOUNTS: [&str; 5] =
     ["CPU", "memory", "GPU", "production's CPU limits", "production's memory limits"];
 
 /// How tight a cell is.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct OfferedLoad {
     /// Demand over capacity.

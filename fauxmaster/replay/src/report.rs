@@ -68,7 +68,7 @@ impl From<StoredPoint> for Point {
 }
 
 /// The result of a replay. Counts, times and integrals leave out the warm-up.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     /// The trace as given.
     pub trace: String,
@@ -107,7 +107,7 @@ pub struct Report {
     /// Effect of evictions on work: `continue` or `restart`.
     pub after_eviction: &'static str,
     /// Mean of the running tasks' requests over the capacity of the machines in the cell.
-    #[serde(skip)]
+    #[serde(skip, default = "no_pair")]
     pub allocation: Pair,
     /// The same with GPUs.
     #[serde(rename = "allocation")]
@@ -147,8 +147,12 @@ pub struct Report {
     pub samples: Vec<Point>,
 }
 
+const fn no_pair() -> Pair {
+    Pair { cpu: 0.0, memory: 0.0 }
+}
+
 /// Mean limits of running tasks over capacity.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Allocation {
     /// CPU and memory.
@@ -159,7 +163,7 @@ pub struct Allocation {
 }
 
 /// The figures of one band.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BandReport {
     /// The band.
     pub band: Band,
@@ -210,7 +214,7 @@ pub struct BandReport {
 }
 
 /// Quantiles of durations or ratios. `None` if too many were not over to tell.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Quantiles {
     /// Number of values.
     pub count: u64,
@@ -224,7 +228,7 @@ pub struct Quantiles {
 
 /// Number of tasks in each situation at the end. Every submission has ended, or its task runs, waits
 /// or is held.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskCounts {
     /// Submissions, with the tasks that were there at the beginning.
     pub begun: u64,
@@ -369,7 +373,8 @@ pub(crate) fn bands(source: &Source<'_>, history: &History) -> Vec<BandReport> {
 }
 
 fn of_band(band: Band, all: &Collectors, largest_milli_cpu: u64) -> BandReport {
-    let (counts, waits, evictions) = (all.tasks.counts[band], &all.tasks.waits[band], all.evictions.0[band]);
+    let (counts, waits, evictions) =
+        (all.tasks.counts[band], &all.tasks.waits[band], all.evictions.0[band]);
     let (ran, waited) = (all.allocation.ran[band], all.waiting.waited[band]);
     let (weeks, (finished, spent)) = (wide(ran.count_us) / WEEK_US, tasks::goodput(all, band));
     BandReport {
@@ -394,7 +399,9 @@ fn of_band(band: Band, all: &Collectors, largest_milli_cpu: u64) -> BandReport {
         lost: counts.lost,
         killed_running: counts.killed_running,
         killed_waiting: counts.killed_waiting,
-        work_lost_cpu_hours: wide(evictions.wasted_milli_cpu_us) / float(largest_milli_cpu) / HOUR_US,
+        work_lost_cpu_hours: wide(evictions.wasted_milli_cpu_us)
+            / float(largest_milli_cpu)
+            / HOUR_US,
         goodput: (spent > 0).then(|| ratio(finished, spent)),
         slowdown: Quantiles::of(&all.tasks.slowdowns[band], 1e3),
         placed_by_policy: ratio(all.allocation.placed_milli_cpu_us[band], ran.milli_cpu_us),

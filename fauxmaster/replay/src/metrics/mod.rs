@@ -16,12 +16,12 @@ mod summary;
 use std::collections::BTreeMap;
 
 use cell::Band;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use self::collectors::METRICS;
 pub use self::collectors::jobs::SIZES;
-pub(crate) use self::source::{HOUR_US, Source};
 pub use self::packing::Packing;
+pub(crate) use self::source::{HOUR_US, Source};
 pub use self::summary::Summary;
 
 /// The definition of a metric.
@@ -81,7 +81,8 @@ pub enum Unit {
 }
 
 /// The value of a metric in one replay. `None` stands for "does not apply".
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(bound(deserialize = "'de: 'static"))]
 #[serde(untagged)]
 #[non_exhaustive]
 pub enum Value {
@@ -95,6 +96,8 @@ pub enum Value {
     /// A number for the cell, and one for each band that has tasks.
     Bands {
         /// Of all bands together.
+        // Required, which tells this from a distribution without jobs.
+        #[serde(deserialize_with = "Option::deserialize")]
         value: Option<f64>,
         /// Of each.
         by_band: BTreeMap<Band, Option<f64>>,
@@ -124,7 +127,7 @@ pub enum Value {
 
 /// The values of [`METRICS`], in their order.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Metrics(Vec<Value>);
+pub struct Metrics(Vec<Option<Value>>);
 
 /// One number of [`Metrics`]: a row of a long table.
 #[derive(Clone, Copy, Debug)]
@@ -163,13 +166,26 @@ impl Row<'_> {
 
 impl Metrics {
     pub(crate) fn of(source: &Source<'_>) -> Self {
-        Self(METRICS.iter().map(|metric| (metric.compute)(source)).collect())
+        Self(METRICS.iter().map(|metric| Some((metric.compute)(source))).collect())
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (&'static Metric, &Value)> {
+        METRICS.iter().zip(&self.0).filter_map(|(metric, value)| Some((metric, value.as_ref()?)))
+    }
+
+    /// Drops the metrics with other keys, to repeat the files of a version that lacked them. This is unstable.
+    #[doc(hidden)]
+    pub fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
+        METRICS
+            .iter()
+            .zip(&mut self.0)
+            .for_each(|(metric, it)| drop(it.take_if(|_| !is_kept(metric.key))));
     }
 
     /// Returns the number of the whole cell, or the mean over all jobs.
     #[must_use]
     pub fn value(&self, key: &str) -> Option<f64> {
-        match METRICS.iter().zip(&self.0).find(|(metric, _)| metric.key == key)?.1 {
+        match self.iter().find(|(metric, _)| metric.key == key)?.1 {
             Value::Cell { value, .. }
             | Value::Bands { value, .. }
             | Value::Classes { value, .. } => *value,
@@ -181,7 +197,7 @@ impl Metrics {
     #[must_use]
     pub fn rows(&self) -> Vec<Row<'_>> {
         let mut rows = Vec::new();
-        for (metric, value) in METRICS.iter().zip(&self.0) {
+        for (metric, value) in self.iter() {
             let mut add = |statistic, by, group, value: Option<f64>, is_lower_bound| {
                 rows.extend(value.map(|value| Row {
                     metric,
@@ -230,6 +246,13 @@ impl Metrics {
 
 impl Serialize for Metrics {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(METRICS.iter().map(|metric| metric.key).zip(&self.0))
+        serializer.collect_map(self.iter().map(|(metric, value)| (metric.key, value)))
+    }
+}
+
+impl<'de: 'static> Deserialize<'de> for Metrics {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut all = BTreeMap::<String, Value>::deserialize(deserializer)?;
+        Ok(Self(METRICS.iter().map(|metric| all.remove(metric.key)).collect()))
     }
 }

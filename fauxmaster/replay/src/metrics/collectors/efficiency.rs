@@ -10,7 +10,7 @@ use crate::report::{Report, ratio};
 const DAY: u128 = 288;
 
 /// The same work as submitted and autoscaled.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Autoscaled {
     /// Figures with the limits and the tasks of the trace.
     pub as_submitted: Efficiency,
@@ -21,7 +21,7 @@ pub struct Autoscaled {
 }
 
 /// Figures of one replay, over the windows of five minutes after the warm-up. All but the last two are 0 without one.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Efficiency {
     /// Limits minus use over limits, each summed over all running tasks and windows: from 0 to 1.
     pub slack: Pair,
