@@ -168,5 +168,5 @@ pub fn replay(flags: ReplayFlags, report: &ReportArgs) -> anyhow::Result<()> {
 }
 
 pub fn replay_with(settings: ReplaySettings, report: &ReportArgs) -> anyhow::Result<()> {
-    run_replays(&ReplayPlan::of(settings)?, report)
+    run_replays(&ReplayPlan::of(settings)?, report, &Default::default())
 }

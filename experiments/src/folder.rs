@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::interrupt::Unfinished;
 use crate::output::{MANIFEST, Output, names};
+use crate::presets::UNFINISHED;
 
 /// Beginning of the names of temporary files and folders.
 pub(crate) const DRAFT: &str = ".experiments-";
@@ -110,7 +111,8 @@ fn begin(folder: &Path) -> Result<tempfile::TempDir, FolderError> {
             return Err(FolderError::NotAFolder(folder.to_owned()));
         }
         let failed = |source| FolderError::Write { path: folder.to_owned(), source };
-        let is_empty = fs::read_dir(folder).map_err(failed)?.next().is_none();
+        let mut entries = fs::read_dir(folder).map_err(failed)?;
+        let is_empty = entries.all(|it| it.is_ok_and(|it| it.file_name() == UNFINISHED));
         if !is_empty && (!folder.join(MANIFEST).is_file() || crate::study::is_study(folder)) {
             return Err(FolderError::Foreign(folder.to_owned()));
         }

@@ -4,18 +4,21 @@
 //! In: a trace. Out: compactions on the same orders of machines, as tables and as one figure.
 
 use cell::{Band, TaskId};
+use fauxmaster::args::TraceArgs;
 use fauxmaster::stats::{Interval, paired_difference};
 use fauxmaster::{CompactOptions, Compaction, PENDING_ALLOWANCE, QueueChoice, compact};
 use scheduler::QueueOrder::{self, Fifo, RoundRobin};
 use scheduler::{Accounting, Policy, UsageRatio};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use traces::Trace;
 
 use crate::chart::{Axis, Chart, Mark, Series};
 use crate::number::{decimal, percent, signed};
 use crate::plan::Ratio;
 use crate::plot::Palette;
-use crate::runner::Pool;
+use crate::presets::{Preset, Spec};
+use crate::run::Progress;
+use crate::study::runner::Runner;
 use crate::svg::Colour;
 
 const BORG: &str = "borg-hybrid";
@@ -51,10 +54,8 @@ enum Charge {
 type Setup = (&'static str, QueueOrder, Charge, f64);
 
 /// A compaction.
-#[derive(Debug, Serialize)]
-struct Row {
-    #[serde(skip)]
-    setup: Setup,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Row {
     policy: &'static str,
     queue: &'static str,
     accounting: String,
@@ -82,6 +83,9 @@ pub(crate) struct Gap {
     differences: Vec<Step>,
     #[serde(skip)]
     usage: Option<UsageRatio>,
+    /// That of each row.
+    #[serde(skip)]
+    setups: Vec<Setup>,
 }
 
 const fn name(queue: QueueOrder) -> &'static str {
@@ -126,21 +130,71 @@ fn comparisons(usage: Option<UsageRatio>) -> Vec<(String, Setup, Setup)> {
     all
 }
 
-/// Runs all compactions. Without `usage`, those by limits alone.
+/// All that decides the results.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct GapFlags {
+    pub trace: String,
+    pub manifests: Option<String>,
+    pub lenient: bool,
+    /// Without it, the cell is compacted by limits alone.
+    pub usage: Option<Ratio>,
+    pub trials: usize,
+    pub seed: u64,
+}
+
+impl GapFlags {
+    pub(crate) fn trace(&self) -> TraceArgs {
+        TraceArgs {
+            trace: self.trace.clone(),
+            manifests: self.manifests.clone(),
+            lenient: self.lenient,
+            quiet: true,
+        }
+    }
+
+    fn setups(&self) -> Vec<Setup> {
+        let ratios = CURVE.map(|it| ratio(it, it)).into_iter().chain(MARKS.map(|it| it.1));
+        let curve = ratios.filter(|_| self.usage.is_some()).map(|it| borg(Charge::Reclaimed(it)));
+        let compared =
+            comparisons(self.usage.map(Ratio::get)).into_iter().flat_map(|it| [it.2, it.1]);
+        fauxmaster::metrics::distinct(compared.chain(curve))
+    }
+}
+
+/// The flags with their trace.
+pub(crate) struct Gaps {
+    pub flags: GapFlags,
+    pub trace: Trace,
+}
+
+impl Preset for Gaps {
+    /// The position of the setup.
+    type Part = usize;
+    type Outcome = Row;
+
+    fn inputs(&self) -> (Spec, &str, Vec<String>) {
+        (Spec::Gap(self.flags.clone()), &self.trace.sha256, Vec::new())
+    }
+
+    fn name(&self, part: &usize) -> String {
+        format!("compaction {} by {}", part + 1, self.flags.setups()[*part].0)
+    }
+
+    fn run(&self, part: &usize) -> anyhow::Result<Row> {
+        row(&self.trace, self.flags.setups()[*part], self.flags.trials, self.flags.seed)
+    }
+}
+
+/// Runs all compactions.
 pub(crate) fn gap(
-    trace: &Trace,
-    usage: Option<UsageRatio>,
-    trials: usize,
-    seed: u64,
+    gaps: &Gaps,
+    runner: &Runner<'_>,
+    progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> anyhow::Result<Gap> {
-    let comparisons = comparisons(usage);
-    let ratios = CURVE.map(|it| ratio(it, it)).into_iter().chain(MARKS.map(|it| it.1));
-    let curve = ratios.filter(|_| usage.is_some()).map(|it| borg(Charge::Reclaimed(it)));
-    let setups =
-        fauxmaster::metrics::distinct(comparisons.iter().flat_map(|it| [it.2, it.1]).chain(curve));
-    let rows = Pool::new(None)?.each(&setups, |&setup| row(trace, setup, trials, seed)).into_iter();
-    let mut gap =
-        Gap { rows: rows.collect::<anyhow::Result<_>>()?, differences: Vec::new(), usage };
+    let (usage, setups) = (gaps.flags.usage.map(Ratio::get), gaps.flags.setups());
+    let rows = runner.outcomes(gaps, &Vec::from_iter(0..setups.len()), progress)?;
+    let (comparisons, mut gap) =
+        (comparisons(usage), Gap { rows, differences: Vec::new(), usage, setups });
     for (what, more, fewer) in comparisons {
         let [more, fewer] = [more, fewer].map(|setup| &gap.row(setup).machines_by_trial);
         let difference = paired_difference(more, fewer);
@@ -181,7 +235,6 @@ fn row(trace: &Trace, setup: Setup, trials: usize, seed: u64) -> anyhow::Result<
     let cell = problem.cell();
     let cpu = |tasks: &[TaskId]| tasks.iter().map(|&it| cell.task(it).limit.cpu.0).sum::<u64>();
     Ok(Row {
-        setup,
         policy,
         queue: name(queue),
         accounting: label,
@@ -199,7 +252,7 @@ fn row(trace: &Trace, setup: Setup, trials: usize, seed: u64) -> anyhow::Result<
 
 impl Gap {
     fn row(&self, setup: Setup) -> &Row {
-        self.rows.iter().find(|row| row.setup == setup).expect("every setup was run")
+        &self.rows[self.setups.iter().position(|it| *it == setup).expect("every setup was run")]
     }
 
     pub(crate) fn tables(&self) -> String {

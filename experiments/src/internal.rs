@@ -9,5 +9,5 @@ pub use crate::replay::design::ReplayDesign;
 /// # Errors
 /// If an option is wrong, the trace cannot be read, or the report cannot be written.
 pub fn replay(design: ReplayDesign, report: &ReportArgs) -> anyhow::Result<()> {
-    run_replays(&ReplayPlan::of_design(design.resolved()?)?, report)
+    run_replays(&ReplayPlan::of_design(design.resolved()?)?, report, &Default::default())
 }

@@ -11,7 +11,8 @@
 //! For any question:
 //! - [`study`]: many runs of `replay`, `pack` or `compact` from one file, here or on Slurm.
 //! - `paper`: the studies that repeat the Borg and Omega papers.
-//! - `runner`: the threads of all experiments. [`chart`]: their figures and tables, with [`svg`].
+//! - `presets`: `compare`, `replay`, `gap` and `gpu` as runs for the runner of studies.
+//! - `threads`: the threads of all experiments. [`chart`]: their figures and tables, with [`svg`].
 //!
 //! A comparison, from flags to files:
 //! - [`plan`]: the flags, and the rows of the tables that follow from them.
@@ -60,12 +61,13 @@ pub mod page;
 mod paper;
 pub mod plan;
 pub mod plot;
+mod presets;
 pub mod program;
 pub mod replay;
 pub mod results;
 pub mod run;
-mod runner;
 pub mod study;
 pub mod svg;
+mod threads;
 pub mod trace_facts;
 pub mod verify;

@@ -228,12 +228,22 @@ pub fn run(
     Ok(Run { plan, trace, tables, sweep, agreement: None })
 }
 
-/// Compacts every row on the same number of copies of the cell. That is `clones`, or the smallest
-/// number on which all rows fit if `clones` is `None` or too small.
+/// Returns the positions of rows in the order in which they are compacted.
 ///
 /// Rows that charge most come first. They need most copies, so few rows have to run again. Among
 /// rows that charge the same, Kubernetes' come last, because they take longest and the others can
 /// be shown in the meantime.
+pub(crate) fn in_turn(rows: &[Row]) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..rows.len()).collect();
+    order.sort_by_key(|&index| {
+        let row = &rows[index];
+        (row.accounting, row.system == System::Kubernetes) // limits are first
+    });
+    order
+}
+
+/// Compacts every row on the same number of copies of the cell. That is `clones`, or the smallest
+/// number on which all rows fit if `clones` is `None` or too small.
 fn compact_paired(
     rows: &[Row],
     mut clones: Option<usize>,
@@ -241,11 +251,7 @@ fn compact_paired(
     progress: &(dyn Fn(&str, usize) + Sync),
     on_row: &dyn Fn(&Row, &CompactReport, bool),
 ) -> Result<Vec<CompactReport>, RunError> {
-    let mut order: Vec<usize> = (0..rows.len()).collect();
-    order.sort_by_key(|&index| {
-        let row = &rows[index];
-        (row.accounting, row.system == System::Kubernetes) // limits are first
-    });
+    let order = in_turn(rows);
     let mut reports: Vec<Option<CompactReport>> = vec![None; rows.len()];
     let is_done = |report: &Option<CompactReport>, clones: Option<usize>| {
         report.as_ref().is_some_and(|report| Some(report.clones) == clones)

@@ -1,4 +1,4 @@
-//! The runner of all experiments: many runs on a pool of threads, with their results in a fixed order.
+//! Many runs on a pool of threads, with their results in a fixed order.
 
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -14,6 +14,7 @@ pub mod page;
 pub mod report;
 pub mod results;
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
@@ -24,8 +25,10 @@ use serde::{Deserialize, Serialize};
 use traces::{ReadOptions, Trace, TraceError};
 
 use crate::manifest::Seeds;
+use crate::presets::{Preset, Spec};
 use crate::run::Progress;
-use crate::runner::{Pool, counter, pairs};
+use crate::study::runner::Runner;
+use crate::threads::pairs;
 use crate::trace_facts::TraceFacts;
 
 /// GPU demand at which arrivals end, in percent of the cell's capacity: the paper's `tune` of 1.3.
@@ -157,25 +160,61 @@ pub fn run(
     threads: Option<NonZeroUsize>,
     progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> Result<GpuRun, GpuError> {
-    let seeds: Vec<u64> =
-        (0..plan.flags.seeds as u64).map(|n| plan.flags.seed.wrapping_add(n)).collect();
-    let runs = pairs(&plan.policies, &seeds);
-    let done = counter(runs.len(), progress);
-    let inflated = Pool::new(threads)?.each(&runs, |&(policy, seed)| {
-        let options = InflateOptions { policy: policy.clone(), seed, until_percent: UNTIL_PERCENT };
-        inflate(trace, &options).inspect(|_| done(policy.name()))
-    });
-    let inflated = inflated.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let rows = plan.policies.iter().zip(inflated.chunks(seeds.len()));
-    let rows = rows.map(|(policy, by_seed)| GpuRow {
-        policy: policy.name().to_owned(),
-        by_seed: by_seed.to_vec(),
-    });
-    let gpus = trace.cell.machines.iter().map(|machine| u64::from(machine.capacity.gpu_count));
-    Ok(GpuRun {
-        flags: plan.flags.clone(),
-        trace: TraceFacts::of(trace),
-        gpu_count: gpus.sum(),
-        rows: rows.collect(),
-    })
+    let ran = Inflations { plan: plan.clone(), trace }.all(&Runner::new(threads, None)?, progress);
+    Ok(ran.map_err(|error| {
+        error.downcast::<InflateError>().expect("without a folder, only runs fail")
+    })?)
+}
+
+/// A plan with its trace.
+pub(crate) struct Inflations<T> {
+    pub plan: GpuPlan,
+    pub trace: T,
+}
+
+impl<T: Borrow<Trace> + Sync> Preset for Inflations<T> {
+    /// The position of the policy, and the seed.
+    type Part = (usize, u64);
+    type Outcome = Vec<InflationPoint>;
+
+    fn inputs(&self) -> (Spec, &str, Vec<String>) {
+        let flags = &self.plan.flags;
+        (Spec::Gpu(flags.clone()), &self.trace.borrow().sha256, flags.policies.clone())
+    }
+
+    fn name(&self, &(policy, _): &Self::Part) -> String {
+        self.plan.policies[policy].name().to_owned()
+    }
+
+    fn run(&self, &(policy, seed): &Self::Part) -> anyhow::Result<Self::Outcome> {
+        let policy = self.plan.policies[policy].clone();
+        Ok(inflate(
+            self.trace.borrow(),
+            &InflateOptions { policy, seed, until_percent: UNTIL_PERCENT },
+        )?)
+    }
+}
+
+impl<T: Borrow<Trace> + Sync> Inflations<T> {
+    pub(crate) fn all(
+        &self,
+        runner: &Runner<'_>,
+        progress: &(dyn Fn(Progress<'_>) + Sync),
+    ) -> anyhow::Result<GpuRun> {
+        let (GpuPlan { flags, policies }, trace) = (&self.plan, self.trace.borrow());
+        let seeds: Vec<u64> = (0..flags.seeds as u64).map(|n| flags.seed.wrapping_add(n)).collect();
+        let inflated = runner.outcomes(self, &pairs(0..policies.len(), &seeds), progress)?;
+        let rows = policies.iter().zip(inflated.chunks(seeds.len()));
+        let rows = rows.map(|(policy, by_seed)| GpuRow {
+            policy: policy.name().to_owned(),
+            by_seed: by_seed.to_vec(),
+        });
+        let gpus = trace.cell.machines.iter().map(|machine| u64::from(machine.capacity.gpu_count));
+        Ok(GpuRun {
+            flags: flags.clone(),
+            trace: TraceFacts::of(trace),
+            gpu_count: gpus.sum(),
+            rows: rows.collect(),
+        })
+    }
 }

@@ -7,9 +7,12 @@ use anyhow::{Context, ensure};
 use fauxmaster::args::TraceArgs;
 use scheduler::UsageRatio;
 
-use super::report::answer;
+use super::report::{answer, run_preset};
+use super::terminal::Bar;
 use crate::folder::replace;
+use crate::gap::{Gap, GapFlags, Gaps, gap};
 use crate::plan::Ratio;
+use crate::study::runner::{EngineArgs, Runner};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Arguments {
@@ -31,6 +34,11 @@ pub(super) struct Arguments {
     /// Print JSON instead of tables
     #[arg(long)]
     json: bool,
+    /// Folder that keeps finished runs until all are done, so that the same command goes on after a break
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    engine: EngineArgs,
 }
 
 pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
@@ -45,8 +53,22 @@ pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
         usage.is_some() || args.figure.is_none(),
         "--figure needs --usage-ratio for this trace"
     );
-    let gap = crate::gap::gap(&trace, usage, args.trials.get(), args.seed)?;
-    answer(args.json, &gap, || gap.tables())?;
+    let TraceArgs { trace: name, manifests, lenient, .. } = args.trace.clone();
+    let (usage, trials, seed) = (usage.map(Ratio::from), args.trials.get(), args.seed);
+    let gaps =
+        Gaps { flags: GapFlags { trace: name, manifests, lenient, usage, trials, seed }, trace };
+    let run = |runner: &Runner<'_>, bar: &Bar| gap(&gaps, runner, &|it| bar.show(it));
+    run_preset(
+        &gaps,
+        (args.out.as_deref(), None, &args.engine),
+        Bar::new("compactions"),
+        run,
+        |it| write(args, &it),
+    )
+}
+
+fn write(args: &Arguments, gap: &Gap) -> anyhow::Result<()> {
+    answer(args.json, gap, || gap.tables())?;
     let Some((path, chart)) = args.figure.as_deref().zip(gap.figure()) else { return Ok(()) };
     let name = path.file_stem().context("--figure names no file")?.to_string_lossy();
     let folder = path.parent().unwrap_or(Path::new(""));

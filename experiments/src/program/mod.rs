@@ -35,7 +35,9 @@ use crate::fidelity::{self, Model, Workload};
 use crate::gpu::GpuFlags;
 use crate::interrupt;
 use crate::plan::CompareFlags;
+use crate::replay::ReplayPlan;
 use crate::replay::design::ReplayDesign;
+use crate::study::runner::EngineArgs;
 
 /// Many runs of the scheduler and a report: studies from a file, the figures of papers, comparisons of
 /// policies.
@@ -131,6 +133,8 @@ struct CompareCommand {
     /// Folder of a GPU report to show on the page, too
     #[arg(long, value_name = "DIR")]
     gpu_report: Option<PathBuf>,
+    #[command(flatten)]
+    engine: EngineArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -142,6 +146,8 @@ struct GpuCommand {
     /// Link to another page, relative to the folder of this report
     #[arg(long, value_name = "LINK")]
     related: Option<String>,
+    #[command(flatten)]
+    engine: EngineArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -150,6 +156,8 @@ struct ReplayCommand {
     design: ReplayDesign,
     #[command(flatten)]
     report: ReportArgs,
+    #[command(flatten)]
+    engine: EngineArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -225,15 +233,15 @@ fn exit_code(is_yes: bool) -> ExitCode {
 /// Runs a command. Returns false if runs are missing, or a report could not be reproduced.
 fn run(command: Command) -> anyhow::Result<bool> {
     match command {
-        Command::Compare(CompareCommand { flags, report, gpu_report }) => {
-            compare_beside(gpu_report.as_deref(), flags, &report)?;
+        Command::Compare(CompareCommand { flags, report, gpu_report, engine }) => {
+            compare_beside(gpu_report.as_deref(), flags, &report, &engine)?;
         }
-        Command::Gpu(GpuCommand { flags, report, related }) => {
-            gpu(flags, &report, related.as_deref())?;
+        Command::Gpu(GpuCommand { flags, report, related, engine }) => {
+            gpu(flags, &report, related.as_deref(), &engine)?;
         }
         Command::Replay(command) => {
-            let ReplayCommand { design, report } = *command;
-            crate::internal::replay(design, &report)?
+            let ReplayCommand { design, report, engine } = *command;
+            run_replays(&ReplayPlan::of_design(design.resolved()?)?, &report, &engine)?;
         }
         Command::Gap(command) => gap::run(&command)?,
         Command::Ablation(command) => run_ablation(&command)?,

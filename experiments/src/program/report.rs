@@ -12,21 +12,25 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use traces::Trace;
 
-use super::terminal::{
-    Bar, RowPrinter, gpu_summary, print, replay_summary, summary, with_progress,
-};
+use super::study::Program;
+use super::terminal::{Bar, RowPrinter, gpu_summary, print, replay_summary, summary};
+use crate::compare::Laboratory;
+use crate::folder::FolderError;
 use crate::gpu::report::GpuReport;
 use crate::gpu::results::GpuResults;
-use crate::gpu::{GpuFlags, GpuPlan};
+use crate::gpu::{GpuFlags, GpuPlan, Inflations};
 use crate::host::utc_now;
 use crate::manifest::{Experiment, Manifest, OutputEntry, OwnPolicies, Seeds, TraceEntry};
 use crate::output::{Output, PAGE};
 use crate::page::page;
 use crate::plan::{CompareFlags, Plan};
-use crate::replay::ReplayPlan;
+use crate::presets::{Preset, Unfinished};
 use crate::replay::results::{ReplayResults, ReplayTrace};
+use crate::replay::{ReplayPlan, Replays};
 use crate::results::Results;
-use crate::run::Watch;
+use crate::run::{Run, Watch};
+use crate::study::Host;
+use crate::study::runner::{EngineArgs, Pending, Runner};
 use crate::{compare, folder, gpu, number, output, replay};
 
 /// Options that do not affect the results.
@@ -52,13 +56,63 @@ fn tell(trace: &Trace, policies: &[String]) {
     notes::tell("experiments", trace, &policies.iter().collect::<Vec<_>>(), Start::Empty);
 }
 
+/// Has the runs of a preset done, and lets `write` make its files and its answer from them. They stay in `out` until then.
+pub(super) fn run_preset<T>(
+    preset: &impl Preset,
+    (out, threads, engine): (Option<&Path>, Option<NonZeroUsize>, &EngineArgs),
+    bar: Bar,
+    run: impl FnOnce(&Runner<'_>, &Bar) -> anyhow::Result<T>,
+    write: impl FnOnce(T) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    engine.check(true)?;
+    let host = Program(bar);
+    let (unfinished, folder) =
+        out.map(|out| Unfinished::open(out, preset, engine, &host)).transpose()?.unzip();
+    if let Some(count @ 1..) = folder.as_ref().map(|it| it.run_count()) {
+        host.note(&format!(
+            "the folder has {}, which are reused if they are of this command",
+            number::counted(count, "run")
+        ));
+    }
+    // The folder stays locked.
+    let runner = Runner::new(threads, folder)?;
+    let ran = run(&runner, &host.0);
+    host.0.clear();
+    match ran.map_err(anyhow::Error::downcast::<Pending>) {
+        Ok(_) if engine.print_commands => {
+            host.note("all runs are done: give the command without --print-commands")
+        }
+        Ok(outcome) => {
+            write(outcome)?;
+            unfinished.iter().for_each(Unfinished::remove);
+        }
+        Err(Ok(Pending { count: 0, commands })) => print((commands.join("\n") + "\n").as_bytes())?,
+        Err(Ok(Pending { count, .. })) => {
+            let text = format!(
+                "Slurm has {}; the same command goes on later\n",
+                number::counted(count, "run")
+            );
+            print(text.as_bytes())?;
+        }
+        Err(Err(error)) => {
+            // A run that has failed here would do so again. Other processes may have left logs.
+            unfinished
+                .iter()
+                .filter(|_| !engine.delegates() && !error.is::<FolderError>())
+                .for_each(Unfinished::remove);
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
 /// Compares policies by cell compaction and writes a report, as `experiments compare` does. Progress
 /// and results are printed.
 ///
 /// # Errors
 /// If a flag is wrong, the trace cannot be read, or the report cannot be written.
 pub fn compare(flags: CompareFlags, report: &ReportArgs) -> anyhow::Result<()> {
-    compare_beside(None, flags, report)
+    compare_beside(None, flags, report, &EngineArgs::default())
 }
 
 /// Does the same, and shows a GPU report on the page.
@@ -66,6 +120,7 @@ pub(super) fn compare_beside(
     gpu_report: Option<&Path>,
     flags: CompareFlags,
     report: &ReportArgs,
+    engine: &EngineArgs,
 ) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
     let plan = Plan::new(flags)?;
@@ -75,20 +130,30 @@ pub(super) fn compare_beside(
     if !*quiet {
         tell(&trace, &comparison.plan.flags.policies);
     }
-    let bar = Bar::new("trials and packings");
     let rows = RowPrinter::new(comparison.plan.flags.trials);
-    let watch = Watch {
-        progress: &|progress| bar.show(progress),
-        row: &|done| {
-            if !*json {
-                bar.aside(|| rows.print(done));
-            }
-        },
+    let laboratory = Laboratory { trace, plan: comparison.plan.clone() };
+    let run = |runner: &Runner<'_>, bar: &Bar| {
+        let watch = Watch {
+            progress: &|progress| bar.show(progress),
+            row: &|done| {
+                if !*json && !engine.print_commands {
+                    bar.aside(|| rows.print(done));
+                }
+            },
+        };
+        laboratory.compare(runner, watch).map_err(compare::pending)
     };
-    let compared = comparison.run(&trace, None, gpu_report.as_ref(), watch)?;
-    drop(bar);
-    // An empty line sets the tables apart from the rows printed so far.
-    answer(*json, &compared.results, || format!("\n{}", compared.summary))
+    run_preset(
+        &laboratory,
+        (Some(out), *threads, engine),
+        Bar::new("trials and packings"),
+        run,
+        |run| {
+            let compared = comparison.write(&run, None, gpu_report.as_ref())?;
+            // An empty line sets the tables apart from the rows printed so far.
+            answer(*json, &compared.results, || format!("\n{}", compared.summary))
+        },
+    )
 }
 
 /// A comparison that is about to run.
@@ -131,11 +196,20 @@ impl<'a> Comparison<'a> {
         gpu_report: Option<&GpuReport>,
         watch: Watch<'_>,
     ) -> anyhow::Result<Compared> {
-        let Self { plan, threads, out, began, started } = self;
-        let run = compare::compare(plan, trace, threads, watch)?;
-        let results = Results::of(&run);
+        let run = compare::compare(self.plan.clone(), trace, self.threads, watch)?;
+        self.write(&run, own_policies, gpu_report)
+    }
+
+    fn write(
+        self,
+        run: &Run,
+        own_policies: Option<OwnPolicies>,
+        gpu_report: Option<&GpuReport>,
+    ) -> anyhow::Result<Compared> {
+        let Self { threads, out, began, started, .. } = self;
+        let results = Results::of(run);
         let (figures, mut outputs) = output::all(&results);
-        outputs.push(output::timings(&run));
+        outputs.push(output::timings(run));
         let flags = &run.plan.flags;
         let seeds = Seeds { base: flags.seed, trials: (0..flags.trials).collect() };
         let threads = thread_count(threads);
@@ -143,9 +217,9 @@ impl<'a> Comparison<'a> {
         let manifest = Manifest::new(Experiment::Compare, trace, flags, seeds, threads, started);
         let manifest = Manifest { own_policies, ..manifest };
         let seconds = write(out, outputs, manifest, began, |manifest, folder| {
-            page(&run, &results, &figures, manifest, folder, gpu_report)
+            page(run, &results, &figures, manifest, folder, gpu_report)
         })?;
-        let summary = summary(&run, &results, out, seconds);
+        let summary = summary(run, &results, out, seconds);
         Ok(Compared { results, summary })
     }
 }
@@ -155,6 +229,7 @@ pub(super) fn gpu(
     flags: GpuFlags,
     report: &ReportArgs,
     related: Option<&str>,
+    engine: &EngineArgs,
 ) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
     let (began, started) = (Instant::now(), utc_now());
@@ -164,20 +239,33 @@ pub(super) fn gpu(
     if !*quiet {
         tell(&trace, &plan.flags.policies);
     }
-    let run = with_progress("inflations", |progress| gpu::run(&plan, &trace, *threads, progress))?;
-    let results = GpuResults::of(&run);
-    let (figures, outputs) = gpu::output::all(&run, &results);
-    let (seeds, threads) = (plan.seeds(), thread_count(*threads));
-    let manifest =
-        Manifest::new(Experiment::Gpu, (&run.trace).into(), &run.flags, seeds, threads, started);
-    let seconds = write(out, outputs, manifest, began, |manifest, folder| {
-        gpu::page::page(&results, &figures, manifest, folder, related)
-    })?;
-    answer(*json, &results, || gpu_summary(&results, out, seconds))
+    let inflations = Inflations { plan: plan.clone(), trace };
+    let run = |runner: &Runner<'_>, bar: &Bar| inflations.all(runner, &|it| bar.show(it));
+    run_preset(&inflations, (Some(out), *threads, engine), Bar::new("inflations"), run, |run| {
+        let results = GpuResults::of(&run);
+        let (figures, outputs) = gpu::output::all(&run, &results);
+        let (seeds, threads) = (plan.seeds(), thread_count(*threads));
+        let manifest = Manifest::new(
+            Experiment::Gpu,
+            (&run.trace).into(),
+            &run.flags,
+            seeds,
+            threads,
+            started,
+        );
+        let seconds = write(out, outputs, manifest, began, |manifest, folder| {
+            gpu::page::page(&results, &figures, manifest, folder, related)
+        })?;
+        answer(*json, &results, || gpu_summary(&results, out, seconds))
+    })
 }
 
 /// Replays a trace under each policy and writes a report. Progress and results are printed.
-pub(crate) fn run_replays(plan: &ReplayPlan, report: &ReportArgs) -> anyhow::Result<()> {
+pub(crate) fn run_replays(
+    plan: &ReplayPlan,
+    report: &ReportArgs,
+    engine: &EngineArgs,
+) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
     let (began, started) = (Instant::now(), utc_now());
     folder::check(out)?;
@@ -186,19 +274,29 @@ pub(crate) fn run_replays(plan: &ReplayPlan, report: &ReportArgs) -> anyhow::Res
         let lines = work.recording.doctor.lines(|_| true);
         lines.iter().for_each(|line| eprintln!("experiments: {line}"));
     }
-    let run = with_progress("replays", |progress| replay::run(plan, &work, *threads, progress))?;
-    let results = ReplayResults::of(&run, &work.recording);
-    let (figures, mut outputs) = replay::output::all(&run, &results);
-    outputs.extend(replay::explore::output(plan, &work, *threads)?);
-    let (seeds, threads) = (plan.seeds(), thread_count(*threads));
-    let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
-    let trace = TraceEntry::new(source, sha256, doctor);
-    let manifest = Manifest::new(Experiment::Replay, trace, plan.design(), seeds, threads, started);
-    let seconds = write(out, outputs, manifest, began, |manifest, folder| {
-        replay::page::page_of(&results, &figures, plan.design(), manifest, folder)
-    })?;
-    results.warnings().iter().for_each(|line| eprintln!("experiments: warning: {line}"));
-    answer(*json, &results, || replay_summary(&results, plan.shared(), out, seconds))
+    let replays = Replays { plan: plan.clone(), work: &work };
+    let run = |runner: &Runner<'_>, bar: &Bar| replays.all(runner, &|it| bar.show(it));
+    run_preset(
+        &replays,
+        (Some(out), *threads, engine),
+        Bar::new("workloads"),
+        run,
+        |(run, explored)| {
+            let results = ReplayResults::of(&run, &work.recording);
+            let (figures, mut outputs) = replay::output::all(&run, &results);
+            outputs.extend(explored);
+            let (seeds, threads) = (plan.seeds(), thread_count(*threads));
+            let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
+            let trace = TraceEntry::new(source, sha256, doctor);
+            let manifest =
+                Manifest::new(Experiment::Replay, trace, plan.design(), seeds, threads, started);
+            let seconds = write(out, outputs, manifest, began, |manifest, folder| {
+                replay::page::page_of(&results, &figures, plan.design(), manifest, folder)
+            })?;
+            results.warnings().iter().for_each(|line| eprintln!("experiments: warning: {line}"));
+            answer(*json, &results, || replay_summary(&results, plan.shared(), out, seconds))
+        },
+    )
 }
 
 /// Adds page and manifest to the files of a report, and writes them all. Returns the duration of the

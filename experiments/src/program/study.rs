@@ -45,10 +45,10 @@ pub(super) struct GatherArguments {
 }
 
 #[derive(Debug)]
-struct Program(Bar);
+pub(super) struct Program(pub Bar);
 
 impl Program {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self(Bar::new("runs"))
     }
 }

@@ -64,6 +64,11 @@ impl Bar {
         }
     }
 
+    /// Removes the bar.
+    pub(crate) fn clear(&self) {
+        self.0.iter().for_each(ProgressBar::finish_and_clear);
+    }
+
     /// Hides the bar while `print` prints something.
     pub(crate) fn aside<T>(&self, print: impl FnOnce() -> T) -> T {
         match &self.0 {

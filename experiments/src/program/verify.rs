@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::Path;
 
 use anyhow::Context;
+use serde_json::Value;
 use traces::Trace;
 
 use super::terminal::{print, with_progress};
@@ -12,11 +13,12 @@ use crate::gpu::{GpuFlags, GpuPlan};
 use crate::manifest::{COMMIT, Experiment, Manifest, experiment};
 use crate::output::Output;
 use crate::plan::Plan;
-use crate::replay::ReplayPlan;
 use crate::replay::design::ReplayDesign;
 use crate::replay::results::ReplayResults;
+use crate::replay::{ReplayPlan, Replays};
 use crate::results::Results;
 use crate::run::Watch;
+use crate::study::runner::Runner;
 use crate::verify::{Outcome, check_trace, outcomes};
 use crate::{compare, gpu, number, output, replay};
 
@@ -97,9 +99,19 @@ fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result
             "note: the report predates the corrected resampling and metrics, so its files will differ"
         );
     }
-    let run = with_progress("replays", |progress| replay::run(&plan, &work, threads, progress))?;
+    let (replays, runner) = (Replays { plan, work: &work }, Runner::new(threads, None)?);
+    let (mut run, explored) =
+        with_progress("workloads", |progress| replays.all(&runner, progress))?;
+    // The version that wrote the report may have had fewer metrics.
+    let stored = std::fs::read(folder.join(output::RESULTS_JSON)).unwrap_or_default();
+    let stored: Value = serde_json::from_slice(&stored).unwrap_or_default();
+    if let Some(keys) = stored["rows"][0]["metrics"].as_object() {
+        let rows = run.loads.iter_mut().flat_map(|it| &mut it.1).chain(&mut run.rows);
+        let reports = rows.flat_map(|row| &mut row.reports).chain(&mut run.recorded);
+        reports.for_each(|report| report.metrics.retain(|key| keys.contains_key(key)));
+    }
     let (_, mut outputs) = replay::output::all(&run, &ReplayResults::of(&run, &work.recording));
-    outputs.extend(replay::explore::output(&plan, &work, threads)?);
+    outputs.extend(explored);
     judge(folder, &manifest, &outputs)
 }
 

@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::num::NonZeroUsize;
 
 use cell::{JobId, MachineId, TaskId};
 use fauxmaster::work::Work;
+use rayon::prelude::*;
 use replay::{Options, SampledCell, Watch};
 use scheduler::{Policy, Snapshot, why};
 use serde::Serialize;
@@ -13,10 +13,8 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use traces::history::History;
 
-use super::{ReplayError, ReplayPlan};
-use crate::output::Output;
+use super::ReplayPlan;
 use crate::page::{STYLE, colour_variables, render};
-use crate::runner::Pool;
 use crate::trace_facts::short_source;
 
 pub(crate) const EXPLORE_HTML: &str = "explore.html";
@@ -192,19 +190,12 @@ fn reason(policy: &Policy, snapshot: &Snapshot<'_>, task: TaskId) -> String {
         .map_or(String::new(), |it| format!(" The smallest change that makes room: {}.", it.what))
 }
 
-/// Replays the recorded arrivals at the highest load again and makes the page, if the plan asks for it.
-pub(crate) fn output(
-    plan: &ReplayPlan,
-    work: &Work,
-    threads: Option<NonZeroUsize>,
-) -> Result<Option<Output>, ReplayError> {
-    if !plan.design.explore {
-        return Ok(None);
-    }
+/// Replays the recorded arrivals at the highest load again, and makes the page.
+pub(super) fn page(plan: &ReplayPlan, work: &Work) -> anyhow::Result<String> {
     let load = plan.run.offered_load.last().copied();
     let (work, options) = plan.prepare(work, load, 0)?;
     let (begin_us, end_us) = work.window_us();
-    let runs = Pool::new(threads)?.each(&options, |options| {
+    let runs = options.par_iter().map(|options| {
         let sample_every_us = ((end_us - begin_us) / SAMPLE_COUNT_MAX).max(1).next_multiple_of(options.sample_every_us);
         let (texts, machines, samples, preemptions) = Default::default();
         let mut recorder = Recorder { policy: &options.policy, texts, machines, samples, preemptions };
@@ -215,11 +206,7 @@ pub(crate) fn output(
         Ok(json!({ "policy": options.name(), "texts": texts, "machines": machines, "samples": samples }).to_string())
     });
     // Without `<`, no name can end the element that holds the data.
-    let data = runs
-        .into_iter()
-        .collect::<Result<Vec<_>, ReplayError>>()?
-        .join(",")
-        .replace('<', "\\u003c");
+    let data = runs.collect::<anyhow::Result<Vec<_>>>()?.join(",").replace('<', "\\u003c");
     let context = json!({
         "style": format!("{}\n{STYLE}{}", colour_variables(), concat!(include_str!("../../templates/map.css"), include_str!("../../templates/explore.css"))),
         "script": concat!(include_str!("../../templates/map.js"), include_str!("../../templates/explore.js")),
@@ -231,5 +218,5 @@ pub(crate) fn output(
         "policies": options.iter().map(Options::name).collect::<Vec<_>>(),
     });
     let page = render(EXPLORE_HTML, include_str!("../../templates/explore.html"), &context);
-    Ok(Some(Output::fixed(EXPLORE_HTML, page.expect("the template fits its context").into_bytes())))
+    Ok(page.expect("the template fits its context"))
 }

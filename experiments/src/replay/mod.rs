@@ -17,6 +17,7 @@ pub mod page;
 pub mod results;
 pub(crate) mod table;
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
@@ -27,13 +28,17 @@ use fauxmaster::work::Work;
 use rayon::prelude::*;
 use replay::{Options, Report, Scenario, Unbalanced};
 use scheduler::{Accounting, UnknownPolicy};
+use serde::{Deserialize, Serialize};
 
 use self::design::ReplayDesign;
 #[doc(hidden)]
 pub use crate::compat::{ReplayFlags, ReplaySettings, load};
 use crate::manifest::Seeds;
+use crate::output::Output;
+use crate::presets::{Preset, Spec};
 use crate::run::Progress;
-use crate::runner::{Pool, counter, pairs};
+use crate::study::runner::Runner;
+use crate::threads::pairs;
 
 /// Maximum number of draws. A limit of this program: beyond it an interval hardly narrows.
 pub const SEEDS_MAX: usize = 100;
@@ -189,36 +194,99 @@ pub fn run(
     threads: Option<NonZeroUsize>,
     progress: &(dyn Fn(Progress<'_>) + Sync),
 ) -> Result<ReplayRun, ReplayError> {
-    let mut loads: Vec<_> = plan.run.offered_load.iter().copied().map(Some).collect();
-    loads.resize(loads.len().max(1), None);
-    let draws: Vec<u64> = (0..=plan.flags.seeds as u64).collect();
-    // All policies share the workload of a load and a draw.
-    let workloads = pairs(loads.iter().copied(), &draws);
-    let done = counter(workloads.len() * plan.options.len(), progress);
-    let replayed = Pool::new(threads)?.each(&workloads, |&(load, draw)| {
-        let (work, options) = plan.prepare(work, load, draw)?;
-        let one = |options: &Options| {
-            Ok(work.replay(options, &mut (), false, None).inspect(|_| done(&options.name()))?)
-        };
-        options.par_iter().map(one).collect::<Result<Vec<Report>, ReplayError>>()
-    });
-    let replayed = replayed.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let loads = loads.into_iter().zip(replayed.chunks(draws.len())).map(|(load, by_draw)| {
-        let row = |(index, options): (usize, &Options)| ReplayRow {
-            policy: options.name(),
-            reports: by_draw.iter().map(|reports| reports[index].clone()).collect(),
-        };
+    let mut plan = plan.clone();
+    plan.design.explore = false;
+    let ran = Replays { plan, work }.all(&Runner::new(threads, None)?, progress);
+    ran.map(|it| it.0)
+        .map_err(|error| error.downcast::<Unbalanced>().map_or_else(Into::into, Into::into))
+}
+
+/// A plan with its trace.
+pub(crate) struct Replays<W> {
+    pub plan: ReplayPlan,
+    pub work: W,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Part {
+    /// All policies at the offered load in this position with this draw, whose workload they share.
+    Policies(usize, u64),
+    Recorded,
+    Explore,
+}
+
+impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
+    type Part = Part;
+    /// The reports, or the page of `--explore`.
+    type Outcome = (Vec<Report>, Option<String>);
+
+    fn inputs(&self) -> (Spec, &str, Vec<String>) {
+        let design = &self.plan.design;
         (
-            load.map(|load| load.0.value()),
-            plan.options.iter().enumerate().map(row).collect::<Vec<_>>(),
+            Spec::Replay(Box::new(design.clone())),
+            &self.work.borrow().recording.sha256,
+            design.policies.clone(),
         )
-    });
-    let loads: Vec<_> = loads.collect();
-    Ok(ReplayRun {
-        flags: plan.flags.clone(),
-        rows: loads[loads.len() - 1].1.clone(),
-        loads,
-        recorded: plan.recorded(work)?,
-        is_generated: work.is_generated(),
-    })
+    }
+
+    fn name(&self, part: &Part) -> String {
+        match *part {
+            Part::Policies(load, draw) => match self.plan.run.offered_load.get(load) {
+                Some(load) => format!("draw {draw} at load {}", load.0.value()),
+                None => format!("draw {draw}"),
+            },
+            Part::Recorded => Scenario::RECORDED.to_owned(),
+            Part::Explore => explore::EXPLORE_HTML.to_owned(),
+        }
+    }
+
+    fn run(&self, part: &Part) -> anyhow::Result<Self::Outcome> {
+        let (plan, work) = (&self.plan, self.work.borrow());
+        match *part {
+            Part::Policies(load, draw) => {
+                let (work, options) =
+                    plan.prepare(work, plan.run.offered_load.get(load).copied(), draw)?;
+                let reports = options.par_iter().map(|it| work.replay(it, &mut (), false, None));
+                Ok((reports.collect::<Result<_, _>>()?, None))
+            }
+            Part::Recorded => Ok((plan.recorded(work)?.into_iter().collect(), None)),
+            Part::Explore => Ok((Vec::new(), Some(explore::page(plan, work)?))),
+        }
+    }
+}
+
+impl<W: Borrow<Work> + Sync> Replays<W> {
+    /// Returns the outcome, and the page of `--explore` if the plan asks for it.
+    pub(crate) fn all(
+        &self,
+        runner: &Runner<'_>,
+        progress: &(dyn Fn(Progress<'_>) + Sync),
+    ) -> anyhow::Result<(ReplayRun, Option<Output>)> {
+        let ReplayPlan { flags, design, run, options } = &self.plan;
+        let draws: Vec<u64> = (0..=flags.seeds as u64).collect();
+        let workloads = pairs(0..run.offered_load.len().max(1), &draws).into_iter();
+        let parts =
+            workloads.map(|(load, draw)| Part::Policies(load, draw)).chain([Part::Recorded]);
+        let parts: Vec<Part> = parts.chain(design.explore.then_some(Part::Explore)).collect();
+        let mut outcomes = runner.outcomes(self, &parts, progress)?;
+        for report in outcomes.iter_mut().flat_map(|it| &mut it.0) {
+            // JSON has only the latter.
+            report.allocation = report.allocation_by_resource.pair;
+        }
+        let page = outcomes.pop_if(|_| design.explore).and_then(|it| it.1);
+        let recorded = outcomes.pop().and_then(|mut it| it.0.pop());
+        let loads = outcomes.chunks(draws.len()).enumerate().map(|(load, by_draw)| {
+            let row = |(index, options): (usize, &Options)| ReplayRow {
+                policy: options.name(),
+                reports: by_draw.iter().map(|(reports, _)| reports[index].clone()).collect(),
+            };
+            let rows: Vec<ReplayRow> = options.iter().enumerate().map(row).collect();
+            (run.offered_load.get(load).map(|load| load.0.value()), rows)
+        });
+        let loads: Vec<_> = loads.collect();
+        let (rows, is_generated) =
+            (loads[loads.len() - 1].1.clone(), self.work.borrow().is_generated());
+        let run = ReplayRun { flags: flags.clone(), rows, loads, recorded, is_generated };
+        Ok((run, page.map(|it| Output::fixed(explore::EXPLORE_HTML, it.into_bytes()))))
+    }
 }

@@ -5,19 +5,21 @@
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf, absolute};
+use std::sync::OnceLock;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::host::Host;
-use super::lab::{Lab, Request};
-use super::plan::{Plan, Unit, VERSION, read_json};
+use super::lab::Lab;
+use super::plan::{VERSION, read_json};
+use super::runner::{Job, Origin, What};
 use super::store::{Record, Store};
 use crate::folder::replace;
 use crate::manifest::OwnPolicies;
 use crate::output::sha256;
 use crate::page::quoted;
-use crate::runner::Pool;
+use crate::threads::Pool;
 
 /// How bundles are made and run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,12 +42,11 @@ pub struct Bundle {
     schema_version: u32,
     folder: PathBuf,
     directory: PathBuf,
-    program: String,
-    own_policies: Option<OwnPolicies>,
+    #[serde(flatten)]
+    origin: Origin,
     threads: Option<NonZeroUsize>,
     attempts: Option<u32>,
-    /// Each with its name and seed.
-    runs: Vec<(String, Request, u64)>,
+    jobs: Vec<Job>,
 }
 
 /// A bundle that is written.
@@ -59,24 +60,26 @@ pub(super) struct Written {
 impl Bundling {
     pub(super) fn write(
         &self,
-        plan: &Plan,
+        origin: &Origin,
         store: &Store,
-        units: &[&Unit<'_>],
+        units: &[&Job],
     ) -> anyhow::Result<Vec<Written>> {
         let mut units = units.to_vec();
         // A process reads each of its traces.
-        units.sort_by_key(|unit| &unit.request().trace);
+        units.sort_by_key(|unit| match &unit.what {
+            What::Configuration(request, _) => Some(&request.trace),
+            What::Part(_) => None,
+        });
         let size = self.size.map_or(units.len().saturating_sub(1).isqrt() + 1, NonZeroUsize::get);
-        let one = |units: &[&Unit<'_>]| {
+        let one = |units: &[&Job]| {
             let bundle = Bundle {
                 schema_version: VERSION,
                 folder: absolute(&store.folder)?,
                 directory: self.directory.clone(),
-                program: plan.program.clone(),
-                own_policies: plan.own_policies.clone(),
+                origin: origin.clone(),
                 threads: self.threads,
                 attempts: self.attempts,
-                runs: units.iter().map(|it| (it.name(), it.request().clone(), it.seed)).collect(),
+                jobs: units.iter().copied().cloned().collect(),
             };
             let bytes = serde_json::to_vec(&bundle).context("the folder's path is not UTF-8")?;
             // Named by its content, so that no waiting task sees its bundle change.
@@ -106,7 +109,7 @@ impl Bundle {
     /// Returns the custom policies, which the host has to restore.
     #[must_use]
     pub fn own_policies(&self) -> Option<&OwnPolicies> {
-        self.own_policies.as_ref()
+        self.origin.own_policies.as_ref()
     }
 
     /// Does the runs that are not done, in the working directory of the study, to which the process changes.
@@ -117,35 +120,43 @@ impl Bundle {
     pub fn run(&self, host: &dyn Host) -> anyhow::Result<bool> {
         let (lab, store) = (Lab::new(host)?, Store { folder: self.folder.clone() });
         let is_there = std::env::set_current_dir(&self.directory);
-        let run = |stored: &Request, seed| {
+        let preset = OnceLock::new();
+        let run = |what: &What| {
             ensure!(is_there.is_ok(), "this machine has no folder `{}`", self.directory.display());
             ensure!(
-                lab.program == self.program,
+                lab.program == self.origin.program,
                 "the program has changed since the study was planned"
             );
-            let request = lab.again(stored)?;
-            ensure!(
-                request.hash == stored.hash,
-                "a policy's file or package has changed since the study was planned"
-            );
-            Record::of(&lab, &request, seed)
+            match what {
+                What::Configuration(stored, seed) => {
+                    let request = lab.again(stored)?;
+                    ensure!(
+                        request.hash == stored.hash,
+                        "a policy's file or package has changed since the study was planned"
+                    );
+                    Record::of(&lab, &request, *seed)
+                }
+                What::Part(part) => {
+                    let read = preset.get_or_init(|| crate::presets::read(&self.origin));
+                    read.as_ref().map_err(|error| anyhow!("{error:#}"))?.run_part(part)
+                }
+            }
         };
-        let all =
-            self.runs.iter().map(|(name, request, seed)| (request.id(*seed), name, request, *seed));
-        let mut left: Vec<_> = all.filter(|it| store.read(&it.0).is_none()).collect();
+        let mut left: Vec<&Job> =
+            self.jobs.iter().filter(|it| store.read(&it.id).is_none()).collect();
         // A run that took the process down with it lets the others go first.
-        left.sort_by_cached_key(|it| store.attempts(&it.0));
+        left.sort_by_cached_key(|it| store.attempts(&it.id));
         // A task sees all cores of its machine, whatever it was given.
         let given = std::env::var("SLURM_CPUS_PER_TASK").ok().and_then(|count| count.parse().ok());
         let pool = Pool::new(self.threads.or(given).or(Some(NonZeroUsize::MIN)))?;
-        let done = pool.each(&left, |(id, name, request, seed)| {
+        let done = pool.each(&left, |Job { id, name, what }| {
             if let Some(most) = self.attempts {
                 if store.attempts(id) >= most {
                     return Ok(false);
                 }
                 store.count_attempt(id)?;
             }
-            match run(request, *seed) {
+            match run(what) {
                 Ok(record) => store.write(id, &record).map(|()| true),
                 Err(error) => {
                     host.note(&format!("FAILED {name}: {error:#}"));

@@ -54,7 +54,7 @@ pub(super) struct Study {
 /// A command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Run {
+pub(crate) enum Run {
     Replay,
     Pack,
     Compact,

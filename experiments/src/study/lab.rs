@@ -18,7 +18,7 @@ use crate::verify::TraceChanged;
 
 /// A configuration, with all that repeats it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Request {
+pub(crate) struct Request {
     pub run: Run,
     pub arguments: Vec<String>,
     pub resample: bool,

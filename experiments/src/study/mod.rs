@@ -7,7 +7,7 @@
 //! - `file`, `schema` and `options`: the format.
 //! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
-//! - `bundle` and `slurm`: runs in other processes.
+//! - `runner`: does the runs of studies and of presets. `bundle` and `slurm`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw` and `table`: what is shown.
 //! - `report` and `verify`: the folder, and its repetition.
 
@@ -22,6 +22,7 @@ mod options;
 mod plan;
 mod report;
 mod results;
+pub(crate) mod runner;
 mod schema;
 mod slurm;
 mod store;
@@ -29,35 +30,29 @@ mod table;
 mod verify;
 mod view;
 
-use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::path::{Path, PathBuf, absolute};
+use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use serde::Serialize;
 
 pub use self::bundle::Bundle;
-use self::bundle::Bundling;
 pub use self::file::Source;
 pub use self::host::{Host, WithPolicy};
 use self::lab::Lab;
-use self::plan::{PLAN, Plan, Planned, Unit, VERSION};
+use self::plan::{PLAN, Plan, Planned, VERSION};
 use self::report::Files;
 use self::results::Records;
+use self::runner::{EngineArgs, Folder, Job, Pending, Runner, What};
 pub use self::schema::schema;
-use self::slurm::Slurm;
-use self::store::{Record, Store};
+pub(crate) use self::store::Record;
+use self::store::Store;
 pub use self::verify::{own_policies, verify};
 use crate::chart::HAS_PDF;
 use crate::folder::replace;
 use crate::manifest::COMMIT;
 use crate::number::{count, counted};
 use crate::output::PAGE;
-use crate::run::Progress;
-use crate::runner::{Pool, counter};
-
-/// How often a run is repeated on Slurm unless the user says otherwise.
-const RETRIES: u32 = 2;
 
 /// Where and how a study is run. Apart from `quick`, no result depends on it.
 #[derive(Clone, Debug, clap::Args)]
@@ -146,20 +141,9 @@ pub(crate) fn run_all(
     args: &StudyArgs,
     host: &dyn Host,
 ) -> anyhow::Result<Status> {
-    let is_on_slurm = args.on == Engine::Slurm;
-    ensure!(
-        is_on_slurm || args.sbatch.is_empty() && args.retries.is_none() && !args.detach,
-        "--retries, --detach and options after `--` need --on slurm"
-    );
-    ensure!(
-        is_on_slurm || args.print_commands || args.bundle.is_none(),
-        "--bundle needs --on slurm or --print-commands"
-    );
-    if is_on_slurm && !args.dry_run {
-        slurm::check(&args.sbatch)?;
-    }
-    let (lab, store, pool) =
-        (Lab::new(host)?, Store { folder: args.out.clone() }, Pool::new(args.threads)?);
+    let engine = EngineArgs::from(args);
+    engine.check(!args.dry_run)?;
+    let (lab, store) = (Lab::new(host)?, Store { folder: args.out.clone() });
     let studies = sources
         .iter()
         .map(|(prefix, source)| Planned::new(prefix.clone(), source, args.quick, &lab));
@@ -172,17 +156,15 @@ pub(crate) fn run_all(
         studies: studies.collect::<anyhow::Result<_>>()?,
     };
     report::check(&args.out, &plan)?;
-    let units = plan.units();
-    let mut records = read(&store, &units);
-    let missing: Vec<&Unit<'_>> =
-        units.iter().filter(|unit| !records.contains_key(&unit.id)).collect();
+    let jobs = plan.jobs();
+    let missing: Vec<&Job> = jobs.iter().filter(|job| store.read(&job.id).is_none()).collect();
     let mut status = Status {
-        run_count: units.len(),
-        reused_count: records.len(),
+        run_count: jobs.len(),
+        reused_count: jobs.len() - missing.len(),
         pending_count: missing.len(),
         ..Status::default()
     };
-    if records.is_empty()
+    if status.reused_count == 0
         && Plan::read(&args.out).is_ok_and(|earlier| earlier.program != plan.program)
     {
         host.note("the folder's runs are those of another build of the program, so none is reused");
@@ -190,65 +172,27 @@ pub(crate) fn run_all(
     if args.dry_run {
         status.text = missing
             .iter()
-            .map(|unit| format!("{}  {}\n", unit.id, unit.name().replace(char::is_control, " ")))
+            .map(|unit| format!("{}  {}\n", unit.id, unit.name.replace(char::is_control, " ")))
             .collect();
         status.text += &format!(
             "{}: {} done, {} to do\n",
-            counted(units.len(), "run"),
-            count(records.len()),
+            counted(jobs.len(), "run"),
+            count(status.reused_count),
             count(missing.len())
         );
         return Ok(status);
     }
-    let _lock = report::lock(&args.out)?;
+    let folder = Folder::open(&args.out, plan.origin(), engine, host)?;
     replace(&args.out.join(PLAN), &plan.bytes())?;
-    if !is_on_slurm {
-        slurm::forget(&store)?;
+    if args.print_commands && missing.is_empty() {
+        return Ok(status);
     }
-    if is_on_slurm || args.print_commands {
-        let bundling = Bundling {
-            worker: host
-                .worker(&absolute(store.work(&format!("programs/{}", &plan.program[..16])))?)?,
-            directory: std::env::current_dir()?,
-            size: args.bundle,
-            threads: args.threads,
-            attempts: is_on_slurm.then_some(1 + args.retries.unwrap_or(RETRIES)),
-        };
-        if args.print_commands {
-            missing.iter().try_for_each(|unit| store.forget(&unit.id))?;
-            status.commands =
-                bundling.write(&plan, &store, &missing)?.into_iter().map(|it| it.command).collect();
-            status.text = status.commands.iter().map(|command| format!("{command}\n")).collect();
-            return Ok(status);
-        }
-        let mut slurm = Slurm::begin(&plan, &store, bundling, args.sbatch.clone())?;
-        return collect(&plan, &store, Some(&mut slurm), !args.detach, status, host);
-    }
-    let progress = |progress: Progress<'_>| host.progress(progress);
-    let done = counter(missing.len(), &progress);
-    progress(Progress { done: 0, total: missing.len(), row: "" });
-    let ran = pool.each(&missing, |unit| {
-        ensure!(!host.is_stopped(), "stopped");
-        let record = Record::of(&lab, unit.request(), unit.seed)
-            .and_then(|it| store.write(&unit.id, &it).map(|()| it));
-        if let (Err(error), false) = (&record, host.is_stopped()) {
-            host.note(&format!("FAILED {}: {error:#}", unit.name()));
-        }
-        done(&unit.name());
-        record
+    let runner = Runner::new(args.threads, Some(folder))?;
+    let ran = runner.run(&jobs, &|it| host.progress(it), |at| match &jobs[at].what {
+        What::Configuration(request, seed) => Record::of(&lab, request, *seed),
+        What::Part(_) => unreachable!("a plan has configurations"),
     });
-    ensure!(!host.is_stopped(), "stopped");
-    for (unit, record) in missing.into_iter().zip(ran) {
-        match record {
-            Ok(record) => _ = records.insert(unit.id.clone(), record),
-            Err(error) => {
-                // For a later `gather`. If this cannot be written, neither can the page, which says so.
-                let _ = store.fail(&unit.id, &format!("{error:#}"));
-                status.failures.push((unit.name(), format!("{error:#}")));
-            }
-        }
-    }
-    pool.install(|| finish(&plan, &store, &records, Status { pending_count: 0, ..status }, host))
+    runner.pool.install(|| conclude(&plan, &store, &jobs, ran, status, host))
 }
 
 /// Writes the files of a study whose runs other processes do. With `waits` it follows Slurm's jobs to their end.
@@ -256,54 +200,54 @@ pub(crate) fn run_all(
 /// # Errors
 /// If the folder holds no study, Slurm cannot be asked, or files cannot be written.
 pub fn gather(folder: &Path, waits: bool, host: &dyn Host) -> anyhow::Result<Status> {
+    ensure!(
+        is_study(folder) || !folder.join(crate::presets::UNFINISHED).exists(),
+        "`{}` has the runs of `compare`, `replay`, `gap` or `gpu`: give the same command again",
+        folder.display()
+    );
     let (plan, store) = (Plan::read(folder)?, Store { folder: folder.to_owned() });
-    let _lock = report::lock(folder)?;
+    let runner = Runner::new(None, Some(Folder::gather(folder, plan.origin(), waits, host)?))?;
     report::check(folder, &plan)?;
-    let units = plan.units();
-    let status = Status {
-        run_count: units.len(),
-        reused_count: read(&store, &units).len(),
-        ..Status::default()
-    };
-    collect(&plan, &store, Slurm::of(&plan, &store)?.as_mut(), waits, status, host)
+    let jobs = plan.jobs();
+    let reused_count = jobs.iter().filter(|job| store.read(&job.id).is_some()).count();
+    let status = Status { run_count: jobs.len(), reused_count, ..Status::default() };
+    let ran = runner.run(&jobs, &|_| (), |_| unreachable!("gathering does no run"));
+    conclude(&plan, &store, &jobs, ran, status, host)
 }
 
-fn read(store: &Store, units: &[Unit<'_>]) -> Records {
-    units
-        .iter()
-        .filter_map(|unit| Some((unit.id.clone(), store.read(&unit.id)?)))
-        .collect::<BTreeMap<_, _>>()
-}
-
-fn collect(
+/// Writes the files, or says that other processes have the runs.
+fn conclude(
     plan: &Plan,
     store: &Store,
-    slurm: Option<&mut Slurm>,
-    waits: bool,
+    jobs: &[Job],
+    ran: anyhow::Result<Vec<anyhow::Result<Record>>>,
     mut status: Status,
     host: &dyn Host,
 ) -> anyhow::Result<Status> {
-    status.pending_count = slurm.map_or(Ok(0), |slurm| slurm.follow(plan, store, host, waits))?;
-    if status.pending_count > 0 {
-        let (left, folder) =
-            (count(status.pending_count), crate::page::quoted(&store.folder.to_string_lossy()));
-        let all = counted(status.run_count, "run");
-        return Ok(Status {
-            text: format!(
+    let ran = match ran.map_err(anyhow::Error::downcast::<Pending>) {
+        Ok(ran) => ran,
+        Err(Err(error)) => return Err(error),
+        Err(Ok(Pending { count: 0, commands })) => {
+            let text = commands.iter().map(|command| format!("{command}\n")).collect();
+            return Ok(Status { commands, text, ..status });
+        }
+        Err(Ok(Pending { count: pending_count, .. })) => {
+            let (left, all) = (count(pending_count), counted(status.run_count, "run"));
+            let folder = crate::page::quoted(&store.folder.to_string_lossy());
+            let text = format!(
                 "{left} of {all} wait or run on Slurm; later: experiments gather {folder}\n"
-            ),
-            ..status
-        });
+            );
+            return Ok(Status { pending_count, text, ..status });
+        }
+    };
+    let mut records = Records::new();
+    for (job, record) in jobs.iter().zip(ran) {
+        match record {
+            Ok(record) => _ = records.insert(job.id.clone(), record),
+            Err(error) => status.failures.push((job.name.clone(), format!("{error:#}"))),
+        }
     }
-    let units = plan.units();
-    let records = read(store, &units);
-    for unit in units.iter().filter(|unit| !records.contains_key(&unit.id)) {
-        status.failures.push((
-            unit.name(),
-            store.failure(&unit.id).unwrap_or_else(|| "it has not been run to its end".to_owned()),
-        ));
-    }
-    finish(plan, store, &records, status, host)
+    finish(plan, store, &records, Status { pending_count: 0, ..status }, host)
 }
 
 fn finish(

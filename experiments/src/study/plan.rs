@@ -11,8 +11,10 @@ use super::design::{Design, Setting, design};
 use super::file::{Compare, Mistake, Source, Study};
 use super::lab::{Lab, Refusal, Request};
 use super::options::Known;
+use super::runner::{Job, Origin, What};
 use super::{figure, table, view};
 use crate::manifest::OwnPolicies;
+use crate::output::sha256;
 
 pub(super) const PLAN: &str = "plan.json";
 
@@ -87,6 +89,21 @@ impl Plan {
         all.sort_by_key(|(turn, _)| *turn);
         let mut seen = BTreeSet::new();
         all.into_iter().map(|(_, unit)| unit).filter(|unit| seen.insert(unit.id.clone())).collect()
+    }
+
+    /// Returns the same for the runner.
+    pub(super) fn jobs(&self) -> Vec<Job> {
+        let job = |unit: Unit<'_>| {
+            let (name, what) =
+                (unit.name(), What::Configuration(unit.request().clone(), unit.seed));
+            Job { id: unit.id, name, what }
+        };
+        self.units().into_iter().map(job).collect()
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        let (program, own_policies) = (self.program.clone(), self.own_policies.clone());
+        Origin { plan: sha256(&self.bytes()), program, own_policies, preset: None }
     }
 
     pub(super) fn bytes(&self) -> Vec<u8> {

@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::bundle::{Bundling, Written};
 use super::host::Host;
-use super::plan::{Plan, Unit, VERSION, read_json};
+use super::plan::{VERSION, read_json};
+use super::runner::{Job, Origin};
 use super::store::Store;
 use crate::folder::{remove, replace};
 use crate::number::counted;
@@ -100,26 +101,26 @@ pub(super) fn forget(store: &Store) -> anyhow::Result<()> {
 impl Slurm {
     /// Begins a submission. Tasks of an earlier one that still live keep their runs; all others begin anew.
     pub(super) fn begin(
-        plan: &Plan,
+        origin: &Origin,
+        jobs: &[Job],
         store: &Store,
         bundling: Bundling,
         options: Vec<String>,
     ) -> anyhow::Result<Self> {
         let tasks = Self::read(store)?.map_or(Ok(Vec::new()), |earlier| earlier.live_tasks())?;
         let live: BTreeSet<&String> = tasks.iter().flat_map(|task| &task.ids).collect();
-        plan.units()
-            .iter()
+        jobs.iter()
             .filter(|unit| !live.contains(&unit.id))
             .try_for_each(|unit| store.forget(&unit.id))?;
         let slurm =
-            Self { schema_version: VERSION, plan: sha256(&plan.bytes()), bundling, options, tasks };
+            Self { schema_version: VERSION, plan: origin.plan.clone(), bundling, options, tasks };
         slurm.save(store)?;
         Ok(slurm)
     }
 
     /// Returns the submission of this plan, if there is one.
-    pub(super) fn of(plan: &Plan, store: &Store) -> anyhow::Result<Option<Self>> {
-        Ok(Self::read(store)?.filter(|it| it.plan == sha256(&plan.bytes())))
+    pub(super) fn of(origin: &Origin, store: &Store) -> anyhow::Result<Option<Self>> {
+        Ok(Self::read(store)?.filter(|it| it.plan == origin.plan))
     }
 
     fn read(store: &Store) -> anyhow::Result<Option<Self>> {
@@ -163,9 +164,9 @@ impl Slurm {
 
     fn submit(
         &mut self,
-        plan: &Plan,
+        origin: &Origin,
         store: &Store,
-        units: &[&Unit<'_>],
+        units: &[&Job],
         host: &dyn Host,
     ) -> anyhow::Result<()> {
         let config = call("scontrol", &["show", "config"].map(str::to_owned)).unwrap_or_default();
@@ -176,7 +177,7 @@ impl Slurm {
         let logs = absolute(store.work("logs"))?;
         fs::create_dir_all(&logs).with_context(|| format!("cannot make `{}`", logs.display()))?;
         for bundles in
-            self.bundling.write(plan, store, units)?.chunks(limit.unwrap_or(ARRAY_SIZE).max(1))
+            self.bundling.write(origin, store, units)?.chunks(limit.unwrap_or(ARRAY_SIZE).max(1))
         {
             let script = self.script(bundles);
             let path =
@@ -226,13 +227,14 @@ impl Slurm {
     /// still come.
     pub(super) fn follow(
         &mut self,
-        plan: &Plan,
+        origin: &Origin,
+        all: &[Job],
         store: &Store,
         host: &dyn Host,
         waits: bool,
     ) -> anyhow::Result<usize> {
-        let (all, began) = (plan.units(), Instant::now());
-        let mut left: Vec<&Unit<'_>> = all.iter().collect();
+        let began = Instant::now();
+        let mut left: Vec<&Job> = all.iter().collect();
         let (mut told, mut silence_count, mut ask_at) = (BTreeSet::new(), 0, began);
         loop {
             ensure!(!host.is_stopped(), "stopped; the jobs go on");
@@ -248,7 +250,7 @@ impl Slurm {
             {
                 host.note(&format!(
                     "FAILED {}: {}",
-                    unit.name(),
+                    unit.name,
                     store.failure(&unit.id).unwrap_or_default()
                 ));
             }
@@ -258,7 +260,7 @@ impl Slurm {
             if Instant::now() >= ask_at {
                 match self.live_tasks() {
                     Ok(live) => {
-                        let open_count = self.renew(plan, store, &live, &mut left, host)?;
+                        let open_count = self.renew(origin, store, &live, &mut left, host)?;
                         if open_count == 0 || !waits {
                             return Ok(open_count);
                         }
@@ -277,7 +279,7 @@ impl Slurm {
     }
 
     /// Takes the runs out that are done.
-    fn look(store: &Store, left: &mut Vec<&Unit<'_>>) {
+    fn look(store: &Store, left: &mut Vec<&Job>) {
         let ids = store.ids();
         left.retain(|unit| !ids.contains(&unit.id) || store.read(&unit.id).is_none());
     }
@@ -285,10 +287,10 @@ impl Slurm {
     /// Submits the runs that no live task has, or gives them up. Returns the number of those in Slurm's hands.
     fn renew(
         &mut self,
-        plan: &Plan,
+        origin: &Origin,
         store: &Store,
         live: &[Task],
-        left: &mut Vec<&Unit<'_>>,
+        left: &mut Vec<&Job>,
         host: &dyn Host,
     ) -> anyhow::Result<usize> {
         let live: BTreeSet<&String> = live.iter().flat_map(|task| &task.ids).collect();
@@ -324,7 +326,7 @@ impl Slurm {
             }
         }
         if !again.is_empty() {
-            self.submit(plan, store, &again, host)?;
+            self.submit(origin, store, &again, host)?;
         }
         Ok(open_count + again.len())
     }

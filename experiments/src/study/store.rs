@@ -3,7 +3,7 @@
 //! A file is renamed into place when it is complete, so any number of processes on any number of machines
 //! can share the folder, and `kill -9` loses only the runs under way. Its lines are: JSON with the command
 //! and the seconds that it took; the names of the metrics; their values, after `>` if they are lower bounds;
-//! a line for each curve; the decisions of a real kube-scheduler; `end`.
+//! a line for each curve; the decisions of a real kube-scheduler; `end`. A preset's run has one line before `end`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -32,7 +32,7 @@ pub(super) struct Header {
 
 /// The file of a run.
 #[derive(Clone, Debug)]
-pub(super) struct Record(String);
+pub(crate) struct Record(String);
 
 impl Record {
     /// Does a run.
@@ -74,7 +74,12 @@ impl Record {
         Ok(Self(text + END))
     }
 
-    fn line(&self, index: usize) -> &str {
+    /// Makes the record of a preset's run, which is one line.
+    pub(crate) fn of_line(line: &str) -> Self {
+        Self(format!("{line}\n{END}"))
+    }
+
+    pub(crate) fn line(&self, index: usize) -> &str {
         self.0.split('\n').nth(index).unwrap_or_default()
     }
 
@@ -90,6 +95,14 @@ impl Record {
     /// Returns each value as text, and whether it is a lower bound.
     pub(super) fn values(&self) -> impl Iterator<Item = (&str, bool)> {
         self.line(2).split(' ').map(|it| it.strip_prefix('>').map_or((it, false), |it| (it, true)))
+    }
+
+    /// Returns the same without the metrics of other keys.
+    pub(super) fn only(&self, is_kept: impl Fn(&str) -> bool) -> Self {
+        let both = self.names().split(' ').zip(self.line(2).split(' '));
+        let (names, values): (Vec<_>, Vec<_>) = both.filter(|it| is_kept(key_of(it.0))).unzip();
+        let rest = self.0.splitn(4, '\n').nth(3).unwrap_or_default();
+        Self(format!("{}\n{}\n{}\n{rest}", self.line(0), names.join(" "), values.join(" ")))
     }
 
     pub(super) fn curve(&self, name: &str) -> Option<Vec<(f64, f64)>> {
@@ -164,6 +177,11 @@ impl Store {
         let all = [self.work("attempts"), self.work("failed")];
         Ok(all.iter().try_for_each(|folder| crate::folder::remove(&folder.join(id)))?)
     }
+}
+
+/// Returns the key in the name of a metric.
+pub(super) fn key_of(name: &str) -> &str {
+    name.split('.').next().unwrap_or(name)
 }
 
 /// Lists a folder without temporary files; nothing if it is missing.

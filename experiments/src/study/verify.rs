@@ -1,7 +1,7 @@
 //! Repeats the runs of a study, or a sample of them, and compares. The stored runs play no part, so a folder
 //! without `runs` can be verified too, unless a real kube-scheduler decided: its recorded decisions are followed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::path::Path;
 
@@ -9,14 +9,14 @@ use anyhow::{Context, ensure};
 
 use super::host::Host;
 use super::lab::Lab;
-use super::plan::{PLAN, Plan, Unit};
+use super::plan::{PLAN, Plan, Planned, Unit};
 use super::report::{Files, Manifest};
 use super::results::{Records, row_start, rows};
-use super::store::{Record, Store};
+use super::store::{Record, Store, key_of};
 use crate::manifest::{COMMIT, OwnPolicies};
 use crate::number::counted;
 use crate::output::{RESULTS_CSV, sha256};
-use crate::runner::{Pool, counter};
+use crate::threads::{Pool, counter};
 use crate::verify::{Finding, Outcome, as_written, outcomes};
 
 /// Returns the custom policies of a study's folder, which the host of [`verify`] has to restore.
@@ -89,11 +89,17 @@ pub fn verify(
         record.inspect_err(|error| host.note(&format!("FAILED {}: {error:#}", unit.name()))).ok()
     });
     ensure!(!host.is_stopped(), "stopped");
-    let records: Records = units
-        .iter()
-        .zip(ran)
-        .filter_map(|(unit, record)| Some((unit.id.clone(), record?)))
-        .collect();
+    // The version that wrote the files may have had fewer metrics.
+    let csv =
+        |it: &Planned| std::fs::read_to_string(folder.join(format!("{}{RESULTS_CSV}", it.prefix)));
+    let stored: String = plan.studies.iter().flat_map(csv).collect();
+    let keys: BTreeSet<&str> =
+        stored.lines().filter_map(|it| it.rsplit(',').nth(1)).map(key_of).collect();
+    let as_then = |(unit, record): (&Unit<'_>, Option<Record>)| {
+        let has_all = unit.study.study.metrics.is_empty() && !keys.is_empty();
+        Some((unit.id.clone(), record?.only(|key| !has_all || keys.contains(key))))
+    };
+    let records: Records = units.iter().zip(ran).filter_map(as_then).collect();
     let mut found = match is_sample {
         true => manifest
             .outputs

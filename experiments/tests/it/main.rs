@@ -3,6 +3,7 @@
 mod commit;
 mod front_ends;
 mod papers;
+mod presets;
 mod program;
 mod released;
 mod site;
