@@ -4,7 +4,9 @@
 //! their own, and the results are the same on any number of them.
 
 use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::sync::mpsc;
 
 use fauxmaster::internal::find_policy;
 use fauxmaster::report::{CompactReport, MachineFill, PackReport};
@@ -14,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use traces::{ReadOptions, Trace, TraceError};
 
 use crate::agreement::Agreement;
-use crate::plan::{CompareFlags, Plan, Queue, Row, TableKind};
+use crate::plan::{CompareFlags, Plan, Queue, Row};
 use crate::presets::{Preset, Spec};
-use crate::run::{CompactFailure, Failure, Run, RunError, Runner, Watch, in_turn, run};
-use crate::study::runner::{Pending, Runner as Runs};
+use crate::run::{CompactFailure, Failure, Run, RunError, Runner, Watch, run};
+use crate::study::runner::Runner as Runs;
 use crate::trace_facts::TraceFacts;
 
 /// Reason why a comparison has no results.
@@ -63,14 +65,14 @@ pub(crate) struct Laboratory<T> {
 }
 
 /// A run, by the position of its row among all of the plan.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Part {
     /// On so many copies of the cell, or as many as it needs.
     Compact(usize, Option<usize>),
     Pack(usize),
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound(deserialize = "'de: 'static"))]
 pub(crate) enum Outcome {
     Compacted(CompactReport),
@@ -80,42 +82,55 @@ pub(crate) enum Outcome {
 }
 
 impl<T: Borrow<Trace> + Sync> Laboratory<T> {
-    /// Runs the plan. [`pending`] tells whether it has failed only because other processes have runs.
+    /// Runs the plan. Here each row has its turn, so that nothing else runs while a packing is timed.
     pub(crate) fn compare(&self, runs: &Runs<'_>, watch: Watch<'_>) -> Result<Run, CompareError> {
-        let flags = &self.plan.flags;
+        let (flags, facts) = (&self.plan.flags, TraceFacts::of(self.trace.borrow()));
         let agreement = Agreement::of(&flags.kube_cases, &flags.kube_decisions)?;
-        if runs.delegates() {
-            self.run_ahead(runs)?;
-        }
-        let (facts, rows) = (TraceFacts::of(self.trace.borrow()), Rows { laboratory: self, runs });
-        Ok(Run { agreement, ..run(self.plan.clone(), facts, &rows, watch)? })
+        let known = if runs.delegates() { self.in_rounds(runs, &facts)? } else { BTreeMap::new() };
+        let outcome = |part, on_trial: OnTrial<'_>| match known.get(&part) {
+            Some(outcome) => Ok(outcome.clone()),
+            None => Ok(runs
+                .outcomes_by(self, &[part], &|_| (), |_| self.run_part(part, on_trial))?
+                .remove(0)),
+        };
+        Ok(Run { agreement, ..run(self.plan.clone(), facts, &Rows(self, &outcome), watch)? })
     }
 
-    /// Has the runs done side by side that [`run`] will ask for one by one: all, unless a row needs more copies of the
-    /// cell than the first of its table.
-    fn run_ahead(&self, runs: &Runs<'_>) -> anyhow::Result<()> {
-        let Plan { tables, sweep, .. } = &self.plan;
-        let mut parts: Vec<Part> = Vec::new();
-        let tables: Vec<_> = tables.iter().filter(|it| !it.rows.is_empty()).collect();
-        let first = |rows: &[Row]| self.position(&rows[in_turn(rows)[0]]);
-        parts.extend(tables.iter().map(|table| Part::Compact(first(&table.rows), None)));
-        parts.extend(
-            tables.iter().flat_map(|it| &it.rows).map(|row| Part::Pack(self.position(row))),
-        );
-        let mut others = Vec::new();
-        for (table, outcome) in tables.iter().zip(runs.outcomes(self, &parts, &|_| ())?) {
-            let Outcome::Compacted(report) = outcome else { return Ok(()) };
-            let rows = table
-                .rows
-                .iter()
-                .map(|row| self.position(row))
-                .filter(|&it| it != first(&table.rows));
-            let sweep =
-                sweep.iter().flat_map(|it| &it.rows).filter(|_| table.kind == TableKind::Reclaimed);
-            let rows = rows.chain(sweep.map(|row| self.position(row)));
-            others.extend(rows.map(|row| Part::Compact(row, Some(report.clones))));
+    /// Has all runs done side by side by other processes. Which ones are needed depends on the copies of the cell that
+    /// others have needed, so each round goes through the plan as if all new runs fitted, and asks for these.
+    fn in_rounds(
+        &self,
+        runs: &Runs<'_>,
+        facts: &TraceFacts,
+    ) -> anyhow::Result<BTreeMap<Part, Outcome>> {
+        const UNKNOWN: usize = usize::MAX;
+        let mut known: BTreeMap<Part, Outcome> = BTreeMap::new();
+        loop {
+            let (ask, asked) = mpsc::channel();
+            let guess = |part, _: OnTrial<'_>| {
+                let guessed = || match part {
+                    Part::Compact(_, clones) => Outcome::Compacted(CompactReport {
+                        clones: clones.unwrap_or(UNKNOWN),
+                        ..Default::default()
+                    }),
+                    Part::Pack(_) => Outcome::Packed(
+                        PackReport::default(),
+                        vec![MachineFill { cpu: 0.0, ram: 0.0 }],
+                    ),
+                };
+                if !known.contains_key(&part) && !matches!(part, Part::Compact(_, Some(UNKNOWN))) {
+                    ask.send(part)?;
+                }
+                Ok(known.get(&part).cloned().unwrap_or_else(guessed))
+            };
+            run(self.plan.clone(), facts.clone(), &Rows(self, &guess), Watch::progress(&|_| ()))?;
+            let parts = fauxmaster::metrics::distinct(asked.try_iter());
+            if parts.is_empty() {
+                return Ok(known);
+            }
+            let outcomes = runs.outcomes(self, &parts, &|_| ())?;
+            known.extend(parts.into_iter().zip(outcomes));
         }
-        runs.outcomes(self, &others, &|_| ()).map(drop)
     }
 
     fn rows(&self) -> impl Iterator<Item = &Row> {
@@ -175,19 +190,18 @@ impl<T: Borrow<Trace> + Sync> Preset for Laboratory<T> {
     }
 }
 
-/// Gets each row from the runner when its turn comes, so that here nothing else runs while a packing is timed.
-struct Rows<'a, T> {
-    laboratory: &'a Laboratory<T>,
-    runs: &'a Runs<'a>,
-}
+type OnTrial<'a> = &'a (dyn Fn(usize) + Sync);
 
-impl<T: Borrow<Trace> + Sync> Rows<'_, T> {
-    fn outcome(&self, part: Part, on_trial: &(dyn Fn(usize) + Sync)) -> Result<Outcome, Failure> {
-        let run = |part: &Part| self.laboratory.run_part(*part, on_trial);
-        let outcomes = self.runs.outcomes_by(self.laboratory, &[part], &|_| (), run);
-        Ok(outcomes
-            .map_err(anyhow::Error::reallocate_into_boxed_dyn_error_without_backtrace)?
-            .remove(0))
+/// The rows of a plan, whose outcomes a function gives.
+struct Rows<'a, T>(
+    &'a Laboratory<T>,
+    &'a (dyn Fn(Part, OnTrial<'_>) -> anyhow::Result<Outcome> + Sync),
+);
+
+impl<T> Rows<'_, T> {
+    fn outcome(&self, part: Part, on_trial: OnTrial<'_>) -> Result<Outcome, Failure> {
+        self.1(part, on_trial)
+            .map_err(anyhow::Error::reallocate_into_boxed_dyn_error_without_backtrace)
     }
 }
 
@@ -198,7 +212,7 @@ impl<T: Borrow<Trace> + Sync> Runner for Rows<'_, T> {
         clones: Option<usize>,
         on_trial: &(dyn Fn(usize) + Sync),
     ) -> Result<CompactReport, CompactFailure> {
-        let part = Part::Compact(self.laboratory.position(row), clones);
+        let part = Part::Compact(self.0.position(row), clones);
         match self.outcome(part, on_trial).map_err(CompactFailure::Other)? {
             Outcome::Compacted(report) => Ok(report),
             Outcome::DoesNotFit(clones, why) => {
@@ -209,26 +223,12 @@ impl<T: Borrow<Trace> + Sync> Runner for Rows<'_, T> {
     }
 
     fn pack(&self, row: &Row) -> Result<(PackReport, Vec<MachineFill>), Failure> {
-        match self.outcome(Part::Pack(self.laboratory.position(row)), &|_| ())? {
+        match self.outcome(Part::Pack(self.0.position(row)), &|_| ())? {
             Outcome::Packed(report, machines) => Ok((report, machines)),
             Outcome::Compacted(_) | Outcome::DoesNotFit(..) => {
                 unreachable!("a packing was asked for")
             }
         }
-    }
-}
-
-/// Returns the error of a comparison as that of the runner, if it is one.
-pub(crate) fn pending(error: CompareError) -> anyhow::Error {
-    match error {
-        CompareError::Agreement(error) => error,
-        CompareError::Run(
-            RunError::Compact { source: CompactFailure::Other(source), .. }
-            | RunError::Pack { source, .. },
-        ) if source.is::<Pending>() => {
-            source.downcast::<Pending>().map_or_else(|it| anyhow::anyhow!(it), |it| (*it).into())
-        }
-        CompareError::Threads(_) | CompareError::Run(_) => error.into(),
     }
 }
 

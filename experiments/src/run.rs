@@ -233,7 +233,7 @@ pub fn run(
 /// Rows that charge most come first. They need most copies, so few rows have to run again. Among
 /// rows that charge the same, Kubernetes' come last, because they take longest and the others can
 /// be shown in the meantime.
-pub(crate) fn in_turn(rows: &[Row]) -> Vec<usize> {
+fn in_turn(rows: &[Row]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..rows.len()).collect();
     order.sort_by_key(|&index| {
         let row = &rows[index];

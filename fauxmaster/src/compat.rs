@@ -407,6 +407,12 @@ impl ScenarioArgs {
         let name = name_of(order.unwrap_or(&QueueName::Policy));
         let run = run_of(self.over(RunConfig { queue: name, ..RunConfig::default() }));
         run.check_policy(&options, work)?;
+        // Turns there are a setting of the work's scenario, which this cannot change.
+        let is_fifo = work.recording.gangs || options.policy.abilities().has_own_queue;
+        anyhow::ensure!(
+            !is_fifo || work.scenario.queueing.takes_turns || run.order() != QueueName::RoundRobin,
+            "--queue round-robin: gangs and Kubernetes' queue need `Queueing::takes_turns`"
+        );
         Ok(Options { queue: queue.for_policy(&options.policy), ..run.ordered_and_charged(options) })
     }
 

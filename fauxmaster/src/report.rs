@@ -11,7 +11,7 @@ pub type ByResource = BTreeMap<&'static str, f64>;
 pub type ByBand = BTreeMap<&'static str, usize>;
 
 /// The result of packing a workload onto machines once.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PackReport {
     /// Name of the policy.
     pub policy: String,
@@ -53,7 +53,7 @@ pub struct PackReport {
 }
 
 /// The result of cell compaction.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct CompactReport {
     /// Name of the policy.
     pub policy: String,

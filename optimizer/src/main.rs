@@ -365,6 +365,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             if let Some(name) = design.config.policy.take() {
                 design.policies =
                     vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];
+                design.policies.dedup();
             }
             experiments::internal::replay(design, &report).map(|()| ExitCode::SUCCESS)
         }

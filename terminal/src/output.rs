@@ -68,8 +68,8 @@ pub fn complain(name: &str, error: &anyhow::Error) {
 
 /// Prints a note for people on one line of stderr. It may quote what others wrote, whose control characters would
 /// change the terminal.
-#[expect(clippy::print_stderr, reason = "this is where errors and notes go")]
 pub fn note(name: &str, text: &str) {
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
-    eprintln!("{name}: {}", lines.join("; ").replace(char::is_control, " "));
+    // If stderr is closed, there is nobody to tell.
+    let _ = writeln!(io::stderr(), "{name}: {}", lines.join("; ").replace(char::is_control, " "));
 }

@@ -14,8 +14,7 @@ use traces::Trace;
 
 use super::study::Program;
 use super::terminal::{Bar, RowPrinter, gpu_summary, print, replay_summary, summary};
-use crate::compare::Laboratory;
-use crate::folder::FolderError;
+use crate::compare::{CompareError, Laboratory};
 use crate::gpu::report::GpuReport;
 use crate::gpu::results::GpuResults;
 use crate::gpu::{GpuFlags, GpuPlan, Inflations};
@@ -70,7 +69,7 @@ pub(super) fn run_preset<T>(
         out.map(|out| Unfinished::open(out, preset, engine, &host)).transpose()?.unzip();
     if let Some(count @ 1..) = folder.as_ref().map(|it| it.run_count()) {
         host.note(&format!(
-            "the folder has {}, which are reused if they are of this command",
+            "the folder has {}; those of this command are reused",
             number::counted(count, "run")
         ));
     }
@@ -95,10 +94,11 @@ pub(super) fn run_preset<T>(
             print(text.as_bytes())?;
         }
         Err(Err(error)) => {
-            // A run that has failed here would do so again. Other processes may have left logs.
+            // Other processes may have left logs.
+            let is_empty = runner.folder.as_ref().is_some_and(|it| it.run_count() == 0);
             unfinished
                 .iter()
-                .filter(|_| !engine.delegates() && !error.is::<FolderError>())
+                .filter(|_| is_empty && !engine.delegates())
                 .for_each(Unfinished::remove);
             return Err(error);
         }
@@ -141,7 +141,11 @@ pub(super) fn compare_beside(
                 }
             },
         };
-        laboratory.compare(runner, watch).map_err(compare::pending)
+        // The released error has one variant for any other, such as runs that are pending.
+        laboratory.compare(runner, watch).map_err(|error| match error {
+            CompareError::Agreement(other) => other,
+            CompareError::Threads(_) | CompareError::Run(_) => error.into(),
+        })
     };
     run_preset(
         &laboratory,
@@ -274,6 +278,7 @@ pub(crate) fn run_replays(
         let lines = work.recording.doctor.lines(|_| true);
         lines.iter().for_each(|line| eprintln!("experiments: {line}"));
     }
+    plan.check(&work)?;
     let replays = Replays { plan: plan.clone(), work: &work };
     let run = |runner: &Runner<'_>, bar: &Bar| replays.all(runner, &|it| bar.show(it));
     run_preset(

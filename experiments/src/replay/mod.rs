@@ -147,10 +147,19 @@ impl ReplayPlan {
         if draw > 0 {
             work.draw_jobs(seed);
         }
+        self.at(load).prepare_for(&mut work, &options)?;
+        Ok((work, options))
+    }
+
+    fn at(&self, load: Option<FactorArg>) -> Run {
         let config =
             RunConfig { offered_load: load.into_iter().collect(), ..RunConfig::clone(&self.run) };
-        config.unchecked(&self.design.policies).prepare_for(&mut work, &options)?;
-        Ok((work, options))
+        config.unchecked(&self.design.policies)
+    }
+
+    /// Refuses what can be refused without a run.
+    pub(crate) fn check(&self, work: &Work) -> anyhow::Result<()> {
+        self.at(self.run.offered_load.first().copied()).check_for(work, &self.options)
     }
 
     /// Returns the seeds as a manifest lists them. Number 0 is the recorded arrivals.

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::num::NonZeroUsize;
 use std::path::{Path, absolute};
 
-use anyhow::{anyhow, ensure};
+use anyhow::{anyhow, bail, ensure};
 use rayon::ThreadPoolBuildError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -200,7 +200,13 @@ impl<'h> Folder<'h> {
                     attempts: (!args.print_commands).then_some(1 + args.retries.unwrap_or(RETRIES)),
                 };
                 if args.print_commands {
+                    let failure =
+                        missing.iter().find_map(|job| Some((&job.name, store.failure(&job.id)?)));
                     missing.iter().try_for_each(|job| store.forget(&job.id))?;
+                    // A preset is repeated until it prints nothing, which a run that always fails would never let it.
+                    if let Some((name, why)) = failure.filter(|_| origin.preset.is_some()) {
+                        bail!("{name} has failed: {why}");
+                    }
                     let commands =
                         bundling.write(origin, store, missing)?.into_iter().map(|it| it.command);
                     return Err(Pending { count: 0, commands: commands.collect() }.into());

@@ -52,16 +52,15 @@ pub(crate) fn assert_same_report(site: &Site, folders: [&str; 2]) {
 
 #[test]
 fn other_processes_give_the_bytes_of_a_local_run() {
-    // A comparison first learns how many copies of the cell it needs.
-    for (line, rounds) in [(COMPARE, 2), (REPLAY, 1), (GPU, 1), (GAP, 1)] {
+    for line in [COMPARE, REPLAY, GPU, GAP] {
         let site = site();
         let local = site.run(&format!("{line} --json --out local"));
         let next = || site.run(&format!("{line} --out out --print-commands"));
-        for _ in 0..rounds {
-            let commands = next();
-            assert!(!commands.is_empty() && commands.lines().all(work), "{line}: {commands}");
-        }
-        assert_eq!(next(), "", "{line}");
+        let rounds = std::iter::repeat_with(next).take_while(|it| !it.is_empty());
+        let round_count =
+            rounds.map(|it| assert!(it.lines().all(work), "{line}: {it}")).take(9).count();
+        // Copies of the cell that suffice for the first row are too few for a later one, which has to find its own.
+        assert_eq!(round_count, if line == COMPARE { 4 } else { 1 }, "{line}");
         assert!(site.ends(2, "gather out").1.contains("give the same command again"));
         assert_eq!(site.run(&format!("{line} --json --out out")), local, "{line}");
         assert_same_report(&site, ["local", "out"]);
@@ -77,6 +76,7 @@ fn finished_runs_are_kept_over_a_break_but_not_for_another_trace() {
         commands
     };
     let commands = begin();
+    site.ends(2, "gpu --trace cell:cell.yaml --out out"); // fails in its runs, and leaves ours alone
     // A mark shows whether the run is read or repeated.
     let runs = "out/unfinished-runs/runs";
     let name = format!("{runs}/{}", site.files(runs).into_keys().next().unwrap());
@@ -90,6 +90,16 @@ fn finished_runs_are_kept_over_a_break_but_not_for_another_trace() {
     site.write("cell.yaml", &CELL.replace("count: 60", "count: 61"));
     assert!(!work(commands.lines().last().unwrap()), "a bundle is of one trace");
     assert!(!site.run(&format!("{GAP} --out out")).contains("marked"));
+}
+
+#[test]
+fn commands_are_not_printed_for_runs_that_fail() {
+    let site = site();
+    let line = "replay --trace swf:log.swf --warm-up 9h --out out --print-commands";
+    assert!(site.ends(2, line).1.contains("--warm-up 9h") && !site.path("out").exists());
+    let line = "gpu --trace cell:cell.yaml --seeds 1 --out out --print-commands";
+    assert!(!site.run(line).lines().any(work));
+    assert!(site.ends(2, line).1.contains("has failed"));
 }
 
 #[test]

@@ -204,6 +204,10 @@ fn a_comparison_goes_through_its_rounds_and_gives_the_local_bytes() {
     let said = site.run(&format!("{line} --out out --on slurm --bundle 9 --detach"));
     assert!(said.contains("Slurm has") && !site.path("out/manifest.json").exists(), "{said}");
     let (_, noted) = site.ends(0, &format!("{line} --out out --on slurm --bundle 9"));
-    assert_eq!(noted.matches("submitted").count(), 1, "only the second round is new: {noted}");
+    assert_eq!(
+        noted.matches("submitted").count(),
+        3,
+        "the first of four rounds is not new: {noted}"
+    );
     crate::presets::assert_same_report(&site, ["local", "out"]);
 }

@@ -52,7 +52,7 @@ pub struct Away {
 
 impl Away {
     /// Returns the first time from this one on at which the master is there. Both count from the beginning, when it is.
-    pub(crate) fn end_at(self, us: u64) -> u64 {
+    fn end_at(self, us: u64) -> u64 {
         if us < self.every_us { us } else { us.max(us - us % self.every_us + self.for_us) }
     }
 }
@@ -147,6 +147,11 @@ impl Options {
             speed: self.speed,
             pending_limit: None,
         }
+    }
+
+    /// Returns the first time at or after `now_us` at which Omega's schedulers get a snapshot and can commit.
+    pub(crate) fn commit_at(&self, begin_us: u64, now_us: u64) -> u64 {
+        self.away.map_or(now_us, |away| begin_us + away.end_at(now_us - begin_us))
     }
 
     /// Returns the time of the first pass at or after `now_us`; `u64::MAX` if the master is never

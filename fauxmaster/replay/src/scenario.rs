@@ -86,7 +86,8 @@ pub struct Queueing {
     pub preemption_us: u64,
     /// The wish of all gangs for one rack.
     pub rack: Option<Rack>,
-    /// Whether users take turns also where the queue is FIFO by default: under a Kubernetes policy, and with their gangs.
+    /// Whether users take turns also where the queue is FIFO by default: under a Kubernetes policy, with their gangs, and at Omega's
+    /// schedulers.
     pub takes_turns: bool,
 }
 

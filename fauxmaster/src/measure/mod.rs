@@ -239,8 +239,7 @@ impl Setup {
                     ensure!(!self.resamples, "--resample cannot change the --recorded schedule");
                     return Ok(());
                 }
-                run.check_policy(&options, work)?;
-                run.check_workload(work)
+                run.check_for(work, &[options])
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = shape.options_with(custom)?;

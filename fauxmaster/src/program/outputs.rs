@@ -38,6 +38,11 @@ impl OutputArgs {
     pub(super) fn writes_trace(&self) -> bool {
         self.events.is_some() || self.export.is_some()
     }
+
+    /// Iterates over all files and folders.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        [&self.events, &self.export, &self.jobs, &self.tasks].into_iter().flatten()
+    }
 }
 
 /// The files in the making. A trace begins with the first stretch.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use replay::records::{JobRecord, TaskRecord};
@@ -77,6 +77,14 @@ fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option
 }
 
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
+    if let Some(path) = &args.checkpoint {
+        let is_same = |other| std::path::absolute(other).ok() == std::path::absolute(path).ok();
+        ensure!(
+            !args.outputs.paths().chain(&args.metrics).any(is_same),
+            "`{}` is named twice",
+            path.display()
+        );
+    }
     let mut outputs = Outputs::create(&args.outputs)?;
     let metrics = args.metrics.as_deref().map(CsvFile::create).transpose()?;
     let mut checkpoint = args.checkpoint.clone().map(Checkpoint::at);
@@ -141,6 +149,11 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     if !goes_on {
         let holds_never_ran = replay_options.never_ran == NeverRan::Hold;
         outputs.finish((!is_interrupted).then_some((&work, holds_never_ran)))?;
+        // Finished files cannot be continued. Without any, the checkpoint stays until the report is printed.
+        checkpoint
+            .iter()
+            .filter(|_| args.outputs.paths().count() > 0)
+            .try_for_each(Checkpoint::remove)?;
     }
     let changes = run.changes();
     let text = match args.json {

@@ -151,6 +151,15 @@ impl Run {
         Ok(())
     }
 
+    /// Refuses what these policies cannot honour, and what the workload cannot give.
+    ///
+    /// # Errors
+    /// If there is such an option.
+    pub fn check_for(&self, work: &Work, policies: &[Options]) -> anyhow::Result<()> {
+        policies.iter().try_for_each(|options| self.check_policy(options, work))?;
+        self.check_workload(work)
+    }
+
     /// Refuses what a policy cannot honour, or cannot on this workload.
     pub(crate) fn check_policy(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
         let (name, has_gangs) = (options.name(), work.recording.gangs);
@@ -174,7 +183,7 @@ impl Run {
     }
 
     /// Refuses what this workload cannot give, as far as that is known without replaying it.
-    pub(crate) fn check_workload(&self, work: &Work) -> anyhow::Result<()> {
+    fn check_workload(&self, work: &Work) -> anyhow::Result<()> {
         let history = &work.recording;
         ensure!(
             !(history.gangs && self.commit == Some(CommitName::Incremental)),

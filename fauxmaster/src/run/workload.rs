@@ -84,8 +84,7 @@ impl Run {
     /// If a policy cannot honour an option, the offered load cannot be set, or the warm-up leaves nothing.
     pub fn prepare_for(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
         let first = policies.first().context("there is no policy")?;
-        policies.iter().try_for_each(|options| self.check_policy(options, work))?;
-        self.check_workload(work)?;
+        self.check_for(work, policies)?;
         self.warn(work, first);
         self.change(work, first.seed);
         work.scenario = self.scenario()?;

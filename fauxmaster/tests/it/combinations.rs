@@ -229,12 +229,17 @@ fn hooks_order_score_and_spare_on_a_kubernetes_base() {
 }
 
 #[test]
-fn hooks_admit_and_order_the_jobs_of_omegas_schedulers() {
+fn hooks_and_turns_order_the_jobs_of_omegas_schedulers() {
     const OMEGA: &str = "--schedulers monolithic --decision-time job=10s";
     let site = table("m,3,4,8Gi,r", "a,ann,0,100,4,1,0 b,ann,2,100,4,1,0 c,ann,4,100,4,1,0");
     assert_eq!(starts(&site, OMEGA, Hooks::default()), [10.0, 20.0, 30.0]);
     assert_eq!(starts(&site, OMEGA, hook("order")), [10.0, 30.0, 20.0]);
     assert_eq!(starts(&site, OMEGA, hook("admit")), [60.0, 70.0, 80.0]);
+    let site = table("m,3,4,8Gi,r", "a,ann,0,100,4,1,0 b,ann,2,100,4,1,0 c,bob,4,100,4,1,0");
+    assert_eq!(
+        starts(&site, &format!("{OMEGA} --queue round-robin"), Hooks::default()),
+        [10.0, 30.0, 20.0]
+    );
 }
 
 #[test]

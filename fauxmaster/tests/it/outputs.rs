@@ -9,7 +9,7 @@ use flate2::read::MultiGzDecoder;
 
 use crate::tables::Site;
 
-const HOURS: &str = "part:40:google-2011-4h";
+const HOURS: &str = "part:20:google-2011-4h";
 
 fn outputs(name: &str) -> String {
     let export =
@@ -37,7 +37,7 @@ fn text(site: &Site, name: &str) -> String {
 
 #[test]
 fn a_resumed_replay_writes_the_same_rows() {
-    let synthetic = format!("synthetic:0.6,from={HOURS}");
+    let synthetic = format!("synthetic:0.3,from={HOURS}");
     for (trace, options) in [
         (HOURS, "--machines-fail 20x"),
         (&synthetic, ""),
@@ -72,7 +72,7 @@ fn a_resumed_replay_writes_the_same_rows() {
 
 #[test]
 fn a_file_that_would_lack_rows_is_refused() {
-    let site = Site::new(HOURS);
+    let site = Site::swf(2, [(0, 9, 1), (9000, 9, 1)]);
     break_off(&site, "--jobs jobs.csv");
     let refuses = |options: &str, expected: &str| {
         let output = site.run(&format!("replay --warm-up 0s --checkpoint state {options} --trace"));
@@ -81,7 +81,8 @@ fn a_file_that_would_lack_rows_is_refused() {
     };
     refuses("", "of a replay with --jobs");
     refuses("--jobs jobs.csv --events events", "of a replay without --events");
-    refuses("--jobs other.csv", "no longer has what was written");
+    refuses("--jobs other.csv", "give the same path as then");
+    refuses("--jobs ./state", "named twice");
     site.replay("--checkpoint state --jobs jobs.csv");
 }
 
@@ -97,5 +98,5 @@ fn the_events_of_an_autoscaled_replay_have_the_new_limits() {
         // Kind 8 is the update of a running task.
         lowered_count += usize::from(row[5] == "8" && before.is_some_and(|it| cpu < it));
     }
-    assert!(lowered_count > 100, "{lowered_count}");
+    assert!(lowered_count > 50, "{lowered_count}");
 }

@@ -46,7 +46,10 @@ fn bad_input_is_refused_in_one_line() {
     check_refused(&["serve", "--cell", "nowhere"], "HOST:PORT");
     check_refused(&["serve", "--budget", "1s", "--patience", "1s"], "--patience is 2s to 60s");
     check_refused(&["replay", "--budget", "500ms"], "500steps");
-    check_refused(&["replay", "--policy", "kube-default"], "no policy of Kubernetes");
+    check_refused(
+        &["replay", "--policy", "kube-default", "--sample", "5"],
+        "percentageOfNodesToScore",
+    );
     check_refused(&["replay", "--trace", "steady:10,fill=98"], "`fill` is 0.01 to 2");
     check_refused(&["verify", "--certificate", "missing.json"], "missing.json");
 }

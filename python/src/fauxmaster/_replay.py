@@ -102,7 +102,7 @@ def replay(
     `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
     `never_ran`, `children`, `back_off`, `reclaim`, `load`, `cells`, `machines_fail`, `pass_every`,
     `master_away`, `per_processor`, `warm_up` and `sample_every`;
-    with a built-in policy also `scale` and `auto_limits`.
+    also `scale` and `auto_limits`, whose baseline is a second replay by the same function or object.
 
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """

@@ -19,7 +19,7 @@ use super::{
     Undecided, Work,
 };
 use crate::random::mix;
-use crate::stage::{Admit, NEVER_MS, Order, Renamed, TaskNumber};
+use crate::stage::{Admit, NEVER_MS, Order, Renamed, TaskNumber, sort};
 use crate::state::snapshot::{Placement, Snapshot};
 
 /// A job has arrived once none of its tasks has for this long: Google's trace submits them some
@@ -48,6 +48,8 @@ pub struct Schedulers {
     pub has_gangs: bool,
     /// The wish of these for one rack.
     pub rack: Option<Rack>,
+    /// Whether each scheduler takes a job of the user who has waited longest for a turn.
+    pub takes_turns: bool,
     /// Seed of the hash that gives each batch job its scheduler.
     pub seed: u64,
 }
@@ -82,6 +84,9 @@ pub struct SavedShared {
 struct Server {
     queue: VecDeque<Queued>,
     attempt: Option<Attempt>,
+    /// If users take turns: those who have had one, the latest last.
+    #[serde(default)]
+    served: Vec<u32>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -121,7 +126,7 @@ impl SavedShared {
     pub fn renumber(&mut self, new: &dyn Fn(TaskNumber) -> Option<TaskNumber>) {
         let mut requests: Vec<&mut Request> =
             self.arrived.values_mut().chain(&mut self.pausing).collect();
-        for Server { queue, attempt } in &mut self.servers {
+        for Server { queue, attempt, .. } in &mut self.servers {
             requests.extend(queue.iter_mut().filter_map(|queued| match queued {
                 Queued::New(_) => None,
                 Queued::Again(request) => Some(request),
@@ -306,14 +311,22 @@ impl SharedState {
             }
             if !ids.is_empty() {
                 let attempt = self.attempt(request, &ids, cell, at.now_us);
-                self.state.servers[server].attempt = Some(attempt);
+                let Server { attempt: current, served, .. } = &mut self.state.servers[server];
+                *current = Some(attempt);
+                if self.settings.takes_turns {
+                    let user = cell.snapshot().cell.job(ids[0].job).user.0;
+                    served.retain(|&it| it != user);
+                    served.push(user);
+                }
             }
         }
     }
 
-    /// Returns the position of the next job in a scheduler's queue: the first, or the ready one that the order prefers.
+    /// Returns the position of the next job in a scheduler's queue: the first, or the ready one that turns and order prefer.
     fn turn(&self, server: usize, snapshot: &Snapshot<'_>, at: Moment<'_>) -> usize {
-        let Some(order) = &self.order else { return 0 };
+        if self.order.is_none() && !self.settings.takes_turns {
+            return 0;
+        }
         let first_task = |(turn, queued): (usize, &Queued)| {
             let request = match queued {
                 Queued::New(job) => &self.state.arrived[job],
@@ -324,7 +337,11 @@ impl SharedState {
         };
         let queue = self.state.servers[server].queue.iter().enumerate();
         let mut ready: Vec<(usize, TaskId)> = queue.filter_map(first_task).collect();
-        crate::stage::sort(&**order, snapshot, &mut ready, |it| it.1);
+        let served = &self.state.servers[server].served;
+        ready.sort_by_cached_key(|(_, task)| {
+            served.iter().position(|&it| it == snapshot.cell.job(task.job).user.0)
+        });
+        self.order.iter().for_each(|order| sort(&**order, snapshot, &mut ready, |it| it.1));
         ready.first().map_or(0, |it| it.0)
     }
 

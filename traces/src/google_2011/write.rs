@@ -391,7 +391,7 @@ pub fn cut(path: &Path, length: u64) -> io::Result<File> {
         Ok((has, file)) if has >= length => file.set_len(length).map(|()| file),
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         Ok(_) | Err(_) => Err(io::Error::other(format!(
-            "`{}` no longer has what was written before the checkpoint",
+            "`{}` lacks what was written before the checkpoint: give the same path as then, or remove the checkpoint",
             path.display()
         ))),
     }

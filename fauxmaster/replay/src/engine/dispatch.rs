@@ -21,6 +21,7 @@ pub(super) fn additions(history: &History, options: &Options, scenario: &Scenari
         is_all_or_nothing: it.commit == Commit::AllOrNothing,
         has_gangs: history.gangs,
         rack: scenario.queueing.rack,
+        takes_turns: scenario.queueing.takes_turns,
         seed: options.seed,
     });
     let autoscaling = options.autoscaling.map(Autoscaling::rules);
@@ -59,12 +60,12 @@ impl Engine<'_, '_> {
         }
     }
 
-    /// Returns the time of the next decision. Omega's schedulers get no snapshot and commit nothing without the master.
     pub(super) fn next_decision(&self) -> u64 {
-        let Some(at_us) = self.session.decides_at_us() else { return u64::MAX };
-        match self.options.away.filter(|_| self.scenario.schedulers.is_some()) {
-            Some(away) => self.record.began_us + away.end_at(at_us - self.record.began_us),
-            None => at_us,
+        match self.session.decides_at_us() {
+            Some(at_us) if self.scenario.schedulers.is_some() => {
+                self.options.commit_at(self.record.began_us, at_us)
+            }
+            at_us => at_us.unwrap_or(u64::MAX),
         }
     }
 

@@ -3,6 +3,12 @@
 //! Events of one time happen in this order: ends of acts, kills, machines that leave, machines that
 //! join or change, updates of tasks, submissions, decisions, a scheduling pass. So an end and a start in one
 //! instant never overlap.
+//!
+//! - `tasks`: a task arrives, waits, runs and ends. `machines`, `dependencies`: what else makes it do so.
+//! - `dispatch`, `batch`, `passes`: hand it to the scheduler's session, and follow up its decisions. `recorded`: the trace's own.
+//! - `reclaim`, `autoscale`, `timer`: what happens at regular times. `timeline`: the past that hooks see.
+//! - `ledger`, `job_log`: the records of tasks and jobs. `finish`: the drain, and the report.
+//! - `begin`, `stretches`, `carried`, `released`: the first state, and pauses.
 
 pub(crate) mod autoscale;
 mod batch;
