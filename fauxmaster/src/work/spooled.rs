@@ -11,6 +11,11 @@ pub(super) struct Spooled<'a> {
 }
 
 impl Stretches for Spooled<'_> {
+    fn each_cell(&self, visit: &mut dyn FnMut(&cell::Cell)) {
+        let visited = self.spool.each_cell(self.history.end_us, visit);
+        visited.expect("this process has written the temporary files");
+    }
+
     fn next(&mut self, paused: Option<&mut Paused>) -> Option<Stretch<'_>> {
         let mut now_us = self.history.begin_us;
         if let Some(paused) = paused {

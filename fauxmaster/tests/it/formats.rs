@@ -334,7 +334,7 @@ fn a_trace_of_days_is_replayed_in_stretches_to_the_result_of_the_whole() {
             ["", "--load 1"].map(|more| json(folder.path(), &format!("{line} {scheduler} {more}")));
         assert!(whole["tasks"]["ended"].as_u64() > Some(500));
         assert!(whole["tasks"]["waiting"].as_u64() > Some(0), "the cell is full");
-        for key in ["tasks", "bands", "allocation", "end_s"] {
+        for key in ["tasks", "bands", "allocation", "metrics", "end_s"] {
             assert_eq!(stretched[key], whole[key], "{scheduler}: {key}");
         }
     }

@@ -9,7 +9,7 @@ use std::io::{self, BufWriter, Read, Write};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use cell::{Bytes, GpuRequest, MilliCpu, UserId};
+use cell::{Bytes, Cell, GpuRequest, MilliCpu, UserId};
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 use tempfile::TempDir;
@@ -185,6 +185,16 @@ impl Spool {
             different_machines: (flag < 2).then_some(flag == 1),
             exact_priority: None,
         }
+    }
+
+    /// Calls `visit` with the jobs of each window. This is unstable.
+    ///
+    /// # Errors
+    /// If a temporary file cannot be read.
+    #[doc(hidden)]
+    pub fn each_cell(&self, end_us: TimeUs, visit: &mut dyn FnMut(&Cell)) -> io::Result<()> {
+        (0..self.window_count)
+            .try_for_each(|it| self.window(it, "", end_us).map(|it| visit(&it.cell)))
     }
 
     /// Returns the time at which the window ends that goes on after a time.

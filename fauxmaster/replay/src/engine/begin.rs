@@ -16,7 +16,7 @@ use super::stretches::{Paused, Stretch};
 use super::tasks::{Children, Phase, Task};
 use super::{Engine, Record, Watch};
 use crate::due::Queue;
-use crate::metrics::packing::{Gauge, large_task};
+use crate::metrics::packing::Gauge;
 use crate::options::Options;
 use crate::pool::{self, Pool};
 use crate::progress::Progress;
@@ -30,6 +30,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         (options, scenario): (&'a Options, &Scenario),
         pass_options: &'a PassOptions<'a>,
         watch: &'w mut dyn Watch,
+        large_task: Option<[i64; 3]>,
     ) -> Self {
         let history = stretch.history;
         let mut is_up = vec![true; history.cell.machines.len()];
@@ -39,11 +40,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             Start::Recorded => Snapshot::recorded(cell, &Slot::all(cell), options.accounting),
             Start::Empty => Snapshot::empty(cell, &Slot::all(cell), options.accounting),
         };
-        let record = Record {
-            began_us: history.begin_us,
-            large_task: (!options.is_unlimited).then(|| large_task(&snapshot)),
-            ..Record::default()
-        };
+        let record = Record { began_us: history.begin_us, large_task, ..Record::default() };
         let mut engine = Self::assemble(
             (stretch, original),
             (options, scenario),

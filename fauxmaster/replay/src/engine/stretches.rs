@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use cell::Cell;
 use scheduler::PassOptions;
 use scheduler::internal::{SavedSerial, SavedShared};
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,7 @@ use super::carried::Carried;
 use super::tasks::{Phase, Task};
 use super::{End, Engine, Record, Watch};
 use crate::due::{Due, DueKind};
+use crate::metrics::packing::Charges;
 use crate::options::Options;
 use crate::pool::{Pool, Shares};
 use crate::report::{Report, Unbalanced};
@@ -37,6 +39,10 @@ pub trait Stretches {
     fn groups(&self) -> Vec<[u64; 2]> {
         Vec::new()
     }
+
+    /// Calls `visit` with parts that have all tasks, if the first stretch does not stand for these.
+    #[doc(hidden)]
+    fn each_cell(&self, _visit: &mut dyn FnMut(&Cell)) {}
 
     /// Whether each stretch has the whole history, so that a drain knows in each whether more arrives.
     #[doc(hidden)]
@@ -226,9 +232,18 @@ impl<'s> Replay<'s> {
         watch: &mut dyn Watch,
     ) -> Result<Option<(Report, Efficiency)>, Unbalanced> {
         let is_whole = self.stretches.is_whole();
+        let mut charges =
+            (self.paused.is_none() && !self.options.is_unlimited).then(Charges::default);
+        if let Some(charges) = &mut charges {
+            self.stretches.each_cell(&mut |cell| charges.add(cell, self.options.accounting));
+        }
         let stretch = self.stretches.next(self.paused.as_mut()).expect("the history goes on");
         let (original, end_us) = (stretch.history, end_us.unwrap_or(u64::MAX));
         let (until_us, settings) = (stretch.until_us.min(end_us), (self.options, self.scenario));
+        if let Some(charges) = charges.as_mut().filter(|it| it.is_empty()) {
+            charges.add(&original.cell, self.options.accounting);
+        }
+        let large_task = charges.map(|it| it.large_task());
         watch.begins(original);
         let mut copy = self.options.autoscaling.and_then(|it| it.limits).map(|_| original.clone());
         loop {
@@ -238,7 +253,7 @@ impl<'s> Replay<'s> {
             let stretch = Stretch { history: copy.as_ref().unwrap_or(original), until_us };
             let histories = (stretch, original);
             let mut engine = match self.paused.take() {
-                None => Engine::new(histories, settings, &self.pass_options, watch),
+                None => Engine::new(histories, settings, &self.pass_options, watch, large_task),
                 Some(it) => Engine::resume(histories, settings, &self.pass_options, watch, it),
             };
             let end = engine.run(is_whole);

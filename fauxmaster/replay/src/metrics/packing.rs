@@ -1,7 +1,10 @@
 //! Stranded resources, fragmentation and empty machines, kept current machine by machine, so that
 //! their means over time are exact and do not depend on the samples.
 
-use scheduler::Snapshot;
+use std::collections::BTreeMap;
+
+use cell::{Cell, Resources};
+use scheduler::{Accounting, Snapshot};
 use serde::{Deserialize, Serialize};
 
 /// Columns of CPU, memory and GPU in a snapshot's amounts.
@@ -31,19 +34,35 @@ impl Packing {
     }
 }
 
-/// Returns the reference task of fragmentation: the 90th percentile of what the cell's tasks are
-/// charged, resource by resource.
-pub(crate) fn large_task(snapshot: &Snapshot<'_>) -> [i64; 3] {
-    let cell = snapshot.cell();
-    let mut amounts: [Vec<i64>; 3] = Default::default();
-    for (id, ..) in cell.tasks().filter(|(_, job, _)| !job.tied_to_machines) {
-        let charged = snapshot.charged(id);
-        amounts.iter_mut().zip(RESOURCES).for_each(|(all, column)| all.push(charged[column]));
+/// The number of tasks with each charge, resource by resource.
+#[derive(Debug, Default)]
+pub(crate) struct Charges([BTreeMap<u64, usize>; 3]);
+
+impl Charges {
+    pub(crate) fn add(&mut self, cell: &Cell, accounting: Accounting) {
+        for (.., task) in cell.tasks().filter(|(_, job, _)| !job.tied_to_machines) {
+            let Resources { cpu, ram, gpu, .. } = accounting.charge(task);
+            for (counts, amount) in self.0.iter_mut().zip([cpu.0, ram.0, gpu.total().0]) {
+                *counts.entry(amount).or_default() += 1;
+            }
+        }
     }
-    amounts.map(|mut all| match all.len() {
-        0 => 0,
-        count => *all.select_nth_unstable((count * 9).div_ceil(10) - 1).1,
-    })
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0[0].is_empty()
+    }
+
+    /// Returns the reference task of fragmentation: the 90th percentile of each resource.
+    pub(crate) fn large_task(&self) -> [i64; 3] {
+        self.0.each_ref().map(|counts| {
+            let mut left = (counts.values().sum::<usize>() * 9).div_ceil(10);
+            let reaches = |(_, count): &(&u64, &usize)| {
+                left = left.saturating_sub(**count);
+                left == 0
+            };
+            counts.iter().find(reaches).map_or(0, |it| it.0.cast_signed())
+        })
+    }
 }
 
 /// Amounts of one machine, or their sums.
