@@ -130,7 +130,9 @@ def test_a_migration_costs_its_time_and_keeps_the_rules():
     assert (of_jobs(moved, "finish_time"), moved.report["migrations"]) == ({"a": 107}, 1)
     full = replay(swap, job("a", 0, 100), job("b", 0, 100), machines=2)
     assert full.report["migrations"] == 0 and "2 of its moves were refused" in full.summary()
-    assert of_jobs(replay(swap, job("a", 0, 100, 2, nodes=2), machines=2), "finish_time") == {"a": 107}
+    swap.to = lambda self, it: np.where(it.index == 0, 3 - sum(it.machine), it.machine)
+    gang = replay(swap, job("a", 0, 100, nodes=2), machines=3)
+    assert (of_jobs(gang, "finish_time"), gang.report["migrations"]) == ({"a": 107}, 1)
     swap.to = lambda self, it: np.where(it.index == 0, -1, it.machine)
     evicted = replay(swap, job("gang", 0, 100, nodes=2), job("prod", 0, 100, 1, priority=200), machines=2)
     assert of_jobs(evicted, "preemptions") == {"gang": 2, "prod": 0}
