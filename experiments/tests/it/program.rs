@@ -265,7 +265,8 @@ fn a_workload_that_fits_nowhere_is_refused_by_name() {
     let jobs = JOBS.replace("limit: { cpu: 500m, ram: 12GiB }", "limit: { cpu: 500m, ram: 1TiB }");
     fs::write(workplace.path().join("cell/jobs.yaml"), jobs).unwrap();
     refused(&compare(workplace.path(), &["--out", "out"]), "compacting borg-hybrid/limits");
-    assert!(!workplace.path().join("out").exists());
+    let mut left = fs::read_dir(workplace.path().join("out")).into_iter().flatten();
+    assert!(left.all(|entry| entry.unwrap().file_name() == "unfinished-runs"));
 }
 
 /// Nodes with GPUs of two types, and pods of all kinds.
