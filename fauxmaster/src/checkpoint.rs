@@ -72,6 +72,11 @@ impl Checkpoint {
         config.resolve()
     }
 
+    /// Returns how far the files were written; `None` if there is no checkpoint yet.
+    pub(crate) fn saved_outputs(&self) -> anyhow::Result<Option<SavedOutputs>> {
+        Ok(self.open()?.map(|(header, _)| header.outputs))
+    }
+
     /// Does the same as [`Checkpoint::read`] for a run on the trace with this hash.
     pub(crate) fn read_of(&mut self, run: &Run, sha256: &str) -> anyhow::Result<Option<Paused>> {
         self.options = key_of(run)?;

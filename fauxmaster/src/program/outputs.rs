@@ -39,6 +39,28 @@ impl OutputArgs {
         self.events.is_some() || self.export.is_some()
     }
 
+    /// Checks that these are the files of the replay that wrote a checkpoint.
+    pub(super) fn check_same(&self, saved: &SavedOutputs) -> anyhow::Result<()> {
+        for (option, was_given, is_given) in [
+            ("events", saved.events.is_some(), self.events.is_some()),
+            ("export", saved.export.is_some(), self.export.is_some()),
+            (
+                "hash-names",
+                saved.export.as_ref().is_some_and(SavedExport::hashes_names),
+                self.hash_names,
+            ),
+            ("jobs", saved.jobs.is_some(), self.jobs.is_some()),
+            ("tasks", saved.tasks.is_some(), self.tasks.is_some()),
+        ] {
+            let with = if was_given { "with" } else { "without" };
+            ensure!(
+                was_given == is_given,
+                "the checkpoint is of a replay {with} --{option}: give the same options, or remove it"
+            );
+        }
+        Ok(())
+    }
+
     /// Iterates over all files and folders.
     pub(super) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         [&self.events, &self.export, &self.jobs, &self.tasks].into_iter().flatten()
@@ -80,25 +102,6 @@ impl<'a> Outputs<'a> {
     /// Prepares for a replay with checkpoints, which goes on from one if `saved` is there.
     pub(super) fn resumable(self, saved: Option<SavedOutputs>) -> anyhow::Result<Self> {
         let args = self.args;
-        if let Some(saved) = &saved {
-            for (option, was_given, is_given) in [
-                ("events", saved.events.is_some(), args.events.is_some()),
-                ("export", saved.export.is_some(), args.export.is_some()),
-                (
-                    "hash-names",
-                    saved.export.as_ref().is_some_and(SavedExport::hashes_names),
-                    args.hash_names,
-                ),
-                ("jobs", saved.jobs.is_some(), args.jobs.is_some()),
-                ("tasks", saved.tasks.is_some(), args.tasks.is_some()),
-            ] {
-                let with = if was_given { "with" } else { "without" };
-                ensure!(
-                    was_given == is_given,
-                    "the checkpoint is of a replay {with} --{option}: give the same options, or remove it"
-                );
-            }
-        }
         let SavedOutputs { events, export, jobs, tasks } = saved.unwrap_or_default();
         let tables = args.events.as_ref().zip(events).map(|it| TableWriter::resume(it.0, it.1));
         let export = args.export.as_ref().zip(export).map(|it| ReplayExport::resume(it.0, it.1));

@@ -59,7 +59,11 @@ fn resolve(args: &Arguments, checkpoint: Option<&Checkpoint>) -> anyhow::Result<
     // These are traces of tasks on machines, which give the same replay again.
     config.per_processor |= args.outputs.writes_trace();
     match checkpoint {
-        Some(checkpoint) => checkpoint.resolve(config),
+        Some(checkpoint) => {
+            // Before the options are compared, where the line above would show as one that the user never gave.
+            checkpoint.saved_outputs()?.map_or(Ok(()), |saved| args.outputs.check_same(&saved))?;
+            checkpoint.resolve(config)
+        }
         None => config.resolve(),
     }
 }
