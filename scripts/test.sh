@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # `benches` has no tests, but asks for features with which most of the workspace would be compiled once more.
 tested=(--workspace --exclude benches --exclude fauxmaster-python --locked)
 work=$(mktemp -d)
-export SKIPPED_TESTS=$work/skipped
+export SKIPPED_TESTS=$work/skipped FAUXMASTER_CACHE=$work/cache
 touch "$work/log"
 
 report() {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::cow::{CowChunks, CowVec};
 use crate::id::{JobId, MachineId, TaskId, UserId};
 use crate::job::{Job, JobKind, Task, TaskState};
@@ -9,7 +11,7 @@ use crate::kube;
 use crate::machine::Machine;
 
 /// A cell. Ids are positions in its vectors.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cell {
     /// Machines, by [`MachineId`].
     pub machines: CowVec<Machine>,

@@ -8,11 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 /// Attributes of a machine, by name.
 pub type Attributes = BTreeMap<String, String>;
 
 /// Condition on one attribute.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Predicate {
     /// `=`: equal as strings.
     Equal(String),
@@ -29,7 +31,7 @@ pub enum Predicate {
 }
 
 /// Strictness of a constraint: whether a machine that breaks it is ruled out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Strength {
     /// Machines that break the constraint are ruled out.
     Hard,
@@ -42,7 +44,7 @@ pub enum Strength {
 }
 
 /// Constraint of a job on the machines for its tasks.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Constraint {
     /// Name of the attribute.
     pub attribute: String,

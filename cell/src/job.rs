@@ -26,7 +26,7 @@ pub enum JobKind {
 }
 
 /// A job or an alloc set.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Job {
     /// Name, unique in the cell.
     pub name: String,
@@ -61,7 +61,7 @@ pub struct Job {
 }
 
 /// Rule for spreading a job's tasks over the failure domains of one kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Spread {
     /// Kind of domain.
     pub domain: DomainKind,
@@ -71,7 +71,7 @@ pub struct Spread {
 }
 
 /// A task, or an alloc.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
     /// Index within the job, as users and traces know it; unique in the job.
     pub index: u32,
@@ -108,7 +108,7 @@ impl Task {
 }
 
 /// State of a task in its life cycle.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskState {
     /// Waiting for a place.
     Pending,

@@ -9,7 +9,7 @@ use crate::constraint::Attributes;
 use crate::resources::Capacity;
 
 /// A machine of a cell.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
     /// Name, unique in the cell.
     pub name: String,

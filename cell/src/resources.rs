@@ -80,6 +80,10 @@ fn in_units<'de, D: Deserializer<'de>, T: From<u64>>(deserializer: D) -> Result<
     u64::deserialize(deserializer).map(T::from)
 }
 
+fn optional_bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Bytes>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.map(Bytes))
+}
+
 amount! {
     /// GPU in thousandths of one device.
     MilliGpu
@@ -150,13 +154,16 @@ pub struct Unstated {
 }
 
 /// Resources of a machine.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Capacity {
     /// CPU.
+    #[serde(deserialize_with = "in_units")]
     pub cpu: MilliCpu,
     /// RAM.
+    #[serde(deserialize_with = "in_units")]
     pub ram: Bytes,
     /// Local disk; `None` if the trace does not state it: then disk constrains nothing.
+    #[serde(deserialize_with = "optional_bytes")]
     pub disk: Option<Bytes>,
     /// Number of GPU devices, 0..=[`GPU_DEVICE_COUNT_MAX`].
     pub gpu_count: u32,

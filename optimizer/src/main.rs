@@ -337,6 +337,7 @@ struct SearchArgs {
 const NAME: &str = "optimizer";
 
 fn main() -> ExitCode {
+    traces::internal::use_cache();
     terminal::run(NAME, |cli: Cli| match run(cli.command) {
         Err(error) if error.is::<WorkloadDoesNotFit>() => {
             complain(NAME, &error);

@@ -71,6 +71,12 @@ mod _native {
     use crate::policy::Wish;
     use crate::replay::Replayed;
 
+    #[pymodule_init]
+    fn init(_module: &Bound<'_, PyModule>) -> PyResult<()> {
+        traces::internal::use_cache();
+        Ok(())
+    }
+
     /// Reads the cell that a trace's name stands for.
     #[pyfunction]
     fn load(py: Python<'_>, source: &str, lenient: bool) -> PyResult<Cell> {

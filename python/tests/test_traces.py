@@ -64,3 +64,12 @@ def test_duckdb_reads_an_export(tmp_path):
     [(count, cpus, constraints)] = duckdb.sql(query).fetchall()
     assert (count, constraints) == (1, 0)
     assert cpus > 1
+
+
+def test_a_trace_is_parsed_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FAUXMASTER_CACHE", str(tmp_path))
+    fm.load("part:10:google-2011-t0")
+    [entry] = tmp_path.iterdir()
+    inode = entry.stat().st_ino
+    fm.load("part:20:google-2011-t0")
+    assert [path.stat().st_ino for path in tmp_path.iterdir()] == [inode]

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::ReadOptions;
 use crate::error::{TraceError, one_line};
@@ -13,7 +13,7 @@ pub(crate) use crate::finding::FindingKind;
 use crate::input::Place;
 
 /// The first occurrence of a kind of finding.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Example {
     /// The file.
     pub file: String,
@@ -45,7 +45,7 @@ impl Finding {
 }
 
 /// Number of rows read from one file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileRows {
     /// The file.
     pub file: String,

@@ -4,11 +4,12 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use cell::Cell;
+use serde::{Deserialize, Serialize};
 
 use crate::doctor::Examiner;
 use crate::error::TraceError;
 use crate::formats::ALL;
-use crate::history::{History, HistoryOptions};
+use crate::history::{History, HistoryOptions, Outside};
 use crate::input::{self, InputFile, InputHash, listed};
 use crate::jobs::mapping::is_known;
 use crate::jobs::read::FIELDS;
@@ -22,11 +23,25 @@ pub(crate) struct Reader<'a> {
     pub(crate) options: HistoryOptions,
     pub(crate) examiner: Examiner,
     pub(crate) hash: InputHash,
+    pub(crate) parents: Parents,
+}
+
+/// How a history depends on [`HistoryOptions::follows_parents`]. Parts of a trace follow no parents, and this tells
+/// whether they can share one reading with the whole.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Parents {
+    /// The reader has gone by the option.
+    AsAsked,
+    /// No job follows another.
+    None,
+    /// The reader has followed parents in any case. These are the recorded arrivals and kills of their children.
+    Followed(Vec<Outside>),
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(source: &'a Source<'a>, read: ReadOptions, options: HistoryOptions) -> Self {
-        Self { source, options, examiner: Examiner::new(read), hash: InputHash::default() }
+        let (examiner, hash) = (Examiner::new(read), InputHash::default());
+        Self { source, options, examiner, hash, parents: Parents::AsAsked }
     }
 
     /// Reads a file, and hashes it.

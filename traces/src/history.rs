@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 use cell::{Cell, JobId, MachineId, TaskId};
 
+use serde::{Deserialize, Serialize};
+
 use crate::Doctor;
 use crate::google_2011::{Kinship, TaskKey, Usage};
 
@@ -92,7 +94,7 @@ pub struct History {
 }
 
 /// The life of a task, as far as the task itself decides about it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Life {
     /// The task's identity in the trace.
     pub key: TaskKey,
@@ -142,7 +144,7 @@ impl Life {
 }
 
 /// A decision of the recorded scheduler.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     /// The time.
     pub time_us: u64,
@@ -153,7 +155,7 @@ pub struct Decision {
 }
 
 /// A kind of recorded decision.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DecisionKind {
     /// The task starts on this machine; `None` if that is not in the cell.
     Place(Option<MachineId>),
@@ -164,7 +166,7 @@ pub enum DecisionKind {
 }
 
 /// The arrival of a task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Arrival {
     /// The task is there at the beginning.
     AtBeginning,
@@ -182,7 +184,7 @@ pub enum Arrival {
 }
 
 /// A stretch of work, which a task may do in several runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Act {
     /// Running time until the end.
     pub work_us: u64,
@@ -193,7 +195,7 @@ pub struct Act {
 }
 
 /// How an act ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ActEnd {
     /// The task finishes.
     Finish,
@@ -207,7 +209,7 @@ pub enum ActEnd {
 
 /// Something that comes from outside. The order is that in which events of one time happen: what
 /// frees room comes before what asks for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Outside {
     /// The time.
     pub time_us: u64,
@@ -216,7 +218,7 @@ pub struct Outside {
 }
 
 /// A kind of event from outside.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum What {
     /// A task is killed, whatever it does then.
     Kill(TaskNumber),
@@ -235,7 +237,7 @@ pub enum What {
 }
 
 /// A job whose end ends other jobs, as that of a controller ends its workers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Family {
     /// Tasks that are killed when all tasks of the parent have ended, each with the time between.
     pub kills: Vec<(u64, TaskNumber)>,

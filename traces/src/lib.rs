@@ -16,6 +16,7 @@
 //! - `scaled`, `part`: traces that are made of others. `timeline` cuts windows and moments out of a history.
 //! - `export`: writes the schema of 2019. `workload_file` completes the tables of 2011 that a replay writes.
 //! - `input`: finds, reads, unpacks and hashes files.
+//! - `cache`: keeps what the readers make of them on disk, if a program asks for that.
 //! - `table`: reads csv files, however a program or spreadsheet saved them.
 //! - `doctor` and `finding`: collect and describe what is odd about a trace.
 //! - `source`, `reading`: split the names of traces.
@@ -23,6 +24,7 @@
 //! - `other_traces`: recognises tables that were taken for `openb`, to name them in errors.
 
 mod alibaba_2017;
+mod cache;
 mod cell_folder;
 mod doctor;
 mod error;
@@ -60,7 +62,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use cell::{Cell, JobId, JobKind};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 pub use doctor::{Doctor, Example, FileRows, Finding};
 pub use error::TraceError;
@@ -69,8 +71,9 @@ pub use format::{Format, recognise};
 pub use google_2011::Spool;
 pub use reading::Reading;
 
+use cache::{Cache, ParsedCell, ParsedHistory};
 use doctor::Examiner;
-use format::Reader;
+use format::{Parents, Reader};
 use google_2011::Tables;
 use history::{History, HistoryOptions};
 use input::{InputFile, InputHash};
@@ -101,7 +104,7 @@ const ONLY_TABLES: &str =
 const NO_PARQUET: &str = "this build has no Parquet: `make build` makes one that has";
 
 /// Tasks that a packing from scratch places unless told otherwise.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Workload {
     /// Running tasks only. A pending task may be waiting for a reason that the trace does not show.
@@ -174,9 +177,13 @@ pub fn load(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
              `fauxmaster replay`, or choose a moment with --at TIME or --at peak",
         ));
     };
-    let mut reader = Reader::new(&named, options, HistoryOptions::default());
-    let (cell, workload) = snapshot(&mut reader)?;
-    finish(source, cell, workload, reader.examiner, reader.hash)
+    let parse = || {
+        let mut reader = Reader::new(&named, options, HistoryOptions::default());
+        let (cell, workload) = snapshot(&mut reader)?;
+        finish(source, cell, workload, reader.examiner, reader.hash).map(ParsedCell)
+    };
+    let ParsedCell(trace) = Cache::of(&named, options)?.get_or_fill("cell", parse)?;
+    Ok(Trace { source: source.to_owned(), ..trace })
 }
 
 /// Returns the machines of a history at a time, with the tasks that run then if nobody waits. `at` is a time, or `peak`
@@ -367,9 +374,29 @@ fn whole_history(
             known.collect::<Vec<_>>().join(", ")
         ))
     })?;
-    let mut reader = Reader::new(source, options, of);
-    let history = read(&mut reader)?;
-    Ok(History { doctor: reader.examiner.finish(), sha256: reader.hash.finish(), ..history })
+    let parse = || {
+        let mut reader = Reader::new(source, options, of);
+        let history = read(&mut reader)?;
+        let (doctor, sha256) = (reader.examiner.finish(), reader.hash.finish());
+        Ok(ParsedHistory {
+            history: History { doctor, sha256, ..history },
+            parents: reader.parents,
+        })
+    };
+    let shared = format!("any parents {:?}", HistoryOptions { follows_parents: true, ..of });
+    let as_asked = format!("{of:?}");
+    let variant_of = |parsed: &ParsedHistory| match parsed.parents {
+        Parents::AsAsked => as_asked.clone(),
+        Parents::None | Parents::Followed(_) => shared.clone(),
+    };
+    let cache = Cache::of(source, options)?;
+    let cached = cache.get(&shared).or_else(|| cache.get(&as_asked));
+    let ParsedHistory { mut history, parents } =
+        cached.map_or_else(|| cache.fill(parse, variant_of), Ok)?;
+    if let (Parents::Followed(of_children), false) = (parents, of.follows_parents) {
+        history.forget_parents(of_children);
+    }
+    Ok(History { source: source.given.to_owned(), ..history })
 }
 
 /// What the defaults of a replay depend on.
@@ -547,6 +574,7 @@ fn finish(
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::cache::use_cache;
     pub use crate::export::replay::SavedExport;
     pub use crate::google_2011::write::{SavedTables, cut};
 }

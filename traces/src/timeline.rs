@@ -211,6 +211,21 @@ impl History {
         self.end_at(self.end_us);
     }
 
+    /// Lets children arrive and be killed by these recorded events, and not by their parents.
+    pub(crate) fn forget_parents(&mut self, of_children: Vec<Outside>) {
+        for life in &mut self.lives {
+            life.parent_in = None;
+            if matches!(life.arrival, Arrival::FromParent { .. }) {
+                life.arrival = Arrival::FromOutside;
+            }
+        }
+        self.outside.extend(of_children);
+        // This sort merges what is in order already.
+        self.outside.sort();
+        self.families.clear();
+        self.kinship.forget_parents();
+    }
+
     /// Ends the history at a time, which may be after its last event.
     pub(crate) fn end_at(&mut self, end_us: u64) {
         self.outside.retain(|it| it.time_us <= end_us);

@@ -21,6 +21,7 @@ use crate::events::{Kinship, TaskKey, Usage};
 use crate::format::Reader;
 use crate::google_2011::{Scale, tables_hash};
 use crate::history::{Act, ActEnd, Arrival, Family, History, Life, Outside, TaskNumber, What};
+use crate::input::watch::{self, Aspect};
 use crate::input::{self, InputFile};
 use crate::rules::Rules;
 use crate::source::Source;
@@ -76,6 +77,7 @@ impl Header {
         if !path.exists() {
             return Ok(None);
         }
+        watch::note(&path, Aspect::Content);
         let read = || {
             let mut line = String::new();
             BufReader::new(GzDecoder::new(File::open(&path)?).take(HEADER_BYTES_MAX))

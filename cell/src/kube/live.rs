@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::{NodeTerm, Objects, Pod, Requirement};
 use crate::id::{JobId, MachineId, TaskId};
 
 /// The state of a cluster at the time of its dump.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Live {
     /// The `kubeletVersion`s of the nodes, each once.
@@ -18,7 +20,7 @@ pub struct Live {
 }
 
 /// A pod as it stands in a dump.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LivePod {
     /// `metadata.name`; empty for a replica that has no pod yet.
@@ -38,7 +40,7 @@ pub struct LivePod {
 }
 
 /// All that filters and scores read of a pod.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LiveSpec {
     /// Its own labels and rules. During an in-place resize, requests are the larger of spec and status.
@@ -52,7 +54,7 @@ pub struct LiveSpec {
 }
 
 /// The topology of a `PersistentVolume`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Volume {
     /// `spec.nodeAffinity.required`, of which one term has to match.

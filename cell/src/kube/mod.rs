@@ -15,6 +15,8 @@ mod selector;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 pub use live::{Live, LivePod, LiveSpec, Volume};
 pub use pod::{
     Affinity, AffinityTerm, Container, HostPort, InclusionPolicy, InitContainer, NodeAffinity, Pod,
@@ -39,7 +41,7 @@ pub const PODS_DEFAULT: i64 = 110;
 pub type Labels = BTreeMap<String, String>;
 
 /// Effect of a taint on pods that do not tolerate it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TaintEffect {
     /// Keeps the pods away.
     NoSchedule,
@@ -63,7 +65,7 @@ impl TaintEffect {
 }
 
 /// A taint of a node.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Taint {
     /// Key.
     pub key: String,
@@ -75,7 +77,7 @@ pub struct Taint {
 
 /// Amounts of resources. In a request, an absent amount is not stated, which the scores treat
 /// differently from 0; in a node's allocatable, an absent amount is 0.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Amounts {
     /// CPU in milli-cores.
     pub cpu: Option<i64>,
@@ -88,7 +90,7 @@ pub struct Amounts {
 }
 
 /// A node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     /// Name of the node.
     pub name: String,
@@ -121,7 +123,7 @@ impl Default for Node {
 }
 
 /// A `PodDisruptionBudget`, as preemption sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DisruptionBudget {
     /// Namespace of the budget.
     pub namespace: String,
@@ -135,7 +137,7 @@ pub struct DisruptionBudget {
 }
 
 /// Kubernetes' side of a cell: a node for each machine, and a template of pods for each job.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Objects {
     /// Nodes, one for each machine of the cell, in the same order.
     pub nodes: Vec<Node>,

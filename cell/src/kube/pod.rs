@@ -1,11 +1,13 @@
 //! Pods, as far as their placement depends on them.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Amounts, Labels, NodeTerm, Selector, TaintEffect};
 use std::collections::BTreeSet;
 
 /// Template of pods. Pods of one template differ only in name, age and place, as far as placement
 /// reads them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Pod {
     /// Namespace.
     pub namespace: String,
@@ -47,7 +49,7 @@ pub struct Pod {
 }
 
 /// Rule for preempting other pods.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PreemptionPolicy {
     /// May preempt pods of lower priority.
     #[default]
@@ -57,7 +59,7 @@ pub enum PreemptionPolicy {
 }
 
 /// A container.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Container {
     /// Image.
     pub image: Option<String>,
@@ -68,7 +70,7 @@ pub struct Container {
 }
 
 /// Container that runs before the others, or, as a sidecar, from then on beside them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct InitContainer {
     /// The container.
     pub container: Container,
@@ -77,7 +79,7 @@ pub struct InitContainer {
 }
 
 /// A port of the host.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HostPort {
     /// Address that the port is bound to; `0.0.0.0` for all.
     pub ip: String,
@@ -100,7 +102,7 @@ impl HostPort {
 }
 
 /// Preference with its weight.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Weighted<T> {
     /// Weight, 1..=100.
     pub weight: i64,
@@ -109,7 +111,7 @@ pub struct Weighted<T> {
 }
 
 /// Required and preferred properties of the node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NodeAffinity {
     /// Terms of which at least one must match, if any are given; an empty list matches no node.
     pub required: Option<Vec<NodeTerm>>,
@@ -118,7 +120,7 @@ pub struct NodeAffinity {
 }
 
 /// Required and preferred company of a pod or, for anti-affinity, the company that it avoids.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Affinity {
     /// Required terms, all of which must be met.
     pub required: Vec<AffinityTerm>,
@@ -127,7 +129,7 @@ pub struct Affinity {
 }
 
 /// Pods to be near to or far from, and the topology in which distance is measured.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AffinityTerm {
     /// Node label whose value tells which nodes belong together.
     pub topology_key: String,
@@ -142,7 +144,7 @@ pub struct AffinityTerm {
 }
 
 /// Operator of a toleration.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TolerationOperator {
     /// The taint has the same value.
     #[default]
@@ -152,7 +154,7 @@ pub enum TolerationOperator {
 }
 
 /// A toleration of taints.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Toleration {
     /// Key of the tolerated taints; empty: any key.
     pub key: String,
@@ -165,7 +167,7 @@ pub struct Toleration {
 }
 
 /// Consequence of a spread constraint that a place cannot meet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum UnsatisfiableAction {
     /// The pod does not go there.
     DoNotSchedule,
@@ -174,7 +176,7 @@ pub enum UnsatisfiableAction {
 }
 
 /// Treatment of nodes that the pod cannot use anyway, when pods are counted for spreading.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum InclusionPolicy {
     /// Such nodes are left out.
     Honor,
@@ -183,7 +185,7 @@ pub enum InclusionPolicy {
 }
 
 /// A topology spread constraint.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SpreadConstraint {
     /// Maximum difference between the numbers of pods in two domains, at least 1.
     pub max_skew: i64,

@@ -1,10 +1,12 @@
 //! Requirements on labels, and the two ways to combine them: label selectors and terms of node
 //! affinities.
 
+use serde::{Deserialize, Serialize};
+
 use super::Labels;
 
 /// Operator of a requirement.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Operator {
     /// Present, and one of the values.
     In,
@@ -37,7 +39,7 @@ impl Operator {
 }
 
 /// A requirement on one label.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Requirement {
     /// Key of the label.
     pub key: String,
@@ -82,7 +84,7 @@ impl Requirement {
 
 /// Label selector. All its requirements must be met, so that an empty selector matches everything.
 /// Where a selector may be absent, an absent one matches nothing.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Selector(pub Vec<Requirement>);
 
 impl Selector {
@@ -104,7 +106,7 @@ impl Selector {
 /// Term of a node affinity: requirements on the node's labels and on its fields, of which
 /// `metadata.name` is the only one. A term without requirements matches no node, nor does a term
 /// with an invalid one.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NodeTerm {
     /// Requirements on labels.
     pub expressions: Vec<Requirement>,

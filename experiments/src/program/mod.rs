@@ -220,6 +220,7 @@ struct VerifyCommand {
 /// ([`scheduler::own::add_policy`]) are known by their names.
 #[must_use]
 pub fn main() -> ExitCode {
+    traces::internal::use_cache();
     ::terminal::run("experiments", |cli: Cli| {
         interrupt::listen().context("cannot listen for ctrl-c")?;
         run(cli.command).map(exit_code)

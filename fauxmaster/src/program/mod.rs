@@ -158,6 +158,7 @@ const NAME: &str = "fauxmaster";
 /// ([`scheduler::own::add_policy`]) are known by their names.
 #[must_use]
 pub fn main() -> ExitCode {
+    traces::internal::use_cache();
     cli::run(NAME, |cli: Cli| run(cli.command))
 }
 

@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests, but for their helpers, may anyway")]
 
+mod cache;
 mod combinations;
 mod compaction;
 mod differential;

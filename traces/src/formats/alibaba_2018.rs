@@ -11,7 +11,7 @@ use std::path::Path;
 use cell::{Band, Bytes, Capacity, Machine, MilliCpu};
 
 use crate::error::TraceError;
-use crate::format::{Format, Reader};
+use crate::format::{Format, Parents, Reader};
 use crate::history::History;
 use crate::input::find_table;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset, machines};
@@ -152,7 +152,10 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         (None, Some(path)) => read_machines(reader, &path)?,
         (None, None) => return Err(machines::missing(source)),
     };
-    jobs::build(reader, machines, jobs)
+    let history = jobs::build(reader, machines, jobs);
+    // The run times above depend on it.
+    reader.parents = Parents::AsAsked;
+    history
 }
 
 /// Reads each container by its earliest row. Later ones report on it.

@@ -1,6 +1,6 @@
 //! The entries of the formats whose readers are modules of their own, and of those that are made of other traces.
 
-use crate::format::{Format, Probe, Reader};
+use crate::format::{Format, Parents, Probe, Reader};
 use crate::google_2011::{self, Tables, t0};
 use crate::jobs::mapping::is_known;
 use crate::jobs::read::FIELDS;
@@ -32,9 +32,12 @@ pub(super) const GOOGLE_2011: Format = Format {
         if let Some(history) = workload_file::history(reader)? {
             return Ok(history);
         }
-        let Reader { source, options, examiner, hash } = reader;
+        let Reader { source, options, examiner, hash, parents } = reader;
         let tables = Tables::of(source, examiner)?;
-        google_2011::history(source.given, &tables, *options, examiner, hash)
+        let (history, of_children) =
+            google_2011::history(source.given, &tables, *options, examiner, hash)?;
+        *parents = Parents::Followed(of_children);
+        Ok(history)
     }),
     recognises: |it| it.has_entry("task_events"),
     ..Format::new(
@@ -57,7 +60,8 @@ pub(super) const OPENB: Format = Format {
     snapshot: Some(|Reader { source, examiner, hash, .. }| {
         Ok((openb::read(&source.lists()?, examiner, hash)?, Workload::All))
     }),
-    history: Some(|Reader { source, options, examiner, hash }| {
+    history: Some(|Reader { source, options, examiner, hash, parents }| {
+        *parents = Parents::None;
         openb::history(source.given, &source.lists()?, *options, examiner, hash)
     }),
     recognises: |it| it.has_columns(&["cpu_milli", "num_gpu", "gpu_milli"]),
@@ -126,7 +130,8 @@ pub(super) const SWF: Format = Format {
 };
 
 pub(super) const ALIBABA_2017: Format = Format {
-    history: Some(|Reader { source, options, examiner, hash }| {
+    history: Some(|Reader { source, options, examiner, hash, parents }| {
+        *parents = Parents::None;
         alibaba_2017::history(source.given, &source.folder()?, *options, examiner, hash)
     }),
     recognises: |it| it.has_entry("server_event"),

@@ -8,6 +8,8 @@ use std::marker::PhantomData;
 
 use cell::Priority;
 
+use serde::{Deserialize, Serialize};
+
 use super::scale::{self, Amounts, check_scheduling_class, read_flag, read_priority};
 use crate::doctor::Examiner;
 use crate::error::TraceError;
@@ -45,7 +47,7 @@ pub struct MachineEvent {
 }
 
 /// The kind of a task event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskEventKind {
     /// The task begins to wait.
     Submit,
@@ -68,7 +70,7 @@ pub enum TaskEventKind {
 }
 
 /// A task's identity in the trace: its job's id and its index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TaskKey {
     /// The job's id.
     pub job: u64,

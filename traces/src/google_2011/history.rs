@@ -50,6 +50,8 @@ pub(crate) struct Builder {
     acts: Vec<(u32, Act)>,
     /// Events from outside. Tasks are named by their versions.
     outside: Vec<Outside>,
+    /// The same for the arrivals and kills that parents cause.
+    of_children: Vec<Outside>,
     decisions: Vec<Decision>,
     /// Lives of the tasks of each parent.
     of_parent: BTreeMap<u64, Vec<usize>>,
@@ -105,6 +107,7 @@ impl Builder {
             newest: HashMap::new(),
             acts: Vec::new(),
             outside: Vec::new(),
+            of_children: Vec::new(),
             decisions: Vec::new(),
             of_parent: BTreeMap::new(),
         }
@@ -163,11 +166,9 @@ impl Builder {
         }
     }
 
-    /// Notes an event from outside. The state at time 0 already contains what happened before.
+    /// Notes an event from outside.
     fn happens(&mut self, time_us: TimeUs, what: What) {
-        if time_us > 0 {
-            self.outside.push(Outside { time_us: time_us.max(BEGIN_US), what });
-        }
+        self.outside.extend(outside(time_us, what));
     }
 
     pub(crate) fn task(&mut self, event: &TaskEvent) {
@@ -322,9 +323,9 @@ impl Builder {
             _ => self.parent_at(event).unwrap_or(Arrival::FromOutside),
         };
         let version = self.add_version(event, earlier, life, arrival);
-        if arrival == Arrival::FromOutside {
-            self.happens(event.time, What::Submit(number(version)));
-        }
+        let events =
+            if arrival == Arrival::FromOutside { &mut self.outside } else { &mut self.of_children };
+        events.extend(outside(event.time, What::Submit(number(version))));
         if event.kind != TaskEventKind::Submit {
             // The rows before are missing, and the doctor counts them.
             self.task(event);
@@ -408,26 +409,30 @@ impl Builder {
     }
 
     /// Builds everything but the report and the hash.
-    pub(crate) fn finish(mut self, source: &str, end_us: TimeUs) -> History {
+    pub(crate) fn finish(self, source: &str, end_us: TimeUs) -> History {
+        self.finish_with_children(source, end_us).0
+    }
+
+    /// Does the same, and returns the recorded arrivals and kills of children too.
+    pub(super) fn finish_with_children(
+        mut self,
+        source: &str,
+        end_us: TimeUs,
+    ) -> (History, Vec<Outside>) {
         let kills = self.last_kills();
         self.imagine_acts();
         let mut cell = std::mem::take(&mut self.cell);
         let (numbers, lives) = self.tasks(&mut cell);
         let renumbered = |task: TaskNumber| numbers[task as usize];
-        let mut outside: Vec<Outside> = self
-            .outside
-            .into_iter()
-            .map(|Outside { time_us, what }| {
-                let what = match what {
-                    What::Kill(task) => What::Kill(renumbered(task)),
-                    What::Update(from, to) => What::Update(renumbered(from), renumbered(to)),
-                    What::Submit(task) => What::Submit(renumbered(task)),
-                    What::Leave(_) | What::Join(_) | What::Resize(..) => what,
-                };
-                Outside { time_us, what }
-            })
-            .collect();
-        outside.sort_unstable();
+        for Outside { what, .. } in self.outside.iter_mut().chain(&mut self.of_children) {
+            *what = match *what {
+                What::Kill(task) => What::Kill(renumbered(task)),
+                What::Update(from, to) => What::Update(renumbered(from), renumbered(to)),
+                What::Submit(task) => What::Submit(renumbered(task)),
+                What::Leave(_) | What::Join(_) | What::Resize(..) => *what,
+            };
+        }
+        self.outside.sort_unstable();
         let mut families: Vec<Family> = kills;
         for family in &mut families {
             family.kills.iter_mut().for_each(|(_, task)| *task = renumbered(*task));
@@ -436,7 +441,7 @@ impl Builder {
         self.absent.sort_unstable();
         self.decisions.iter_mut().for_each(|it| it.task = renumbered(it.task));
         self.decisions.sort_by_key(|it| it.time_us);
-        History {
+        let history = History {
             decisions: self.decisions.into(),
             requested_us: Default::default(),
             dependencies: Default::default(),
@@ -449,7 +454,7 @@ impl Builder {
             end_us: end_us.max(BEGIN_US),
             lives,
             acts: self.acts.into_iter().map(|(_, act)| act).collect(),
-            outside,
+            outside: self.outside,
             families,
             absent: self.absent,
             gangs: false,
@@ -458,7 +463,8 @@ impl Builder {
             usage: None,
             doctor: crate::Doctor::default(),
             sha256: String::new(),
-        }
+        };
+        (history, self.of_children)
     }
 
     /// Decides for each task that was killed and never came back whether its parent's end killed it
@@ -482,6 +488,7 @@ impl Builder {
                         families.push(Family::default());
                     }
                     families[family].kills.push((at - end, number(version)));
+                    self.of_children.extend(outside(at, What::Kill(number(version))));
                 }
                 Some(_) | None => self.kill(at, version),
             }
@@ -623,6 +630,11 @@ impl LifeSoFar {
         self.ran_in_all_us += ran_us;
         Some(since)
     }
+}
+
+/// Returns an event; `None` at time 0, whose state already contains what happened before.
+fn outside(time_us: TimeUs, what: What) -> Option<Outside> {
+    (time_us > 0).then_some(Outside { time_us: time_us.max(BEGIN_US), what })
 }
 
 /// Returns a version as events and acts name it until tasks have their numbers.

@@ -7,6 +7,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::event::{self, TaskEventKind, TimeUs};
 use super::tables::Part;
 use crate::doctor::Examiner;
@@ -17,7 +19,7 @@ use crate::input::InputHash;
 const LAG_US_MAX: TimeUs = 10_000;
 
 /// Parents and children among the jobs. The maps are only used for lookups, never iterated.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Kinship {
     parent_of: HashMap<u64, u64>,
     parents: HashSet<u64>,
@@ -84,7 +86,7 @@ impl Kinship {
     }
 
     /// Takes every job for one that has no parent.
-    pub(super) fn forget_parents(&mut self) {
+    pub(crate) fn forget_parents(&mut self) {
         self.parent_of.clear();
         self.parents.clear();
     }

@@ -49,7 +49,7 @@ pub(crate) use self::write::tables_hash;
 pub use self::write::{Happened, TableWriter, machine_events};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
-use crate::history::{History, HistoryOptions};
+use crate::history::{History, HistoryOptions, Outside};
 use crate::input::{InputHash, Place};
 
 /// Reads the cell at time 0.
@@ -120,20 +120,16 @@ pub(crate) fn kinship(
     Ok(Kinship::default())
 }
 
-/// Reads the history.
+/// Reads the history with parents, whatever the options say. Also returns the recorded arrivals and kills of children.
 pub(crate) fn history(
     source: &str,
     tables: &Tables,
     options: HistoryOptions,
     examiner: &mut Examiner,
     hash: &mut InputHash,
-) -> Result<History, TraceError> {
+) -> Result<(History, Vec<Outside>), TraceError> {
     let until = options.until_us;
-    let mut kinship = kinship(tables, until, examiner, hash)?;
-    if !options.follows_parents {
-        kinship.forget_parents();
-    }
-    let mut builder = Builder::new(kinship);
+    let mut builder = Builder::new(kinship(tables, until, examiner, hash)?);
     let mut end = 0;
     follow(tables, examiner, hash, &mut |event, _| {
         match event {
@@ -154,7 +150,8 @@ pub(crate) fn history(
         Some(_) | None => None,
     };
     let gangs = tables.header.as_ref().is_some_and(|it| it.gangs && !it.is_mixed);
-    Ok(History { usage: usage.map(Arc::new), gangs, ..builder.finish(source, end) })
+    let (history, of_children) = builder.finish_with_children(source, end);
+    Ok((History { usage: usage.map(Arc::new), gangs, ..history }, of_children))
 }
 
 #[cfg(test)]

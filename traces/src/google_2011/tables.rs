@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::{event, layout};
+use crate::cache::Cache;
 use crate::doctor::Examiner;
 use crate::error::TraceError;
 use crate::input::{InputFile, InputHash, label};
@@ -78,7 +79,13 @@ impl Tables {
             let times = event::task_times(&file).ok()?.flatten().map(|it| it.0);
             times.filter(|&time| time < i64::MAX.unsigned_abs()).max()
         };
-        self.task_events.last().and_then(last_us).unwrap_or(0)
+        let cached = |part: &Part| match &part.from {
+            Origin::Path(path) => {
+                Cache::of_file(path.clone())?.get_or_fill("last time", || Ok(last_us(part))).ok()?
+            }
+            Origin::Bundled(_) => last_us(part),
+        };
+        self.task_events.last().and_then(cached).unwrap_or(0)
     }
 
     /// Returns the bundled tables: the first four hours of Google's cell.

@@ -1,7 +1,10 @@
 //! Tests of both of Google's readers: small folders, every bad input, and the real trace.
 
+use std::ops::ControlFlow;
+
 use cell::{Host, MachineId, TaskState};
 
+use crate::history::{Arrival, HistoryOptions};
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message};
 use crate::{FindingKind, ReadOptions, Trace, Workload, load};
 
@@ -22,6 +25,34 @@ const T0_TASKS: &str = "\
     10,0,5,running,9,3,1,0.1,0.2,0.00001,0\n\
     10,1,,pending,9,3,1,0.1,0.2,0,1\n\
     20,0,6,running,0,0,2,0.25,0.5,0.5,0\n";
+
+#[test]
+fn forgetting_parents_gives_the_history_that_is_built_without_them() {
+    let (tables, until_us) = (super::Tables::bundled(), 1_800_000_000);
+    let (mut examiner, mut hash) = (crate::doctor::Examiner::new(STRICT), Default::default());
+    let mut kinship = super::kinship(&tables, until_us, &mut examiner, &mut hash).unwrap();
+    kinship.forget_parents();
+    let mut builder = super::Builder::new(kinship);
+    let build = super::follow(&tables, &mut examiner, &mut hash, &mut |event, _| {
+        match event {
+            _ if event.time() > until_us => return Ok(ControlFlow::Break(())),
+            super::Event::Machine(event) => builder.machine(event),
+            super::Event::Task(event) => builder.task(&event),
+        }
+        Ok(ControlFlow::Continue(()))
+    });
+    build.unwrap();
+    let built = builder.finish("", until_us);
+    let [with, without] = [true, false].map(|follows_parents| {
+        let of = HistoryOptions { until_us, follows_parents, reads_usage: false };
+        crate::history("google-2011-4h", STRICT, of).unwrap()
+    });
+    assert!(with.lives.iter().any(|it| matches!(it.arrival, Arrival::FromParent { .. })));
+    assert!(!with.families.is_empty() && without.families.is_empty());
+    assert!(without.lives == built.lives && without.outside == built.outside);
+    assert!(without.cell == built.cell && without.acts == built.acts);
+    assert!(without.lives.iter().all(|it| without.kinship.parent_of(it.key.job).is_none()));
+}
 
 fn load_raw(machines: &str, tasks: &str, options: ReadOptions) -> Result<Trace, String> {
     let folder = folder_with(&[

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::event::{Event, Events, TaskKey, TimeUs};
 use super::scale::{self, Amounts};
 use super::tables::Part;
@@ -43,7 +45,7 @@ const COLUMNS: &[&str] = &[
 ];
 
 /// Usage of tasks over time.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Usage {
     /// For each window the tasks in order, each with its CPU and memory in [`PARTS_OF_ONE`].
     windows: BTreeMap<u64, Vec<(TaskKey, [u32; 2])>>,

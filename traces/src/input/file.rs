@@ -13,7 +13,7 @@ use std::sync::Arc;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::read::{GzDecoder, MultiGzDecoder};
 
-use super::{foreign, label, unreadable};
+use super::{foreign, label, unreadable, watch};
 use crate::error::{TraceError, one_line};
 
 /// First bytes of a gzip file (RFC 1952 §2.3.1).
@@ -62,6 +62,12 @@ impl InputFile {
 
     /// Reads a whole file; `-` is standard input.
     pub(crate) fn read(path: &Path) -> Result<Self, TraceError> {
+        let file = Self::read_unwatched(path);
+        watch::note_content(path, file.as_ref().ok().map(Self::bytes));
+        file
+    }
+
+    fn read_unwatched(path: &Path) -> Result<Self, TraceError> {
         if path == Path::new("-") {
             let mut bytes = Vec::new();
             let read = read_to_end(io::stdin().lock(), BYTES_MAX, &mut bytes);

@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use super::watch::{self, Aspect};
 use super::{InputFile, Place, foreign, label, unreadable};
 use crate::doctor::Examiner;
 use crate::error::TraceError;
@@ -82,6 +83,11 @@ pub(crate) fn files_in(
 
 /// Lists the entries of a folder that are not hidden, sorted by name.
 pub(crate) fn listed(folder: &Path) -> Result<Vec<(String, PathBuf)>, TraceError> {
+    watch::note(folder, Aspect::Listing);
+    entries(folder)
+}
+
+pub(super) fn entries(folder: &Path) -> Result<Vec<(String, PathBuf)>, TraceError> {
     let mut entries = Vec::new();
     for entry in fs::read_dir(folder).map_err(|error| unreadable(folder, &error))? {
         let entry = entry.map_err(|error| unreadable(folder, &error))?;
@@ -146,6 +152,7 @@ fn foreign_file(path: &Path) -> Option<&'static str> {
     if !path.is_file() {
         return None;
     }
+    watch::note(path, Aspect::Start);
     let mut start = Vec::new();
     let length = foreign::START_LENGTH as u64;
     File::open(path).ok()?.take(length).read_to_end(&mut start).ok()?;

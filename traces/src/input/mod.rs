@@ -7,6 +7,7 @@ mod file;
 mod foreign;
 mod hash;
 mod listing;
+pub(crate) mod watch;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use super::read::{JobRow, Jobs, priority_of};
 use super::span::{self, Parts};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
-use crate::format::Reader;
+use crate::format::{Parents, Reader};
 use crate::history::{Arrival, History};
 use crate::submissions::{Run, Submission, Submissions, job_of_alike};
 
@@ -58,6 +58,9 @@ pub(crate) fn build(
     let origin_us = set_clock(&jobs, examiner);
     let rooms = rooms(&machines, &jobs, examiner);
     let dependencies = dependencies(&jobs, examiner)?;
+    if dependencies.is_empty() {
+        reader.parents = Parents::None;
+    }
     // A job comes no earlier than those that it follows.
     let mut earliest_us: Vec<u64> =
         jobs.rows.iter().map(|job| job.submit.unwrap_or_default() - origin_us).collect();

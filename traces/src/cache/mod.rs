@@ -1,0 +1,156 @@
+//! Parsed traces on disk, so that a second run on the same files does not parse them again.
+//!
+//! An entry is named by a hash of the readers' code, the source and its options. It lists the files that were read, each
+//! with a hash of its content, and is used only if all are unchanged. Whatever goes wrong with an entry makes it a miss.
+//!
+//! - `folder`: writes, reads and evicts entries.
+//! - `parsed`: what is stored of a trace.
+
+mod folder;
+mod parsed;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use cell::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::xxh3_128;
+
+use self::folder::Folder;
+pub(crate) use self::parsed::{ParsedCell, ParsedHistory};
+use crate::error::{TraceError, one_line};
+use crate::input::watch::{self, Aspect};
+use crate::source::Source;
+use crate::{ReadOptions, Reading, input};
+
+const FOLDER_VARIABLE: &str = "FAUXMASTER_CACHE";
+const SIZE_VARIABLE: &str = "FAUXMASTER_CACHE_SIZE";
+const USUAL_SIZE: Bytes = Bytes(2 << 30);
+
+static IS_ON: AtomicBool = AtomicBool::new(false);
+
+/// Lets this process keep parsed traces on disk, as its environment says. Without this call the library writes nothing.
+pub fn use_cache() {
+    IS_ON.store(true, Ordering::Relaxed);
+}
+
+/// The entries of one source.
+pub(crate) struct Cache {
+    /// `None` if the cache is off.
+    folder: Option<Folder>,
+    /// All that the entries have in common.
+    key: String,
+    /// The file or folder that the source names.
+    named: Option<PathBuf>,
+}
+
+impl Cache {
+    /// Returns the entries of a source. Windows and moments are cut out later, so they share them.
+    pub(crate) fn of(source: &Source<'_>, options: ReadOptions) -> Result<Self, TraceError> {
+        let reading = Reading { from: None, length: None, at: None, ..source.reading.clone() };
+        let key = format!("{:?} {reading:?} {options:?}", source.name);
+        Self::new(&key, source.path.map(input::path)).map_err(|problem| source.error(problem))
+    }
+
+    /// Returns the entries of one file of a trace.
+    pub(crate) fn of_file(path: PathBuf) -> Option<Self> {
+        Self::new("", Some(path)).ok()
+    }
+
+    fn new(key: &str, named: Option<PathBuf>) -> Result<Self, String> {
+        let folder = match IS_ON.load(Ordering::Relaxed) {
+            true => folder_of(|name| std::env::var_os(name), std::env::home_dir())?,
+            false => None,
+        };
+        // Files of one name in different folders would replace each other's entries.
+        let absolute = named.as_ref().and_then(|path| std::path::absolute(path).ok());
+        let program = (env!("READERS_HASH"), cfg!(feature = "parquet"));
+        Ok(Self { folder, key: format!("{program:?} {absolute:?} {key}"), named })
+    }
+
+    fn name(&self, variant: &str) -> u128 {
+        xxh3_128(format!("{} {variant}", self.key).as_bytes())
+    }
+
+    /// Returns an entry, if it is sound and its files are unchanged.
+    pub(crate) fn get<T: DeserializeOwned>(&self, variant: &str) -> Option<T> {
+        self.folder.as_ref()?.read(self.name(variant))
+    }
+
+    /// Runs a reader, and stores its result as the variant that `variant_of` names.
+    pub(crate) fn fill<T: Serialize>(
+        &self,
+        parse: impl FnOnce() -> Result<T, TraceError>,
+        variant_of: impl FnOnce(&T) -> String,
+    ) -> Result<T, TraceError> {
+        let Some(folder) = &self.folder else { return parse() };
+        let (parsed, seen) = watch::watched(|| {
+            // Readers ask whether optional files exist.
+            self.named.iter().for_each(|path| watch::note(path, Aspect::Listing));
+            parse()
+        });
+        if let (Ok(parsed), Some(seen)) = (&parsed, seen) {
+            // A full or read-only folder costs the next run its time, and nothing else.
+            let _ = folder.write(self.name(&variant_of(parsed)), &seen, parsed);
+        }
+        parsed
+    }
+
+    /// Returns an entry, or else parses and stores it.
+    pub(crate) fn get_or_fill<T: Serialize + DeserializeOwned>(
+        &self,
+        variant: &str,
+        parse: impl FnOnce() -> Result<T, TraceError>,
+    ) -> Result<T, TraceError> {
+        self.get(variant).map_or_else(|| self.fill(parse, |_| variant.to_owned()), Ok)
+    }
+}
+
+/// Returns the folder that the environment names; `None` if the cache is off or the user has no home.
+fn folder_of(
+    variable: impl Fn(&str) -> Option<OsString>,
+    home: Option<PathBuf>,
+) -> Result<Option<Folder>, String> {
+    let variable = |name| variable(name).filter(|value| !value.is_empty());
+    let size = variable(SIZE_VARIABLE).map(|text| Bytes::parse(&text.to_string_lossy()));
+    let size = size.transpose().map_err(|error| one_line(&format!("{SIZE_VARIABLE}: {error}")))?;
+    let path = match variable(FOLDER_VARIABLE).map(PathBuf::from) {
+        Some(path) if path.as_os_str() == "off" => None,
+        Some(path) if path.is_absolute() => Some(path),
+        // `0` or `no` would become a folder wherever a program runs.
+        Some(path) => {
+            return Err(format!(
+                "{FOLDER_VARIABLE}: {path:?} is neither `off` nor an absolute path"
+            ));
+        }
+        None => {
+            let caches =
+                variable("XDG_CACHE_HOME").map(PathBuf::from).filter(|it| it.is_absolute());
+            caches.or(home.map(|home| home.join(".cache"))).map(|it| it.join("fauxmaster"))
+        }
+    };
+    Ok(path.map(|path| Folder { path, size_max: size.unwrap_or(USUAL_SIZE).0 }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_environment_names_the_folder_and_its_size() {
+        let of = |set: &[(&str, &str)]| {
+            let variable = |name: &str| set.iter().find(|it| it.0 == name).map(|it| it.1.into());
+            let folder = folder_of(variable, Some("/home/ann".into()))?;
+            Ok::<_, String>(folder.map(|it| (it.path.display().to_string(), it.size_max)))
+        };
+        let at = |path: &str, size| Ok(Some((path.to_owned(), size)));
+        assert_eq!(of(&[]), at("/home/ann/.cache/fauxmaster", 2 << 30));
+        assert_eq!(of(&[("XDG_CACHE_HOME", "/x")]), at("/x/fauxmaster", 2 << 30));
+        assert_eq!(of(&[(FOLDER_VARIABLE, "/c"), (SIZE_VARIABLE, "1MiB")]), at("/c", 1 << 20));
+        assert_eq!(of(&[(FOLDER_VARIABLE, "off")]), Ok(None));
+        assert!(of(&[(FOLDER_VARIABLE, "0")]).unwrap_err().contains("neither `off` nor"));
+        assert!(of(&[(SIZE_VARIABLE, "big")]).unwrap_err().starts_with(SIZE_VARIABLE));
+    }
+}
