@@ -132,5 +132,5 @@ fmt: ## format all code
 	cargo fmt --all
 
 .PHONY: bench
-bench: setup ## measure packing, scoring and reading the bundled trace
+bench: setup ## measure reading, scoring, packing and replays
 	cargo bench --locked -p benches
