@@ -34,6 +34,34 @@ pub enum QuantityError {
 /// # Errors
 /// If the text is not a finite number, or is negative.
 pub fn decimal(text: &str) -> Result<Decimal, QuantityError> {
+    short_decimal(text).map_or_else(|| any_decimal(text), Ok)
+}
+
+/// Reads `12`, `0.25` or `1.5e-05` if its digits fit 64 bits. Traces have millions of these.
+fn short_decimal(text: &str) -> Option<Decimal> {
+    let (digits, exponent) = match text.as_bytes() {
+        [digits @ .., b'e', b'-', tens @ b'0'..=b'9', ones @ b'0'..=b'9'] => {
+            (digits, (tens - b'0') * 10 + (ones - b'0'))
+        }
+        digits => (digits, 0),
+    };
+    (digits.len() <= 18 && digits.first()?.is_ascii_digit() && digits.last()?.is_ascii_digit())
+        .then_some(())?;
+    let (mut mantissa, mut decimals) = (0, None);
+    for &byte in digits {
+        match (byte, decimals) {
+            (b'0'..=b'9', _) => {
+                mantissa = mantissa * 10 + i64::from(byte - b'0');
+                decimals = decimals.map(|count: u32| count + 1);
+            }
+            (b'.', None) => decimals = Some(0),
+            _ => return None,
+        }
+    }
+    Decimal::try_new(mantissa, decimals.unwrap_or(0) + u32::from(exponent)).ok()
+}
+
+fn any_decimal(text: &str) -> Result<Decimal, QuantityError> {
     let trimmed = text.trim();
     let parsed = if trimmed.contains(['e', 'E']) {
         Decimal::from_scientific(trimmed)
@@ -53,9 +81,13 @@ pub fn decimal(text: &str) -> Result<Decimal, QuantityError> {
 /// If the result needs more than 53 bits, the most that the scheduler's scores represent exactly.
 pub fn scaled_up(number: Decimal, unit: u64) -> Result<u64, QuantityError> {
     let too_large = || QuantityError::TooLarge(number.to_string());
-    number
-        .checked_mul(Decimal::from(unit))
-        .and_then(|product| product.ceil().to_u64())
+    // Integers are many times faster than decimals, and nearly always wide enough.
+    let in_integers = || {
+        let product = u64::try_from(number.mantissa()).ok()?.checked_mul(unit)?;
+        Some(product.div_ceil(10_u64.checked_pow(number.scale())?))
+    };
+    in_integers()
+        .or_else(|| number.checked_mul(Decimal::from(unit))?.ceil().to_u64())
         .filter(|&amount| amount < 1 << 53)
         .ok_or_else(too_large)
 }
@@ -258,6 +290,19 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn short_numbers_are_read_as_any_other(
+            text in "[0-9]{0,10}[.]?[0-9]{0,10}(e-[0-3][0-9])?|[0-9.e_ -]{0,6}",
+            unit in prop::sample::select(vec![1, 1000, 32_000, 10_000_000_000, 1_u64 << 37]),
+        ) {
+            let shown = |number: Result<Decimal, _>| number.map(|it| (it.mantissa(), it.scale()));
+            prop_assert_eq!(shown(decimal(&text)), shown(any_decimal(&text)));
+            if let Ok(number) = decimal(&text) {
+                let product = number.checked_mul(unit.into()).and_then(|it| it.ceil().to_u64());
+                prop_assert_eq!(scaled_up(number, unit).ok(), product.filter(|&it| it < 1 << 53));
+            }
+        }
+
         #[test]
         fn a_number_of_units_reads_back(bytes in 0_u64..1 << 53) {
             prop_assert_eq!(Bytes::parse(&bytes.to_string()), Ok(Bytes(bytes)));

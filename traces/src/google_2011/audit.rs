@@ -3,7 +3,7 @@
 //! In: all machine events and task events, in the order of their tables. Out: findings. The audit
 //! never changes an event and never stops: an impossible event is counted, and then taken as true.
 
-use std::collections::{HashMap, HashSet};
+use foldhash::{HashMap, HashSet};
 
 use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
 use crate::doctor::{Examiner, FindingKind};
@@ -16,36 +16,49 @@ pub(super) enum Phase {
     Dead,
 }
 
+const PHASES: [Option<Phase>; 4] =
+    [None, Some(Phase::Pending), Some(Phase::Running), Some(Phase::Dead)];
+const BLOCK_LENGTH: u32 = 64;
+
+/// Returns the key of a task's block, and the position of its bits there.
+const fn bits_of(task: TaskKey) -> ((u64, u32), u32) {
+    ((task.job, task.index / BLOCK_LENGTH), task.index % BLOCK_LENGTH * 2)
+}
+
 /// The state after the events so far. The maps and sets are only used for lookups, never iterated.
 #[derive(Debug)]
 pub(super) struct Audit {
     machines: HashSet<u64>,
-    /// Tasks that wait or run.
-    phases: HashMap<TaskKey, Phase>,
-    /// A bit for each task that had an event, by job and block of 64 indexes.
-    seen: HashMap<(u64, u32), u64>,
+    /// Two bits for each task, its position in [`PHASES`], by job and block of [`BLOCK_LENGTH`] indexes. A map of single
+    /// tasks would not fit the processor's caches.
+    phases: HashMap<(u64, u32), u128>,
 }
 
 impl Audit {
     /// Checks the machine events, in the order of their table.
     pub(super) fn new(machine_events: &[MachineEvent], examiner: &mut Examiner) -> Self {
-        let mut machines = HashSet::new();
+        let mut machines = HashSet::default();
         let mut last_time = 0;
         for event in machine_events {
             check_machine(event, &mut machines, last_time, examiner);
             last_time = event.time;
         }
-        Self { machines: HashSet::new(), phases: HashMap::new(), seen: HashMap::new() }
+        Self { machines: HashSet::default(), phases: HashMap::default() }
     }
 
     /// Returns a task's phase after the events so far; `None` before its first event.
     pub(super) fn phase(&self, task: TaskKey) -> Option<Phase> {
-        let is_seen = || {
-            self.seen
-                .get(&(task.job, task.index / 64))
-                .is_some_and(|it| it >> (task.index % 64) & 1 == 1)
-        };
-        self.phases.get(&task).copied().or_else(|| is_seen().then_some(Phase::Dead))
+        let (key, at) = bits_of(task);
+        PHASES[(self.phases.get(&key)? >> at & 3) as usize]
+    }
+
+    /// Sets a task's phase, and returns the one before.
+    fn enter(&mut self, task: TaskKey, phase: Phase) -> Option<Phase> {
+        let (key, at) = bits_of(task);
+        let block = self.phases.entry(key).or_default();
+        let before = PHASES[(*block >> at & 3) as usize];
+        *block = *block & !(3 << at) | (phase as u128 + 1) << at;
+        before
     }
 
     /// Checks the next task event.
@@ -61,15 +74,7 @@ impl Audit {
             });
         }
         event.request.note_clipped(place, &format_args!("task {job}/{index}"), examiner);
-        let before = match after(event.kind) {
-            Phase::Dead => self.phases.remove(&event.task),
-            phase @ (Phase::Pending | Phase::Running) => self.phases.insert(event.task, phase),
-        };
-        let before = before.or_else(|| {
-            let (block, bit) = (self.seen.entry((job, index / 64)).or_default(), 1 << (index % 64));
-            (std::mem::replace(block, *block | bit) & bit != 0).then_some(Phase::Dead)
-        });
-        match before {
+        match self.enter(event.task, after(event.kind)) {
             None if event.kind != TaskEventKind::Submit => {
                 examiner.note(FindingKind::OrphanTask, place, || {
                     format!("{:?} of task {job}/{index}", event.kind)

@@ -11,9 +11,10 @@
 //!
 //! [`kinship`](super::kinship) finds the jobs whose end kills other jobs.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Band, Cell, Host, Job, JobKind, MachineId, Priority, Task, TaskState, UserId};
+use foldhash::{HashMap, HashMapExt};
 
 use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
 use super::kinship::Kinship;
@@ -46,7 +47,7 @@ pub(crate) struct Builder {
     users: HashMap<String, UserId>,
     versions: Vec<TaskVersion>,
     lives: Vec<LifeSoFar>,
-    newest: HashMap<TaskKey, Version>,
+    newest: Newest,
     acts: Vec<(u32, Act)>,
     /// Events from outside. Tasks are named by their versions.
     outside: Vec<Outside>,
@@ -55,6 +56,27 @@ pub(crate) struct Builder {
     decisions: Vec<Decision>,
     /// Lives of the tasks of each parent.
     of_parent: BTreeMap<u64, Vec<usize>>,
+}
+
+/// The newest version of each task. Tasks of a job come together, so neighbours share a cache line.
+#[derive(Default)]
+struct Newest {
+    /// By job and block of indexes, each version plus 1, or 0.
+    blocks: HashMap<(u64, u32), [u32; Self::BLOCK_LENGTH as usize]>,
+}
+
+impl Newest {
+    const BLOCK_LENGTH: u32 = 12;
+
+    fn get(&self, task: TaskKey) -> Option<Version> {
+        let block = self.blocks.get(&(task.job, task.index / Self::BLOCK_LENGTH))?;
+        (block[(task.index % Self::BLOCK_LENGTH) as usize] as usize).checked_sub(1)
+    }
+
+    fn insert(&mut self, task: TaskKey, version: Version) {
+        let block = self.blocks.entry((task.job, task.index / Self::BLOCK_LENGTH)).or_default();
+        block[(task.index % Self::BLOCK_LENGTH) as usize] = small(version + 1);
+    }
 }
 
 /// A task with unchanging limits and priority.
@@ -104,7 +126,7 @@ impl Builder {
             users: HashMap::new(),
             versions: Vec::new(),
             lives: Vec::new(),
-            newest: HashMap::new(),
+            newest: Newest::default(),
             acts: Vec::new(),
             outside: Vec::new(),
             of_children: Vec::new(),
@@ -172,7 +194,7 @@ impl Builder {
     }
 
     pub(crate) fn task(&mut self, event: &TaskEvent) {
-        let Some(&newest) = self.newest.get(&event.task) else {
+        let Some(newest) = self.newest.get(event.task) else {
             self.begin_life(event, None);
             return;
         };
@@ -183,7 +205,7 @@ impl Builder {
             // Its SUBMIT is missing, and the doctor counts it.
             TaskEventKind::Schedule if is_over => {
                 self.submit(event, newest);
-                let life = self.versions[self.newest[&event.task]].life;
+                let life = self.versions[self.newest.get(event.task).unwrap_or(newest)].life;
                 self.start(life, event);
             }
             TaskEventKind::Schedule => {
@@ -363,11 +385,13 @@ impl Builder {
             (None, Some(earlier)) => earlier.user,
             (user, _) => {
                 let name = user.as_deref().unwrap_or_default();
-                *self.users.entry(name.to_owned()).or_insert(next_user)
+                self.users.get(name).copied().unwrap_or(next_user)
             }
         };
         if user == next_user {
-            self.cell.users.push(event.user.clone().unwrap_or_default());
+            let name = event.user.clone().unwrap_or_default();
+            self.users.insert(name.clone(), user);
+            self.cell.users.push(name);
         }
         let version = TaskVersion {
             key: event.task,
@@ -474,7 +498,7 @@ impl Builder {
         let mut family_of: HashMap<u64, usize> = HashMap::new();
         for version in 0..self.versions.len() {
             let TaskVersion { key, life, .. } = self.versions[version];
-            if self.newest[&key] != version {
+            if self.newest.get(key) != Some(version) {
                 continue;
             }
             let Phase::Killed { at, .. } = self.lives[life].phase else { continue };
@@ -546,12 +570,12 @@ impl Builder {
 
     /// Adds all tasks to the cell, sorted. Returns their numbers, by version, and their lives.
     fn tasks(&mut self, cell: &mut Cell) -> (Vec<TaskNumber>, Vec<Life>) {
-        let mut order: Vec<Version> = (0..self.versions.len()).collect();
         let group = |version: Version| {
             let TaskVersion { key, earlier_count, priority, .. } = &self.versions[version];
             (key.job, *earlier_count, *priority)
         };
-        order.sort_by_key(|&version| (group(version), self.versions[version].key.index));
+        let mut order: Vec<Version> = (0..self.versions.len()).collect();
+        order.sort_by_cached_key(|&version| (group(version), self.versions[version].key.index));
         // Stable: the acts of a life stay in their order.
         self.acts.sort_by_key(|&(life, _)| life);
         let mut acts_until = vec![0; self.lives.len() + 1];

@@ -5,8 +5,7 @@
 //! another job of the same user, and the same test a minute earlier finds none. So the parent of a
 //! killed job is the job of that user whose FINISH or FAIL is the latest in the 10 ms up to the KILL.
 
-use std::collections::{HashMap, HashSet};
-
+use foldhash::{HashMap, HashMapExt, HashSet};
 use serde::{Deserialize, Serialize};
 
 use super::event::{self, TaskEventKind, TimeUs};

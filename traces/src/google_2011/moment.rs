@@ -5,6 +5,8 @@
 //! possible order, if there is one. Tables that were sorted by another column, or joined, contain
 //! such rows. Events of different tasks keep their places.
 
+use std::vec::Drain;
+
 use super::audit::{Phase, after, allows};
 use super::event::{TaskEvent, TaskEventKind, TaskKey, TimeUs};
 
@@ -28,20 +30,30 @@ impl Moment {
 
     /// Returns the moment's events in a possible order, and begins the next moment. `phase` tells a
     /// task's phase before this moment.
-    pub(super) fn take(&mut self, phase: impl Fn(TaskKey) -> Option<Phase>) -> Vec<TaskEvent> {
-        let events = std::mem::take(&mut self.events);
-        if events.len() < 2 {
-            return events;
+    pub(super) fn take(
+        &mut self,
+        phase: impl Fn(TaskKey) -> Option<Phase>,
+    ) -> Drain<'_, TaskEvent> {
+        if self.events.len() > 1 {
+            self.order(phase);
         }
+        self.events.drain(..)
+    }
+
+    fn order(&mut self, phase: impl Fn(TaskKey) -> Option<Phase>) {
+        let events = &self.events;
         let mut by_task: Vec<usize> = (0..events.len()).collect();
-        by_task.sort_by_key(|at| events[*at].task); // stable: a task's events keep their order
+        by_task.sort_by_cached_key(|at| events[*at].task); // stable: a task's events keep their order
         let mut from: Vec<usize> = (0..events.len()).collect();
         let mut is_moved = false;
         for of_task in by_task.chunk_by(|a, b| events[*a].task == events[*b].task) {
+            if of_task.len() == 1 {
+                continue;
+            }
             let before = phase(events[of_task[0]].task);
             let is_possible =
                 |order: &[usize]| can_happen(before, order.iter().map(|at| events[*at].kind));
-            if of_task.len() == 1 || is_possible(of_task) {
+            if is_possible(of_task) {
                 continue;
             }
             let orders = [NEW_FIRST, OLD_FIRST].map(|rank| {
@@ -56,11 +68,10 @@ impl Moment {
                 }
             }
         }
-        if !is_moved {
-            return events;
+        if is_moved {
+            let mut events: Vec<Option<TaskEvent>> = self.events.drain(..).map(Some).collect();
+            self.events.extend(from.into_iter().filter_map(|at| events[at].take()));
         }
-        let mut events: Vec<Option<TaskEvent>> = events.into_iter().map(Some).collect();
-        from.into_iter().filter_map(|at| events[at].take()).collect()
     }
 }
 

@@ -257,10 +257,10 @@ pub(super) fn read_flag(row: &Row<'_>, column: usize) -> Result<Option<bool>, Tr
     if row.optional(column)?.is_none() {
         return Ok(None);
     }
-    row.parsed(column, "0 or 1", |text| match text.to_ascii_lowercase().as_str() {
-        "0" | "0.0" | "false" => Some(Some(false)),
-        "1" | "1.0" | "true" => Some(Some(true)),
-        _ => None,
+    row.parsed(column, "0 or 1", |text| {
+        let is = |forms: [&str; 3]| forms.iter().any(|form| form.eq_ignore_ascii_case(text));
+        let is_set = is(["1", "1.0", "true"]);
+        (is_set || is(["0", "0.0", "false"])).then_some(Some(is_set))
     })
 }
 

@@ -141,7 +141,7 @@ impl Stream<'_, '_> {
     fn end_moment(&mut self, examiner: &mut Examiner) -> Result<ControlFlow<()>, TraceError> {
         let Self { machine_events, audit, moment, last_time, each } = self;
         let events = moment.take(|task| audit.phase(task));
-        let now = events.first().map_or(0, |event| event.time);
+        let now = events.as_slice().first().map_or(0, |event| event.time);
         while let Some(event) = machine_events.pop_front_if(|event| event.time <= now) {
             audit.apply_machine(&event);
             if each(Event::Machine(event), examiner)?.is_break() {

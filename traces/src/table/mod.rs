@@ -62,6 +62,8 @@ pub(crate) struct Table<'a> {
     record: Record,
     /// Line of the current record, from 1.
     line: u64,
+    /// File and line of the current row.
+    place: Place,
     /// Whether the end of the file, or of its undamaged part, was reached.
     ended: bool,
     /// Skipped lines: the kind of finding, the line's number, and its text.
@@ -136,6 +138,7 @@ impl<'a> Table<'a> {
             width: if header == Header::None { required } else { names.len() },
             record: Record::new(b','),
             line: 0,
+            place: Place { file: file.label.clone(), line: 0 },
             ended: false,
             passed_over: Vec::new(),
         };
@@ -241,6 +244,7 @@ impl<'a> Table<'a> {
                 Ok(false) => {}
             }
             if self.record.fields(&self.text).any(|field| !field.is_empty()) {
+                self.place.line = self.line;
                 return Some(self.row());
             }
         }
@@ -333,7 +337,7 @@ impl<'a> Table<'a> {
     }
 
     fn row(&self) -> Result<Row<'_>, TraceError> {
-        let row = Row { table: self, place: self.last_place() };
+        let row = Row { table: self, plain: self.record.plain(&self.text) };
         let count = self.record.len();
         if count < self.width {
             let is_missing = |position: &Option<usize>| position.is_some_and(|at| at >= count);
@@ -380,13 +384,14 @@ impl<'a> Table<'a> {
 /// One row of a table.
 pub(crate) struct Row<'a> {
     table: &'a Table<'a>,
-    place: Place,
+    /// The line, if it is [plain](Record::plain).
+    plain: Option<&'a str>,
 }
 
 impl Row<'_> {
     /// Returns the row's file and line.
     pub(crate) fn place(&self) -> &Place {
-        &self.place
+        &self.table.place
     }
 
     /// Returns whether the file has this column.
@@ -395,12 +400,21 @@ impl Row<'_> {
     }
 
     /// Returns an error about one of the row's fields.
+    #[cold]
     pub(crate) fn error(&self, column: usize, problem: impl Into<String>) -> TraceError {
-        self.place.field(self.table.names[column], problem)
+        self.place().field(self.table.names[column], problem)
     }
 
     /// Returns a field's text as written; `None` if it is blank or the column is absent.
+    #[inline]
     fn written(&self, column: usize) -> Result<Option<&str>, TraceError> {
+        let Some(line) = self.plain else { return self.written_in_any_line(column) };
+        let Table { record, positions, .. } = self.table;
+        let field = positions[column].and_then(|at| record.plain_field(line, at));
+        Ok(field.filter(|text| !text.is_empty()))
+    }
+
+    fn written_in_any_line(&self, column: usize) -> Result<Option<&str>, TraceError> {
         let Table { record, text, positions, .. } = self.table;
         match positions[column].and_then(|at| record.field(text, at)) {
             None | Some([]) => Ok(None),
@@ -412,12 +426,14 @@ impl Row<'_> {
 
     /// Returns a field's text; `None` if it stands for a missing value, in any tool's notation, or
     /// the column is absent.
+    #[inline]
     pub(crate) fn optional(&self, column: usize) -> Result<Option<&str>, TraceError> {
         let written = self.written(column)?;
         Ok(written.filter(|text| !value::is_missing(text.as_bytes())))
     }
 
     /// Returns a field's text, which must not be missing.
+    #[inline]
     pub(crate) fn required(&self, column: usize) -> Result<&str, TraceError> {
         self.optional(column)?.ok_or_else(|| self.error(column, "is empty"))
     }
@@ -429,6 +445,7 @@ impl Row<'_> {
     }
 
     /// Returns a number's text with a decimal point; `None` if it is missing.
+    #[inline]
     pub(crate) fn number(&self, column: usize) -> Result<Option<Cow<'_, str>>, TraceError> {
         let delimiter = self.table.record.delimiter();
         Ok(self.optional(column)?.map(|text| value::with_point(text, delimiter)))
@@ -441,6 +458,7 @@ impl Row<'_> {
 
     /// Returns a field as read by `parse`, which must not be missing. `expected` completes "is not
     /// …".
+    #[inline]
     pub(crate) fn parsed<T>(
         &self,
         column: usize,

@@ -43,14 +43,24 @@ impl Record {
     pub(super) fn split(&mut self, text: &[u8], line: Range<usize>) -> Result<(), OpenQuote> {
         self.fields.clear();
         self.is_unquoted = false;
-        let mut from = line.start;
-        for (at, byte) in line.clone().zip(&text[line.clone()]) {
-            if *byte == self.delimiter {
+        let bytes = &text[line.clone()];
+        if memchr::memchr(b'"', bytes).is_some() {
+            return self.unquote(bytes);
+        }
+        // Fields are too short for a search each, so eight bytes are compared at once.
+        let (words, rest) = bytes.as_chunks();
+        let mut last = [0; 8];
+        last[..rest.len()].copy_from_slice(rest);
+        let (mut from, mut word_at) = (line.start, line.start);
+        for word in words.iter().chain([&last]) {
+            let mut found = equal_bytes(u64::from_le_bytes(*word), self.delimiter);
+            while found != 0 {
+                let at = word_at + found.trailing_zeros() as usize / 8;
                 self.fields.push(from..at);
                 from = at + 1;
-            } else if *byte == b'"' {
-                return self.unquote(&text[line]);
+                found &= found - 1;
             }
+            word_at += 8;
         }
         self.fields.push(from..line.end);
         Ok(())
@@ -92,15 +102,48 @@ impl Record {
         Some(inner.map_or(field, <[u8]>::trim_ascii))
     }
 
+    /// Returns the line as text, if it has no quotes and is UTF-8. One check is cheaper than one for each field.
+    pub(super) fn plain<'a>(&self, text: &'a [u8]) -> Option<&'a str> {
+        let line = self.fields.first()?.start..self.fields.last()?.end;
+        (!self.is_unquoted).then(|| str::from_utf8(&text[line]).ok())?
+    }
+
+    /// Does the same as [`Record::field`] in a [plain](Record::plain) line.
+    #[inline]
+    pub(super) fn plain_field<'a>(&self, line: &'a str, at: usize) -> Option<&'a str> {
+        let (field, start) = (self.fields.get(at)?, self.fields[0].start);
+        Some(line[field.start - start..field.end - start].trim_ascii())
+    }
+
     /// Returns all fields.
     pub(super) fn fields<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
         (0..self.len()).filter_map(|at| self.field(text, at))
     }
 }
 
+/// Returns a word in which the highest bit is set of each byte that equals `byte`.
+const fn equal_bytes(word: u64, byte: u8) -> u64 {
+    const LOW_BITS: u64 = u64::from_le_bytes([0x7f; 8]);
+    let difference = word ^ u64::from_le_bytes([byte; 8]);
+    !(((difference & LOW_BITS) + LOW_BITS) | difference | LOW_BITS)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_line_without_quotes_is_split_at_each_delimiter(line in "[,,,+a1 ;¬-]{0,40}") {
+            let expected: Vec<&str> = line.split(',').map(str::trim_ascii).collect();
+            proptest::prop_assert_eq!(&split(&line, b',').unwrap(), &expected);
+            let (mut record, text) = (Record::new(b','), format!("\n{line}"));
+            record.split(text.as_bytes(), 1..text.len()).unwrap();
+            let plain = record.plain(text.as_bytes()).unwrap();
+            let fields = (0..).map_while(|at| record.plain_field(plain, at));
+            proptest::prop_assert_eq!(fields.collect::<Vec<_>>(), expected);
+        }
+    }
 
     fn split(line: &str, delimiter: u8) -> Result<Vec<String>, OpenQuote> {
         let mut record = Record::new(delimiter);

@@ -24,7 +24,13 @@ pub(crate) fn is_missing(field: &[u8]) -> bool {
 /// Parses a whole number. Accepts `12000.0`, which pandas writes as soon as one cell of the column
 /// is blank, and `12,000.00`, as spreadsheets write it. Refuses scientific notation: a spreadsheet
 /// that writes an id that way has rounded it.
+#[inline]
 pub(super) fn whole<T: FromStr>(text: &str, delimiter: u8) -> Option<T> {
+    text.parse().ok().or_else(|| formatted_whole(text, delimiter))
+}
+
+#[cold]
+fn formatted_whole<T: FromStr>(text: &str, delimiter: u8) -> Option<T> {
     let with_fraction = || {
         let (whole, fraction) = text.split_once('.')?;
         if whole.is_empty() || !is_zeros(fraction) {
@@ -32,8 +38,7 @@ pub(super) fn whole<T: FromStr>(text: &str, delimiter: u8) -> Option<T> {
         }
         whole.parse().ok()
     };
-    let parsed = text.parse().ok().or_else(with_fraction);
-    parsed.or_else(|| ungrouped(text, delimiter)?.parse().ok())
+    with_fraction().or_else(|| ungrouped(text, delimiter)?.parse().ok())
 }
 
 /// Returns the digits of a whole number whose thousands are separated. A single comma or point may
@@ -65,14 +70,15 @@ fn is_zeros(digits: &str) -> bool {
 /// Returns a number with a decimal point, even if the table has decimal commas. In a table
 /// separated by semicolons a single comma is always decimal; in one separated by tabs only as in
 /// `0,5`, since `12,000` may be twelve thousand; in one separated by commas never.
+#[inline]
 pub(super) fn with_point(text: &str, delimiter: u8) -> Cow<'_, str> {
     let has_comma = match delimiter {
         b';' => text.contains(','),
         b'\t' => text.starts_with("0,"),
         _ => false,
     };
-    let is_plain = text.matches([',', '.']).count() == 1;
-    if has_comma && is_plain { Cow::Owned(text.replace(',', ".")) } else { Cow::Borrowed(text) }
+    let is_plain = || text.matches([',', '.']).count() == 1;
+    if has_comma && is_plain() { Cow::Owned(text.replace(',', ".")) } else { Cow::Borrowed(text) }
 }
 
 /// Parses a decimal number of seconds, which may be negative, as microseconds. Refuses scientific
