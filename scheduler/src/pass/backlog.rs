@@ -12,7 +12,6 @@ use cell::{Cell, JobKind, Priority, TaskId, UserId};
 
 use super::{Decisions, Pass};
 use crate::pass::equivalence::ClassIndex;
-use crate::score::RowScore;
 use crate::stage::QueueOrder;
 
 /// Number of changes beyond which score tables are faster than a look at each machine. Our choice.
@@ -63,10 +62,10 @@ type Lane = Option<UserId>;
 pub(super) struct Backlog(BTreeMap<Priority, Level>);
 
 #[derive(Debug, Default)]
-struct Level {
-    /// The turns of each lane's tasks, ascending. No list is empty.
-    lanes: BTreeMap<Lane, VecDeque<u64>>,
-    groups: BTreeMap<ClassIndex, Group>,
+pub(super) struct Level {
+    /// Each lane's tasks by their turns, ascending. No list is empty.
+    pub lanes: BTreeMap<Lane, VecDeque<(u64, TaskId, ClassIndex)>>,
+    pub groups: BTreeMap<ClassIndex, Group>,
     task_count: u64,
     /// [`Freed::now`] at the last pass.
     seen: usize,
@@ -74,7 +73,7 @@ struct Level {
 
 /// The tasks of one class and priority.
 #[derive(Debug, Default)]
-struct Group {
+pub(super) struct Group {
     tasks: BTreeMap<Lane, VecDeque<(u64, TaskId)>>,
     /// CPU and RAM that each is charged.
     charge: [i64; 2],
@@ -88,12 +87,14 @@ type Place = (usize, u64);
 impl Level {
     fn place_of(&self, lane: Lane, turn: u64) -> Place {
         let turns = &self.lanes[&lane];
-        (turns.partition_point(|&other| other < turn), turns[0])
+        (turns.partition_point(|other| other.0 < turn), turns[0].0)
     }
 
     /// Returns the number of tasks ahead of a place.
     fn ahead_of(&self, (rank, oldest): Place) -> u64 {
-        let ahead = |turns: &VecDeque<u64>| turns.len().min(rank + usize::from(turns[0] < oldest));
+        let ahead = |turns: &VecDeque<(u64, _, _)>| {
+            turns.len().min(rank + usize::from(turns[0].0 < oldest))
+        };
         self.lanes.values().map(ahead).sum::<usize>() as u64
     }
 }
@@ -111,7 +112,7 @@ fn remove<T: Ord>(lanes: &mut BTreeMap<Lane, VecDeque<T>>, lane: Lane, item: &T)
     }
 }
 
-impl<S: RowScore> Pass<'_, '_, S> {
+impl Pass<'_, '_> {
     /// Adds a task behind all others, or takes it out.
     pub(super) fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool) {
         let (class, job) = (self.class_of(task), self.snapshot.cell.job(task.job));
@@ -121,13 +122,13 @@ impl<S: RowScore> Pass<'_, '_, S> {
         let group = level.groups.entry(class).or_default();
         if waits {
             level.task_count += 1;
-            level.lanes.entry(lane).or_default().push_back(turn);
+            level.lanes.entry(lane).or_default().push_back((turn, task, class));
             group.tasks.entry(lane).or_default().push_back((turn, task));
             group.charge = [charge.cpu, charge.ram];
             return;
         }
         level.task_count -= 1;
-        remove(&mut level.lanes, lane, &turn);
+        remove(&mut level.lanes, lane, &(turn, task, class));
         remove(&mut group.tasks, lane, &(turn, task));
         if group.tasks.is_empty() {
             level.groups.remove(&class);
@@ -139,7 +140,7 @@ impl<S: RowScore> Pass<'_, '_, S> {
         let Backlog(mut levels) = std::mem::take(&mut self.backlog);
         let mut decisions = Decisions::default();
         let mut next = levels.keys().next_back().copied();
-        while let Some(priority) = next {
+        while let Some(priority) = next.filter(|_| !self.is_stopped) {
             let known = decisions.evicted.len();
             self.decide_level(priority, levels.entry(priority).or_default(), &mut decisions);
             for (_, victim) in &decisions.evicted[known..] {
@@ -155,73 +156,94 @@ impl<S: RowScore> Pass<'_, '_, S> {
         let seen = std::mem::replace(&mut level.seen, self.freed.now());
         let freed =
             self.freed.since(seen).filter(|_| level.groups.values().any(|it| it.has_failed));
-        let mut rooms: Option<Rooms> =
+        let rooms =
             freed.map(|rows| rows.iter().map(|&row| (row, self.room(row, priority))).collect());
-        let most = rooms.as_ref().map_or([i64::MAX; 2], |rooms| {
-            [0, 1].map(|resource| rooms.iter().map(|it| it.1[resource]).max().unwrap_or(-1))
-        });
+        let mut turn = Turn { rooms, failed: BTreeSet::new(), spared: BTreeSet::new() };
+        // Victims of this pass come behind all others.
+        let victims = decisions.evicted.iter().map(|it| it.1);
+        let victims: Vec<TaskId> =
+            victims.filter(|it| self.snapshot.cell.job(it.job).priority == priority).collect();
+        let before = self.decision_count;
+        match self.options.order.clone() {
+            Some(order) => self.decide_ordered(&*order, (level, &victims), &mut turn, decisions),
+            None => self.decide_in_turn(level, &victims, &mut turn, decisions),
+        }
+        self.decision_count = before + level.task_count + victims.len() as u64;
+        for (classes, has_failed) in [(turn.spared, false), (turn.failed, true)] {
+            for class in classes {
+                level.groups.entry(class).and_modify(|group| group.has_failed = has_failed);
+            }
+        }
+    }
+
+    fn decide_in_turn(
+        &mut self,
+        level: &Level,
+        victims: &[TaskId],
+        turn: &mut Turn,
+        decisions: &mut Decisions,
+    ) {
         let mut heads = BinaryHeap::new();
-        let hopeful =
-            level.groups.iter().filter(|(_, it)| !it.has_failed || holds(most, it.charge));
-        for (&class, group) in hopeful {
+        for (&class, group) in turn.hopeful(level) {
             for (&lane, tasks) in &group.tasks {
                 heads.push(Reverse((level.place_of(lane, tasks[0].0), class, lane, 0)));
             }
         }
         let before = self.decision_count;
-        let mut failed = BTreeSet::new();
         while let Some(Reverse((place, class, lane, index))) = heads.pop() {
             let group = &level.groups[&class];
-            if failed.contains(&class) || !self.narrow(Some(group), rooms.as_ref()) {
+            if !self.narrow(class, Some(group), turn) {
                 continue;
             }
             self.decision_count = before + level.ahead_of(place) + 1;
             let tasks = &group.tasks[&lane];
-            if !self.attempt(tasks[index].1, rooms.as_mut(), decisions) {
-                failed.insert(class);
-            } else if let Some(&(turn, _)) = tasks.get(index + 1) {
-                heads.push(Reverse((level.place_of(lane, turn), class, lane, index + 1)));
+            if self.attempt(class, tasks[index].1, turn, decisions)
+                && let Some(&(next, _)) = tasks.get(index + 1)
+            {
+                heads.push(Reverse((level.place_of(lane, next), class, lane, index + 1)));
             }
         }
         self.decision_count = before + level.task_count;
-        // Victims of this pass come behind all others.
-        for at in 0..decisions.evicted.len() {
-            let victim = decisions.evicted[at].1;
-            if self.snapshot.cell.job(victim.job).priority == priority {
-                self.decision_count += 1;
-                let class = self.class_of(victim);
-                if !failed.contains(&class) && self.narrow(level.groups.get(&class), rooms.as_ref())
-                {
-                    self.attempt(victim, rooms.as_mut(), decisions);
-                }
+        for &victim in victims {
+            self.decision_count += 1;
+            let class = self.class_of(victim);
+            if self.narrow(class, level.groups.get(&class), turn) {
+                self.attempt(class, victim, turn, decisions);
             }
-        }
-        for class in failed {
-            level.groups.entry(class).and_modify(|group| group.has_failed = true);
         }
     }
 
-    /// Limits the next attempt to the rows on which a group may succeed. Returns false if there are none.
-    fn narrow(&mut self, group: Option<&Group>, rooms: Option<&Rooms>) -> bool {
-        let Some((group, rooms)) = group.filter(|it| it.has_failed).zip(rooms) else { return true };
+    /// Limits the next attempt to the rows on which a class may succeed. Returns false if there are none.
+    pub(super) fn narrow(&mut self, class: ClassIndex, group: Option<&Group>, turn: &Turn) -> bool {
+        if self.is_stopped || turn.failed.contains(&class) {
+            return false;
+        }
+        let Some((group, rooms)) = group.filter(|it| it.has_failed).zip(turn.rooms.as_ref()) else {
+            return true;
+        };
         let rows = rooms.iter().filter(|it| holds(it.1, group.charge)).map(|it| it.0);
         self.candidates = Some(rows.collect()).filter(|rows: &Vec<usize>| !rows.is_empty());
         self.candidates.is_some()
     }
 
-    /// Places a task if it can, and keeps `rooms` current.
-    fn attempt(
+    /// Places a task if it can. Returns whether the next of its class is worth an attempt.
+    pub(super) fn attempt(
         &mut self,
+        class: ClassIndex,
         task: TaskId,
-        rooms: Option<&mut Rooms>,
+        turn: &mut Turn,
         decisions: &mut Decisions,
     ) -> bool {
-        let class = self.class_of(task);
+        let held_count = self.held_back.len();
         let found = self.find_place(class, task);
         self.candidates = None;
-        let Some((row, victims)) = found else { return false };
+        let Some((row, victims)) = found else {
+            let is_spared = self.held_back.len() > held_count;
+            if is_spared { &mut turn.spared } else { &mut turn.failed }.insert(class);
+            return is_spared;
+        };
         self.assign(task, row, victims, decisions);
-        for (_, room) in rooms.into_iter().flatten().filter(|it| it.0 == row) {
+        for (_, room) in turn.rooms.iter_mut().flatten().filter(|it| it.0 == row) {
             *room = self.room(row, self.snapshot.cell.job(task.job).priority);
         }
         true
@@ -242,5 +264,29 @@ impl<S: RowScore> Pass<'_, '_, S> {
     }
 }
 
-/// Rows with their room for one priority.
-type Rooms = Vec<(usize, [i64; 2])>;
+/// What a pass knows while it decides about one priority.
+pub(super) struct Turn {
+    /// The rows that may have gained room since the last pass, with their room; `None` if that does not help.
+    rooms: Option<Vec<(usize, [i64; 2])>>,
+    /// Classes that found neither room nor victims.
+    failed: BTreeSet<ClassIndex>,
+    /// Classes whose victims a stage has spared. It may answer otherwise at any time.
+    spared: BTreeSet<ClassIndex>,
+}
+
+impl Turn {
+    /// Returns the groups that may succeed.
+    pub(super) fn hopeful<'t>(
+        &'t self,
+        level: &'t Level,
+    ) -> impl Iterator<Item = (&'t ClassIndex, &'t Group)> {
+        let most = self.rooms.as_ref().map_or([i64::MAX; 2], |rooms| {
+            [0, 1].map(|resource| rooms.iter().map(|it| it.1[resource]).max().unwrap_or(-1))
+        });
+        let has_room = move |charge| {
+            holds(most, charge)
+                && self.rooms.as_ref().is_none_or(|all| all.iter().any(|it| holds(it.1, charge)))
+        };
+        level.groups.iter().filter(move |(_, it)| !it.has_failed || has_room(it.charge))
+    }
+}

@@ -9,12 +9,11 @@ use super::Pass;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::evictable;
 use crate::pass::preempt::Eviction;
-use crate::score::RowScore;
 use crate::stage::{Costs, Queue};
 use crate::state::cluster_rules::{Broken, ClusterRules};
 use crate::state::feasible::fits_without;
 
-impl<S: RowScore> Pass<'_, '_, S> {
+impl Pass<'_, '_> {
     /// Forgets what is known about machines if a task that came or left counts for affinity or spread.
     pub(super) fn changed_domains(&mut self, task: TaskId) {
         if self.snapshot.cluster.as_ref().is_some_and(|cluster| cluster.reaches_far(task)) {

@@ -10,9 +10,9 @@ use crate::pass::Pass;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::score_cache::Fresh;
 use crate::pass::score_table::Best;
+use crate::score::HostView;
 use crate::score::columns::Machines;
 use crate::score::judge::{Asked, Fitting, Judge, Scene, Stopped, Wanted};
-use crate::score::{HostView, RowScore};
 
 /// The columns, and the scores that classes keep.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl Desk {
     }
 
     /// Brings the columns up to date.
-    fn follow<S: RowScore>(&mut self, pass: &Pass<'_, '_, S>) {
+    fn follow(&mut self, pass: &Pass<'_, '_>) {
         let count = pass.snapshot.machine_count();
         let has_promises = pass.snapshot.accounting().keeps_limits_apart();
         let journal = pass.journal_end();
@@ -56,7 +56,7 @@ impl Desk {
         self.seen = Some(journal);
     }
 
-    fn set<S: RowScore>(&mut self, pass: &Pass<'_, '_, S>, row: usize) {
+    fn set(&mut self, pass: &Pass<'_, '_>, row: usize) {
         let host = &pass.snapshot.hosts[row];
         self.machines.set(row, &HostView::of(host), host.tasks.len());
         if let Some(promised) = &mut self.promised {
@@ -71,8 +71,8 @@ impl Desk {
 }
 
 /// Chooses the host for a task as a judge says; `None` if it fits nowhere, or the judge stopped.
-pub(crate) fn choose<S: RowScore>(
-    pass: &mut Pass<'_, '_, S>,
+pub(crate) fn choose(
+    pass: &mut Pass<'_, '_>,
     judge: &dyn Judge,
     class: ClassIndex,
     task: TaskId,
@@ -94,8 +94,8 @@ pub(crate) fn choose<S: RowScore>(
 }
 
 /// Asks only about what has changed since the class's last turn.
-fn by_class<S: RowScore>(
-    pass: &Pass<'_, '_, S>,
+fn by_class(
+    pass: &Pass<'_, '_>,
     desk: &mut Desk,
     judge: &dyn Judge,
     class: ClassIndex,
@@ -129,8 +129,8 @@ fn by_class<S: RowScore>(
     Ok(best)
 }
 
-fn ask<S: RowScore>(
-    pass: &Pass<'_, '_, S>,
+fn ask(
+    pass: &Pass<'_, '_>,
     desk: &Desk,
     judge: &dyn Judge,
     class: ClassIndex,
@@ -151,14 +151,14 @@ fn ask<S: RowScore>(
     if is_usable { Ok(scores) } else { Err(Stopped) }
 }
 
-fn wanted<'p, S: RowScore>(pass: &'p Pass<'_, '_, S>, class: ClassIndex, id: TaskId) -> Wanted<'p> {
+fn wanted<'p>(pass: &'p Pass<'_, '_>, class: ClassIndex, id: TaskId) -> Wanted<'p> {
     let cell = pass.snapshot.cell;
     Wanted { id, job: cell.job(id.job), task: cell.task(id), ask: pass.class(class).ask }
 }
 
 /// Returns the row with the largest score. Ties are broken as everywhere.
-fn best_of<S: RowScore>(
-    pass: &Pass<'_, '_, S>,
+fn best_of(
+    pass: &Pass<'_, '_>,
     class: ClassIndex,
     scores: impl Iterator<Item = (usize, f64)>,
 ) -> Option<usize> {
@@ -186,7 +186,7 @@ pub(crate) enum Answer {
     Alloc,
 }
 
-impl<S: RowScore> Pass<'_, '_, S> {
+impl Pass<'_, '_> {
     /// Lets a judge plan some tasks of the queue. Returns an answer for each of the first ones, at
     /// least one; none if the judge stopped.
     pub(crate) fn plan_by(&mut self, judge: &dyn Judge, tasks: &[TaskId]) -> Vec<Answer> {

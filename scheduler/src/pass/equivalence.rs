@@ -61,18 +61,24 @@ pub(crate) struct Classes {
     pub all: Vec<Class>,
     by_key: BTreeMap<(Demand, usize, bool, Option<PodKey>), ClassIndex>,
     rules: BTreeMap<RuleKey, usize>,
-    rules_of_job: Vec<Option<usize>>,
-    /// Class of each task, by job and position. Filled in when a task is first looked up.
-    of_task: Vec<Vec<Option<ClassIndex>>>,
+    /// The index of the rules of a job that has none.
+    no_rules: Option<usize>,
+    /// By job, the index of its rules, plus one; 0 until they are looked up.
+    rules_of_job: Vec<u32>,
+    /// By job, where its tasks begin in `of_task`, plus one; 0 until one of them is looked up.
+    begins: Vec<u32>,
+    /// Class of each task, plus one; 0 until the task is looked up.
+    of_task: Vec<u32>,
+}
+
+fn plus_one(index: usize) -> u32 {
+    u32::try_from(index + 1).expect("fewer than 2^32 tasks")
 }
 
 impl Classes {
     pub(crate) fn new(snapshot: &Snapshot<'_>) -> Self {
-        Self {
-            rules_of_job: vec![None; snapshot.cell.jobs.len()],
-            of_task: vec![Vec::new(); snapshot.cell.jobs.len()],
-            ..Self::default()
-        }
+        let unknown = || vec![0; snapshot.cell.jobs.len()];
+        Self { rules_of_job: unknown(), begins: unknown(), ..Self::default() }
     }
 
     /// Returns the class of a task, creating it if it is new. Tasks that are `is_apart` share none with others.
@@ -83,13 +89,14 @@ impl Classes {
         seed: u64,
         is_apart: bool,
     ) -> ClassIndex {
-        let (job, position) = (task.job.index(), task.position as usize);
-        let of_job = &mut self.of_task[job];
-        if of_job.is_empty() {
-            of_job.resize(snapshot.cell.job(task.job).tasks.len(), None);
+        let begin = &mut self.begins[task.job.index()];
+        if *begin == 0 {
+            *begin = plus_one(self.of_task.len());
+            self.of_task.resize(self.of_task.len() + snapshot.cell.job(task.job).tasks.len(), 0);
         }
-        if let Some(class) = of_job[position] {
-            return class;
+        let at = (*begin - 1 + task.position) as usize;
+        if let Some(class) = self.of_task[at].checked_sub(1) {
+            return class as usize;
         }
         let of_task = snapshot.cell.task(task);
         let rules = match (of_task.avoid.as_slice(), of_task.only_on) {
@@ -103,16 +110,24 @@ impl Classes {
         if class == next {
             self.all.push(Class::new(snapshot, task, demand, seed));
         }
-        self.of_task[job][position] = Some(class);
+        self.of_task[at] = plus_one(class);
         class
     }
 
     fn rules_of(&mut self, cell: &Cell, id: JobId) -> usize {
-        if let Some(rules) = self.rules_of_job[id.index()] {
-            return rules;
+        if let Some(rules) = self.rules_of_job[id.index()].checked_sub(1) {
+            return rules as usize;
         }
-        let rules = self.number(cell, id, &[], None);
-        self.rules_of_job[id.index()] = Some(rules);
+        let job = cell.job(id);
+        let has_none = job.constraints.is_empty()
+            && job.packages.is_empty()
+            && job.ports.is_empty()
+            && job.alloc_set.is_none()
+            && !job_state::has_own_rules(job);
+        let known = self.no_rules.filter(|_| has_none);
+        let rules = known.unwrap_or_else(|| self.number(cell, id, &[], None));
+        self.no_rules = self.no_rules.or(has_none.then_some(rules));
+        self.rules_of_job[id.index()] = plus_one(rules);
         rules
     }
 

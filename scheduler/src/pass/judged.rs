@@ -10,11 +10,10 @@ use super::{Decisions, Pass};
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::preempt::Eviction;
 use crate::pass::score_cache::Fresh;
-use crate::score::RowScore;
 use crate::score::judge::Judge;
 use crate::stage::Queue;
 
-impl<S: RowScore> Pass<'_, '_, S> {
+impl Pass<'_, '_> {
     /// Lets a judge plan the queue, so many tasks at a time.
     pub(super) fn decide_in_parts(
         &mut self,
@@ -78,23 +77,11 @@ impl<S: RowScore> Pass<'_, '_, S> {
     pub(crate) fn feasible_rows(&self, class: ClassIndex) -> Vec<u32> {
         let machine_count = self.snapshot.machine_count();
         let of_class = &self.classes.all[class];
-        let needs = &self.needs[class];
-        let mut rows: Vec<u32> = Vec::with_capacity(machine_count);
         if self.needs_care(of_class) || of_class.excludes {
-            rows.extend(
-                (0..).take(machine_count).filter(|&row| self.key(class, row as usize) != 0),
-            );
-            return rows;
+            let rows = (0..).take(machine_count);
+            return rows.filter(|&row| self.key(class, row as usize) != 0).collect();
         }
-        // Whether a machine fits is hard to foresee for the processor: each row is written, and kept only
-        // if it fits.
-        rows.resize(machine_count, 0);
-        let mut count = 0;
-        for (row, at) in self.rows[..machine_count].iter().zip(0..) {
-            rows[count] = at;
-            count += usize::from(needs.are_met_by(row));
-        }
-        rows.truncate(count);
+        let mut rows = self.scorer.with_room(&self.needs[class], machine_count);
         if of_class.is_own {
             // The only rule of such a class is different machines.
             let mut used = self.job_states[&of_class.job].machine_rows().peekable();

@@ -28,6 +28,8 @@
 //!
 //! Speed. None of these changes a plan:
 //!
+//! - `scorer`: the loops over rows, which alone are compiled for each score.
+//! - `backlog`, `ordered`: a standing pass tries only the tasks for which something has changed.
 //! - `equivalence`: tasks with the same demand and rules share a class.
 //! - `score_cache`: keeps the scores of each class, and notes how current they are.
 //! - `score_table`: a key for each machine, with an index, for policies that sample and scores
@@ -46,6 +48,7 @@ mod equivalence;
 mod evictable;
 mod judged;
 mod offers;
+mod ordered;
 mod preempt;
 mod preemption;
 mod ranking;
@@ -54,6 +57,7 @@ mod score_blocks;
 mod score_bounds;
 mod score_cache;
 mod score_table;
+mod scorer;
 mod shuffle;
 mod standing;
 
@@ -65,10 +69,11 @@ use cell::{JobId, Priority, TaskId};
 use self::backlog::{Backlog, Freed};
 use self::desk::Desk;
 use self::equivalence::{Class, ClassIndex, Classes};
-pub(crate) use self::rows::{ClassNeeds, Row};
+use self::rows::Needs;
 use self::score_blocks::Blocks;
 use self::score_cache::{ClassTable, Fresh, ScoreCache, Scores};
 use self::score_table::{Best, Key, ScoreTable, key};
+use self::scorer::{Plain, Scorer, Traits};
 use self::shuffle::Shuffle;
 use self::standing::Standing;
 use crate::peers::shuffle::Limit;
@@ -107,30 +112,32 @@ pub(crate) struct Setup<'a, 'c> {
 }
 
 impl<'a, 'c: 'a> Setup<'a, 'c> {
-    /// Begins the pass. It is compiled for each score, which so costs no dynamic call.
+    /// Begins the pass.
     pub(crate) fn scored_by(self, score: impl RowScore + 'static) -> Box<dyn Place<'c> + 'a> {
+        self.begin(scorer::of(score))
+    }
+
+    #[inline(never)]
+    fn begin(self, score: (Box<dyn Scorer>, Traits)) -> Box<dyn Place<'c> + 'a> {
         Box::new(Standing::new(Pass::new(score, self)))
     }
 }
 
 /// A pass in progress.
-pub(crate) struct Pass<'a, 'c, S: RowScore> {
-    pub(crate) score: S,
+pub(crate) struct Pass<'a, 'c> {
+    scorer: Box<dyn Scorer>,
+    traits: Traits,
     pub(crate) snapshot: Snapshot<'c>,
     options: Settings<'a>,
     examine: Examine,
     judge_preempts: bool,
     weights: Weights,
     inverse_weights: f64,
-    rows: Vec<Row<S::Columns>>,
-    /// Score columns in the account of production's limits, by row; empty if the accounting
-    /// has no such account.
-    promised: Vec<S::Columns>,
     /// Tie-break seed of each row. It depends on the machine and not on the number of the row.
     row_ties: Vec<u64>,
     shapes: Vec<(f64, f64)>,
     classes: Classes,
-    needs: Vec<ClassNeeds<S::Class>>,
+    needs: Vec<Needs>,
     /// Number of tasks of each class that are still in the queue.
     waiting: Vec<usize>,
     tables: ScoreCache,
@@ -185,14 +192,12 @@ pub(crate) struct Decisions {
     pub is_complete: bool,
 }
 
-impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
-    fn new(score: S, setup: Setup<'a, 'c>) -> Self {
+impl<'a, 'c> Pass<'a, 'c> {
+    fn new((scorer, traits): (Box<dyn Scorer>, Traits), setup: Setup<'a, 'c>) -> Self {
         let Setup { snapshot, options, weights, examine, judge_preempts } = setup;
         let is_exact = examine == Examine::All && options.speed.index;
-        let by_blocks = is_exact && S::HAS_UPPER;
+        let by_blocks = is_exact && traits.has_upper;
         let mut pass = Self {
-            rows: Vec::with_capacity(snapshot.hosts.len()),
-            promised: Vec::new(),
             row_ties: Vec::with_capacity(snapshot.hosts.len()),
             shapes: Vec::new(),
             classes: Classes::new(&snapshot),
@@ -220,7 +225,8 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             has_local_rules: false,
             candidates: None,
             inverse_weights: 1.0 / weights.sum(),
-            score,
+            scorer,
+            traits,
             snapshot,
             options,
             examine,
@@ -232,7 +238,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         for row in 0..pass.snapshot.hosts.len() {
             pass.push_row(row);
         }
-        if S::LEAST_NAME_WINS_TIES {
+        if pass.traits.least_name_wins_ties {
             pass.rank_by_name();
         }
         pass.install_all();
@@ -254,8 +260,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             Decisions { assignments: Vec::with_capacity(tasks.len()), ..Decisions::default() };
         let mut pending = Vec::new();
         let mut is_complete = true;
-        if S::IS_JUDGED
-            && let Some(judge) = self.score.judge()
+        if let Some(judge) = self.traits.judge.clone()
             && let Asked::Queue(size) = judge.asked()
         {
             return self.decide_in_parts(&mut queue, &*judge, size);
@@ -330,24 +335,14 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
 
     pub(crate) fn class_of(&mut self, task: TaskId) -> ClassIndex {
         let gpus = |position| self.snapshot.cell.task(TaskId { position, ..task }).limit.gpu.count;
-        let for_remainder = S::FOR_REMAINDERS.filter(|_| gpus(task.position) < gpus(0));
-        let class =
-            self.classes.of(&self.snapshot, task, self.options.seed, for_remainder.is_some());
+        let is_remainder = self.traits.tells_remainders_apart && gpus(task.position) < gpus(0);
+        let class = self.classes.of(&self.snapshot, task, self.options.seed, is_remainder);
         if class == self.needs.len() {
             self.waiting.push(0);
             self.hopeless.push(None);
-            let demand = &self.classes.all[class].demand;
-            let at_least = |asked: i64| if asked > 0 { exact(asked) } else { f64::NEG_INFINITY };
-            let prod = demand.prod_limit.unwrap_or_default();
-            self.needs.push(ClassNeeds {
-                cpu: at_least(demand.charge.cpu),
-                ram: at_least(demand.charge.ram),
-                prod_cpu: at_least(prod.cpu),
-                prod_ram: at_least(prod.ram),
-                score: for_remainder.unwrap_or(|it| it)(
-                    self.score.class(&self.classes.all[class].ask, &self.shapes),
-                ),
-            });
+            let Class { demand, ask, .. } = &self.classes.all[class];
+            self.needs.push(Needs::of(demand));
+            self.scorer.add_class(ask, &self.shapes, is_remainder);
         }
         class
     }
@@ -368,14 +363,12 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         }
         if let Some(rows) = &self.candidates {
             let best = self.best_of_few(class, rows);
-            // A policy that samples need not take the best.
-            if best.is_none() || self.examine == Examine::All {
+            // A policy that samples need not take the best, and a judge has scores of its own.
+            if best.is_none() || self.examine == Examine::All && self.traits.judge.is_none() {
                 return best;
             }
         }
-        if S::IS_JUDGED
-            && let Some(judge) = self.score.judge()
-        {
+        if let Some(judge) = self.traits.judge.clone() {
             return desk::choose(self, &*judge, class, task);
         }
         if let Examine::Shuffled(limit) = self.examine {
@@ -421,16 +414,16 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
     fn renew(&self, class: ClassIndex, table: &mut ClassTable) {
         let machine_count = self.snapshot.machine_count();
         let at = table.fresh_until.filter(|_| !self.is_far_behind(class, table));
-        let changed =
-            at.map(|at| self.journal[at.all..].iter().chain(&self.own_journal(class)[at.own..]));
-        match changed {
-            Some(rows) => {
-                let machines = rows.copied().filter(|&row| row < machine_count);
-                match &mut table.scores {
-                    Scores::Each(scores) => {
-                        machines.for_each(|row| scores.set(row, self.key(class, row)));
+        match at {
+            Some(at) => {
+                for rows in [&self.journal[at.all..], &self.own_journal(class)[at.own..]] {
+                    match &mut table.scores {
+                        Scores::Each(scores) => {
+                            let machines = rows.iter().filter(|&&row| row < machine_count);
+                            machines.for_each(|&row| scores.set(row, self.key(class, row)));
+                        }
+                        Scores::Blocks(bounds) => self.renew_blocks(class, bounds, rows),
                     }
-                    Scores::Blocks(bounds) => self.renew_blocks(class, bounds, machines),
                 }
             }
             None => match &mut table.scores {
@@ -448,16 +441,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             table.fill((0..machine_count).map(|row| self.key(class, row)));
             return;
         }
-        let needs = &self.needs[class];
-        let rows = self.rows[..machine_count].iter().zip(&self.row_ties);
-        if of_class.demand.prod_limit.is_some() {
-            let rows = rows.zip(&self.promised);
-            table.fill(rows.map(|((row, &tie), of)| self.plain_key(of_class, needs, row, of, tie)));
-        } else {
-            table.fill(
-                rows.map(|(row, &tie)| self.plain_key(of_class, needs, row, &row.columns, tie)),
-            );
-        }
+        self.scorer.fill(&self.plain(class), machine_count, table);
         if of_class.is_own {
             // The only rule of such a class is different machines, which excludes the few
             // that the job uses.
@@ -487,8 +471,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             if !self.allowed(of_class)(row) {
                 return 0;
             }
-            let columns = self.columns_for(of_class, row);
-            return self.plain_key(of_class, &self.needs[class], &self.rows[row], columns, tie);
+            return self.scorer.key(&self.plain(class), row);
         }
         if !self.obeys_rules(of_class, row)
             || !feasible::fits(&self.snapshot, &of_class.demand, row)
@@ -501,9 +484,9 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
                 Some(_) => HostView::promised(host),
                 None => HostView::of(host),
             };
-            self.score.score_wide(&self.needs[class].score, &of_class.ask, &host)
+            self.scorer.score_wide(class, &of_class.ask, &host)
         } else {
-            self.score.score(&self.needs[class].score, self.columns_for(of_class, row))
+            self.scorer.score(class, of_class, row)
         };
         key(self.total(of_class, base, row), self.tie_of(of_class, tie))
     }
@@ -523,32 +506,16 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         }
     }
 
-    /// Computes the key of a row for a class that needs nothing but CPU, RAM and perhaps some
-    /// machines instead of others. The caller checks whether the machine is [`Pass::allowed`].
-    #[inline(always)]
-    fn plain_key(
-        &self,
-        class: &Class,
-        needs: &ClassNeeds<S::Class>,
-        row: &Row<S::Columns>,
-        columns: &S::Columns,
-        tie: u64,
-    ) -> Key {
-        if !needs.are_met_by(row) {
-            return 0;
+    /// Describes a class that needs no care to the scorer.
+    fn plain(&self, index: ClassIndex) -> Plain<'_> {
+        Plain {
+            index,
+            class: &self.classes.all[index],
+            needs: &self.needs[index],
+            ties: &self.row_ties,
+            weights: &self.weights,
+            inverse_weights: self.inverse_weights,
         }
-        let base = self.score.score(&needs.score, columns);
-        let mixing = if class.demand.is_prod { row.mixing.for_prod } else { row.mixing.for_others };
-        key(self.plain_total(base, mixing), self.tie_of(class, tie))
-    }
-
-    /// Returns the weighted score for a class without packages, soft constraints and spread, whose
-    /// terms are 1 on every host.
-    #[inline(always)]
-    fn plain_total(&self, base: f64, mixing: f64) -> f64 {
-        let weights = &self.weights;
-        let same_everywhere = weights.locality + weights.soft + weights.spread;
-        (weights.base * base + weights.mixing * mixing + same_everywhere) * self.inverse_weights
     }
 
     /// Returns the weighted score of a row with all terms.
@@ -556,7 +523,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         let job = self.snapshot.cell.job(class.job);
         let machine = self.snapshot.cell.machine(self.snapshot.hosts[row].slot.machine);
         let weights = &self.weights;
-        let mixing = self.rows[row].mixing;
+        let mixing = self.scorer.room(row).mixing;
         let mixing = if class.demand.is_prod { mixing.for_prod } else { mixing.for_others };
         let spread = self
             .job_states
@@ -618,7 +585,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
     fn place(&mut self, task: TaskId, row: usize) {
         let class = self.class_of(task);
         let host = HostView::of(&self.snapshot.hosts[row]);
-        let devices = self.score.devices(&self.needs[class].score, &host, self.draw());
+        let devices = self.scorer.devices(class, &host, self.draw());
         self.snapshot.place_on(task, row, devices);
         self.placed(task, row);
     }
@@ -635,9 +602,9 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         self.changed(row);
         self.changed_ports(task, row);
         self.changed_domains(task);
-        if self.rows.len() < self.snapshot.hosts.len() {
+        if self.row_ties.len() < self.snapshot.hosts.len() {
             // The task was an alloc, which is now a host itself.
-            self.push_row(self.rows.len());
+            self.push_row(self.row_ties.len());
             self.news_count += 1;
         }
     }
@@ -672,7 +639,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
         self.changed(row);
         self.changed_ports(task, row);
         self.changed_domains(task);
-        for row in self.snapshot.machine_count()..self.rows.len() {
+        for row in self.snapshot.machine_count()..self.row_ties.len() {
             self.renew_row(row);
         }
         removed
@@ -716,7 +683,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
             let machine_row = self.snapshot.hosts[row].machine_row;
             let installed = self.installed.entry(machine_row).or_default();
             installed.extend(packages.iter().map(|it| Cow::Borrowed(it.as_str())));
-            if machine_row != row && machine_row < self.rows.len() {
+            if machine_row != row && machine_row < self.row_ties.len() {
                 self.changed(machine_row);
             }
         }
@@ -759,7 +726,7 @@ impl<'a, 'c, S: RowScore> Pass<'a, 'c, S> {
 
     #[inline(always)]
     fn tie_of(&self, class: &Class, row_tie: u64) -> u64 {
-        if S::LEAST_NAME_WINS_TIES { row_tie } else { class.tie_with(row_tie) }
+        if self.traits.least_name_wins_ties { row_tie } else { class.tie_with(row_tie) }
     }
 
     pub(crate) fn class(&self, class: ClassIndex) -> &Class {

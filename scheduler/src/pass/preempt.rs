@@ -25,7 +25,6 @@ use crate::pass::disruption::Disruptions;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::evictable::{Evictable, Evictables};
 use crate::pass::offers::{KeptOffers, NO_OFFER, Offers, Rank, Seen};
-use crate::score::RowScore;
 use crate::stage::Costs;
 use crate::state::feasible::shortfall;
 use crate::state::snapshot::{Amounts, Demand, Gpus, HostInfo, Snapshot};
@@ -124,11 +123,7 @@ pub(crate) struct Eviction {
 
 /// Returns the best host for a preemption in favour of a task, with the victims there, or `None` if
 /// no preemption makes room.
-pub(crate) fn choose<S: RowScore>(
-    pass: &mut Pass<'_, '_, S>,
-    class: ClassIndex,
-    task: TaskId,
-) -> Option<Eviction> {
+pub(crate) fn choose(pass: &mut Pass<'_, '_>, class: ClassIndex, task: TaskId) -> Option<Eviction> {
     let job = pass.snapshot.cell.job(task.job);
     let priority = job.priority;
     if !pass.ledger_mut().has_victims_below(priority) {
@@ -175,8 +170,8 @@ pub(crate) fn choose<S: RowScore>(
 }
 
 /// Does the same as [`choose`] on some rows, with the costs of the victims stage before all other criteria.
-pub(crate) fn cheapest<S: RowScore>(
-    pass: &mut Pass<'_, '_, S>,
+pub(crate) fn cheapest(
+    pass: &mut Pass<'_, '_>,
     class: ClassIndex,
     task: TaskId,
     mut rows: Vec<usize>,
@@ -213,8 +208,8 @@ pub(crate) fn cheapest<S: RowScore>(
 
 /// Returns the offers of all machines to a class: the kept ones, updated for machines
 /// that changed since.
-fn renewed_offers<S: RowScore>(
-    pass: &mut Pass<'_, '_, S>,
+fn renewed_offers(
+    pass: &mut Pass<'_, '_>,
     evictables: &mut Evictables,
     class: ClassIndex,
     priority: Priority,
@@ -257,8 +252,8 @@ fn rank_of(highest: Priority, count: u64, tie: u64) -> Rank {
 ///
 /// The most important victim cannot be below the first importance level that frees enough together
 /// with all levels below it, so this level gives the bound.
-fn bound<S: RowScore>(
-    pass: &Pass<'_, '_, S>,
+fn bound(
+    pass: &Pass<'_, '_>,
     evictables: &mut Evictables,
     class: ClassIndex,
     priority: Priority,
@@ -290,8 +285,8 @@ fn bound<S: RowScore>(
 }
 
 /// Returns the exact rank of a preemption on a host. `victims` is scratch space.
-fn rank<S: RowScore>(
-    pass: &Pass<'_, '_, S>,
+fn rank(
+    pass: &Pass<'_, '_>,
     evictables: &mut Evictables,
     class: ClassIndex,
     priority: Priority,
@@ -346,8 +341,8 @@ impl Room {
 /// Chooses a minimal set of victims that makes room for `demand`. `all` has the host's less
 /// important tasks; `victims` receives ascending positions in it. Returns false if no allowed set
 /// frees enough. The set is never empty, because the task did not fit before.
-fn choose_victims<S: RowScore>(
-    pass: &Pass<'_, '_, S>,
+fn choose_victims(
+    pass: &Pass<'_, '_>,
     demand: &Demand,
     row: usize,
     all: &[Evictable],

@@ -6,10 +6,9 @@ use super::Pass;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::evictable;
 use crate::pass::preempt::{self, Eviction};
-use crate::score::RowScore;
 use crate::stage::{Costs, Queue};
 
-impl<S: RowScore> Pass<'_, '_, S> {
+impl Pass<'_, '_> {
     /// Returns the best preemption for a task that fits nowhere.
     pub(super) fn preempt(&mut self, class: ClassIndex, task: TaskId) -> Option<Eviction> {
         let priority = self.snapshot.cell.job(task.job).priority;

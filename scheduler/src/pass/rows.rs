@@ -1,16 +1,15 @@
-//! The rows of a pass: what scores read of each host, side by side, and kept current.
+//! The rows of a pass: what all scores read of each host, kept current.
 
 use super::Pass;
-use crate::pass::equivalence::Class;
 use crate::random::mix;
 use crate::score::terms::Mixing;
-use crate::score::{HostView, RowScore, inverse};
-use crate::state::snapshot::exact;
+use crate::score::{HostView, inverse};
+use crate::state::snapshot::{Demand, exact};
 
 /// The values of a row that the scores of all classes read, stored side by side. Amounts are
 /// integers that the floats represent exactly.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Row<C> {
+pub(super) struct Room {
     /// NaN if the machine is closed, so that nothing fits.
     pub(super) free_cpu: f64,
     pub(super) free_ram: f64,
@@ -18,23 +17,32 @@ pub(crate) struct Row<C> {
     pub(super) prod_free_cpu: f64,
     pub(super) prod_free_ram: f64,
     pub(super) mixing: Mixing,
-    pub(super) columns: C,
 }
 
 /// Minimum free amounts that a class needs of a row. The minimum for a request of zero is minus
 /// infinity, so that such a request fits everywhere.
 #[derive(Clone, Debug)]
-pub(crate) struct ClassNeeds<C> {
-    pub(super) cpu: f64,
-    pub(super) ram: f64,
-    pub(super) prod_cpu: f64,
-    pub(super) prod_ram: f64,
-    pub(super) score: C,
+pub(super) struct Needs {
+    cpu: f64,
+    ram: f64,
+    prod_cpu: f64,
+    prod_ram: f64,
 }
 
-impl<C> ClassNeeds<C> {
+impl Needs {
+    pub(super) fn of(demand: &Demand) -> Self {
+        let at_least = |asked: i64| if asked > 0 { exact(asked) } else { f64::NEG_INFINITY };
+        let prod = demand.prod_limit.unwrap_or_default();
+        Self {
+            cpu: at_least(demand.charge.cpu),
+            ram: at_least(demand.charge.ram),
+            prod_cpu: at_least(prod.cpu),
+            prod_ram: at_least(prod.ram),
+        }
+    }
+
     #[inline(always)]
-    pub(super) fn are_met_by<R>(&self, row: &Row<R>) -> bool {
+    pub(super) fn are_met_by(&self, row: &Room) -> bool {
         (row.free_cpu >= self.cpu)
             & (row.free_ram >= self.ram)
             & (row.prod_free_cpu >= self.prod_cpu)
@@ -42,17 +50,7 @@ impl<C> ClassNeeds<C> {
     }
 }
 
-impl<S: RowScore> Pass<'_, '_, S> {
-    /// Returns the columns of a row that the class's score reads. Under Borg's rule production
-    /// tasks are scored in the account of limits, because that is the account that they fill.
-    #[inline(always)]
-    pub(super) fn columns_for(&self, class: &Class, row: usize) -> &S::Columns {
-        match class.demand.prod_limit {
-            Some(_) => &self.promised[row],
-            None => &self.rows[row].columns,
-        }
-    }
-
+impl Pass<'_, '_> {
     pub(super) fn keeps_limits_apart(&self) -> bool {
         self.snapshot.accounting.keeps_limits_apart()
     }
@@ -63,11 +61,8 @@ impl<S: RowScore> Pass<'_, '_, S> {
         let alloc = self.snapshot.hosts[row].alloc;
         let alloc = alloc.map_or(0, |id| mix(u64::from(id.job.0) << 32 | u64::from(id.position)));
         let tie = mix(machine ^ mix(self.options.seed) ^ alloc);
-        self.row_ties.push(if S::LEAST_NAME_WINS_TIES { 0 } else { tie });
-        self.rows.push(self.row_of(row));
-        if self.keeps_limits_apart() {
-            self.promised.push(self.promised_of(row));
-        }
+        self.row_ties.push(if self.traits.least_name_wins_ties { 0 } else { tie });
+        self.renew_row(row);
     }
 
     /// Makes the first name in alphabetical order win ties between machines, and among copies of a
@@ -86,17 +81,6 @@ impl<S: RowScore> Pass<'_, '_, S> {
     }
 
     pub(super) fn renew_row(&mut self, row: usize) {
-        self.rows[row] = self.row_of(row);
-        if self.keeps_limits_apart() {
-            self.promised[row] = self.promised_of(row);
-        }
-    }
-
-    pub(super) fn promised_of(&self, row: usize) -> S::Columns {
-        self.score.columns(&HostView::promised(&self.snapshot.hosts[row]))
-    }
-
-    pub(super) fn row_of(&self, row: usize) -> Row<S::Columns> {
         let host = &self.snapshot.hosts[row];
         let view = HostView::of(host);
         let kept_apart = self.keeps_limits_apart();
@@ -107,7 +91,7 @@ impl<S: RowScore> Pass<'_, '_, S> {
         };
         // Comparisons with NaN are false, even for a request of zero.
         let is_closed = self.snapshot.is_closed(row);
-        Row {
+        let room = Room {
             free_cpu: if is_closed { f64::NAN } else { view.free[0] },
             free_ram: view.free[1],
             prod_free_cpu: prod(host.prod_free.cpu),
@@ -116,7 +100,8 @@ impl<S: RowScore> Pass<'_, '_, S> {
                 for_prod: share(host.charged_other),
                 for_others: share(host.charged_prod),
             },
-            columns: self.score.columns(&view),
-        }
+        };
+        let promised = kept_apart.then(|| HostView::promised(host));
+        self.scorer.set_row(row, room, &view, promised.as_ref());
     }
 }

@@ -6,11 +6,11 @@
 
 use std::rc::Rc;
 
-use super::{ClassNeeds, Pass};
+use super::Pass;
+use super::rows::Room;
 use crate::pass::equivalence::{Class, ClassIndex};
-use crate::pass::score_bounds::{self, Layout, ScoreBounds, Span};
-use crate::pass::score_table::{Best, Key, key};
-use crate::score::RowScore;
+use crate::pass::score_bounds::{Layout, ScoreBounds, Span, raise};
+use crate::pass::score_table::Best;
 use crate::score::best_fit::Fractions;
 use crate::score::terms::Mixing;
 use crate::state::snapshot::{Amounts, exact};
@@ -20,159 +20,151 @@ use crate::state::snapshot::{Amounts, exact};
 pub(super) struct Blocks {
     layout: Rc<Layout>,
     facts: Vec<BlockFacts>,
+    /// By row. They are kept, because a layout reads all rows and few have changed since the last one.
+    sketches: Vec<Sketch>,
+    ranks: Vec<u64>,
+    has_changed: Vec<bool>,
     /// Length of the journal of changed rows when the layout was made.
     made_at: usize,
 }
 
+/// What a machine adds to the facts of its block.
+#[derive(Clone, Copy, Debug)]
+struct Sketch {
+    room: Room,
+    fractions: Fractions,
+    promised: Option<Fractions>,
+}
+
 /// Maxima and ranges over the machines of a block.
 #[derive(Clone, Copy, Debug)]
-struct BlockFacts {
-    free_cpu: f64,
-    free_ram: f64,
-    prod_free_cpu: f64,
-    prod_free_ram: f64,
-    mixing: Mixing,
-    span: Span,
+pub(super) struct BlockFacts {
+    pub most: Room,
+    pub span: Span,
     /// The same as `span` in the account of production's limits, if the accounting has one.
-    promised: Span,
+    pub promised: Span,
 }
 
 /// A new layout is made when the number of changes exceeds the number of machines divided by this.
 /// Measured on eight copies of the 2011 cell.
 const LAYOUT_AGE_ONE_IN: usize = 12;
 
-/// Margin for rounding errors in upper bounds of scores. Keys keep scores to 2^-39.
-const ROUNDING: f64 = 1e-9;
+/// The least such number. Our choice: in a small cell, a look at all machines costs less than a layout.
+const LAYOUT_AGE_MIN: usize = 128;
 
 impl BlockFacts {
     const NOTHING: Self = Self {
-        free_cpu: f64::NEG_INFINITY,
-        free_ram: f64::NEG_INFINITY,
-        prod_free_cpu: f64::NEG_INFINITY,
-        prod_free_ram: f64::NEG_INFINITY,
-        mixing: Mixing { for_prod: 0.0, for_others: 0.0 },
+        most: Room {
+            free_cpu: f64::NEG_INFINITY,
+            free_ram: f64::NEG_INFINITY,
+            prod_free_cpu: f64::NEG_INFINITY,
+            prod_free_ram: f64::NEG_INFINITY,
+            mixing: Mixing { for_prod: 0.0, for_others: 0.0 },
+        },
         span: Span::NOTHING,
         promised: Span::NOTHING,
     };
+
+    #[inline(always)]
+    fn widen(&mut self, Sketch { room, fractions, promised }: &Sketch) {
+        if room.free_cpu.is_nan() {
+            return;
+        }
+        let most = &mut self.most;
+        raise(&mut most.free_cpu, room.free_cpu);
+        raise(&mut most.free_ram, room.free_ram);
+        raise(&mut most.prod_free_cpu, room.prod_free_cpu);
+        raise(&mut most.prod_free_ram, room.prod_free_ram);
+        raise(&mut most.mixing.for_prod, room.mixing.for_prod);
+        raise(&mut most.mixing.for_others, room.mixing.for_others);
+        self.span.widen(fractions);
+        promised.iter().for_each(|it| self.promised.widen(it));
+    }
 }
 
-impl<S: RowScore> Pass<'_, '_, S> {
+impl Pass<'_, '_> {
     /// Whether so many rows changed since the last layout that a new class should
     /// begin with a new one.
     pub(super) fn layout_is_old(&self) -> bool {
         let changes = self.blocks.as_ref().map_or(0, |blocks| self.journal.len() - blocks.made_at);
-        changes > self.snapshot.machine_count() / LAYOUT_AGE_ONE_IN
+        changes > (self.snapshot.machine_count() / LAYOUT_AGE_ONE_IN).max(LAYOUT_AGE_MIN)
     }
 
     /// Begins the bounds of a class from the maxima of the blocks.
     pub(super) fn begin(&self, class: ClassIndex, bounds: &mut ScoreBounds) {
         let blocks = self.blocks.as_ref().expect("laid out where blocks are kept");
-        let of_class = &self.classes.all[class];
         let layout = Rc::clone(&blocks.layout);
-        if self.needs_care(of_class) {
+        if self.needs_care(self.class(class)) {
             bounds.begin_exact(layout, |row| self.key(class, row));
         } else {
-            let needs = &self.needs[class];
-            bounds.begin(layout, blocks.facts.iter().map(|of| self.upper_key(of_class, needs, of)));
+            self.scorer.begin(&self.plain(class), (layout, &blocks.facts), bounds);
         }
     }
 
-    /// Returns an upper bound for the keys of a block's machines, for a class as in
-    /// [`Pass::plain_key`].
-    fn upper_key(&self, class: &Class, needs: &ClassNeeds<S::Class>, block: &BlockFacts) -> Key {
-        let fits = (block.free_cpu >= needs.cpu)
-            & (block.free_ram >= needs.ram)
-            & (block.prod_free_cpu >= needs.prod_cpu)
-            & (block.prod_free_ram >= needs.prod_ram);
-        if !fits {
-            return 0;
-        }
-        let span = if class.demand.prod_limit.is_some() { &block.promised } else { &block.span };
-        let base = self.score.upper_for(&needs.score, &span.after(&class.ask)) + ROUNDING;
-        let mixing =
-            if class.demand.is_prod { block.mixing.for_prod } else { block.mixing.for_others };
-        key(self.plain_total(base, mixing), score_bounds::TIE)
-    }
-
-    /// Makes a new layout: by shape, then by free resources in Morton order, so that neighbours
-    /// have similar amounts of both CPU and RAM.
+    /// Makes a new layout.
     pub(super) fn lay_out(&mut self) {
-        let rank = |row: usize| {
-            let host = &self.snapshot.hosts[row];
-            let (free, have) = (&self.rows[row], host.capacity);
-            let of = Fractions::from_free(
-                [free.free_cpu, free.free_ram],
-                [exact(have.cpu), exact(have.ram)],
-            );
-            u64::from(host.shape) << 32 | interleaved(part(of.free_cpu), part(of.free_ram))
+        let count = self.snapshot.machine_count();
+        let (layout, sketches, ranks): (_, Vec<_>, Vec<_>) = match self.blocks.take() {
+            Some(Blocks { layout, sketches, ranks, has_changed, .. }) => {
+                let same = layout.rows().iter().copied().filter(|&row| !has_changed[row as usize]);
+                let changed = (0..).zip(&has_changed).filter(|it| *it.1).map(|it| it.0);
+                (Layout::by(same.chain(changed), |row| ranks[row]), sketches, ranks)
+            }
+            None => {
+                let (sketches, ranks): (_, Vec<_>) = (0..count).map(|row| self.sketch(row)).unzip();
+                (Layout::by((0..).take(count), |row| ranks[row]), sketches, ranks)
+            }
         };
-        let layout = Rc::new(Layout::by(self.snapshot.machine_count(), rank));
-        let facts = layout
-            .blocks()
-            .map(|rows| {
-                let mut facts = BlockFacts::NOTHING;
-                rows.iter().for_each(|&row| self.widen(&mut facts, row as usize));
-                facts
-            })
-            .collect();
-        self.blocks = Some(Blocks { layout, facts, made_at: self.journal.len() });
+        let facts_of = |rows: &[u32]| {
+            let mut facts = BlockFacts::NOTHING;
+            rows.iter().for_each(|&row| facts.widen(&sketches[row as usize]));
+            facts
+        };
+        self.blocks = Some(Blocks {
+            facts: layout.blocks().map(facts_of).collect(),
+            layout: Rc::new(layout),
+            sketches,
+            ranks,
+            has_changed: vec![false; count],
+            made_at: self.journal.len(),
+        });
     }
 
-    fn widen(&self, facts: &mut BlockFacts, row: usize) {
-        let of = &self.rows[row];
-        if of.free_cpu.is_nan() {
-            return;
-        }
-        let host = &self.snapshot.hosts[row];
-        facts.free_cpu = facts.free_cpu.max(of.free_cpu);
-        facts.free_ram = facts.free_ram.max(of.free_ram);
-        facts.prod_free_cpu = facts.prod_free_cpu.max(of.prod_free_cpu);
-        facts.prod_free_ram = facts.prod_free_ram.max(of.prod_free_ram);
-        facts.mixing.for_prod = facts.mixing.for_prod.max(of.mixing.for_prod);
-        facts.mixing.for_others = facts.mixing.for_others.max(of.mixing.for_others);
-        let fractions = |free: [f64; 2], capacity: Amounts| {
+    /// Returns the sketch of a machine, and its rank in a layout: by shape, then by free resources in Morton order, so
+    /// that neighbours have similar amounts of both CPU and RAM.
+    fn sketch(&self, row: usize) -> (Sketch, u64) {
+        let (room, host) = (*self.scorer.room(row), &self.snapshot.hosts[row]);
+        let of = |free: [f64; 2], capacity: Amounts| {
             Fractions::from_free(free, [exact(capacity.cpu), exact(capacity.ram)])
         };
-        facts.span.widen(&fractions([of.free_cpu, of.free_ram], host.capacity));
-        if self.keeps_limits_apart() {
-            let free = [of.prod_free_cpu, of.prod_free_ram];
-            facts.promised.widen(&fractions(free, host.prod_capacity));
-        }
+        let fractions = of([room.free_cpu, room.free_ram], host.capacity);
+        let promised = self
+            .keeps_limits_apart()
+            .then(|| of([room.prod_free_cpu, room.prod_free_ram], host.prod_capacity));
+        let place = interleaved(part(fractions.free_cpu), part(fractions.free_ram));
+        (Sketch { room, fractions, promised }, u64::from(host.shape) << 32 | place)
     }
 
     /// Widens the maxima and ranges of a row's block to include the changed row.
     pub(super) fn widen_block(&mut self, row: usize) {
-        if let Some(mut blocks) = self.blocks.take() {
-            if row < self.snapshot.machine_count() {
-                let block = blocks.layout.block_of(row);
-                self.widen(&mut blocks.facts[block], row);
-            }
-            self.blocks = Some(blocks);
+        let is_laid_out = self.blocks.is_some() && row < self.snapshot.machine_count();
+        if let Some(((sketch, rank), blocks)) =
+            is_laid_out.then(|| self.sketch(row)).zip(self.blocks.as_mut())
+        {
+            blocks.facts[blocks.layout.block_of(row)].widen(&sketch);
+            (blocks.sketches[row], blocks.ranks[row], blocks.has_changed[row]) =
+                (sketch, rank, true);
         }
     }
 
-    pub(super) fn renew_blocks(
-        &self,
-        class: ClassIndex,
-        bounds: &mut ScoreBounds,
-        rows: impl Iterator<Item = usize>,
-    ) {
+    /// Updates the bounds of a class with those of `rows` that are machines.
+    pub(super) fn renew_blocks(&self, class: ClassIndex, bounds: &mut ScoreBounds, rows: &[usize]) {
         let of_class = &self.classes.all[class];
         if self.needs_care(of_class) {
-            rows.for_each(|row| bounds.set(row, self.key(class, row), || true));
-            return;
-        }
-        let (key, allowed) = (self.plain_keys(class), self.allowed(of_class));
-        rows.for_each(|row| bounds.set(row, key(row), || allowed(row)));
-    }
-
-    /// Returns a function from a machine's row to its key, for a class that needs no care. The
-    /// function ignores whether the machine is [`Pass::allowed`].
-    fn plain_keys(&self, class: ClassIndex) -> impl Fn(usize) -> Key {
-        let (of_class, needs) = (&self.classes.all[class], &self.needs[class]);
-        move |row| {
-            let (of, tie) = (&self.rows[row], self.row_ties[row]);
-            self.plain_key(of_class, needs, of, self.columns_for(of_class, row), tie)
+            let machines = rows.iter().filter(|&&row| row < self.snapshot.machine_count());
+            machines.for_each(|&row| bounds.set(row, self.key(class, row), || true));
+        } else if !rows.is_empty() {
+            self.scorer.renew(&self.plain(class), rows, &self.allowed(of_class), bounds);
         }
     }
 
@@ -196,7 +188,7 @@ impl<S: RowScore> Pass<'_, '_, S> {
         if self.needs_care(of_class) {
             return bounds.best(|row| self.key(class, row), |_| true);
         }
-        bounds.best(self.plain_keys(class), self.allowed(of_class))
+        self.scorer.best(&self.plain(class), &self.allowed(of_class), bounds)
     }
 }
 
@@ -211,7 +203,8 @@ fn part(fraction: f64) -> u16 {
 #[inline]
 fn interleaved(a: u16, b: u16) -> u64 {
     let spread = |value: u16| {
-        (0..16).fold(0_u64, |bits, bit| bits | u64::from(value >> bit & 1) << (2 * bit))
+        let steps = [(8, 0x00ff_00ff), (4, 0x0f0f_0f0f), (2, 0x3333_3333), (1, 0x5555_5555)];
+        steps.into_iter().fold(u64::from(value), |bits, (by, mask)| (bits | bits << by) & mask)
     };
     spread(a) << 1 | spread(b)
 }

@@ -47,17 +47,20 @@ pub(crate) struct Layout {
 }
 
 impl Layout {
-    /// Orders rows by ascending `rank`, then by row.
-    pub(crate) fn by(row_count: usize, rank: impl Fn(usize) -> u64) -> Self {
-        let mut ranked: Vec<(u64, u32)> =
-            (0_u32..).take(row_count).map(|row| (rank(row as usize), row)).collect();
-        ranked.sort_unstable();
+    /// Orders all rows by ascending `rank`, then by row. That is fastest if the first ones are in this order already.
+    pub(crate) fn by(rows: impl Iterator<Item = u32>, rank: impl Fn(usize) -> u64) -> Self {
+        let mut ranked: Vec<(u64, u32)> = rows.map(|row| (rank(row as usize), row)).collect();
+        ranked.sort();
         let row_at: Vec<u32> = ranked.into_iter().map(|(_, row)| row).collect();
-        let mut position_of = vec![0; row_count];
+        let mut position_of = vec![0; row_at.len()];
         for (position, &row) in (0_u32..).zip(&row_at) {
             position_of[row as usize] = position;
         }
         Self { row_at, position_of }
+    }
+
+    pub(crate) fn rows(&self) -> &[u32] {
+        &self.row_at
     }
 
     /// Returns the rows of each block.
@@ -78,6 +81,12 @@ impl Layout {
     }
 }
 
+/// Raises a maximum, in one instruction, where `f64::max` takes several to handle NaN.
+#[inline(always)]
+pub(crate) fn raise(most: &mut f64, value: f64) {
+    *most = if value > *most { value } else { *most };
+}
+
 /// The smallest and the largest of some values.
 #[derive(Clone, Copy, Debug)]
 struct Between {
@@ -90,8 +99,8 @@ impl Between {
 
     #[inline]
     fn widen(&mut self, value: f64) {
-        self.least = self.least.min(value);
-        self.most = self.most.max(value);
+        self.least = if value < self.least { value } else { self.least };
+        raise(&mut self.most, value);
     }
 }
 
@@ -159,6 +168,10 @@ impl ScoreBounds {
     /// Returns the memory of one class's bounds in bytes.
     pub(crate) fn bytes(machine_count: usize) -> usize {
         machine_count.div_ceil(BLOCK) * size_of::<Block>()
+    }
+
+    pub(crate) fn row_count(&self) -> usize {
+        self.layout.as_ref().map_or(0, |it| it.row_at.len())
     }
 
     /// Starts over with upper bounds, which are made exact only when needed.
@@ -309,7 +322,7 @@ mod tests {
         ) {
             let mut table = ScoreTable::default();
             table.fill(start.iter().copied());
-            let layout = Rc::new(Layout::by(start.len(), |row| ranks[row]));
+            let layout = Rc::new(Layout::by((0..).take(start.len()), |row| ranks[row]));
             let mut bounds = ScoreBounds::default();
             let most = |rows: &[u32]| rows.iter().map(|&row| start[row as usize]).max().unwrap_or(0);
             let upper: Vec<Key> =
@@ -362,7 +375,7 @@ mod tests {
 
     #[test]
     fn a_layout_is_by_rank_and_then_by_row() {
-        let layout = Layout::by(4, |row| [2, 1, 2, 0][row]);
+        let layout = Layout::by((0..4).rev(), |row| [2, 1, 2, 0][row]);
         assert_eq!(layout.row_at, [3, 1, 0, 2]);
         assert_eq!(layout.position_of, [2, 1, 3, 0]);
     }

@@ -13,7 +13,6 @@ use crate::pass::{Examine, Pass};
 use crate::peers::nomad;
 use crate::peers::shuffle::Limit;
 use crate::random::mix;
-use crate::score::RowScore;
 use crate::stage::SavedPass;
 use crate::state::feasible::soft_satisfied;
 
@@ -81,7 +80,7 @@ impl Shuffle {
     }
 }
 
-impl<S: RowScore> Pass<'_, '_, S> {
+impl Pass<'_, '_> {
     /// Saves what later shuffles depend on. Even one that fails changes the order, so it matters which are skipped.
     pub(super) fn save_shuffle(&self, saved: &mut SavedPass) {
         let Shuffle { rows, barren, inherited, is_restored, .. } = &self.shuffle;
@@ -104,8 +103,8 @@ impl<S: RowScore> Pass<'_, '_, S> {
 }
 
 /// Chooses the host for a task among the machines that its policy looks at.
-pub(crate) fn choose<S: RowScore>(
-    pass: &mut Pass<'_, '_, S>,
+pub(crate) fn choose(
+    pass: &mut Pass<'_, '_>,
     class: ClassIndex,
     task: TaskId,
     limit: Limit,
@@ -139,8 +138,8 @@ pub(crate) fn choose<S: RowScore>(
     best
 }
 
-fn by_nomad<S: RowScore>(
-    pass: &Pass<'_, '_, S>,
+fn by_nomad(
+    pass: &Pass<'_, '_>,
     class: ClassIndex,
     id: JobId,
     feasible: impl Iterator<Item = Best>,

@@ -8,7 +8,7 @@ use cell::{Bytes, MilliCpu, TaskId};
 use super::backlog::has_local_rules;
 use super::desk::Desk;
 use super::{Decisions, Examine, Pass};
-use crate::score::RowScore;
+use crate::score::judge::Asked;
 use crate::speed::Speed;
 use crate::stage::{Assignment, Place, Plan, Renamed, SavedPass, SavedPlace, Step};
 use crate::state::feasible;
@@ -19,8 +19,8 @@ use crate::state::snapshot::{Placement, Snapshot};
 const JOURNAL_PER_MACHINE_MAX: usize = 16;
 
 /// A pass with its queue.
-pub(super) struct Standing<'a, 'c, S: RowScore> {
-    pass: Pass<'a, 'c, S>,
+pub(super) struct Standing<'a, 'c> {
+    pass: Pass<'a, 'c>,
     /// Waiting tasks in the order in which they began to wait.
     waiting: BTreeMap<u64, TaskId>,
     /// Keys of `waiting`.
@@ -30,8 +30,8 @@ pub(super) struct Standing<'a, 'c, S: RowScore> {
     has_backlog: Option<bool>,
 }
 
-impl<'a, 'c, S: RowScore> Standing<'a, 'c, S> {
-    pub(super) fn new(pass: Pass<'a, 'c, S>) -> Self {
+impl<'a, 'c> Standing<'a, 'c> {
+    pub(super) fn new(pass: Pass<'a, 'c>) -> Self {
         let (waiting, turn_of) = Default::default();
         Self { pass, waiting, turn_of, turn_count: 0, has_backlog: None }
     }
@@ -48,7 +48,7 @@ impl<'a, 'c, S: RowScore> Standing<'a, 'c, S> {
     }
 }
 
-impl<'c, S: RowScore> Place<'c> for Standing<'_, 'c, S> {
+impl<'c> Place<'c> for Standing<'_, 'c> {
     fn run(mut self: Box<Self>, tasks: &[TaskId]) -> Plan<'c> {
         let Decisions { assignments, pending, is_complete, .. } = self.pass.decide(tasks);
         Plan { assignments, pending, is_complete, end: self.pass.snapshot }
@@ -226,20 +226,17 @@ impl<'c, S: RowScore> Place<'c> for Standing<'_, 'c, S> {
     }
 }
 
-impl<S: RowScore> Pass<'_, '_, S> {
+impl Pass<'_, '_> {
     /// Makes the pass a standing one. Returns whether it can keep a backlog: that skips hopeless
-    /// attempts, which a judge or another stage would see, and which reorder a shuffle.
+    /// attempts, which a judge who plans the queue would see, and which reorder a shuffle.
     fn stand(&mut self) -> bool {
         self.is_standing = true;
         let Speed { cache, equivalence, .. } = self.options.speed;
         self.has_local_rules = cache && equivalence && has_local_rules(self.snapshot.cell);
         let draws = matches!(self.examine, Examine::Shuffled(_));
-        let asks = self.options.order.is_some() || self.options.victims.is_some();
-        self.has_local_rules
-            && self.requeues
-            && !asks
-            && !S::IS_JUDGED
-            && (self.shuffle.is_restored || !draws)
+        let plans =
+            self.traits.judge.as_ref().is_some_and(|it| matches!(it.asked(), Asked::Queue(_)));
+        self.has_local_rules && self.requeues && !plans && (self.shuffle.is_restored || !draws)
     }
 
     /// Decides about a queue of tasks, or else the backlog, as a new pass would.

@@ -381,6 +381,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
+    use crate::own::Hooks;
     use crate::{Accounting, Policy, QueueOrder, Slot, Speed, pass_on};
 
     /// Something that happens between two passes.
@@ -492,24 +493,89 @@ mod tests {
         check("kube-default");
     }
 
+    /// Hooks whose answers depend on the queue and on the cell, one for each bit of `which`.
+    fn hooks(which: u8) -> Hooks {
+        let mut hooks = Hooks::default();
+        if which & 1 > 0 {
+            hooks = hooks.order(|_, tasks| {
+                let of_job = |task: &TaskId| tasks.iter().filter(|it| it.job == task.job).count();
+                tasks.iter().map(|it| (of_job(it) + it.position as usize % 2) as f64).collect()
+            });
+        }
+        if which & 2 > 0 {
+            hooks = hooks.score(|cell, _, rows| rows.iter().map(|&it| cell.free(it)[0]).collect());
+        }
+        if which & 4 > 0 {
+            hooks = hooks.victims(|_, by, tasks| {
+                let is_spared = |it: &TaskId| (it.position + by.position).is_multiple_of(3);
+                tasks.iter().map(|it| if is_spared(it) { f64::INFINITY } else { 1.0 }).collect()
+            });
+        }
+        hooks
+    }
+
+    #[test]
+    fn hooks_are_asked_only_when_a_task_may_start() {
+        use std::sync::{Arc, Mutex};
+
+        let asked = Arc::new(Mutex::new(Vec::new()));
+        let (of_order, of_score) = (Arc::clone(&asked), Arc::clone(&asked));
+        let hooks = Hooks::default()
+            .order(move |_, tasks| {
+                of_order.lock().unwrap().push(("order", tasks.len()));
+                tasks.iter().map(|it| -f64::from(it.position)).collect()
+            })
+            .score(move |_, _, rows| {
+                of_score.lock().unwrap().push(("score", rows.len()));
+                vec![0.0; rows.len()]
+            });
+        // One large task fits, and one small one beside it.
+        let cell = cell(&[4], &[(100, 3, 50, false, false), (200, 1, 1, false, false)]);
+        let options = PassOptions {
+            queue: QueueOrder::Fifo,
+            policy: Policy::by_name("best-fit").unwrap().with_hooks("mine", hooks).unwrap(),
+            seed: 1,
+            speed: Speed::default(),
+            pending_limit: None,
+        };
+        let empty = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Limits);
+        let mut session = Session::new(empty, &options);
+        let tasks: Vec<TaskId> = cell.tasks().map(|(id, ..)| id).collect();
+        let check = |steps: Vec<Step>, placed: &[usize], expected: &[(&str, usize)]| {
+            let placed = placed.iter().map(|&at| Step::Placed { task: tasks[at], row: 0 });
+            assert_eq!(steps, Vec::from_iter(placed));
+            assert_eq!(std::mem::take(&mut *asked.lock().unwrap()), expected);
+        };
+        tasks[1..].iter().for_each(|&task| session.submit(task, 0));
+        check(session.pass(0), &[50, 49], &[("score", 1), ("order", 49), ("score", 1)]);
+        session.submit(tasks[0], 0);
+        session.remove(tasks[50]);
+        check(session.pass(0), &[], &[]);
+        session.remove(tasks[49]);
+        check(session.pass(0), &[48], &[("order", 49), ("score", 1)]);
+    }
+
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
         fn each_pass_decides_as_a_fresh_one(
             machines in prop::collection::vec(2..9_u32, 1..6),
             jobs in prop::collection::vec(
-                (prop::sample::select(vec![0_u16, 100, 200]), 1..4_u32, 1..5_u32, any::<bool>(), any::<bool>()),
+                (prop::sample::select(vec![0_u16, 100, 200]), 1..4_u32, 1..5_u32, prop::bool::weighted(0.1), any::<bool>()),
                 1..8,
             ),
             changes in prop::collection::vec(change(), 1..60),
             policy in prop::sample::select(vec!["borg-hybrid", "best-fit", "e-pvm"]),
             accounting in prop::sample::select(vec![Accounting::Limits, Accounting::Recorded]),
+            queue in prop::sample::select(vec![QueueOrder::RoundRobin, QueueOrder::Fifo]),
+            which in prop::option::of(1..8_u8),
         ) {
             let cell = cell(&machines, &jobs);
-            let policy = Policy::by_name(policy).unwrap();
+            let with = |policy: Policy, which| policy.with_hooks("mine", hooks(which)).unwrap();
+            let policy = which.into_iter().fold(Policy::by_name(policy).unwrap(), with);
             let options = PassOptions {
-                queue: QueueOrder::RoundRobin,
+                queue,
                 policy,
                 seed: 7,
                 speed: Speed::default(),

@@ -40,6 +40,8 @@ pub struct Occupancy {
     pub(crate) domains: Domains,
     /// Placements by slot of the job in the cell. Jobs beyond the end have no placed task.
     jobs: Vec<JobPlacements>,
+    /// What all jobs without placements share.
+    unplaced: JobPlacements,
     /// Rows of the placed allocs of each alloc set, ascending.
     alloc_rows: BTreeMap<JobId, Vec<usize>>,
     alloc_row_of: BTreeMap<TaskId, usize>,
@@ -60,6 +62,9 @@ struct JobPlacements {
     /// then shares it.
     last: Option<Arc<Demand>>,
 }
+
+/// Most tasks of a job that gives its memory back when none of them is placed. Our choice: few enough to look at all.
+const SMALL_JOB_MAX: usize = 8;
 
 /// The placement of a task, and its demand there.
 #[derive(Clone, Debug)]
@@ -95,6 +100,7 @@ impl Occupancy {
             is_wide,
             domains: Domains::default(),
             jobs: Vec::new(),
+            unplaced: JobPlacements::default(),
             alloc_rows: BTreeMap::new(),
             alloc_row_of: BTreeMap::new(),
             dead_row_count: 0,
@@ -328,11 +334,16 @@ impl Occupancy {
         let Placement { row, gpu_devices } = at;
         let job = cell.job(task.job);
         if self.jobs.len() <= task.job.index() {
-            self.jobs.resize(cell.jobs.len(), JobPlacements::default());
+            self.jobs.resize(cell.jobs.len(), self.unplaced.clone());
         }
         let of_job = &mut self.jobs[task.job.index()];
         if of_job.placed.len() < job.tasks.len() {
-            of_job.placed.resize(job.tasks.len(), None);
+            let more = job.tasks.len() - of_job.placed.len();
+            let placed = &mut *of_job.placed;
+            if placed.is_empty() {
+                placed.reserve_exact(more);
+            }
+            placed.resize(job.tasks.len(), None);
         }
         let shared = of_job.share(demand);
         let placed = &mut of_job.placed[task.position as usize];
@@ -396,6 +407,10 @@ impl Occupancy {
         let of_job = self.jobs.get_mut(task.job.index());
         let placed = of_job.and_then(|of_job| of_job.placed.get_mut(task.position as usize));
         let placed = placed.and_then(Option::take).expect("the task has a place");
+        let of_job = &mut self.jobs[task.job.index()];
+        if of_job.placed.len() <= SMALL_JOB_MAX && of_job.placed.iter().all(Option::is_none) {
+            of_job.clone_from(&self.unplaced);
+        }
         self.ports.give_back(task);
         let (at, demand) = (placed.at(), placed.demand);
         let host = &mut self.hosts[at.row];
