@@ -72,12 +72,8 @@ pub fn lower_by_importance(
     node: NodeIndex,
     priority: i32,
 ) -> Vec<PodIndex> {
-    let mut lower: Vec<PodIndex> = cluster
-        .pods_on(node)
-        .iter()
-        .copied()
-        .filter(|&pod| cluster.template_of(pod).pod.priority < priority)
-        .collect();
+    let pods = cluster.pods_on(node).iter().zip(&cluster.nodes[node].requests);
+    let mut lower: Vec<PodIndex> = pods.filter(|it| it.1.0 < priority).map(|it| *it.0).collect();
     let rank = |pod: PodIndex| {
         let priority = std::cmp::Reverse(cluster.template_of(pod).pod.priority);
         (priority, cluster.pod(pod).start.unwrap_or(i64::MAX))

@@ -4,12 +4,10 @@
 //! waiting pods in vain after each departure. Both ask here first, which costs two comparisons a
 //! node.
 
-use std::borrow::Borrow;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use super::cluster::{Cluster, NodeIndex, ScalarIndex, Template};
-use super::default_preemption::{Candidate, Rank, rank};
+use super::default_preemption::Rank;
 
 /// CPU and memory of each node beside the pods that a priority cannot preempt.
 #[derive(Clone, Debug, Default)]
@@ -42,11 +40,8 @@ impl Rooms {
 fn room(cluster: &Cluster, node: NodeIndex, priority: i32) -> [i64; 2] {
     let state = &cluster.nodes[node];
     let mut free = [state.allocatable.cpu, state.allocatable.memory];
-    for &pod in &state.pods {
-        let template = cluster.template_of(pod);
-        if template.pod.priority >= priority {
-            free = [free[0] - template.cpu, free[1] - template.memory];
-        }
+    for (_, [cpu, memory]) in state.requests.iter().filter(|it| it.0 >= priority) {
+        free = [free[0] - cpu, free[1] - memory];
     }
     free
 }
@@ -59,7 +54,7 @@ pub(crate) fn may_hold(free: [i64; 2], template: &Template) -> bool {
         && (template.memory <= free[1] || template.memory <= 0)
 }
 
-/// Maximum number of kept tables of victims. Our choice: each takes about a megabyte for ten thousand
+/// Maximum number of kept tables of victims. Our choice: each takes half a megabyte for ten thousand
 /// nodes.
 const TABLES_MAX: usize = 128;
 
@@ -74,28 +69,22 @@ pub(crate) struct VictimTables {
     use_count: u64,
 }
 
-/// For each node the time on [`Cluster::clock`] at which its victims were computed, and these.
-pub(crate) type VictimTable = Vec<(u32, Option<Ranked>)>;
-
-/// A candidate with its rank, which holds for as long as its victims do.
-#[derive(Clone, Debug)]
-pub(crate) struct Ranked(Rc<(Rank, Candidate)>);
-
-impl Ranked {
-    pub(crate) fn of(cluster: &Cluster, candidate: Candidate) -> Self {
-        Self(Rc::new((rank(cluster, &candidate), candidate)))
-    }
-
-    /// Returns the first of the best candidates.
-    pub(crate) fn best(all: &[Self]) -> Option<Candidate> {
-        all.iter().map(|Self(it)| &**it).min_by_key(|(rank, _)| rank).map(|(_, best)| best.clone())
-    }
+/// The rank of the preemption on each node. The victims are chosen once more on the node that wins.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct VictimTable {
+    pub entries: Vec<Entry>,
+    /// Apart from the entries, because most nodes need no look at theirs.
+    pub ranks: Vec<Rank>,
 }
 
-impl Borrow<Candidate> for Ranked {
-    fn borrow(&self) -> &Candidate {
-        &self.0.1
-    }
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Entry {
+    /// Time on [`Cluster::clock`]; 0: never.
+    pub computed_at: u32,
+    /// Whether victims make enough room, and so have a rank.
+    pub has_rank: bool,
+    /// Whether pods are nominated for the node.
+    pub is_awaited: bool,
 }
 
 impl VictimTables {
@@ -107,13 +96,18 @@ impl VictimTables {
             template.scalar.clone(),
         );
         self.use_count += 1;
+        let mut spare = VictimTable::default();
         if self.tables.len() >= TABLES_MAX && !self.tables.contains_key(&needs) {
             let oldest = self.tables.iter().min_by_key(|(_, (used, _))| *used);
             let oldest = oldest.map(|(needs, _)| needs.clone());
-            oldest.and_then(|needs| self.tables.remove(&needs));
+            spare = oldest.and_then(|needs| self.tables.remove(&needs)).map_or(spare, |it| it.1);
         }
-        let new = || (0, vec![(0, None); cluster.node_count()]);
-        let (used, table) = self.tables.entry(needs).or_insert_with(new);
+        let (used, table) = self.tables.entry(needs).or_insert_with(|| {
+            spare.entries.clear();
+            spare.entries.resize(cluster.node_count(), Entry::default());
+            spare.ranks.resize(cluster.node_count(), Rank::default());
+            (0, spare)
+        });
         *used = self.use_count;
         table
     }

@@ -1,7 +1,6 @@
 //! The scheduler: takes pods from the queue one at a time, and binds each to a node or
 //! preempts others for it.
 
-use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -12,11 +11,11 @@ use super::inter_pod_affinity;
 use super::potential::{Potentials, potential};
 use super::profile::{Plugin, Profile, Version};
 use super::queue::{Event, Queue, SavedPod};
-use super::room::{Ranked, Rooms, VictimTables, may_hold};
+use super::room::{Rooms, VictimTables, may_hold};
 use super::sampling::feasible_limit;
 use super::status::{Rejection, Verdict};
 use super::template_cache::{
-    NodeRow, SearchOrder, Statics, StaticsKey, TemplateCache, View, statics_key,
+    Failure, NodeRow, SearchOrder, Statics, StaticsKey, TemplateCache, View, statics_key,
 };
 use super::topology_spread::{self, Constraints};
 use crate::random::mix;
@@ -54,6 +53,11 @@ pub(crate) trait Extender {
     /// Chooses among all feasible nodes. `draw` is a random number for ties.
     fn choose(&mut self, _cluster: &Cluster, nodes: &[NodeIndex], _draw: u64) -> NodeIndex {
         nodes[0]
+    }
+
+    /// Whether [`Extender::narrow`] is to be asked.
+    fn narrows(&self) -> bool {
+        false
     }
 
     /// Returns which candidates of a preemption are left for kube-scheduler's own rules; `None` for all.
@@ -272,6 +276,8 @@ impl Scheduler {
         let namespaces = &cluster.namespaces;
         let left = node.filter(|_| self.stays);
         let rooms = &mut self.rooms;
+        // Templates of one priority mostly follow each other.
+        let mut room = None;
         if let Some(node) = left {
             for &pod in &cluster.nodes[node].nominated {
                 self.queue.release_if_waiting(pod, now_ms);
@@ -282,7 +288,10 @@ impl Scheduler {
             let waiting = &template.pod;
             match plugin {
                 Plugin::NodeResourcesFit => left.is_none_or(|node| {
-                    may_hold(rooms.of(cluster, waiting.priority)[node], template)
+                    let priority = waiting.priority;
+                    room.take_if(|(known, _)| *known != priority);
+                    let new = || (priority, rooms.of(cluster, priority)[node]);
+                    may_hold(room.get_or_insert_with(new).1, template)
                 }),
                 Plugin::InterPodAffinity => match event {
                     Event::PodBound => {
@@ -356,6 +365,15 @@ impl Scheduler {
             self.cluster.bind(pod, node);
             return Outcome::Bound(node);
         }
+        let when = (self.cluster.clock(), self.profile.preemption.is_some());
+        let is_like_others = self.cluster.pod(pod).nominated.is_none();
+        if let Some(failure) = cache.failure.as_ref().filter(|it| is_like_others && it.when == when)
+        {
+            self.rejected_by.clone_from(&failure.rejected_by);
+            let count = cache.statics.narrowed_to().map_or(self.cluster.node_count(), <[_]>::len);
+            self.move_start(count, count);
+            return Outcome::Unschedulable;
+        }
         if let Some(mut node) = self.find(cache) {
             if extender.scores() {
                 let view =
@@ -368,7 +386,11 @@ impl Scheduler {
             return Outcome::Bound(node);
         }
         self.rejected_by = cache.rejected_by();
-        match self.preempt(cache, pod, extender) {
+        let candidates = self.candidates(cache, pod, extender.narrows());
+        if candidates.is_empty() && is_like_others {
+            cache.failure = Some(Failure { when, rejected_by: self.rejected_by.clone() });
+        }
+        match self.best(candidates, extender) {
             Some(candidate) => {
                 self.nominate(pod, candidate.node);
                 Outcome::Nominated(candidate)
@@ -397,10 +419,15 @@ impl Scheduler {
         let limit = feasible_limit(order.len(), percentage);
         let seed = mix(mix(self.seed ^ TIES) ^ self.attempt_count);
         let found = cache.find(&view, &order, limit, seed, self.speed.index);
-        let wrap =
-            if self.cluster.release().wraps_at_all_nodes() { node_count } else { order.len() };
-        self.start = (self.start + found.visited) % wrap.max(1);
+        self.move_start(found.visited, order.len());
         found.node
+    }
+
+    /// Lets the next search begin behind the nodes that one among `count` has visited.
+    fn move_start(&mut self, visited: usize, count: usize) {
+        let wraps_at_all = self.cluster.release().wraps_at_all_nodes();
+        let wrap = if wraps_at_all { self.cluster.node_count() } else { count };
+        self.start = (self.start + visited) % wrap.max(1);
     }
 
     fn is_eligible(&self, cache: &TemplateCache, pod: PodIndex) -> bool {
@@ -410,48 +437,47 @@ impl Scheduler {
         default_preemption::is_eligible(&self.cluster, pod, verdict)
     }
 
-    fn preempt(
+    /// Returns the candidates of a preemption. Unless `wants_all`, these may be the best one alone.
+    fn candidates(
         &mut self,
-        cache: &mut TemplateCache,
+        cache: &TemplateCache,
         pod: PodIndex,
-        extender: &mut dyn Extender,
-    ) -> Option<Candidate> {
-        let args = self.profile.preemption?;
-        if !self.is_eligible(cache, pod) {
-            return None;
-        }
-        let priority = self.cluster.template_of(pod).pod.priority;
-        if !self.cluster.has_below(priority) {
-            return None;
-        }
+        wants_all: bool,
+    ) -> Vec<Candidate> {
         let template = self.cluster.template_of(pod);
-        let has_fit_filter = self.profile.has_filter(Plugin::NodeResourcesFit);
-        let rooms = self.rooms.of(&self.cluster, priority);
+        let priority = template.pod.priority;
+        let may_preempt = |_: &_| self.is_eligible(cache, pod) && self.cluster.has_below(priority);
+        let Some(args) = self.profile.preemption.filter(may_preempt) else { return Vec::new() };
+        let (profile, cluster) = (&self.profile, &self.cluster);
+        let has_fit_filter = profile.has_filter(Plugin::NodeResourcesFit);
+        let rooms = self.rooms.of(cluster, priority);
         let may_fit = |node: NodeIndex| !has_fit_filter || may_hold(rooms[node], template);
         if !(0..rooms.len()).any(may_fit) {
-            return None;
+            return Vec::new();
         }
-        let potential = self.potentials.of(&self.profile, &self.cluster, cache, pod);
-        if potential.is_empty() {
-            return None;
-        }
-        let draw = mix(mix(self.seed) ^ self.attempt_count) % potential.len() as u64;
+        let potential = self.potentials.of(profile, cluster, cache, pod);
+        let draw = mix(mix(self.seed) ^ self.attempt_count) % potential.len().max(1) as u64;
         let offset = usize::try_from(draw).expect("a position");
-        let table = self.victims.of(&self.cluster, template);
-        let needs_only_room = cache.needs_only_room(&self.cluster);
-        let mut candidates = default_preemption::candidates(args, &potential, offset, |node| {
-            let table = needs_only_room.then_some(&mut *table);
-            if may_fit(node) {
-                cache.cached_dry_run(&self.profile, &self.cluster, pod, node, table)
-            } else {
-                None
-            }
-        });
-        let all: Vec<&Candidate> = candidates.iter().map(Borrow::borrow).collect();
-        if let Some(mut are_left) = extender.narrow(&all).map(Vec::into_iter) {
-            candidates.retain(|_| are_left.next() == Some(true));
+        let dry_run = |node| may_fit(node).then(|| cache.dry_run(profile, cluster, pod, node))?;
+        if wants_all || !self.speed.cache || !cache.needs_only_room(cluster) {
+            return default_preemption::candidates(args, &potential, offset, dry_run);
         }
-        Ranked::best(&candidates)
+        let (before, from) = potential.split_at(offset);
+        let nodes = from.iter().chain(before).copied().filter(|&node| may_fit(node));
+        let wanted = default_preemption::wanted(args, potential.len());
+        let table = self.victims.of(cluster, template);
+        let best = cache.best_candidate((profile, cluster), pod, nodes, wanted, table);
+        best.and_then(dry_run).into_iter().collect()
+    }
+
+    /// Returns the first of the best candidates that the extender leaves.
+    fn best(&self, mut all: Vec<Candidate>, extender: &mut dyn Extender) -> Option<Candidate> {
+        if !all.is_empty()
+            && let Some(mut are_left) = extender.narrow(&Vec::from_iter(&all)).map(Vec::into_iter)
+        {
+            all.retain(|_| are_left.next() == Some(true));
+        }
+        all.into_iter().min_by_key(|it| default_preemption::rank(&self.cluster, it))
     }
 
     /// Lets a pod wait for a node. Pods of lower priority stop waiting for it.

@@ -73,6 +73,10 @@ impl Extender for Attempt<'_> {
         best.expect("a node is feasible").1
     }
 
+    fn narrows(&self) -> bool {
+        self.stages.victims.is_some()
+    }
+
     /// Keeps the candidates whose victims cost least, unless one of these is spared.
     fn narrow(&mut self, candidates: &[&Candidate]) -> Option<Vec<bool>> {
         let stage = self.stages.victims.as_deref()?;

@@ -46,6 +46,8 @@ pub(crate) struct NodeState {
     pub used_non_zero: [i64; 2],
     /// Pods on the node, in kube-scheduler's order; see [`Cluster::unbind`].
     pub pods: Vec<PodIndex>,
+    /// Priority, CPU and memory of each of `pods`, side by side, because a preemption reads them on many nodes.
+    pub requests: Vec<(i32, [i64; 2])>,
     /// Pods that wait for this node after a preemption.
     pub nominated: Vec<PodIndex>,
     /// Index of the node in the list from which the cluster was made.
@@ -168,6 +170,7 @@ impl Cluster {
                 used: Vector::default(),
                 used_non_zero: [0; 2],
                 pods: Vec::new(),
+                requests: Vec::new(),
                 nominated: Vec::new(),
                 source,
             });
@@ -412,6 +415,8 @@ impl Cluster {
         assert!(self.pods[pod].node.is_none(), "{} runs already", self.pods[pod].name);
         self.clear_nomination(pod);
         self.pods[pod].node = Some(node);
+        let Template { pod: spec, cpu, memory, .. } = &self.templates[self.pods[pod].template];
+        self.nodes[node].requests.push((spec.priority, [*cpu, *memory]));
         self.nodes[node].pods.push(pod);
         self.change(pod, node, 1);
     }
@@ -426,6 +431,7 @@ impl Cluster {
         let position = pods.iter().position(|&other| other == pod).expect("it is listed");
         // As in kube-scheduler's list, the last pod takes the position of the removed one.
         pods.swap_remove(position);
+        self.nodes[node].requests.swap_remove(position);
         self.change(pod, node, -1);
     }
 

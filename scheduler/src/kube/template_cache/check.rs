@@ -2,9 +2,9 @@
 //! Preemption needs this.
 
 use super::super::cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex, Vector};
-use super::super::default_preemption::{self, Candidate};
+use super::super::default_preemption::{self, Candidate, Rank, rank};
 use super::super::profile::Profile;
-use super::super::room::{Ranked, VictimTable};
+use super::super::room::{Entry, VictimTable};
 use super::super::status::{Reason, Rejection, Verdict, worst};
 use super::super::{fit, node_ports, volumes};
 use super::TemplateCache;
@@ -12,28 +12,48 @@ use super::counts::{Counts, Role};
 use super::groups::Signature;
 
 impl TemplateCache {
-    /// Returns the result of [`dry_run`](Self::dry_run), from the table if it depends on that node
-    /// alone and the node did not change. Only a pod that needs nothing but room has a table.
-    pub(crate) fn cached_dry_run(
+    /// Returns the node of the best of the first `wanted` candidates among `nodes`, for a pod that
+    /// [needs only room](Self::needs_only_room). Only nodes that have changed get a dry run.
+    pub(crate) fn best_candidate(
         &self,
-        profile: &Profile,
-        cluster: &Cluster,
+        (profile, cluster): (&Profile, &Cluster),
         pod: PodIndex,
-        node: NodeIndex,
-        table: Option<&mut VictimTable>,
-    ) -> Option<Ranked> {
-        let Some(table) = table.filter(|_| self.is_first_on(cluster, pod, node)) else {
-            return self.dry_run(profile, cluster, pod, node).map(|it| Ranked::of(cluster, it));
-        };
-        if self.is_refused_anyway(cluster, node) {
-            return None;
+        nodes: impl Iterator<Item = NodeIndex>,
+        wanted: usize,
+        table: &mut VictimTable,
+    ) -> Option<NodeIndex> {
+        let (own, looks_far) = (cluster.pod(pod).nominated, self.has_cross_node_filters());
+        let (mut best, mut left): (Option<(Rank, NodeIndex)>, _) = (None, wanted);
+        for node in nodes.filter(|&node| !self.statics.is_out(node)) {
+            if left == 0 {
+                break;
+            }
+            let entry = &mut table.entries[node];
+            if entry.computed_at <= cluster.changed_at(node) {
+                let found = self.make_room(profile, cluster, None, node);
+                found.iter().for_each(|it| table.ranks[node] = rank(cluster, it));
+                *entry = Entry {
+                    computed_at: cluster.clock(),
+                    has_rank: found.is_some(),
+                    is_awaited: !cluster.nodes[node].nominated.is_empty(),
+                };
+            }
+            let is_special =
+                entry.is_awaited && (own == Some(node) || !self.awaits_only_room(cluster, node));
+            let found = if is_special {
+                self.dry_run(profile, cluster, pod, node).map(|it| rank(cluster, &it))
+            } else {
+                (entry.has_rank && !(looks_far && self.is_refused_anyway(cluster, node)))
+                    .then(|| table.ranks[node])
+            };
+            if let Some(found) = found {
+                left -= 1;
+                if best.is_none_or(|it| found < it.0) {
+                    best = Some((found, node));
+                }
+            }
         }
-        let (computed_at, candidate) = &mut table[node];
-        if *computed_at <= cluster.changed_at(node) {
-            *candidate = self.make_room(profile, cluster, node).map(|it| Ranked::of(cluster, it));
-            *computed_at = cluster.clock();
-        }
-        candidate.clone()
+        best.map(|it| it.1)
     }
 
     /// Returns whether the pod can be placed on a node once lower pods leave enough room there, if no
@@ -47,9 +67,10 @@ impl TemplateCache {
             && !(self.has_cross_node_filters() && self.followed.keys().copied().any(is_lower))
     }
 
-    /// Whether no other pod that is at least as important is nominated for a node.
-    fn is_first_on(&self, cluster: &Cluster, pod: PodIndex, node: NodeIndex) -> bool {
-        cluster.nominated_before(node, self.priority, Some(pod)).next().is_none()
+    /// Whether the pods that are nominated for a node matter to this one only by the room that they take.
+    fn awaits_only_room(&self, cluster: &Cluster, node: NodeIndex) -> bool {
+        let is_followed = |&pod: &PodIndex| self.followed.contains_key(&cluster.pod(pod).template);
+        !self.has_cross_node_filters() || !cluster.nodes[node].nominated.iter().any(is_followed)
     }
 
     /// Whether preemption may resolve every rejection but those by static rules and a node's size.
@@ -93,9 +114,13 @@ impl TemplateCache {
         pod: PodIndex,
         node: NodeIndex,
     ) -> Option<Candidate> {
-        if self.needs_only_room(cluster) && self.is_first_on(cluster, pod, node) {
+        if self.needs_only_room(cluster) && self.awaits_only_room(cluster, node) {
             let is_refused = self.is_refused_anyway(cluster, node);
-            return if is_refused { None } else { self.make_room(profile, cluster, node) };
+            return if is_refused {
+                None
+            } else {
+                self.make_room(profile, cluster, Some(pod), node)
+            };
         }
         let lower =
             default_preemption::lower_by_importance(cluster, profile.version, node, self.priority);
@@ -105,11 +130,12 @@ impl TemplateCache {
     }
 
     /// Does what [`default_preemption::dry_run`] does, for a pod that only needs room: removes all
-    /// lower pods, and puts back as many as fit beside it.
+    /// lower pods, and puts back as many as fit beside it and the others that are nominated.
     fn make_room(
         &self,
         profile: &Profile,
         cluster: &Cluster,
+        pod: Option<PodIndex>,
         node: NodeIndex,
     ) -> Option<Candidate> {
         let lower =
@@ -119,6 +145,8 @@ impl TemplateCache {
         }
         let template = &cluster.templates[self.template];
         let mut used = cluster.nodes[node].used.clone();
+        let awaiting = cluster.nominated_before(node, self.priority, pod);
+        awaiting.for_each(|pod| used.change(cluster.template_of(pod), 1));
         lower.iter().for_each(|&pod| used.change(cluster.template_of(pod), -1));
         if !fit::fits(profile, cluster, template, node, &used) {
             return None;

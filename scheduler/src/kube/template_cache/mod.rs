@@ -84,6 +84,15 @@ pub(crate) struct TemplateCache {
     dirty: Vec<NodeIndex>,
     /// Whether each decision considers all nodes, which an index then ranks.
     is_ranked: bool,
+    pub(crate) failure: Option<Failure>,
+}
+
+/// An attempt that found neither a node nor a candidate. Those of other pods end the same while nothing changes.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    /// The time on the cluster's clock, and whether preemption was tried.
+    pub when: (u32, bool),
+    pub rejected_by: BTreeSet<Plugin>,
 }
 
 impl TemplateCache {
@@ -134,6 +143,7 @@ impl TemplateCache {
             standings: Vec::new(),
             dirty: Vec::new(),
             is_ranked,
+            failure: None,
             constraints,
         };
         cache.add_own_tables(profile, cluster, &pod);
@@ -292,8 +302,11 @@ impl TemplateCache {
     /// Computes the key of a node.
     fn key(&self, view: &View<'_>, node: NodeIndex) -> Key {
         let View { profile, cluster, rows } = *view;
-        if self.local.is_quick && !rows[node].has_nominated {
-            return if self.statics.is_out(node) { 0 } else { self.local.quick_key(view, node) };
+        if self.local.is_quick {
+            let key = if self.statics.is_out(node) { 0 } else { self.local.quick_key(view, node) };
+            if key == 0 || !rows[node].has_nominated {
+                return key;
+            }
         }
         // Pods that wait for the node count as if they were on it. For resources and ports, the
         // check without them is weaker and need not be made.
@@ -317,11 +330,10 @@ impl TemplateCache {
             return;
         }
         let mut nodes: BTreeSet<NodeIndex> = BTreeSet::new();
-        for (template, pods) in &view.cluster.nominated {
-            let is_relevant = self.followed.get(template).is_some_and(|followed| {
-                followed.effects.iter().any(|&(index, _)| self.counts[index].role.is_filter())
-            });
-            if is_relevant {
+        for (template, followed) in &self.followed {
+            if followed.effects.iter().any(|&(index, _)| self.counts[index].role.is_filter())
+                && let Some(pods) = view.cluster.nominated.get(template)
+            {
                 nodes.extend(pods.iter().filter_map(|&pod| view.cluster.pods[pod].nominated));
             }
         }
