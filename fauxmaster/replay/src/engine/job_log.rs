@@ -15,8 +15,8 @@ use crate::what_if::original_job;
 /// The open jobs of a replay.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Jobs {
-    /// By the trace's ids.
-    pub open: BTreeMap<u64, JobLog>,
+    /// By the trace's ids. Boxed, because the map moves its values.
+    pub open: BTreeMap<u64, Box<JobLog>>,
     /// Number of tasks that no machine could hold, and the first few by name.
     pub unplaceable: (u64, Vec<String>),
 }

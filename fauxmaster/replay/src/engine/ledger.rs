@@ -34,7 +34,9 @@ pub(super) struct TaskLog {
 #[derive(Debug, Default)]
 pub(super) struct Index {
     /// Number of each job's tasks that have not ended, with those still to come.
-    left: BTreeMap<u64, u32>,
+    left: Vec<u32>,
+    /// The position of each task's job in `left`.
+    job_of: Vec<u32>,
     /// The jobs on each machine, with their numbers of tasks there.
     pub(super) on_machine: Vec<Vec<(u64, u32)>>,
     /// Whether the empty cell holds the tasks of a job that are charged so much.
@@ -61,29 +63,44 @@ impl Engine<'_, '_> {
         if !self.keeps_ledger {
             return;
         }
-        for (life, task) in self.history.lives.iter().zip(&self.tasks) {
-            if life.arrival != Arrival::ByUpdate && task.phase != Phase::Gone {
-                *self.index.left.entry(life.key.job).or_default() += 1;
-            }
+        let lives = &self.history.lives;
+        let mut keys: Vec<u64> = lives.iter().map(|life| life.key.job).collect();
+        keys.dedup();
+        keys.sort_unstable();
+        keys.dedup();
+        self.index.left = vec![0; keys.len()];
+        self.index.job_of = Vec::with_capacity(lives.len());
+        let mut at = 0;
+        for (life, task) in lives.iter().zip(&self.tasks) {
+            // Mostly it is the same job as before, or the next.
+            let near = (at..at + 2).find(|&at| keys.get(at) == Some(&life.key.job));
+            at = near.unwrap_or_else(|| keys.partition_point(|&key| key < life.key.job));
+            self.index.job_of.push(u32::try_from(at).expect("fewer than 2^32 tasks"));
+            self.index.left[at] +=
+                u32::from(life.arrival != Arrival::ByUpdate && task.phase != Phase::Gone);
             if let Phase::Running { on, .. } = task.phase {
                 self.index.add(life.key.job, on);
             }
         }
         let open = self.record.jobs.open.keys().copied();
-        let gone: Vec<u64> = open.filter(|job| !self.index.left.contains_key(job)).collect();
+        let gone: Vec<u64> = open
+            .filter(|job| !keys.binary_search(job).is_ok_and(|at| self.index.left[at] > 0))
+            .collect();
         gone.into_iter().for_each(|job| self.close_job(job));
     }
 
     /// Returns the log of a task's job, which the first task to arrive opens.
     fn job_log(&mut self, number: TaskNumber) -> &mut JobLog {
         let (history, task) = (self.history, &self.tasks[number as usize]);
-        let open = || JobLog {
-            id: job_id(history, number),
-            user: history.cell.job(self.ids[number as usize].job).user.0,
-            band: task.band as usize,
-            is_initial: task.log.is_initial,
-            submitted_us: task.arrived_us,
-            ..JobLog::default()
+        let open = || {
+            Box::new(JobLog {
+                id: job_id(history, number),
+                user: history.cell.job(self.ids[number as usize].job).user.0,
+                band: task.band as usize,
+                is_initial: task.log.is_initial,
+                submitted_us: task.arrived_us,
+                ..JobLog::default()
+            })
         };
         self.record.jobs.open.entry(history.lives[number as usize].key.job).or_insert_with(open)
     }
@@ -188,7 +205,7 @@ impl Engine<'_, '_> {
         }
         self.pool.iter_mut().for_each(|pool| pool.close(number));
         let job = self.history.lives[number as usize].key.job;
-        let left = self.index.left.get_mut(&job).expect("every task that has not ended is counted");
+        let left = &mut self.index.left[self.index.job_of[number as usize] as usize];
         *left -= 1;
         if *left == 0 {
             self.close_job(job);

@@ -64,7 +64,7 @@ struct StoredTally {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct StoredJobs {
-    open: BTreeMap<u64, JobLog>,
+    open: BTreeMap<u64, Box<JobLog>>,
     unplaceable: (u64, Vec<String>),
     outcomes: Vec<Outcome>,
     spreads: Bands<(u64, u64)>,

@@ -2,8 +2,6 @@
 //!
 //! Source: Feitelson and Rudolph (JSSPP '98) for bounded slowdown.
 
-use std::collections::BTreeMap;
-
 use cell::{Band, Cell};
 use serde::{Deserialize, Serialize};
 
@@ -138,8 +136,9 @@ impl Collector for Jobs {
 /// Classes of jobs by their number of tasks.
 pub const SIZES: [&str; 5] = ["1", "2-9", "10-99", "100-999", "1000+"];
 
-fn size_class(task_count: u32) -> &'static str {
-    SIZES[if task_count <= 1 { 0 } else { (task_count.ilog10() as usize + 1).min(4) }]
+/// Returns a position in [`SIZES`].
+fn size_class(task_count: u32) -> usize {
+    if task_count <= 1 { 0 } else { (task_count.ilog10() as usize + 1).min(4) }
 }
 
 /// Returns a job's value, and whether it is censored.
@@ -168,25 +167,44 @@ const CHARTED_COUNT: usize = 60;
 
 impl Jobs {
     fn distribution(&self, cell: &Cell, observe: Observe) -> Value {
-        let users = self.grouped(observe, |job| cell.users[job.user as usize].as_str());
+        let all = Summary::of(self.outcomes.iter().map(observe).collect());
+        let mut names: Vec<&str> = cell.users.iter().map(String::as_str).collect();
+        names.sort_unstable();
+        let position = |name: &String| names.partition_point(|it| *it < name.as_str());
+        let name_of: Vec<usize> = cell.users.iter().map(position).collect();
+        let grouped = |key: &dyn Fn(&Outcome) -> usize| self.grouped(observe, key, Some(&all));
+        let by_band = grouped(&|job| job.band as usize).map(|(at, it)| (Band::ALL[at], it));
+        let by_size = grouped(&|job| size_class(job.task_count)).map(|(at, it)| (SIZES[at], it));
+        let by_user = grouped(&|job| name_of[job.user as usize]);
         Value::Jobs {
-            all: Summary::of(self.outcomes.iter().map(observe).collect()),
-            by_band: self.grouped(observe, |job| job.band),
-            by_size: self.grouped(observe, |job| size_class(job.task_count)),
-            by_user: users.into_iter().map(|(user, it)| (user.to_owned(), it)).collect(),
+            by_band: by_band.collect(),
+            by_size: by_size.collect(),
+            by_user: by_user.map(|(at, it)| (names[at].to_owned(), it)).collect(),
+            all,
         }
     }
 
-    fn grouped<K: Ord>(
+    /// Summarises the jobs of each key that has any, in ascending order. `all` spares sorting them again if they are one
+    /// group.
+    fn grouped(
         &self,
         observe: Observe,
-        key: impl Fn(&Outcome) -> K,
-    ) -> BTreeMap<K, Summary> {
-        let mut groups: BTreeMap<K, Vec<(f64, bool)>> = BTreeMap::new();
-        for job in &self.outcomes {
-            groups.entry(key(job)).or_default().push(observe(job));
+        key: &dyn Fn(&Outcome) -> usize,
+        all: Option<&Summary>,
+    ) -> std::vec::IntoIter<(usize, Summary)> {
+        if let Some((first, all)) = self.outcomes.first().map(key).zip(all)
+            && self.outcomes.iter().all(|job| key(job) == first)
+        {
+            return vec![(first, all.clone())].into_iter();
         }
-        groups.into_iter().map(|(key, values)| (key, Summary::of(values))).collect()
+        let mut groups: Vec<Vec<(f64, bool)>> = Vec::new();
+        for job in &self.outcomes {
+            let at = key(job);
+            groups.resize(groups.len().max(at + 1), Vec::new());
+            groups[at].push(observe(job));
+        }
+        let groups = groups.into_iter().enumerate().filter(|it| !it.1.is_empty());
+        Vec::from_iter(groups.map(|(at, values)| (at, Summary::of(values)))).into_iter()
     }
 
     fn censored(&self) -> Option<f64> {
@@ -196,10 +214,10 @@ impl Jobs {
     }
 
     fn fairness(&self) -> Option<f64> {
-        let users = self.grouped(|job| (job.slowdown(), false), |job| job.user);
-        let means = || users.values().filter_map(|user| user.mean);
+        let users = self.grouped(|job| (job.slowdown(), false), &|job| job.user as usize, None);
+        let means = || users.as_slice().iter().filter_map(|user| user.1.mean);
         let (sum, squares) = (means().sum::<f64>(), means().map(|it| it * it).sum::<f64>());
-        (!users.is_empty()).then(|| sum * sum / (users.len() as f64 * squares))
+        (users.len() > 0).then(|| sum * sum / (users.len() as f64 * squares))
     }
 
     /// Returns submission, start and end in seconds of the consecutive jobs with the most work. No scheduler changes
