@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use cell::Cell;
 use serde::{Deserialize, Serialize};
 
+use crate::cache::Cache;
 use crate::doctor::Examiner;
 use crate::error::TraceError;
 use crate::formats::ALL;
@@ -137,7 +138,7 @@ impl Format {
 }
 
 /// What recognition knows of the paths that a user named.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Probe {
     pub(crate) path_count: usize,
     /// Names in the last path, in lower case, if it is a folder.
@@ -213,7 +214,13 @@ pub fn recognise(source: &str) -> Result<String, TraceError> {
     if ALL.iter().any(|it| it.name == named.format) || !paths.iter().all(|path| path.exists()) {
         return Ok(source.to_owned());
     }
-    let probe = Probe::of(&paths)?;
+    // A look at the beginning of a file unpacks all of it.
+    let probe = match paths.last().filter(|it| it.is_file()).cloned().and_then(Cache::of_file) {
+        Some(cache) => {
+            cache.get_or_fill(&format!("probe {}", paths.len()), || Probe::of(&paths))?
+        }
+        None => Probe::of(&paths)?,
+    };
     let mut found: Vec<&Format> = ALL.iter().filter(|it| (it.recognises)(&probe)).collect();
     // Each named table is a table of jobs too.
     if found.len() > 1 {

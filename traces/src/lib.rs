@@ -48,6 +48,7 @@ mod rules;
 pub mod sample;
 mod scaled;
 mod source;
+mod streamed;
 mod submissions;
 mod swf;
 mod table;
@@ -255,18 +256,7 @@ pub fn follow_with_kinship(
     until_us: events::TimeUs,
     each: &mut dyn FnMut(&events::Event),
 ) -> Result<(events::Kinship, Doctor), TraceError> {
-    let mut examiner = Examiner::new(options);
-    let tables = events_of(source, &mut examiner)?;
-    let mut hash = InputHash::default();
-    let kinship = google_2011::kinship(&tables, until_us, &mut examiner, &mut hash)?;
-    google_2011::follow(&tables, &mut examiner, &mut hash, &mut |event, _| {
-        if event.time() > until_us {
-            return Ok(ControlFlow::Break(()));
-        }
-        each(&event);
-        Ok(ControlFlow::Continue(()))
-    })?;
-    Ok((kinship, examiner.finish()))
+    streamed::follow_until(source, options, until_us, each).map(|it| (it.kinship, it.doctor))
 }
 
 /// Reads what happened from outside in the trace that `source` names.
@@ -349,15 +339,7 @@ pub fn spool(
     if named.format != "google-2011" || !has_rows(source) || traits(source).has_workload_file {
         return Ok(None);
     }
-    let mut reader = Reader::new(&named, options, of);
-    let tables = Tables::of(&named, &mut reader.examiner)?;
-    let Some((spool, first)) = Spool::read(&tables, &mut reader)? else { return Ok(None) };
-    let said = "it lasts more than a day, so it is replayed in stretches";
-    reader.examiner.tell(named.name, said.to_owned());
-    Ok(Some((
-        spool,
-        History { doctor: reader.examiner.finish(), sha256: reader.hash.finish(), ..first },
-    )))
+    streamed::spool(&named, options, of)
 }
 
 /// Reads a history without cutting a window out of it.
@@ -577,4 +559,5 @@ pub mod internal {
     pub use crate::cache::use_cache;
     pub use crate::export::replay::SavedExport;
     pub use crate::google_2011::write::{SavedTables, cut};
+    pub use crate::streamed::{Followed, follow_until};
 }

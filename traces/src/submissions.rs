@@ -7,7 +7,9 @@
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
 
-use cell::{Band, Cell, Job, JobKind, Machine, MachineId, Priority, Resources, Task, UserId};
+use cell::{
+    Band, Cell, CowVec, Job, JobKind, Machine, MachineId, Priority, Resources, Task, UserId,
+};
 
 use crate::error::TraceError;
 use crate::events::{Kinship, TaskKey};
@@ -21,6 +23,10 @@ pub(crate) const TASK_COUNT_MAX: u64 = 50_000_000;
 
 /// Less than the memory that a replay takes for each task.
 const TASK_BYTES_MIN: usize = 400;
+
+/// Most tasks of a job that shares them with equal jobs, and most lists that are kept for that. Our choices.
+const SHARED_TASKS_MAX: usize = 8;
+const SHARED_LISTS_MAX: usize = 1 << 16;
 
 /// Behaviour of a job's tasks when they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +94,8 @@ pub(crate) struct Submissions {
     task_counts: HashMap<u64, u32>,
     /// The highest number so far, and its tasks. While numbers ascend, the map stays empty.
     highest: Option<(u64, u32)>,
+    /// Tasks of earlier jobs, by their number and the first one's CPU, RAM and GPUs. Never iterated.
+    shared: foldhash::HashMap<[u64; 4], CowVec<Task>>,
     /// Run lengths of the jobs that finished, by band.
     finished: [Vec<u64>; Band::ALL.len()],
     /// Tasks whose run length is unknown, by job.
@@ -109,6 +117,7 @@ impl Submissions {
             absent: Vec::new(),
             task_counts: HashMap::new(),
             highest: None,
+            shared: Default::default(),
             finished: Default::default(),
             unmeasured: Vec::new(),
             first_us: None,
@@ -147,8 +156,22 @@ impl Submissions {
     /// Adds a job. Returns the number of its first task.
     pub(crate) fn add(&mut self, job: Job, of: Submission) -> TaskNumber {
         let first = self.add_tasks(job.tasks.len(), job.priority, of);
-        self.cell.jobs.push(job);
+        self.push_job(job);
         first
+    }
+
+    /// Adds a job to the cell alone. Small jobs with equal tasks share these, which halves a long list of jobs.
+    pub(crate) fn push_job(&mut self, mut job: Job) {
+        if let Some(first) = job.tasks.first().filter(|_| job.tasks.len() <= SHARED_TASKS_MAX) {
+            let Resources { cpu, ram, gpu, .. } = first.limit;
+            let key = [job.tasks.len() as u64, cpu.0, ram.0, gpu.total().0];
+            if let Some(known) = self.shared.get(&key).filter(|it| **it == job.tasks) {
+                job.tasks = known.clone();
+            } else if self.shared.len() < SHARED_LISTS_MAX {
+                self.shared.insert(key, job.tasks.clone());
+            }
+        }
+        self.cell.jobs.push(job);
     }
 
     /// Makes room for so many more tasks. The error says that a replay of them would run out of memory.

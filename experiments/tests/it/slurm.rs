@@ -118,13 +118,17 @@ fn workers(site: &Site) -> Vec<String> {
 #[test]
 fn killed_runs_and_tasks_are_repeated_while_the_user_is_away_and_give_the_local_bytes() {
     let Some(cluster) = Cluster::start() else { return };
-    let site = cluster.site(
+    let mut site = cluster.site(
         "run: replay
 options: { trace: 'swf:log.swf', warm-up: 0s, drain: true }
 vary: { policy: [best-fit, random-fit], offered-load: [0.7, 0.9] }
 resample: true
 seeds: 3",
     );
+    let cache = site.path("cache");
+    site.environment.push(("FAUXMASTER_CACHE", cache.clone()));
+    // A run that parses replaces its entry by a new file.
+    let entries = || fs::read_dir(&cache).unwrap().map(|it| it.unwrap().metadata().unwrap().ino());
     site.run("run study.yaml --out local");
     let submit =
         "run study.yaml --out out --on slurm --bundle 3 --detach -- --hold --job-name=mine";
@@ -153,17 +157,21 @@ seeds: 3",
         workers(&site).into_iter().filter(reads_pipe).count() == 4
     });
     fs::rename(site.path("saved.swf"), site.path("log.swf")).unwrap();
+    fs::remove_dir_all(&cache).unwrap();
     cluster.call("scancel 1_0");
     wait_until("that task is gone", || workers(&site).len() == 3);
     cluster.call(&format!("kill -9 {}", workers(&site).join(" ")));
     drop(pipe);
     cluster.drain();
     assert_eq!(site.files("out/runs").len(), 9, "tasks repeat a killed run by themselves");
+    let parsed: Vec<u64> = entries().collect();
+    assert!(!parsed.is_empty(), "tasks share the user's cache");
 
     let (said, noted) = site.ends(1, "gather out --no-wait");
     assert!(said.contains("3 of 12 runs") && noted.contains("3 runs in 1 task"), "{said}{noted}");
     cluster.call("scontrol release Name=mine");
     site.run("gather out");
+    assert_eq!(Vec::from_iter(entries()), parsed, "later tasks parse nothing");
     assert_eq!(site.read("out/results.csv"), site.read("local/results.csv"));
     assert!(site.run("verify out --sample 2").contains("all the same"));
 }

@@ -305,17 +305,9 @@ fn of_recorded(run: &Run, report: &Report, is_json: bool) -> anyhow::Result<Stri
 fn hourly_samples(run: &Run) -> anyhow::Result<Vec<Sample>> {
     let options = ReadOptions { lenient: run.lenient };
     let until_us = run.until_us();
-    let mut is_cut = false;
     let mut recorded = Recorded::default();
-    traces::follow(&run.trace, options, &mut |event| {
-        if event.time() > until_us {
-            is_cut = true;
-            return ControlFlow::Break(());
-        }
-        recorded.apply(event);
-        ControlFlow::Continue(())
-    })?;
-    if is_cut {
+    let apply = &mut |event: &_| recorded.apply(event);
+    if traces::internal::follow_until(&run.trace, options, until_us, apply)?.is_cut {
         recorded.wait_until(until_us);
     }
     Ok(recorded.finish())

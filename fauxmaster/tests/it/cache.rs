@@ -76,6 +76,8 @@ fn a_second_run_parses_nothing_and_says_the_same() {
         "replay --trace examples/table/machines.csv,examples/table/jobs.csv",
         "replay --trace swf:log.swf --queue easy --warm-up 0s",
         "replay --trace google-2011:events --warm-up 0s",
+        "describe --trace google-2011-4h --until 12m",
+        "replay --trace google-2011-4h --recorded --until 11m --warm-up 0s",
         "pack --trace cell:examples/constraints",
         "pack --trace cell:examples/alloc-sets",
         "pack --trace cell:examples/disk",
@@ -91,6 +93,37 @@ fn a_second_run_parses_nothing_and_says_the_same() {
         assert_eq!(lab.uncached(line), first, "{line}");
     }
     assert!(lab.run(TABLE).1.contains("1 jobs that are larger than a node"));
+}
+
+#[test]
+fn tables_that_are_streamed_are_parsed_once_too() {
+    let lab = Lab::new();
+    for table in ["machine_events", "task_events"] {
+        fs::create_dir_all(lab.path("days").join(table)).unwrap();
+    }
+    let task = |hour: u64, job, kind| {
+        let machine = if kind == 0 { "" } else { "1" };
+        format!("{},,{job},0,{machine},{kind},ann,0,2,0.25,0.25,0,0\n", hour * 3_600_000_000)
+    };
+    let job = |from, to, id| [task(from, id, 0), task(from, id, 1), task(to, id, 4)].concat();
+    fs::write(lab.path("days/machine_events/part-0.csv"), "0,1,0,a,0.5,0.5\n").unwrap();
+    fs::write(lab.path("days/task_events/part-0.csv"), job(0, 2, 1) + &job(5, 30, 2)).unwrap();
+    let lines = ["replay --trace google-2011:days", "describe --trace google-2011:days"];
+    let before = lines.map(|line| {
+        let (first, entries) = (lab.run(line), lab.entries());
+        assert!(first.1.contains("job_events"), "{}", first.1);
+        assert_eq!(lab.run(line), first, "{line}");
+        assert_eq!(lab.entries(), entries, "{line}");
+        assert_eq!(lab.uncached(line), first, "{line}");
+        first
+    });
+    assert!(before[0].1.contains("in stretches"));
+    assert_eq!(lab.entries().len(), 3, "the last time, the spool and the events");
+    fs::write(lab.path("days/task_events/part-1.csv"), job(31, 33, 3)).unwrap();
+    for (line, before) in lines.into_iter().zip(before) {
+        assert_ne!(lab.run(line), before, "{line}");
+        assert_eq!(lab.run(line), lab.uncached(line), "{line}");
+    }
 }
 
 #[test]

@@ -1,16 +1,18 @@
 //! The folder of the cache.
 //!
-//! An entry is the list of its inputs and its value in postcard's encoding, and a checksum of both. It is written under
-//! another name and renamed, so processes on several hosts need no lock: each sees a whole entry or none.
+//! An entry has files that are too long to be held in memory, each behind its length; then the list of its inputs and
+//! its value in postcard's encoding; and a checksum of all that. It is written under another name
+//! and renamed, so processes on several hosts need no lock: each sees a whole entry or none.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufWriter, Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use xxhash_rust::xxh3::{Xxh3, xxh3_128};
+use tempfile::TempDir;
+use xxhash_rust::xxh3::Xxh3;
 
 use crate::input::watch::Seen;
 
@@ -23,6 +25,39 @@ const ENTRY_COUNT_MAX: usize = 256;
 /// Age from which a draft is that of a process that was killed.
 const DRAFT_AGE_MAX: Duration = Duration::from_secs(3600);
 
+/// Temporary files, named by their numbers from 0.
+#[derive(Debug, Default)]
+pub(crate) struct Files {
+    folder: Option<TempDir>,
+    count: u64,
+}
+
+impl Files {
+    /// Adds a file.
+    pub(crate) fn create(&mut self) -> io::Result<File> {
+        if self.folder.is_none() {
+            self.folder = Some(TempDir::with_prefix("fauxmaster-")?);
+        }
+        self.count += 1;
+        File::create(self.path(self.count - 1))
+    }
+
+    pub(crate) fn open(&self, number: u64) -> io::Result<File> {
+        File::open(self.path(number))
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.count
+    }
+
+    fn path(&self, number: u64) -> PathBuf {
+        self.folder.as_ref().map_or(Path::new(""), TempDir::path).join(number.to_string())
+    }
+}
+
+/// More files than any entry has.
+const FILE_COUNT_MAX: u64 = 1024;
+
 pub(super) struct Folder {
     pub(super) path: PathBuf,
     /// Most bytes of all entries together.
@@ -34,27 +69,47 @@ impl Folder {
         self.path.join(format!("{name:032x}{ENDING}"))
     }
 
-    pub(super) fn read<T: DeserializeOwned>(&self, name: u128) -> Option<T> {
+    /// Returns copies of the entry's files, because another host may evict it while they are in use.
+    pub(super) fn read<T: DeserializeOwned>(&self, name: u128) -> Option<(T, Files)> {
         let path = self.entry(name);
         fs::metadata(&path).ok().filter(|it| it.is_file() && it.len() <= self.size_max)?;
         let (mut file, mut bytes) = (File::open(path).ok()?, Vec::new());
+        let (mut files, mut hasher) = (Files::default(), Xxh3::new());
+        let number = |mut file: &File, hasher: &mut Xxh3| {
+            let mut bytes = [0; 8];
+            file.read_exact(&mut bytes).ok()?;
+            hasher.update(&bytes);
+            Some(u64::from_le_bytes(bytes))
+        };
+        for _ in 0..number(&file, &mut hasher).filter(|&count| count <= FILE_COUNT_MAX)? {
+            let room = number(&file, &mut hasher)?;
+            let mut copy = Summed { file: &mut files.create().ok()?, hasher, room };
+            io::copy(&mut (&file).take(room), &mut copy).ok()?;
+            hasher = copy.hasher;
+        }
         file.read_to_end(&mut bytes).ok()?;
         let (bytes, checksum) = bytes.split_last_chunk()?;
+        hasher.update(bytes);
         // With the name, a file that was renamed counts as damaged.
-        (xxh3_128(bytes) ^ name == u128::from_le_bytes(*checksum)).then_some(())?;
+        (hasher.digest128() ^ name == u128::from_le_bytes(*checksum)).then_some(())?;
         let (seen, value) = postcard::take_from_bytes::<Vec<Seen>>(bytes).ok()?;
         seen.iter().all(Seen::is_unchanged).then_some(())?;
         // Eviction goes by the time of the last use.
         let _ = file.set_modified(SystemTime::now());
-        postcard::from_bytes(value).ok()
+        Some((postcard::from_bytes(value).ok()?, files))
     }
 
     pub(super) fn write(
         &self,
         name: u128,
         seen: &[Seen],
-        value: &impl Serialize,
+        (value, files): (&impl Serialize, &Files),
     ) -> io::Result<()> {
+        let length = |number| Ok(fs::metadata(files.path(number))?.len());
+        let lengths: Vec<u64> = (0..files.count).map(length).collect::<io::Result<_>>()?;
+        if lengths.iter().sum::<u64>() > self.size_max {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
         let mut folder = DirBuilder::new();
         // A trace may hold the names of users and jobs.
         #[cfg(unix)]
@@ -63,7 +118,13 @@ impl Folder {
         let mut draft = tempfile::Builder::new().prefix(DRAFT_PREFIX).tempfile_in(&self.path)?;
         let room = self.size_max.saturating_sub(size_of::<u128>() as u64);
         let summed = Summed { file: draft.as_file_mut(), hasher: Xxh3::new(), room };
-        let written = postcard::to_io(&(seen, value), BufWriter::with_capacity(1 << 18, summed));
+        let mut buffer = BufWriter::with_capacity(1 << 18, summed);
+        buffer.write_all(&files.count.to_le_bytes())?;
+        for (number, length) in (0..).zip(lengths) {
+            buffer.write_all(&length.to_le_bytes())?;
+            io::copy(&mut files.open(number)?, &mut buffer)?;
+        }
+        let written = postcard::to_io(&(seen, value), buffer);
         let written = written.map_err(io::Error::other).and_then(|buffer| {
             Ok(buffer.into_inner().map_err(io::IntoInnerError::into_error)?.hasher.digest128())
         });
@@ -129,8 +190,6 @@ impl Write for Summed<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
 
     fn age(path: &Path, seconds: u64) {
@@ -147,13 +206,13 @@ mod tests {
         others.iter().zip([9000, 60, 9000]).for_each(|(path, seconds)| age(path, seconds));
         let value = vec![7_u8; 1000];
         for name in [1, 2] {
-            folder.write(name, &[], &value).unwrap();
+            folder.write(name, &[], (&value, &Files::default())).unwrap();
         }
         age(&folder.entry(1), 200);
         age(&folder.entry(2), 100);
-        assert_eq!(folder.read(1), Some(value.clone()));
-        folder.write(3, &[], &value).unwrap();
-        assert!(folder.write(4, &[], &vec![7_u8; 2500]).is_err());
+        assert_eq!(folder.read(1).map(|it| it.0), Some(value.clone()));
+        folder.write(3, &[], (&value, &Files::default())).unwrap();
+        assert!(folder.write(4, &[], (&vec![7_u8; 2500], &Files::default())).is_err());
         assert_eq!([1, 2, 3, 4].map(|it| folder.entry(it).exists()), [true, false, true, false]);
         assert_eq!(others.map(|path| path.exists()), [true, true, false]);
         assert_eq!(fs::read_dir(&folder.path).unwrap().count(), 4);
@@ -163,7 +222,7 @@ mod tests {
     fn the_number_of_entries_is_bounded() {
         let temporary = tempfile::tempdir().unwrap();
         let folder = Folder { path: temporary.path().to_owned(), size_max: u64::MAX };
-        (0..260).for_each(|name| folder.write(name, &[], &0).unwrap());
+        (0..260).for_each(|name| folder.write(name, &[], (&0, &Files::default())).unwrap());
         assert_eq!(fs::read_dir(&folder.path).unwrap().count(), ENTRY_COUNT_MAX);
     }
 
@@ -171,17 +230,24 @@ mod tests {
     fn any_damage_is_a_miss() {
         let temporary = tempfile::tempdir().unwrap();
         let folder = Folder { path: temporary.path().join("new"), size_max: 1000 };
-        folder.write(1, &[], &"a trace").unwrap();
-        assert_eq!(folder.read::<String>(1).unwrap(), "a trace");
+        let mut files = Files::default();
+        for text in ["one window", "", "another"] {
+            files.create().unwrap().write_all(text.as_bytes()).unwrap();
+        }
+        folder.write(1, &[], (&"a trace", &files)).unwrap();
+        let (value, copies) = folder.read::<String>(1).unwrap();
+        let text = |number| io::read_to_string(copies.open(number).unwrap()).unwrap();
+        assert_eq!((&*value, copies.count()), ("a trace", 3));
+        assert_eq!([0, 1, 2].map(text), ["one window", "", "another"]);
         let sound = fs::read(folder.entry(1)).unwrap();
         fs::write(folder.entry(2), &sound).unwrap();
-        assert_eq!(folder.read::<String>(2), None);
+        assert!(folder.read::<String>(2).is_none());
         for at in 0..sound.len() {
             let mut flipped = sound.clone();
             flipped[at] ^= 1;
             for damaged in [&flipped, &sound[..at]] {
                 fs::write(folder.entry(1), damaged).unwrap();
-                assert_eq!(folder.read::<String>(1), None, "{at}");
+                assert!(folder.read::<String>(1).is_none(), "{at}");
             }
         }
     }

@@ -18,8 +18,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_128;
 
+pub(crate) use self::folder::Files;
 use self::folder::Folder;
-pub(crate) use self::parsed::{ParsedCell, ParsedHistory};
+pub(crate) use self::parsed::{ParsedCell, ParsedDoctor, ParsedHistory};
 use crate::error::{TraceError, one_line};
 use crate::input::watch::{self, Aspect};
 use crate::source::Source;
@@ -76,7 +77,16 @@ impl Cache {
 
     /// Returns an entry, if it is sound and its files are unchanged.
     pub(crate) fn get<T: DeserializeOwned>(&self, variant: &str) -> Option<T> {
+        self.get_with_files(variant).map(|it| it.0)
+    }
+
+    pub(crate) fn get_with_files<T: DeserializeOwned>(&self, variant: &str) -> Option<(T, Files)> {
         self.folder.as_ref()?.read(self.name(variant))
+    }
+
+    /// Returns the most bytes of an entry; `None` if the cache is off.
+    pub(crate) fn size_max(&self) -> Option<u64> {
+        self.folder.as_ref().map(|it| it.size_max)
     }
 
     /// Runs a reader, and stores its result as the variant that `variant_of` names.
@@ -85,15 +95,27 @@ impl Cache {
         parse: impl FnOnce() -> Result<T, TraceError>,
         variant_of: impl FnOnce(&T) -> String,
     ) -> Result<T, TraceError> {
+        let parse = || Ok((parse()?, Files::default()));
+        self.fill_with_files(parse, |it| Some(variant_of(it))).map(|it| it.0)
+    }
+
+    /// Does the same for a result with files. It is not stored if `variant_of` names none.
+    pub(crate) fn fill_with_files<T: Serialize>(
+        &self,
+        parse: impl FnOnce() -> Result<(T, Files), TraceError>,
+        variant_of: impl FnOnce(&T) -> Option<String>,
+    ) -> Result<(T, Files), TraceError> {
         let Some(folder) = &self.folder else { return parse() };
         let (parsed, seen) = watch::watched(|| {
             // Readers ask whether optional files exist.
             self.named.iter().for_each(|path| watch::note(path, Aspect::Listing));
             parse()
         });
-        if let (Ok(parsed), Some(seen)) = (&parsed, seen) {
+        if let (Ok((value, files)), Some(seen)) = (&parsed, seen)
+            && let Some(variant) = variant_of(value)
+        {
             // A full or read-only folder costs the next run its time, and nothing else.
-            let _ = folder.write(self.name(&variant_of(parsed)), &seen, parsed);
+            let _ = folder.write(self.name(&variant), &seen, (value, files));
         }
         parsed
     }

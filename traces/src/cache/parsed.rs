@@ -1,9 +1,13 @@
 //! What a reader makes of a trace, as the cache stores it. The encoding lasts as long as the readers' code.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use cell::{Cell, Machine, MachineId};
+use cell::{Cell, CowChunks, CowVec, Job, Machine, MachineId};
+use serde::de::{Error, SeqAccess, Visitor};
+use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::events::{Kinship, Usage};
@@ -36,6 +40,7 @@ struct StoredTrace {
 #[serde(remote = "History")]
 struct StoredHistory {
     source: String,
+    #[serde(with = "StoredCell")]
     cell: Cell,
     begin_us: u64,
     end_us: u64,
@@ -58,6 +63,61 @@ struct StoredHistory {
     sha256: String,
     first_numbers: Vec<TaskNumber>,
 }
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Cell")]
+struct StoredCell {
+    machines: CowVec<Machine>,
+    users: CowVec<String>,
+    #[serde(serialize_with = "store_jobs", deserialize_with = "jobs")]
+    jobs: CowChunks<Job>,
+    kube: Option<Box<cell::kube::Objects>>,
+    port_hosts: BTreeMap<MachineId, MachineId>,
+}
+
+/// A job, and if it is stored without tasks, the earlier job whose tasks it shares.
+type StoredJob<'a> = (Cow<'a, Job>, Option<usize>);
+
+fn store_jobs<S: Serializer>(jobs: &CowChunks<Job>, serializer: S) -> Result<S::Ok, S::Error> {
+    let (mut owners, none) = (foldhash::HashMap::default(), CowVec::default());
+    let mut all = serializer.serialize_seq(Some(jobs.len()))?;
+    for (at, job) in jobs.iter().enumerate() {
+        let stored: StoredJob<'_> = match *owners.entry(job.tasks.as_ptr()).or_insert(at) {
+            owner if owner == at => (Cow::Borrowed(job), None),
+            owner => (Cow::Owned(Job { tasks: none.clone(), ..job.clone() }), Some(owner)),
+        };
+        all.serialize_element(&stored)?;
+    }
+    all.end()
+}
+
+fn jobs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CowChunks<Job>, D::Error> {
+    struct Jobs;
+    impl<'de> Visitor<'de> for Jobs {
+        type Value = CowChunks<Job>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("jobs")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut all: A) -> Result<Self::Value, A::Error> {
+            let mut jobs = Self::Value::default();
+            while let Some((job, owner)) = all.next_element::<StoredJob<'_>>()? {
+                let mut job = job.into_owned();
+                if let Some(owner) = owner {
+                    let owner = jobs.get(owner).ok_or_else(|| A::Error::custom("no such job"))?;
+                    job.tasks = owner.tasks.clone();
+                }
+                jobs.push(job);
+            }
+            Ok(jobs)
+        }
+    }
+    deserializer.deserialize_seq(Jobs)
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ParsedDoctor(#[serde(with = "StoredDoctor")] pub(crate) Doctor);
 
 /// The doctor's own form leaves out empty fields, which only JSON can tell.
 #[derive(Serialize, Deserialize)]

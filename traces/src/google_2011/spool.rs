@@ -4,7 +4,6 @@
 //! first appears. A replay then takes in one window after the other, and drops the families that have ended.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -12,15 +11,17 @@ use std::sync::Arc;
 use cell::{Bytes, Cell, GpuRequest, MilliCpu, UserId};
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
-use tempfile::TempDir;
+use serde::{Deserialize, Serialize};
 
-use super::event::{MachineEvent, TaskEvent, TaskKey, TimeUs};
+use super::event::{TaskEvent, TaskKey, TimeUs};
 use super::history::{BEGIN_US, Builder};
+use super::stored::StoredMachine;
 use super::write::{KINDS, code};
 use super::{Amounts, Event, Kinship, Tables};
+use crate::cache::Files;
 use crate::error::TraceError;
 use crate::format::Reader;
-use crate::history::{Arrival, History, TaskNumber, What};
+use crate::history::{Arrival, History, HistoryOptions, TaskNumber, What};
 use crate::input::{Place, unreadable};
 use crate::submissions::small;
 
@@ -40,43 +41,47 @@ const NONE: u64 = u64::MAX;
 /// A long trace on disk.
 #[derive(Debug)]
 pub struct Spool {
-    folder: TempDir,
+    /// A file for each window.
+    files: Files,
+    of: Spooled,
+}
+
+/// What a reading yields beside these files.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Spooled {
     window_us: TimeUs,
-    window_count: u64,
-    machines: Vec<MachineEvent>,
+    end_us: TimeUs,
+    gangs: bool,
+    machines: Vec<StoredMachine>,
     users: Vec<String>,
     kinship: Kinship,
 }
 
-impl Spool {
-    /// Reads the tables, and returns the history of the first window; `None` if they are short enough to be held whole.
+impl Spooled {
+    /// Returns the last time that is read; `None` if the tables are short enough to be held whole.
+    pub(crate) fn last_us(tables: &Tables, options: HistoryOptions) -> Option<TimeUs> {
+        let is_long = |us: TimeUs| us > BEGIN_US + WHOLE_US_MAX;
+        let has_usage = options.reads_usage && tables.task_usage.is_some();
+        (is_long(options.until_us) && !has_usage)
+            .then(|| tables.last_us().min(options.until_us))
+            .filter(|&us| is_long(us))
+    }
+
+    /// Reads the tables.
     pub(crate) fn read(
         tables: &Tables,
         reader: &mut Reader<'_>,
-    ) -> Result<Option<(Self, History)>, TraceError> {
+        last_us: TimeUs,
+    ) -> Result<(Self, Files), TraceError> {
         let until_us = reader.options.until_us;
-        let last_us =
-            if until_us > BEGIN_US + WHOLE_US_MAX { tables.last_us().min(until_us) } else { 0 };
-        if last_us <= BEGIN_US + WHOLE_US_MAX
-            || (reader.options.reads_usage && tables.task_usage.is_some())
-        {
-            return Ok(None);
-        }
         let mut kinship = super::kinship(tables, until_us, &mut reader.examiner, &mut reader.hash)?;
         if !reader.options.follows_parents {
             kinship.forget_parents();
         }
-        let on_disk = |error: io::Error| unreadable(&std::env::temp_dir(), &error);
         let window_us = WINDOW_US.max(last_us.div_ceil(WINDOW_COUNT_MAX));
-        let folder = TempDir::with_prefix("fauxmaster-").map_err(on_disk)?;
-        let mut spool = Self {
-            folder,
-            window_us,
-            window_count: 0,
-            machines: Vec::new(),
-            users: Vec::new(),
-            kinship,
-        };
+        let gangs = tables.header.as_ref().is_some_and(|it| it.gangs && !it.is_mixed);
+        let (machines, users, mut windows) = <(_, _, Files)>::default();
+        let mut spool = Self { window_us, end_us: 0, gangs, machines, users, kinship };
         // The maps are never iterated.
         let (mut window_of, mut user_of): (HashMap<u64, u64>, HashMap<String, u64>) =
             Default::default();
@@ -89,18 +94,16 @@ impl Spool {
             let mut event = match event {
                 Event::Task(event) => event,
                 Event::Machine(event) => {
-                    spool.machines.push(event);
+                    spool.machines.push(StoredMachine(event));
                     return Ok(ControlFlow::Continue(()));
                 }
             };
             end_us = event.time;
             // A row that comes too late for its order belongs to the newest window.
             let now = (event.time.saturating_sub(BEGIN_US + 1) / window_us).min(WINDOW_COUNT_MAX);
-            while spool.window_count <= now {
-                let file = File::create(spool.folder.path().join(spool.window_count.to_string()))
-                    .map_err(on_disk)?;
+            while windows.count() <= now {
+                let file = windows.create().map_err(on_disk)?;
                 files.push(BufWriter::new(DeflateEncoder::new(file, flate2::Compression::fast())));
-                spool.window_count += 1;
             }
             let window = *window_of.entry(spool.family(event.task.job)).or_insert(now);
             let user = event.user.take().map(|name| {
@@ -120,9 +123,7 @@ impl Spool {
                 .and_then(DeflateEncoder::finish)
                 .map_err(on_disk)?;
         }
-        let first = spool.window(0, reader.source.given, end_us).map_err(on_disk)?;
-        let gangs = tables.header.as_ref().is_some_and(|it| it.gangs && !it.is_mixed);
-        Ok(Some((spool, History { gangs, ..first })))
+        Ok((Self { end_us, ..spool }, windows))
     }
 
     /// Returns the id that names a job's family: that of the first parent, or the least of a cycle.
@@ -138,13 +139,31 @@ impl Spool {
         }
         job
     }
+}
+
+fn on_disk(error: io::Error) -> TraceError {
+    unreadable(&std::env::temp_dir(), &error)
+}
+
+impl Spool {
+    /// Also returns the history of the first window.
+    pub(crate) fn new(
+        of: Spooled,
+        files: Files,
+        source: &str,
+    ) -> Result<(Self, History), TraceError> {
+        let spool = Self { files, of };
+        let first = spool.window(0, source, spool.of.end_us).map_err(on_disk)?;
+        let gangs = spool.of.gangs;
+        Ok((spool, History { gangs, ..first }))
+    }
 
     /// Returns the history of the jobs of a window, to their ends.
     fn window(&self, number: u64, source: &str, end_us: TimeUs) -> io::Result<History> {
-        let mut builder = Builder::new(self.kinship.clone());
-        let mut machines = self.machines.iter().cloned().peekable();
-        if number < self.window_count {
-            let file = File::open(self.folder.path().join(number.to_string()))?;
+        let mut builder = Builder::new(self.of.kinship.clone());
+        let mut machines = self.of.machines.iter().map(|it| it.0.clone()).peekable();
+        if number < self.files.count() {
+            let file = self.files.open(number)?;
             let (mut file, mut bytes) =
                 (io::BufReader::new(DeflateDecoder::new(file)), [[0; 8]; 8]);
             while !io::BufRead::fill_buf(&mut file)?.is_empty() {
@@ -173,7 +192,7 @@ impl Spool {
             kind: KINDS[usize::from(kind)],
             user: usize::try_from(names >> 32)
                 .ok()
-                .and_then(|it| self.users.get(it.checked_sub(1)?))
+                .and_then(|it| self.of.users.get(it.checked_sub(1)?))
                 .cloned(),
             priority,
             request: Amounts::exact(
@@ -193,14 +212,14 @@ impl Spool {
     /// If a temporary file cannot be read.
     #[doc(hidden)]
     pub fn each_cell(&self, end_us: TimeUs, visit: &mut dyn FnMut(&Cell)) -> io::Result<()> {
-        (0..self.window_count)
+        (0..self.files.count())
             .try_for_each(|it| self.window(it, "", end_us).map(|it| visit(&it.cell)))
     }
 
     /// Returns the time at which the window ends that goes on after a time.
     #[must_use]
     pub fn window_end_us(&self, now_us: TimeUs) -> TimeUs {
-        BEGIN_US + ((now_us - BEGIN_US) / self.window_us + 1) * self.window_us
+        BEGIN_US + ((now_us - BEGIN_US) / self.of.window_us + 1) * self.of.window_us
     }
 
     /// Makes a history that has been replayed to the end of a window ready for the next. Families stay if they have one
@@ -220,13 +239,13 @@ impl Spool {
             What::Leave(_) | What::Join(_) | What::Resize(..) => None,
         });
         // Never iterated.
-        let family = |task: TaskNumber| self.family(history.lives[task as usize].key.job);
+        let family = |task: TaskNumber| self.of.family(history.lives[task as usize].key.job);
         let goes_on: HashSet<u64> = alive.chain(later).map(family).collect();
         let is_kept: Vec<bool> =
             (0..small(history.lives.len())).map(|task| goes_on.contains(&family(task))).collect();
         let numbers = history.retain_tasks(&is_kept);
         let next =
-            self.window((now_us - BEGIN_US) / self.window_us, &history.source, history.end_us)?;
+            self.window((now_us - BEGIN_US) / self.of.window_us, &history.source, history.end_us)?;
         append(history, next);
         Ok(numbers)
     }

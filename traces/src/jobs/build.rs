@@ -126,6 +126,7 @@ pub(crate) fn build(
     if jobs.services.all.len() > 1 {
         kept.sort_by_key(|&at| rules(at));
     }
+    drop(earliest_us);
     let groups: Vec<&[usize]> =
         kept.chunk_by(|&a, &b| leaders[a] == leaders[b] && rules(a) == rules(b)).collect();
     let plain =
@@ -175,7 +176,7 @@ pub(crate) fn build(
             ..plain.clone()
         };
         if is_one || tasks.len() == 1 {
-            submissions.cell.jobs.push(Job { tasks: tasks.into(), ..job });
+            submissions.push_job(Job { tasks: tasks.into(), ..job });
             continue;
         }
         if first.per_machine > 0 {
@@ -185,7 +186,7 @@ pub(crate) fn build(
         }
         // Beside gangs, the scheduler takes every job for one. So independent tasks become a job each.
         for task in tasks {
-            submissions.cell.jobs.push(Job { tasks: vec![task].into(), ..job.clone() });
+            submissions.push_job(Job { tasks: vec![task].into(), ..job.clone() });
         }
     }
     let id = |at: usize| leaders[at] as u64 + 1;

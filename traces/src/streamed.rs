@@ -1,0 +1,91 @@
+//! Readings of Google's tables whose events are too many to be held in memory. The cache keeps them as files.
+
+use std::ops::ControlFlow;
+
+use crate::cache::{Cache, Files, ParsedDoctor};
+use crate::doctor::{Doctor, Examiner};
+use crate::error::TraceError;
+use crate::format::Reader;
+use crate::google_2011::stored::{self, EventWriter};
+use crate::google_2011::{self, Event, Kinship, Spool, Spooled, Tables, TimeUs};
+use crate::history::{History, HistoryOptions};
+use crate::input::{InputHash, unreadable};
+use crate::source::Source;
+use crate::{ReadOptions, events_of};
+
+/// What a stream of events leaves.
+#[derive(Debug)]
+pub struct Followed {
+    /// How the jobs are related.
+    pub kinship: Kinship,
+    /// Report on what is odd about the trace.
+    pub doctor: Doctor,
+    /// Whether there are later events.
+    pub is_cut: bool,
+}
+
+/// Passes the events up to a time to `each`.
+///
+/// # Errors
+/// As [`crate::follow`].
+pub fn follow_until(
+    source: &str,
+    options: ReadOptions,
+    until_us: TimeUs,
+    each: &mut dyn FnMut(&Event),
+) -> Result<Followed, TraceError> {
+    let (cache, variant) =
+        (Cache::of(&Source::new(source), options)?, format!("events {until_us}"));
+    let followed = |(kinship, ParsedDoctor(doctor), is_cut)| Followed { kinship, doctor, is_cut };
+    if let Some(((value, true), files)) = cache.get_with_files(&variant) {
+        let repeated = files.open(0).and_then(|file| stored::repeat(file, each));
+        repeated.map_err(|error| unreadable(&std::env::temp_dir(), &error))?;
+        return Ok(followed(value));
+    }
+    let parse = || {
+        let (mut examiner, mut hash) = (Examiner::new(options), InputHash::default());
+        let tables = events_of(source, &mut examiner)?;
+        let kinship = google_2011::kinship(&tables, until_us, &mut examiner, &mut hash)?;
+        let (mut files, mut is_cut) = (Files::default(), false);
+        let writer = |room| Some(EventWriter::new(files.create().ok()?, room));
+        let mut writer = cache.size_max().and_then(writer);
+        google_2011::follow(&tables, &mut examiner, &mut hash, &mut |event, _| {
+            is_cut = event.time() > until_us;
+            if is_cut {
+                return Ok(ControlFlow::Break(()));
+            }
+            each(&event);
+            writer.take_if(|it| it.add(event).is_err());
+            Ok(ControlFlow::Continue(()))
+        })?;
+        let is_stored = writer.is_some_and(|mut it| it.flush().is_ok());
+        Ok((((kinship, ParsedDoctor(examiner.finish()), is_cut), is_stored), files))
+    };
+    let ((value, _), _) = cache.fill_with_files(parse, |it| it.1.then_some(variant))?;
+    Ok(followed(value))
+}
+
+/// Does the work of [`crate::spool`].
+pub(crate) fn spool(
+    source: &Source<'_>,
+    options: ReadOptions,
+    of: HistoryOptions,
+) -> Result<Option<(Spool, History)>, TraceError> {
+    let tables = Tables::of(source, &mut Examiner::new(options))?;
+    let Some(last_us) = Spooled::last_us(&tables, of) else { return Ok(None) };
+    let parse = || {
+        let mut reader = Reader::new(source, options, of);
+        // Once more, so that the cache sees which parts there are.
+        let tables = Tables::of(source, &mut reader.examiner)?;
+        let (spooled, files) = Spooled::read(&tables, &mut reader, last_us)?;
+        let said = "it lasts more than a day, so it is replayed in stretches";
+        reader.examiner.tell(source.name, said.to_owned());
+        Ok(((spooled, ParsedDoctor(reader.examiner.finish()), reader.hash.finish()), files))
+    };
+    let (cache, variant) = (Cache::of(source, options)?, format!("spool {of:?}"));
+    let cached = cache.get_with_files(&variant);
+    let ((spooled, ParsedDoctor(doctor), sha256), files) =
+        cached.map_or_else(|| cache.fill_with_files(parse, |_| Some(variant)), Ok)?;
+    let (spool, first) = Spool::new(spooled, files, source.given)?;
+    Ok(Some((spool, History { doctor, sha256, ..first })))
+}
