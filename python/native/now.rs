@@ -3,7 +3,6 @@
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use pyo3::prelude::*;
-use pyo3::types::PyList;
 use traces::events::{Happened, TaskEventKind};
 use traces::history::History;
 
@@ -132,9 +131,15 @@ pub(crate) fn names<'a>(
     py: Python<'_>,
     names: impl ExactSizeIterator<Item = &'a str>,
 ) -> PyResult<Py<PyAny>> {
-    let column = py.import("numpy")?.call_method1("array", (PyList::new(py, names)?, "str"))?;
-    column.call_method1("setflags", (false,))?;
-    Ok(column.unbind())
+    // numpy's strings are UTF-32 of one width. Filling that in makes no Python object for each name.
+    let names: Vec<&str> = names.collect();
+    let length = |name: &&str| if name.is_ascii() { name.len() } else { name.chars().count() };
+    let width = names.iter().map(length).max().unwrap_or(0).max(1);
+    let mut all = vec![0_u32; names.len() * width];
+    for (name, place) in names.iter().zip(all.chunks_exact_mut(width)) {
+        place.iter_mut().zip(name.chars()).for_each(|(place, it)| *place = it.into());
+    }
+    array(py, all)?.call_method1(py, pyo3::intern!(py, "view"), (format!("U{width}"),))
 }
 
 #[pymethods]
