@@ -17,9 +17,11 @@ HAS_OPENB := $(wildcard $(OPENB)/openb_node_list_all_node.csv.gz)
 KUBE_REFERENCE ?= ../shared/reference
 KUBE := $(addprefix --kube-cases ,cases/kubernetes $(wildcard $(KUBE_REFERENCE)/kube-scheduler-cases)) \
   $(addprefix --kube-decisions ,$(wildcard $(KUBE_REFERENCE)/kube-decisions/small $(KUBE_REFERENCE)/kube-decisions/preempt))
-EXPERIMENTS = cargo run --quiet --release --locked $(FEATURES) -p experiments --bin experiments --
+# Targets that build and then run once compile quickly. `make replay QUICK=` runs the programs of `make build` instead.
+QUICK := --config .cargo/quick.toml
+EXPERIMENTS = cargo $(QUICK) run --quiet --release --locked $(FEATURES) -p experiments --bin experiments --
 # One build for everything that the demo and a first look need.
-BUILD = cargo build --release --locked $(FEATURES) -p experiments -p fauxmaster
+BUILD = cargo $(QUICK) build --release --locked $(FEATURES) -p experiments -p fauxmaster
 
 .PHONY: help
 help: ## list these targets
@@ -31,11 +33,12 @@ setup: ## see to the tools that building needs
 
 COMPARISON := --policies borg-hybrid,best-fit,kube-default --systems borg-hybrid,kube-default --trials 5 --seed 1 $(KUBE)
 .PHONY: build
-build: setup ## build fauxmaster and experiments, with figures as PDF: target/release
+build: QUICK :=
+build: setup ## build fauxmaster and experiments, fully optimised: target/release
 	$(BUILD)
 
 .PHONY: demo
-# Without PDF, Parquet and kube-binary, whose crates would make the first build longer.
+# Without PDF, Parquet, kube-binary and mimalloc, whose crates would make the first build longer.
 demo: FEATURES := --no-default-features
 demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)
@@ -68,7 +71,8 @@ replay: setup ## compare Borg's and Kubernetes' placement over four hours, at th
 	  --accounting limits --queue fifo --seeds 10 --explore --out out/replay
 
 .PHONY: papers
-papers: build ## repeat the Borg and Omega papers in their quick versions: out/borg and out/omega
+papers: setup ## repeat the Borg and Omega papers in their quick versions: out/borg and out/omega
+	$(BUILD)
 	$(EXPERIMENTS) paper borg --quick --out out/borg
 	$(EXPERIMENTS) paper omega --quick --out out/omega
 
@@ -86,7 +90,7 @@ optimizer: ## build the optimizer, for `borgcfg dev up --optimize` and `optimize
 # `borgcfg` is where cargo puts it; a user of it has it in the PATH.
 .PHONY: cell
 cell: ## start a local cell of 3 masters and 4 borglets that runs real tasks; `borgcfg dev down` ends it
-	@scripts/cell.sh
+	@scripts/cell.sh $(QUICK)
 
 .PHONY: package
 package: ## make a Debian package and a .tar.gz of all programs: out/package

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Builds the programs of a local cell, and starts it. `make cell` runs this.
 #
+# usage: scripts/cell.sh [OPTION OF CARGO…]
+#
 # A new cell keeps its data in the embedded store, which needs no C++. A cell that has its data in
 # RocksDB, as earlier versions made it, goes on with RocksDB.
 set -euo pipefail
@@ -28,6 +30,6 @@ else
     scripts/setup.sh
     options=(--no-default-features)
 fi
-cargo build --release --locked -p borgmaster -p borgcfg -p borglet "${options[@]}"
-scripts/static-init.sh
+cargo "$@" build --release --locked -p borgmaster -p borgcfg -p borglet "${options[@]}"
+scripts/static-init.sh "$@"
 "${CARGO_TARGET_DIR:-target}/release/borgcfg" dev up --web

@@ -15,9 +15,11 @@ umask 022
 export LC_ALL=C
 
 programs=(borgcfg borgmaster borglet borglet-init fauxmaster experiments optimizer loadgen)
+# The laboratory is one file with three names: `optimizer` contains the others, and runs the one by whose name it is called.
+binaries=(borgcfg borgmaster borglet borglet-init optimizer loadgen)
 mkdir -p "$out"
 if [[ -z ${2:-} ]]; then
-    cargo build --release --locked "${programs[@]/#/--package=}"
+    cargo build --release --locked "${binaries[@]/#/--package=}"
     scripts/static-init.sh
 fi
 version=$(sed -n 's/^version *= *"\(.*\)"/\1/p' Cargo.toml | head -n 1)
@@ -31,7 +33,10 @@ trap 'rm -rf "$work"' EXIT
 name=cell-manager-$version-$(uname -m)
 tree=$work/$name
 docs=$tree/share/doc/cell-manager
-install -D --strip --target-directory="$tree/bin" "${programs[@]/#/$built/}"
+install -D --strip --target-directory="$tree/bin" "${binaries[@]/#/$built/}"
+# Hard links, because a program finds its own name and path through the file that it was started from.
+ln "$tree/bin/optimizer" "$tree/bin/fauxmaster"
+ln "$tree/bin/optimizer" "$tree/bin/experiments"
 for program in "${programs[@]}"; do
     # borglet-init is started by borglet alone; its page is borglet's.
     [[ $program == borglet-init ]] || "$tree/bin/$program" --write-docs "$tree/share"
@@ -50,7 +55,7 @@ gzip -9nc "$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html" >"$do
 tar -C "$work" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner -c "$name" |
     gzip -n >"$out/$name.tar.gz"
 made=("$name.tar.gz")
-sizes=$(cd "$tree/bin" && du --apparent-size -BK "${programs[@]}")
+sizes=$(cd "$tree/bin" && du --apparent-size -BK "${binaries[@]}")
 
 if command -v dpkg-deb >/dev/null && command -v dpkg-shlibdeps >/dev/null; then
     package=$work/package
@@ -70,7 +75,7 @@ Package: cell-manager
 Version: ${version/-/\~}
 Architecture: $architecture
 Maintainer: The maintainers of cell-manager <root@localhost>
-Installed-Size: $(find "$package" -type f -printf '%s\n' | awk '{ k += int(($1 + 1023) / 1024) } END { print k }')
+Installed-Size: $(find "$package" -type f -printf '%s %i\n' | awk '!seen[$2]++ { k += int(($1 + 1023) / 1024) } END { print k }')
 Depends: ${depends#shlibs:Depends=}
 Suggests: runc | crun, containerd
 Section: admin

@@ -336,7 +336,21 @@ struct SearchArgs {
 
 const NAME: &str = "optimizer";
 
+/// Replays allocate many small things.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
+    // In the packages these programs are other names of this file. A link to one of them may have any name.
+    let paths = [std::env::args_os().next().map(PathBuf::from), std::env::current_exe().ok()];
+    for path in paths.iter().flatten() {
+        match path.file_stem().and_then(|name| name.to_str()) {
+            Some("fauxmaster") => return fauxmaster::program::main(),
+            Some("experiments") => return experiments::program::main(),
+            Some(NAME) => break,
+            _ => {}
+        }
+    }
     traces::internal::use_cache();
     terminal::run(NAME, |cli: Cli| match run(cli.command) {
         Err(error) if error.is::<WorkloadDoesNotFit>() => {
