@@ -53,11 +53,9 @@ impl World<'_> {
         let cluster = self.scheduler.cluster_mut();
         for (node, bound) in saved.bound.into_iter().enumerate() {
             let bound = bound.into_iter().filter_map(|(pod, start)| Some((new[pod]?, start)));
-            cluster.nodes[node].pods.clear();
-            for (pod, start) in bound {
-                cluster.nodes[node].pods.push(pod);
-                cluster.set_start(pod, start);
-            }
+            let bound: Vec<_> = bound.collect();
+            cluster.reorder(node, bound.iter().map(|it| it.0));
+            bound.into_iter().for_each(|(pod, start)| cluster.set_start(pod, start));
         }
         for (node, pod) in saved.nominated {
             new[pod].into_iter().for_each(|pod| cluster.nominate(pod, node));

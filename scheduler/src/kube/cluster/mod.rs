@@ -415,10 +415,26 @@ impl Cluster {
         assert!(self.pods[pod].node.is_none(), "{} runs already", self.pods[pod].name);
         self.clear_nomination(pod);
         self.pods[pod].node = Some(node);
-        let Template { pod: spec, cpu, memory, .. } = &self.templates[self.pods[pod].template];
-        self.nodes[node].requests.push((spec.priority, [*cpu, *memory]));
-        self.nodes[node].pods.push(pod);
+        self.list_on(node, pod);
         self.change(pod, node, 1);
+    }
+
+    fn list_on(&mut self, node: NodeIndex, pod: PodIndex) {
+        let request = self.request_of(pod);
+        self.nodes[node].requests.push(request);
+        self.nodes[node].pods.push(pod);
+    }
+
+    fn request_of(&self, pod: PodIndex) -> (i32, [i64; 2]) {
+        let Template { pod: spec, cpu, memory, .. } = self.template_of(pod);
+        (spec.priority, [*cpu, *memory])
+    }
+
+    /// Gives the pods of a node another order, on which the choice of victims depends.
+    pub(crate) fn reorder(&mut self, node: NodeIndex, pods: impl Iterator<Item = PodIndex>) {
+        self.nodes[node].pods.clear();
+        self.nodes[node].requests.clear();
+        pods.for_each(|pod| self.list_on(node, pod));
     }
 
     /// Removes a pod from its node.
@@ -431,7 +447,8 @@ impl Cluster {
         let position = pods.iter().position(|&other| other == pod).expect("it is listed");
         // As in kube-scheduler's list, the last pod takes the position of the removed one.
         pods.swap_remove(position);
-        self.nodes[node].requests.swap_remove(position);
+        let request = self.nodes[node].requests.swap_remove(position);
+        debug_assert_eq!(request, self.request_of(pod));
         self.change(pod, node, -1);
     }
 

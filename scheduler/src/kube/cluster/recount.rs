@@ -45,6 +45,7 @@ impl Cluster {
             if trim(&mine.used) != trim(&other.used)
                 || mine.used_non_zero != other.used_non_zero
                 || !same_pods
+                || !mine.pods.iter().map(|&pod| self.request_of(pod)).eq(mine.requests.clone())
             {
                 return Some(format!(
                     "node {}: sums differ from those of its pods",
