@@ -1,5 +1,6 @@
 //! Readings of Google's tables whose events are too many to be held in memory. The cache keeps them as files.
 
+use std::io::ErrorKind;
 use std::ops::ControlFlow;
 
 use crate::cache::{Cache, Files, ParsedDoctor};
@@ -37,31 +38,42 @@ pub fn follow_until(
     let (cache, variant) =
         (Cache::of(&Source::new(source), options)?, format!("events {until_us}"));
     let followed = |(kinship, ParsedDoctor(doctor), is_cut)| Followed { kinship, doctor, is_cut };
-    if let Some(((value, true), files)) = cache.get_with_files(&variant) {
-        let repeated = files.open(0).and_then(|file| stored::repeat(file, each));
+    if let Some((value, files)) = cache.get_with_files(&variant) {
+        let repeated = stored::repeat(files.open(0), each);
         repeated.map_err(|error| unreadable(&std::env::temp_dir(), &error))?;
         return Ok(followed(value));
     }
+    // An entry of its own notes that the events are too many, so that they are not written in vain again.
+    let too_many = |room| format!("{variant} beyond {room}");
+    let room = cache.size_max().filter(|&room| cache.get::<()>(&too_many(room)).is_none());
+    let mut failure = None;
     let parse = || {
         let (mut examiner, mut hash) = (Examiner::new(options), InputHash::default());
         let tables = events_of(source, &mut examiner)?;
         let kinship = google_2011::kinship(&tables, until_us, &mut examiner, &mut hash)?;
         let (mut files, mut is_cut) = (Files::default(), false);
-        let writer = |room| Some(EventWriter::new(files.create().ok()?, room));
-        let mut writer = cache.size_max().and_then(writer);
+        let mut writer = room.and_then(|room| EventWriter::new(room).ok());
         google_2011::follow(&tables, &mut examiner, &mut hash, &mut |event, _| {
             is_cut = event.time() > until_us;
             if is_cut {
                 return Ok(ControlFlow::Break(()));
             }
             each(&event);
-            writer.take_if(|it| it.add(event).is_err());
+            if let Some(Err(error)) = writer.as_mut().map(|it| it.add(event)) {
+                (writer, failure) = (None, Some(error.kind()));
+            }
             Ok(ControlFlow::Continue(()))
         })?;
-        let is_stored = writer.is_some_and(|mut it| it.flush().is_ok());
-        Ok((((kinship, ParsedDoctor(examiner.finish()), is_cut), is_stored), files))
+        if let Some(writer) = writer {
+            failure = writer.finish().and_then(|file| files.push(file)).err().map(|it| it.kind());
+        }
+        Ok(((kinship, ParsedDoctor(examiner.finish()), is_cut), files))
     };
-    let ((value, _), _) = cache.fill_with_files(parse, |it| it.1.then_some(variant))?;
+    let (value, _) =
+        cache.fill_with_files(parse, |_, files| (files.count() > 0).then(|| variant.clone()))?;
+    if let Some(room) = room.filter(|_| failure == Some(ErrorKind::FileTooLarge)) {
+        cache.fill(|| Ok(()), |()| too_many(room))?;
+    }
     Ok(followed(value))
 }
 
@@ -85,7 +97,7 @@ pub(crate) fn spool(
     let (cache, variant) = (Cache::of(source, options)?, format!("spool {of:?}"));
     let cached = cache.get_with_files(&variant);
     let ((spooled, ParsedDoctor(doctor), sha256), files) =
-        cached.map_or_else(|| cache.fill_with_files(parse, |_| Some(variant)), Ok)?;
+        cached.map_or_else(|| cache.fill_with_files(parse, |_, _| Some(variant)), Ok)?;
     let (spool, first) = Spool::new(spooled, files, source.given)?;
     Ok(Some((spool, History { doctor, sha256, ..first })))
 }

@@ -184,6 +184,12 @@ fn a_cache_that_is_damaged_full_or_cannot_be_written_changes_nothing() {
     let lab = Lab::new();
     let expected = lab.uncached(TABLE);
     assert_eq!(said(lab.command(TABLE).env("FAUXMASTER_CACHE_SIZE", "100")), expected);
+    let described = "describe --trace google-2011-4h --until 11m";
+    let (small, whole) = (Lab::new(), lab.uncached(described));
+    for _ in 0..2 {
+        assert_eq!(said(small.command(described).env("FAUXMASTER_CACHE_SIZE", "1MiB")), whole);
+        assert_eq!(small.entries().len(), 1, "it says that the events are too many");
+    }
     let below_a_file = lab.path("jobs.csv/cache");
     assert_eq!(said(lab.command(TABLE).env("FAUXMASTER_CACHE", below_a_file)), expected);
     assert_eq!(lab.entries(), []);

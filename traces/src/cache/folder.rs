@@ -1,19 +1,20 @@
 //! The folder of the cache.
 //!
-//! An entry has files that are too long to be held in memory, each behind its length; then the list of its inputs and
-//! its value in postcard's encoding; and a checksum of all that. It is written under another name
-//! and renamed, so processes on several hosts need no lock: each sees a whole entry or none.
+//! An entry has the number of its [`Files`], where each ends, and their bytes; then the list of its inputs and its value
+//! in postcard's encoding; and a checksum of all that. It is written under another name and renamed, so processes on
+//! several hosts need no lock: each sees a whole entry or none.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufWriter, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tempfile::TempDir;
+use tempfile::NamedTempFile;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::Files;
 use crate::input::watch::Seen;
 
 const ENDING: &str = ".parsed";
@@ -24,36 +25,6 @@ const ENTRY_COUNT_MAX: usize = 256;
 
 /// Age from which a draft is that of a process that was killed.
 const DRAFT_AGE_MAX: Duration = Duration::from_secs(3600);
-
-/// Temporary files, named by their numbers from 0.
-#[derive(Debug, Default)]
-pub(crate) struct Files {
-    folder: Option<TempDir>,
-    count: u64,
-}
-
-impl Files {
-    /// Adds a file.
-    pub(crate) fn create(&mut self) -> io::Result<File> {
-        if self.folder.is_none() {
-            self.folder = Some(TempDir::with_prefix("fauxmaster-")?);
-        }
-        self.count += 1;
-        File::create(self.path(self.count - 1))
-    }
-
-    pub(crate) fn open(&self, number: u64) -> io::Result<File> {
-        File::open(self.path(number))
-    }
-
-    pub(crate) fn count(&self) -> u64 {
-        self.count
-    }
-
-    fn path(&self, number: u64) -> PathBuf {
-        self.folder.as_ref().map_or(Path::new(""), TempDir::path).join(number.to_string())
-    }
-}
 
 /// More files than any entry has.
 const FILE_COUNT_MAX: u64 = 1024;
@@ -81,11 +52,15 @@ impl Folder {
             hasher.update(&bytes);
             Some(u64::from_le_bytes(bytes))
         };
-        for _ in 0..number(&file, &mut hasher).filter(|&count| count <= FILE_COUNT_MAX)? {
-            let room = number(&file, &mut hasher)?;
-            let mut copy = Summed { file: &mut files.create().ok()?, hasher, room };
+        let count = number(&file, &mut hasher).filter(|&count| count <= FILE_COUNT_MAX)?;
+        let ends: Vec<u64> =
+            (0..count).map(|_| number(&file, &mut hasher)).collect::<Option<_>>()?;
+        if let Some(&room) = ends.last() {
+            let mut whole = tempfile::tempfile().ok()?;
+            let mut copy = Summed { file: &mut whole, hasher, room };
             io::copy(&mut (&file).take(room), &mut copy).ok()?;
             hasher = copy.hasher;
+            files = Files::of(whole, ends);
         }
         file.read_to_end(&mut bytes).ok()?;
         let (bytes, checksum) = bytes.split_last_chunk()?;
@@ -99,30 +74,33 @@ impl Folder {
         Some((postcard::from_bytes(value).ok()?, files))
     }
 
+    pub(super) fn draft(&self) -> io::Result<NamedTempFile> {
+        let mut folder = DirBuilder::new();
+        // A trace may hold the names of users and jobs.
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut folder, 0o700);
+        folder.recursive(true).create(&self.path)?;
+        tempfile::Builder::new().prefix(DRAFT_PREFIX).tempfile_in(&self.path)
+    }
+
     pub(super) fn write(
         &self,
         name: u128,
         seen: &[Seen],
         (value, files): (&impl Serialize, &Files),
     ) -> io::Result<()> {
-        let length = |number| Ok(fs::metadata(files.path(number))?.len());
-        let lengths: Vec<u64> = (0..files.count).map(length).collect::<io::Result<_>>()?;
-        if lengths.iter().sum::<u64>() > self.size_max {
+        if files.ends().last().is_some_and(|&length| length > self.size_max) {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        let mut folder = DirBuilder::new();
-        // A trace may hold the names of users and jobs.
-        #[cfg(unix)]
-        std::os::unix::fs::DirBuilderExt::mode(&mut folder, 0o700);
-        folder.recursive(true).create(&self.path)?;
-        let mut draft = tempfile::Builder::new().prefix(DRAFT_PREFIX).tempfile_in(&self.path)?;
+        let mut draft = self.draft()?;
         let room = self.size_max.saturating_sub(size_of::<u128>() as u64);
         let summed = Summed { file: draft.as_file_mut(), hasher: Xxh3::new(), room };
         let mut buffer = BufWriter::with_capacity(1 << 18, summed);
-        buffer.write_all(&files.count.to_le_bytes())?;
-        for (number, length) in (0..).zip(lengths) {
-            buffer.write_all(&length.to_le_bytes())?;
-            io::copy(&mut files.open(number)?, &mut buffer)?;
+        for number in [files.count()].iter().chain(files.ends()) {
+            buffer.write_all(&number.to_le_bytes())?;
+        }
+        for number in 0..files.count() {
+            io::copy(&mut files.open(number), &mut buffer)?;
         }
         let written = postcard::to_io(&(seen, value), buffer);
         let written = written.map_err(io::Error::other).and_then(|buffer| {
@@ -190,6 +168,8 @@ impl Write for Summed<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
 
     fn age(path: &Path, seconds: u64) {
@@ -232,11 +212,13 @@ mod tests {
         let folder = Folder { path: temporary.path().join("new"), size_max: 1000 };
         let mut files = Files::default();
         for text in ["one window", "", "another"] {
-            files.create().unwrap().write_all(text.as_bytes()).unwrap();
+            let mut file = tempfile::tempfile().unwrap();
+            file.write_all(text.as_bytes()).unwrap();
+            files.push(file).unwrap();
         }
         folder.write(1, &[], (&"a trace", &files)).unwrap();
         let (value, copies) = folder.read::<String>(1).unwrap();
-        let text = |number| io::read_to_string(copies.open(number).unwrap()).unwrap();
+        let text = |number| io::read_to_string(copies.open(number)).unwrap();
         assert_eq!((&*value, copies.count()), ("a trace", 3));
         assert_eq!([0, 1, 2].map(text), ["one window", "", "another"]);
         let sound = fs::read(folder.entry(1)).unwrap();

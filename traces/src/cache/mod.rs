@@ -4,8 +4,9 @@
 //! with a hash of its content, and is used only if all are unchanged. Whatever goes wrong with an entry makes it a miss.
 //!
 //! - `folder`: writes, reads and evicts entries.
-//! - `parsed`: what is stored of a trace.
+//! - `parsed`: what is stored of a trace. `files`: the same for what is streamed.
 
+mod files;
 mod folder;
 mod parsed;
 
@@ -18,7 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_128;
 
-pub(crate) use self::folder::Files;
+pub(crate) use self::files::Files;
 use self::folder::Folder;
 pub(crate) use self::parsed::{ParsedCell, ParsedDoctor, ParsedHistory};
 use crate::error::{TraceError, one_line};
@@ -84,9 +85,9 @@ impl Cache {
         self.folder.as_ref()?.read(self.name(variant))
     }
 
-    /// Returns the most bytes of an entry; `None` if the cache is off.
+    /// Returns the most bytes of an entry; `None` if none can be written.
     pub(crate) fn size_max(&self) -> Option<u64> {
-        self.folder.as_ref().map(|it| it.size_max)
+        self.folder.as_ref().filter(|it| it.draft().is_ok()).map(|it| it.size_max)
     }
 
     /// Runs a reader, and stores its result as the variant that `variant_of` names.
@@ -96,14 +97,14 @@ impl Cache {
         variant_of: impl FnOnce(&T) -> String,
     ) -> Result<T, TraceError> {
         let parse = || Ok((parse()?, Files::default()));
-        self.fill_with_files(parse, |it| Some(variant_of(it))).map(|it| it.0)
+        self.fill_with_files(parse, |it, _| Some(variant_of(it))).map(|it| it.0)
     }
 
     /// Does the same for a result with files. It is not stored if `variant_of` names none.
     pub(crate) fn fill_with_files<T: Serialize>(
         &self,
         parse: impl FnOnce() -> Result<(T, Files), TraceError>,
-        variant_of: impl FnOnce(&T) -> Option<String>,
+        variant_of: impl FnOnce(&T, &Files) -> Option<String>,
     ) -> Result<(T, Files), TraceError> {
         let Some(folder) = &self.folder else { return parse() };
         let (parsed, seen) = watch::watched(|| {
@@ -112,7 +113,7 @@ impl Cache {
             parse()
         });
         if let (Ok((value, files)), Some(seen)) = (&parsed, seen)
-            && let Some(variant) = variant_of(value)
+            && let Some(variant) = variant_of(value, files)
         {
             // A full or read-only folder costs the next run its time, and nothing else.
             let _ = folder.write(self.name(&variant), &seen, (value, files));

@@ -80,7 +80,7 @@ impl Spooled {
         }
         let window_us = WINDOW_US.max(last_us.div_ceil(WINDOW_COUNT_MAX));
         let gangs = tables.header.as_ref().is_some_and(|it| it.gangs && !it.is_mixed);
-        let (machines, users, mut windows) = <(_, _, Files)>::default();
+        let (machines, users) = Default::default();
         let mut spool = Self { window_us, end_us: 0, gangs, machines, users, kinship };
         // The maps are never iterated.
         let (mut window_of, mut user_of): (HashMap<u64, u64>, HashMap<String, u64>) =
@@ -101,8 +101,8 @@ impl Spooled {
             end_us = event.time;
             // A row that comes too late for its order belongs to the newest window.
             let now = (event.time.saturating_sub(BEGIN_US + 1) / window_us).min(WINDOW_COUNT_MAX);
-            while windows.count() <= now {
-                let file = windows.create().map_err(on_disk)?;
+            while files.len() as u64 <= now {
+                let file = tempfile::tempfile().map_err(on_disk)?;
                 files.push(BufWriter::new(DeflateEncoder::new(file, flate2::Compression::fast())));
             }
             let window = *window_of.entry(spool.family(event.task.job)).or_insert(now);
@@ -117,10 +117,12 @@ impl Spooled {
                 .map_err(on_disk)?;
             Ok(ControlFlow::Continue(()))
         })?;
+        let mut windows = Files::default();
         for file in files {
             file.into_inner()
                 .map_err(io::IntoInnerError::into_error)
                 .and_then(DeflateEncoder::finish)
+                .and_then(|file| windows.push(file))
                 .map_err(on_disk)?;
         }
         Ok((Self { end_us, ..spool }, windows))
@@ -163,7 +165,7 @@ impl Spool {
         let mut builder = Builder::new(self.of.kinship.clone());
         let mut machines = self.of.machines.iter().map(|it| it.0.clone()).peekable();
         if number < self.files.count() {
-            let file = self.files.open(number)?;
+            let file = self.files.open(number);
             let (mut file, mut bytes) =
                 (io::BufReader::new(DeflateDecoder::new(file)), [[0; 8]; 8]);
             while !io::BufRead::fill_buf(&mut file)?.is_empty() {

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
 use cell::{Bytes, GpuRequest, MilliCpu, Priority};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{
     Amounts, Event, MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs,
@@ -71,8 +71,11 @@ struct TaskFields {
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Amounts")]
 struct AmountFields {
+    #[serde(deserialize_with = "milli_cpu")]
     cpu: Option<MilliCpu>,
+    #[serde(deserialize_with = "bytes")]
     ram: Option<Bytes>,
+    #[serde(deserialize_with = "bytes")]
     disk: Option<Bytes>,
     gpu: GpuRequest,
     shares: [u64; 2],
@@ -80,7 +83,16 @@ struct AmountFields {
     largest: u64,
 }
 
-/// Writes events to a file of a limited length.
+// The amounts' own readers also take text with units, which only a self-describing format can tell.
+fn milli_cpu<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<MilliCpu>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.map(MilliCpu))
+}
+
+fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Bytes>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.map(Bytes))
+}
+
+/// Writes events to a temporary file of a limited length.
 pub(crate) struct EventWriter {
     file: File,
     room: u64,
@@ -90,8 +102,8 @@ pub(crate) struct EventWriter {
 }
 
 impl EventWriter {
-    pub(crate) fn new(file: File, room: u64) -> Self {
-        Self { file, room, batch: Vec::new(), users: Default::default() }
+    pub(crate) fn new(room: u64) -> io::Result<Self> {
+        Ok(Self { file: tempfile::tempfile()?, room, batch: Vec::new(), users: Default::default() })
     }
 
     pub(crate) fn add(&mut self, event: Event) -> io::Result<()> {
@@ -112,7 +124,11 @@ impl EventWriter {
         if self.batch.len() < BATCH { Ok(()) } else { self.flush() }
     }
 
-    pub(crate) fn flush(&mut self) -> io::Result<()> {
+    pub(crate) fn finish(mut self) -> io::Result<File> {
+        self.flush().map(|()| self.file)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
         let bytes = postcard::to_stdvec(&self.batch).map_err(io::Error::other)?;
         self.batch.clear();
         self.room = self.room.checked_sub(bytes.len() as u64).ok_or(io::ErrorKind::FileTooLarge)?;
@@ -122,7 +138,7 @@ impl EventWriter {
 }
 
 /// Passes the events of such a file to `each`.
-pub(crate) fn repeat(file: File, each: &mut dyn FnMut(&Event)) -> io::Result<()> {
+pub(crate) fn repeat(file: impl Read, each: &mut dyn FnMut(&Event)) -> io::Result<()> {
     let (mut file, mut users, mut bytes) = (BufReader::new(file), Vec::new(), Vec::new());
     while !file.fill_buf()?.is_empty() {
         let mut length = [0; 8];
