@@ -17,11 +17,14 @@ HAS_OPENB := $(wildcard $(OPENB)/openb_node_list_all_node.csv.gz)
 KUBE_REFERENCE ?= ../shared/reference
 KUBE := $(addprefix --kube-cases ,cases/kubernetes $(wildcard $(KUBE_REFERENCE)/kube-scheduler-cases)) \
   $(addprefix --kube-decisions ,$(wildcard $(KUBE_REFERENCE)/kube-decisions/small $(KUBE_REFERENCE)/kube-decisions/preempt))
-# Targets that build and then run once compile quickly. `make replay QUICK=` runs the programs of `make build` instead.
+# Targets that build and then run once compile quickly, until `make build` has made the fully optimised programs.
 QUICK := --config .cargo/quick.toml
-EXPERIMENTS = cargo $(QUICK) run --quiet --release --locked $(FEATURES) -p experiments --bin experiments --
+TUNED := $(or $(CARGO_TARGET_DIR),target)/release/.tuned
+IS_TUNED := $(filter build,$(MAKECMDGOALS))$(wildcard $(TUNED))
+CARGO := cargo $(if $(IS_TUNED),,$(QUICK))
+EXPERIMENTS = $(CARGO) run --quiet --release --locked $(FEATURES) -p experiments --bin experiments --
 # One build for everything that the demo and a first look need.
-BUILD = cargo $(QUICK) build --release --locked $(FEATURES) -p experiments -p fauxmaster
+BUILD = $(CARGO) build --release --locked $(FEATURES) -p experiments -p fauxmaster
 
 .PHONY: help
 help: ## list these targets
@@ -33,13 +36,13 @@ setup: ## see to the tools that building needs
 
 COMPARISON := --policies borg-hybrid,best-fit,kube-default --systems borg-hybrid,kube-default --trials 5 --seed 1 $(KUBE)
 .PHONY: build
-build: QUICK :=
 build: setup ## build fauxmaster and experiments, fully optimised: target/release
 	$(BUILD)
+	@touch $(TUNED)
 
 .PHONY: demo
 # Without PDF, Parquet, kube-binary and mimalloc, whose crates would make the first build longer.
-demo: FEATURES := --no-default-features
+demo: FEATURES := $(if $(IS_TUNED),,--no-default-features)
 demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo

@@ -344,10 +344,10 @@ fn main() -> ExitCode {
     // In the packages these programs are other names of this file. A link to one of them may have any name.
     let paths = [std::env::args_os().next().map(PathBuf::from), std::env::current_exe().ok()];
     for path in paths.iter().flatten() {
-        match path.file_stem().and_then(|name| name.to_str()) {
-            Some("fauxmaster") => return fauxmaster::program::main(),
-            Some("experiments") => return experiments::program::main(),
-            Some(NAME) => break,
+        match path.file_name().unwrap_or_default().to_string_lossy() {
+            name if name.contains(NAME) => break,
+            name if name.contains("fauxmaster") => return fauxmaster::program::main(),
+            name if name.contains("experiments") => return experiments::program::main(),
             _ => {}
         }
     }

@@ -50,16 +50,18 @@ fn packages_hold_programs_with_pages_completions_units_and_licences() {
         assert!(tarball.lines().any(|line| line.ends_with(path)), "{path} is not in\n{tarball}");
     }
 
-    // The three programs of the laboratory are one file, also behind a link of another name.
+    // The three programs of the laboratory are one file, also behind a link or under a longer name.
     let tree = tempfile::tempdir().unwrap();
     let mut unpack = Command::new("tar");
     unpack.args(["--strip-components=1", "-xzf"]).arg(find(".tar.gz").unwrap());
     output_of(unpack.current_dir(&tree));
     for name in ["fauxmaster", "experiments", "optimizer"] {
         let (path, link) = (tree.path().join("bin").join(name), tree.path().join(&name[..2]));
-        assert_eq!(path.metadata().unwrap().nlink(), 3);
+        assert!(path.metadata().unwrap().nlink() >= 3);
         std::os::unix::fs::symlink(&path, &link).unwrap();
-        for path in [path, link] {
+        let renamed = tree.path().join(format!("{name}-0.1"));
+        std::fs::hard_link(&path, &renamed).unwrap();
+        for path in [path, link, renamed] {
             assert!(output_of(Command::new(path).arg("--version")).starts_with(name), "{name}");
         }
     }
