@@ -61,7 +61,7 @@ impl PartialEq for Hooks {
 
 impl Hooks {
     /// Orders the waiting tasks of a priority by a key for each, the least first. Ties keep the policy's order. A gang
-    /// is represented by its largest task.
+    /// is represented by its largest task. A pass in which none of them can start may not ask.
     #[must_use]
     #[track_caller]
     pub fn order(
