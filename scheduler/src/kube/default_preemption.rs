@@ -73,22 +73,21 @@ pub fn lower_by_importance(
     priority: i32,
 ) -> Vec<PodIndex> {
     let pods = cluster.pods_on(node).iter().zip(&cluster.nodes[node].requests);
-    let mut lower: Vec<PodIndex> = pods.filter(|it| it.1.0 < priority).map(|it| *it.0).collect();
-    let rank = |pod: PodIndex| {
-        let priority = std::cmp::Reverse(cluster.template_of(pod).pod.priority);
-        (priority, cluster.pod(pod).start.unwrap_or(i64::MAX))
-    };
+    let mut lower = Vec::with_capacity(pods.len());
+    for (&pod, &(own, _)) in pods.filter(|it| it.1.0 < priority) {
+        let start = cluster.pod(pod).start;
+        lower.push(((std::cmp::Reverse(own), start.unwrap_or(i64::MAX)), start.is_none(), pod));
+    }
     match version {
-        Version::V1_20 => go_sort::sort(&mut lower, |&a, &b| {
-            let both_wait = cluster.pod(a).start.is_none() && cluster.pod(b).start.is_none();
-            rank(a) < rank(b) || rank(a) == rank(b) && both_wait
+        Version::V1_20 => go_sort::sort(&mut lower, |&(a, a_waits, _), &(b, b_waits, _)| {
+            a < b || a == b && a_waits && b_waits
         }),
         Version::V1_36 => {
             lower.reverse();
-            lower.sort_by_key(|&pod| rank(pod));
+            lower.sort_by_key(|it| it.0);
         }
     }
-    lower
+    lower.into_iter().map(|it| it.2).collect()
 }
 
 /// Tries a preemption on a node. `lower` are the pods that may be removed, the most

@@ -228,8 +228,8 @@ fn renewed_offers(
         None => {
             // Mostly some machine with a good tie-break needs only one victim of the lowest priority.
             let lowest = pass.ledger().victims.keys().next().copied().unwrap_or(priority);
-            offers
-                .bound_all((0..machine_count).map(|row| rank_of(lowest, 1, pass.tie(class, row))));
+            let (of_class, ties) = (pass.class(class), pass.row_ties[..machine_count].iter());
+            offers.bound_all(ties.map(|&tie| rank_of(lowest, 1, pass.tie_of(of_class, tie))));
             offers.tries_left = Some(machine_count / TRIES_ONE_IN);
             Vec::new()
         }

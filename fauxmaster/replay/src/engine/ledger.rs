@@ -143,8 +143,13 @@ impl Engine<'_, '_> {
         self.gauge.changed(on.index());
         let (key, width) = (self.history.lives[number as usize].key.job, self.width(number));
         let wants_records = self.watch.wants_records();
-        self.job_log(number);
-        let job = self.record.jobs.open.get_mut(&key).expect("it was opened");
+        let job = match self.record.jobs.open.get_mut(&key) {
+            Some(job) => job,
+            None => {
+                self.job_log(number);
+                self.record.jobs.open.get_mut(&key).expect("it was opened")
+            }
+        };
         job.started_us.get_or_insert(now_us);
         job.running_count += width;
         job.running_max = job.running_max.max(job.running_count);

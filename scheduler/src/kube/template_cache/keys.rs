@@ -122,6 +122,11 @@ impl Keys {
     /// Summarises a block's keys and marks them as current.
     pub(super) fn sum_up(&mut self, block: usize, cluster: &Cluster) {
         self.sums[block] = Sum::of(&self.keys[self.nodes_of(block)]);
+        self.confirm(block, cluster);
+    }
+
+    /// Marks the keys of a block as current, none of which has changed.
+    pub(super) fn confirm(&mut self, block: usize, cluster: &Cluster) {
         self.seen[block] = cluster.clock();
     }
 }

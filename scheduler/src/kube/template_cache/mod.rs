@@ -35,10 +35,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::cluster::{BLOCK, Cluster, ListIndex, ListName, NodeIndex, PodIndex, TemplateIndex};
-use super::inter_pod_affinity;
 use super::profile::{Plugin, Profile};
 use super::status::Verdict;
 use super::topology_spread::{self, Constraints};
+use super::{fit, inter_pod_affinity};
 pub(crate) use choose::SearchOrder;
 use choose::Standing;
 use counts::{Counts, NONE, Role};
@@ -269,6 +269,8 @@ impl TemplateCache {
     fn renew(&mut self, view: &View<'_>, block: usize, since: u32) {
         let nodes = self.keys.nodes_of(block);
         let is_quick = self.local.is_quick && view.cluster.nominated.is_empty();
+        // In a full cluster most nodes that change stay infeasible, and the block's summary holds.
+        let mut differs = since == 0;
         if since == 0 && is_quick && !self.groups.is_ranked() {
             let (local, statics) = (&self.local, &self.statics);
             for (node, key) in nodes.zip(self.keys.block_mut(block)) {
@@ -276,10 +278,16 @@ impl TemplateCache {
             }
         } else {
             for node in nodes.filter(|&node| view.cluster.changed_at(node) >= since) {
-                self.put(node, self.key(view, node));
+                let key = self.key(view, node);
+                differs |= key != self.keys.get(node);
+                self.put(node, key);
             }
         }
-        self.keys.sum_up(block, view.cluster);
+        if differs {
+            self.keys.sum_up(block, view.cluster);
+        } else {
+            self.keys.confirm(block, view.cluster);
+        }
     }
 
     /// Replaces the key of a node, and its rank if nodes are ranked.
@@ -307,6 +315,13 @@ impl TemplateCache {
             if key == 0 || !rows[node].has_nominated {
                 return key;
             }
+            let template = &cluster.templates[self.template];
+            let mut used = cluster.nodes[node].used.clone();
+            let awaiting = cluster.nominated_before(node, self.priority, None);
+            awaiting.for_each(|pod| used.change(cluster.template_of(pod), 1));
+            let fits =
+                !self.local.has_fit_filter || fit::fits(profile, cluster, template, node, &used);
+            return if fits { key } else { 0 };
         }
         // Pods that wait for the node count as if they were on it. For resources and ports, the
         // check without them is weaker and need not be made.
