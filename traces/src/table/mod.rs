@@ -406,7 +406,7 @@ impl Row<'_> {
     }
 
     /// Returns a field's text as written; `None` if it is blank or the column is absent.
-    #[inline]
+    #[inline(always)]
     fn written(&self, column: usize) -> Result<Option<&str>, TraceError> {
         let Some(line) = self.plain else { return self.written_in_any_line(column) };
         let Table { record, positions, .. } = self.table;
