@@ -53,6 +53,9 @@ impl Order for Hooks {
 /// With an order alone, whatever fits starts.
 impl Schedule for Hooks {
     fn schedule(&self, round: &mut Round<'_, '_, '_>) {
+        if self.schedule.is_none() && round.is_hopeless() {
+            return;
+        }
         let mut jobs = round.waiting();
         jobs.retain(|&job| round.is_possible(job));
         sort(self, round.snapshot(), &mut jobs, |job| round.tasks(job)[0]);

@@ -7,6 +7,7 @@ use super::saved::Gone;
 use super::{Model, Tried, World};
 use crate::kube::cluster::{PodIndex, PodState};
 use crate::kube::queue::Event;
+use crate::speed::Speed;
 use crate::stage::{
     Assignment, Place, Plan, Queue, QueueOrder, Renamed, SavedPlace, Settings, Step,
 };
@@ -83,6 +84,10 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     fn keep_victims_out(&mut self) -> bool {
         self.world.requeues = false;
         true
+    }
+
+    fn speed(&self) -> Speed {
+        self.options.speed
     }
 
     fn lift_pod_limit(&mut self) {

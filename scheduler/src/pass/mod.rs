@@ -396,6 +396,11 @@ impl<'a, 'c> Pass<'a, 'c> {
         best
     }
 
+    /// Whether a decision may use [`Pass::draw`]: to sample machines, or to choose GPU devices.
+    fn draws(&self) -> bool {
+        self.examine != Examine::All || self.snapshot.is_wide
+    }
+
     /// Returns the random number of the present decision.
     pub(crate) fn draw(&self) -> u64 {
         mix(mix(self.options.seed) ^ self.decision_count)

@@ -10,7 +10,7 @@ use cell::TaskId;
 
 use super::backlog::{Level, Turn};
 use super::equivalence::ClassIndex;
-use super::{Decisions, Examine, Pass};
+use super::{Decisions, Pass};
 use crate::stage::Order;
 
 /// A key as a number of the same order, and the position of its task, which breaks ties.
@@ -56,8 +56,8 @@ impl Pass<'_, '_> {
         let keys = if tasks.len() > 1 { order.keys(&self.snapshot, &tasks) } else { vec![0.0] };
         let rank = |at: usize| (sortable(keys[at]), at);
         // The random numbers of a decision follow from its place in the whole order.
-        let draws = self.examine != Examine::All || self.snapshot.is_wide;
-        let mut sorted: Vec<Rank> = (0..if draws { tasks.len() } else { 0 }).map(rank).collect();
+        let mut sorted: Vec<Rank> =
+            (0..if self.draws() { tasks.len() } else { 0 }).map(rank).collect();
         sorted.sort_unstable();
         let mut queues: Vec<Vec<Reverse<Rank>>> = vec![Vec::new(); hopeful.len()];
         let mut at = 0;

@@ -148,6 +148,14 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         self.waiting.values().copied().collect()
     }
 
+    fn speed(&self) -> Speed {
+        self.pass.options.speed
+    }
+
+    fn draws(&self) -> bool {
+        self.pass.draws()
+    }
+
     fn shuffle_independently(&mut self) {
         self.pass.shuffle.is_restored |= self.has_backlog.is_none();
     }

@@ -4,6 +4,7 @@
 //! while it chooses again.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use cell::TaskId;
 
@@ -59,6 +60,38 @@ impl<'c> Round<'_, '_, 'c> {
         victims.into_iter().for_each(|task| self.requeue(task));
         self.known = Known::default();
         true
+    }
+
+    /// Whether no waiting job can start, and trying would change nothing. It looks at the first job of each class.
+    pub(crate) fn is_hopeless(&mut self) -> bool {
+        if !self.placer.speed().cache {
+            return false;
+        }
+        let mut after = Bound::Unbounded;
+        // An attempt sums the free room only for gangs, and that decides which single tasks reach the policy.
+        let known = self.known.free;
+        self.sum_free_room();
+        let mut is_hopeless = !self.view.has_victims;
+        while is_hopeless
+            && let Some(&turn) = self.level().heads.range((after, Bound::Unbounded)).next()
+        {
+            after = Bound::Excluded(turn);
+            is_hopeless = !self.is_possible(turn.3) || self.is_out_of_reach(turn.3);
+        }
+        self.known.free = known;
+        is_hopeless
+    }
+
+    /// Whether a job has no room without victims, and its attempt would leave no trace.
+    fn is_out_of_reach(&self, id: Queued) -> bool {
+        let (entry, snapshot) = (self.queue.entry(id), self.snapshot());
+        if entry.tasks.len() > 1 || self.is_one_pool() {
+            return !self.may_fit(id);
+        }
+        // A failure uses up a random number, and the optimizer may make room by moving what this pass has placed.
+        !self.placer.draws()
+            && self.steps.is_empty()
+            && !open_rows(snapshot).any(|row| holds(free(snapshot, row), entry.shape.total))
     }
 
     /// Lets a task wait again that was taken off its machine.

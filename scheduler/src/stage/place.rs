@@ -67,6 +67,15 @@ pub(crate) trait Place<'c> {
         Vec::new()
     }
 
+    fn speed(&self) -> Speed {
+        Speed::default()
+    }
+
+    /// Whether a decision may depend on random numbers, and so on the number of attempts before it.
+    fn draws(&self) -> bool {
+        true
+    }
+
     fn lift_pod_limit(&mut self) {}
     fn shuffle_independently(&mut self) {}
 

@@ -306,3 +306,45 @@ fn a_reservation_holds_against_the_queue_of_another_partition() {
         },
     );
 }
+
+#[test]
+fn an_order_is_asked_only_when_a_job_may_start() {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    // Returns how often the hook is asked in three passes: one that starts a job, an idle one, and one after an end.
+    let asked = |base: &str, count: u32, is_batch: bool, cache: bool| {
+        let calls = Arc::new(AtomicUsize::new(0));
+        let own = Arc::clone(&calls);
+        let hooks = scheduler::own::Hooks::default().order(move |_, tasks| {
+            own.fetch_add(1, Ordering::Relaxed);
+            tasks.iter().map(|it| -f64::from(it.job.0)).collect()
+        });
+        let cell = cell(&cores(&[4, 1]), &vec![job(count, 4 / count, 100); 4]);
+        let mut options =
+            options(Policy::by_name(base).unwrap().with_hooks("mine", hooks).unwrap());
+        options.speed.cache = cache;
+        let mut bench = Bench::new(&cell, &options, "fifo");
+        if is_batch {
+            (0..4).for_each(|job| bench.add(job, None, |_| {}));
+        } else {
+            bench.0 = Session::new(bench.0.snapshot().clone(), &options);
+            cell.tasks().for_each(|it| bench.0.submit(it.0, 0));
+        }
+        let pass = |bench: &mut Bench<'_>, now_ms, starts: Option<u32>| {
+            let started = bench.0.pass(now_ms).first().map(|step| match *step {
+                Step::Placed { task, .. } | Step::Evicted { task, .. } => task.job.0,
+            });
+            assert_eq!(started, starts, "{base}");
+            calls.swap(0, Ordering::Relaxed)
+        };
+        let (first, idle) = (pass(&mut bench, 0, Some(3)), pass(&mut bench, 60_000, None));
+        bench.tasks(3).into_iter().for_each(|task| _ = bench.0.remove(task));
+        [first, idle, pass(&mut bench, 120_000, Some(2))]
+    };
+    assert_eq!(asked("best-fit", 2, true, true), [1, 0, 1]);
+    assert_eq!(asked("best-fit", 1, true, true), [1, 0, 1]);
+    assert_eq!(asked("kube-default", 2, true, true), [1, 0, 1]);
+    assert_eq!(asked("kube-default", 1, false, true), [1, 0, 1]);
+    assert_eq!(asked("best-fit", 2, true, false), [1, 1, 1]);
+}
