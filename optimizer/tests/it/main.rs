@@ -6,6 +6,7 @@
 mod batch;
 mod certificates;
 mod infeasible;
+mod installed;
 mod pack;
 mod preempt;
 mod program;

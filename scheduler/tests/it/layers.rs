@@ -58,3 +58,15 @@ fn only_the_registry_asks_which_kind_a_policy_is() {
     assert_eq!(outside, []);
     assert!(!inside.is_empty());
 }
+
+/// Code that is generic over a score is compiled once for each of them.
+#[test]
+fn only_the_loops_over_rows_are_generic_over_a_score() {
+    let pass = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/pass");
+    let mut generic = code(&pass);
+    generic.retain(|it| it.1.contains(": RowScore") || it.1.contains("impl RowScore"));
+    let is_entry = |line: &str| line.contains("fn scored_by(");
+    assert_eq!(generic.iter().filter(|it| is_entry(&it.1)).count(), 1);
+    generic.retain(|it| !it.0.ends_with("scorer.rs") && !is_entry(&it.1));
+    assert_eq!(generic, []);
+}
