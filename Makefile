@@ -47,8 +47,13 @@ demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a r
 	$(BUILD)
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
 
+.PHONY: benchmark
+benchmark: setup ## rank policies by the machines that they need, over a suite of workloads: out/benchmark/index.html
+	$(BUILD)
+	$(EXPERIMENTS) benchmark --out out/benchmark
+
 .PHONY: comparison
-comparison: setup ## the same on the whole cell, as in the README: out/comparison/index.html
+comparison: setup ## the same as the demo on the whole cell: out/comparison/index.html
 	$(BUILD)
 	$(EXPERIMENTS) compare --trace $(TRACE) $(COMPARISON) --out out/comparison
 	$(EXPERIMENTS) gap --trace $(TRACE) --figure out/comparison/reclamation.svg

@@ -32,4 +32,10 @@ else
 fi
 cargo "$@" build --release --locked -p borgmaster -p borgcfg -p borglet "${options[@]}"
 scripts/static-init.sh "$@"
-"${CARGO_TARGET_DIR:-target}/release/borgcfg" dev up --web
+borgcfg=${CARGO_TARGET_DIR:-target}/release/borgcfg
+# A cell that is there keeps its policy.
+[[ -d $cell/masters ]] && is_new=false || is_new=true
+"$borgcfg" dev up --web
+if $is_new; then
+    env -u BORGCFG_CELL "$borgcfg" settings policy=shape-fit
+fi

@@ -114,8 +114,12 @@ pub(crate) fn user(text: &str) -> Result<String, String> {
 
 /// Parses a duration longer than zero: `500ms`, `30s`, `2m`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let parsed: jiff::SignedDuration =
-        text.parse().map_err(|_| "expected a duration, such as 500ms, 30s or 2m".to_owned())?;
+    let with_days =
+        |_| text.parse::<jiff::Span>()?.to_duration(jiff::SpanRelativeTo::days_are_24_hours());
+    let parsed: jiff::SignedDuration = text
+        .parse()
+        .or_else(with_days)
+        .map_err(|_| "expected a duration, such as 500ms, 30s or 2m".to_owned())?;
     match Duration::try_from(parsed) {
         Ok(duration) if !duration.is_zero() => Ok(duration),
         Ok(_) | Err(_) => Err("the duration has to be longer than zero".to_owned()),

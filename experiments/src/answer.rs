@@ -165,7 +165,9 @@ fn sentence(
 /// Returns an answer as pages and the terminal show it. `results.json` keeps the released wording,
 /// because `verify` compares its bytes.
 pub(crate) fn for_display(answer: &str) -> String {
-    answer.replace(" interval", " confidence interval")
+    answer
+        .replace(" interval", " confidence interval")
+        .replace("Borg’s placement", "Borg-style placement")
 }
 
 /// Continues a sentence about a row with the verdict against Borg's best.

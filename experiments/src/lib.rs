@@ -10,6 +10,7 @@
 //!
 //! For any question:
 //! - [`study`]: many runs of `replay`, `pack` or `compact` from one file, here or on Slurm.
+//! - [`study::benchmark()`]: the studies that rank policies over many workloads. `public_traces`: where their data is.
 //! - `paper`: the studies that repeat the Borg and Omega papers.
 //! - `presets`: `compare`, `replay`, `gap` and `gpu` as runs for the runner of studies.
 //! - `threads`: the threads of all experiments. [`chart`]: their figures and tables, with [`svg`].
@@ -63,6 +64,7 @@ pub mod plan;
 pub mod plot;
 mod presets;
 pub mod program;
+mod public_traces;
 pub mod replay;
 pub mod results;
 pub mod run;

@@ -121,5 +121,5 @@ pub(crate) fn run(
         }
         (Paper::Borg | Paper::Omega, _) => "",
     };
-    study::run_all(Some((title.to_owned(), format!("{about}{coarse}"))), &sources, args, host)
+    study::run_all(Some((title.to_owned(), format!("{about}{coarse}"))), None, &sources, args, host)
 }

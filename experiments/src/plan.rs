@@ -49,7 +49,7 @@ pub struct CompareFlags {
     #[arg(long)]
     pub sweep: bool,
     /// Share of the tasks that may stay pending in a compacted cell
-    #[arg(long, value_name = "SHARE", default_value_t = PENDING_ALLOWANCE)]
+    #[arg(long, value_name = "SHARE", default_value_t = PENDING_ALLOWANCE, value_parser = fauxmaster::args::share)]
     pub pending_allowance: f64,
     /// Skip and count bad rows of the trace instead of refusing it
     #[arg(long)]

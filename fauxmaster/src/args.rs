@@ -14,6 +14,7 @@ use crate::kube::config::policy_by_name;
 use crate::notes;
 use crate::pack::{PackOptions, QueueChoice, Start};
 use crate::reading::TableArgs;
+use crate::run::values::in_parts;
 
 /// The trace to read, and how to read it.
 #[derive(Clone, Debug)]
@@ -329,8 +330,8 @@ pub struct CompactShape {
     /// Number of trials, each with its own random order of machines.
     #[arg(long, default_value_t = 11, value_parser = up_to::<1100>)]
     pub trials: usize,
-    /// Share of tasks that may stay pending, at least 0 and below 1.
-    #[arg(long, value_name = "SHARE", default_value_t = PENDING_ALLOWANCE)]
+    /// Share of tasks that may stay pending, at least 0 and below 1, such as 0.01 or 1%.
+    #[arg(long, value_name = "SHARE", default_value_t = PENDING_ALLOWANCE, value_parser = share)]
     pub pending_allowance: f64,
     /// Number of copies of the cell's machines to draw from; without it, as many as are needed.
     #[arg(long, value_name = "N", value_parser = up_to::<64>)]
@@ -394,6 +395,16 @@ pub fn up_to<const MAX: usize>(text: &str) -> Result<usize, String> {
     }
 }
 
+/// Parses a number that may be in percent. Its user checks the range.
+///
+/// # Errors
+/// If the text is neither.
+pub fn share(text: &str) -> Result<f64, String> {
+    let number =
+        text.strip_suffix('%').map_or(text.to_owned(), |it| format!("{}e-2", it.trim_end()));
+    number.parse().map_err(|_| "write a number, such as 0.01 or 1%".to_owned())
+}
+
 /// A usage ratio as written on the command line: `cpu=0.27,ram=0.79`. Each part is above 0 and at
 /// most 1, in steps of a thousandth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -433,9 +444,7 @@ impl std::fmt::Display for RatioArg {
 }
 
 fn permille(text: &str) -> anyhow::Result<u32> {
-    let exact = cell::quantity::decimal(text)
-        .and_then(|ratio| cell::quantity::scaled_up(ratio, 1000))
-        .with_context(|| format!("usage ratio {text:?}"))?;
+    let exact = in_parts(text, 1000).with_context(|| format!("usage ratio {text:?}"))?;
     match u32::try_from(exact) {
         Ok(permille @ 1..=1000) => Ok(permille),
         _ => bail!("usage ratio {text:?} is not above 0 and at most 1"),

@@ -71,6 +71,15 @@ impl Volume {
         }
     }
 
+    /// Leaves out tasks with these limits in all, of which there are at most `count`. No task is charged more than its limit.
+    pub(crate) fn without(self, limits: [u128; 4], count: usize) -> Self {
+        Self {
+            charged: std::array::from_fn(|at| self.charged[at].saturating_sub(limits[at])),
+            prod_limits: std::array::from_fn(|at| self.prod_limits[at].saturating_sub(limits[at])),
+            machine_count: self.machine_count.saturating_sub(count),
+        }
+    }
+
     /// Returns how many of these machines, taken in order, the volume needs at least; `None` if all
     /// of them are too few.
     pub(crate) fn machines_needed(&self, cell: &Cell, order: &[Slot]) -> Option<usize> {
@@ -94,7 +103,7 @@ impl Volume {
     }
 }
 
-fn amounts(resources: Resources) -> [u64; 4] {
+pub(crate) fn amounts(resources: Resources) -> [u64; 4] {
     let gpu: GpuRequest = resources.gpu;
     [resources.cpu.0, resources.ram.0, resources.disk.0, gpu.total().0]
 }

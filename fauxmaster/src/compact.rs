@@ -14,8 +14,12 @@
 //! - If the workload needs more machines than the cell has, the cell's machines are copied first.
 //! - The result is the 90th percentile over the trials.
 //!
+//! [`CompactRules`] change the first and the third of these, and the order of machines.
+//!
 //! Source: Borg (EuroSys '15) §5.1; Verma et al., "Evaluating job packing in warehouse-scale
 //! computing" (CLUSTER 2014).
+
+mod rules;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -23,12 +27,16 @@ use std::time::Instant;
 
 use cell::{Attributes, Capacity, Cell, JobKind, Strength, TaskId};
 use rayon::prelude::*;
+use replay::fewest::{search, search_thoroughly};
 use scheduler::{Accounting, PassOptions, PendingLimit, Plan, Policy, Slot, Snapshot, Speed, pass};
 use traces::Trace;
 
+pub use self::rules::{CompactRules, MachineOrder};
 use crate::bound::Volume;
+use crate::measure::cpu_seconds;
 use crate::pack::QueueChoice;
 use crate::report::CompactReport;
+use crate::run::values::ShareArg;
 use crate::workload::{self, machine_order, pass_seed};
 
 /// The share of tasks that may stay pending (Borg §5.1: 0.2 %).
@@ -40,10 +48,6 @@ const PICKY_ONE_IN: usize = 100;
 
 /// Maximum number of copies of the cell's machines that are tried before compaction fails.
 const CLONES_MAX: usize = 64;
-
-/// The first guess of a trial is above the lower bound by one part in this many. Chosen so that the
-/// best policy on the 2011 cell, which needs 1.3 % more than the bound, is bracketed in two steps.
-const FIRST_STEP_ONE_IN: usize = 100;
 
 /// The options of a compaction.
 #[derive(Clone, Debug)]
@@ -117,6 +121,18 @@ struct Trial {
     machines: usize,
     lower_bound: usize,
     packings: usize,
+    costs: Costs,
+}
+
+/// What a trial's packing on its fewest machines costs.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Costs {
+    /// The mean share of a job on one machine.
+    pub spread: Option<f64>,
+    /// CPU time for each task.
+    pub decision_s: Option<f64>,
+    /// Whether even all machines were too few.
+    pub is_censored: bool,
 }
 
 /// A cell to compact, with everything that its trials share.
@@ -125,12 +141,15 @@ pub struct Compaction<'a> {
     cell: Cow<'a, Cell>,
     tasks: Vec<TaskId>,
     options: &'a CompactOptions,
+    rules: CompactRules,
     volume: Volume,
     allowed: usize,
+    /// The limits of all tasks together.
+    demand: [u128; 4],
     /// Whether each task may stay pending, in the order of the cell's tasks; `None`: any task may.
     picky: Option<Vec<bool>>,
-    /// Number of tasks that fit on no machine of the cell, even an empty one.
-    hopeless: usize,
+    /// The tasks that fit on no machine of the cell, even an empty one.
+    hopeless: Vec<TaskId>,
     jobs_softened: usize,
 }
 
@@ -144,13 +163,26 @@ pub fn compact(
     options: &CompactOptions,
     progress: &(dyn Fn(usize) + Sync),
 ) -> Result<CompactReport, CompactError> {
+    Ok(compact_by(trace, options, CompactRules::default(), progress)?.0)
+}
+
+/// Does the same by other rules. The costs are those of the first trial, and censored if any is.
+pub(crate) fn compact_by(
+    trace: &Trace,
+    options: &CompactOptions,
+    rules: CompactRules,
+    progress: &(dyn Fn(usize) + Sync),
+) -> Result<(CompactReport, Costs), CompactError> {
     let began = Instant::now();
-    let problem = Compaction::new(trace, options)?;
+    let problem = Compaction::of(&trace.cell, workload::from_scratch(trace), options, rules)?;
     let (clones, trials) = match options.clones {
         Some(clones) => (clones, problem.trials(clones, progress)?),
         None => problem.trials_on_enough(progress)?,
     };
-    Ok(CompactReport { seconds: began.elapsed().as_secs_f64(), ..problem.report(clones, &trials) })
+    let seconds = began.elapsed().as_secs_f64();
+    let costs =
+        Costs { is_censored: trials.iter().any(|it| it.costs.is_censored), ..trials[0].costs };
+    Ok((CompactReport { seconds, ..problem.report(clones, &trials) }, costs))
 }
 
 /// Returns the smallest value that at least `percent` per cent of the values do not exceed (nearest
@@ -170,7 +202,7 @@ impl<'a> Compaction<'a> {
     /// # Errors
     /// If there is nothing to compact, or the options make no sense.
     pub fn new(trace: &'a Trace, options: &'a CompactOptions) -> Result<Self, CompactError> {
-        Self::of(&trace.cell, workload::from_scratch(trace), options)
+        Self::of(&trace.cell, workload::from_scratch(trace), options, CompactRules::default())
     }
 
     /// Checks that there is something to compact, and that the options make sense.
@@ -189,9 +221,13 @@ impl<'a> Compaction<'a> {
         cell: &'a Cell,
         tasks: Vec<TaskId>,
         options: &'a CompactOptions,
+        rules: CompactRules,
     ) -> Result<Self, CompactError> {
         Self::check(&tasks, options)?;
-        let (cell, jobs_softened) = soften_large_jobs(cell, &tasks);
+        let (cell, jobs_softened) = match rules.keep_constraints {
+            true => (Cow::Borrowed(cell), 0),
+            false => soften_large_jobs(cell, &tasks),
+        };
         let task_count = count_tasks(&cell, &tasks);
         #[expect(
             clippy::cast_precision_loss,
@@ -201,7 +237,27 @@ impl<'a> Compaction<'a> {
         )]
         let allowed = (task_count as f64 * options.pending_allowance).floor() as usize;
         let fitting = fitting_machines(&cell, &tasks);
-        let hopeless = fitting.iter().filter(|&&machines| machines == 0).count();
+        let hopeless = tasks.iter().zip(&fitting).filter(|it| *it.1 == 0).map(|it| *it.0).collect();
+        let demand = rules::demand(&cell, &tasks);
+        if let Some(share) = rules.pending_share {
+            let limits = demand.map(|it| share.of(it));
+            let allowed = rules::most_within(&cell, &tasks, limits);
+            let volume =
+                Volume::of(&cell, &tasks, options.accounting, 0, None).without(limits, allowed);
+            let picky = None;
+            return Ok(Self {
+                cell,
+                tasks,
+                options,
+                rules,
+                volume,
+                allowed,
+                demand,
+                picky,
+                hopeless,
+                jobs_softened,
+            });
+        }
         let is_picky = |machines: &usize| machines * PICKY_ONE_IN < cell.machines.len();
         let picky_tasks: Vec<bool> = fitting.iter().map(is_picky).collect();
         let has_picky = picky_tasks.contains(&true);
@@ -216,7 +272,18 @@ impl<'a> Compaction<'a> {
             let wanted: BTreeMap<TaskId, bool> = tasks.iter().copied().zip(picky_tasks).collect();
             cell.tasks().map(|(id, _, _)| wanted.get(&id).copied().unwrap_or(false)).collect()
         });
-        Ok(Self { cell, tasks, options, volume, allowed, picky, hopeless, jobs_softened })
+        Ok(Self {
+            cell,
+            tasks,
+            options,
+            rules,
+            volume,
+            allowed,
+            demand,
+            picky,
+            hopeless,
+            jobs_softened,
+        })
     }
 
     /// Returns the cell, with the hard constraints of jobs larger than half of it made soft.
@@ -247,7 +314,17 @@ impl<'a> Compaction<'a> {
     /// Returns the order in which a trial takes machines, from `clones` copies of the cell's.
     #[must_use]
     pub fn order(&self, clones: usize, trial: u64) -> Vec<Slot> {
-        machine_order(&self.cell, clones, self.options.seed, trial)
+        if !self.rules.repeats_order() {
+            return machine_order(&self.cell, clones, self.options.seed, trial);
+        }
+        let mut once = machine_order(&self.cell, 1, self.options.seed, trial);
+        if self.rules.machine_order == MachineOrder::LargestFirst {
+            rules::sort_by_size(&self.cell, &mut once, self.demand);
+        }
+        (0..)
+            .take(clones)
+            .flat_map(|clone| once.iter().map(move |&slot| Slot { clone, ..slot }))
+            .collect()
     }
 
     /// Packs the workload onto these machines. The packing stops as soon as too many tasks are
@@ -282,8 +359,9 @@ impl<'a> Compaction<'a> {
 
     /// Runs one trial, on as few copies as it needs unless the options name their number.
     pub(crate) fn one_trial(&self, number: u64) -> Result<CompactReport, CompactError> {
-        let mut clones = self.options.clones.unwrap_or(1);
-        let may_grow = self.options.clones.is_none() && self.hopeless <= self.allowed;
+        let may_grow = self.options.clones.is_none() && self.may_stay(&self.hopeless);
+        let mut clones =
+            self.options.clones.unwrap_or(if may_grow { self.first_clones() } else { 1 });
         loop {
             match self.trial(clones, number) {
                 Ok(trial) => return Ok(self.report(clones, &[trial])),
@@ -293,12 +371,31 @@ impl<'a> Compaction<'a> {
         }
     }
 
+    /// Returns the number of copies to begin with. Where the order repeats, the unused ones change nothing.
+    fn first_clones(&self) -> usize {
+        if self.rules.repeats_order() { CLONES_MAX } else { 1 }
+    }
+
+    /// Whether these tasks are few enough to stay pending.
+    fn may_stay(&self, pending: &[TaskId]) -> bool {
+        let is_within = |share: ShareArg| {
+            rules::demand(&self.cell, pending)
+                .into_iter()
+                .zip(self.demand)
+                .all(|(own, all)| own <= share.of(all))
+        };
+        pending.len() <= self.allowed && self.rules.pending_share.is_none_or(is_within)
+    }
+
     fn report(&self, clones: usize, trials: &[Trial]) -> CompactReport {
         let mut machines: Vec<usize> = trials.iter().map(|trial| trial.machines).collect();
         let machines_by_trial = machines.clone();
         machines.sort_unstable();
         let lower_bound_by_trial: Vec<usize> =
             trials.iter().map(|trial| trial.lower_bound).collect();
+        let used = machines[machines.len() - 1].div_ceil(self.cell.machines.len());
+        let clones =
+            if self.rules.repeats_order() && self.options.clones.is_none() { used } else { clones };
         CompactReport {
             policy: self.options.policy.name().to_owned(),
             accounting: self.options.accounting.name(),
@@ -326,10 +423,10 @@ impl<'a> Compaction<'a> {
         &self,
         progress: &(dyn Fn(usize) + Sync),
     ) -> Result<(usize, Vec<Trial>), CompactError> {
-        let mut clones = 1;
-        if self.hopeless > self.allowed {
+        let mut clones = self.first_clones();
+        if !self.may_stay(&self.hopeless) {
             // More copies of the same machines would not help.
-            return Err(self.does_not_fit(clones, self.hopeless));
+            return Err(self.does_not_fit(1, self.hopeless.len()));
         }
         loop {
             match self.trials(clones, progress) {
@@ -352,7 +449,9 @@ impl<'a> Compaction<'a> {
         self.volume
             .machines_needed(&self.cell, &order)
             .ok_or(self.does_not_fit(clones, self.tasks.len()))?;
-        self.fits(&order, 0).map_err(|pending| self.does_not_fit(clones, pending))?;
+        if !self.rules.repeats_order() {
+            self.fits(&order, 0).map_err(|pending| self.does_not_fit(clones, pending))?;
+        }
         (0..self.options.trials as u64)
             .into_par_iter()
             .map(|number| {
@@ -370,39 +469,43 @@ impl<'a> Compaction<'a> {
             .volume
             .machines_needed(&self.cell, &order)
             .ok_or(self.does_not_fit(clones, self.tasks.len()))?;
-        let mut packings = 0;
-        let mut holds = |machines: usize| {
+        let (mut packings, mut pending, mut costs) = (0, 0, Costs::default());
+        let is_enough = |machines| {
             packings += 1;
             self.fits(&order[..machines], number)
+                .map(|it| costs = it)
+                .map_err(|it| pending = it)
+                .is_ok()
         };
-        // Bracket the boundary from the lower bound upwards, in steps that double; then bisect.
-        let (mut too_few, mut step) = (lower_bound - 1, lower_bound.div_ceil(FIRST_STEP_ONE_IN));
-        let mut enough = loop {
-            let guess = (lower_bound + step).min(order.len());
-            match holds(guess) {
-                Ok(()) => break guess,
-                Err(pending) if guess == order.len() => {
-                    return Err(self.does_not_fit(clones, pending));
-                }
-                Err(_) => too_few = guess,
-            }
-            step *= 2;
+        let found = match self.rules.pending_share {
+            Some(_) => search_thoroughly(lower_bound, order.len(), is_enough),
+            None => search(lower_bound, order.len(), is_enough),
         };
-        while enough - too_few > 1 {
-            let middle = too_few + (enough - too_few) / 2;
-            match holds(middle) {
-                Ok(()) => enough = middle,
-                Err(_) => too_few = middle,
-            }
-        }
-        Ok(Trial { machines: enough, lower_bound, packings })
+        costs.is_censored = found.is_none();
+        let found = found.or(self.rules.censors.then_some(order.len()));
+        Ok(Trial {
+            machines: found.ok_or(self.does_not_fit(clones, pending))?,
+            lower_bound,
+            packings,
+            costs,
+        })
     }
 
     /// Checks that the workload fits on these machines. The error is the number of tasks that were
     /// pending when the packing stopped.
-    fn fits(&self, machines: &[Slot], trial: u64) -> Result<(), usize> {
+    fn fits(&self, machines: &[Slot], trial: u64) -> Result<Costs, usize> {
+        let began = cpu_seconds();
         let plan = self.plan(machines, trial);
-        if plan.is_complete { Ok(()) } else { Err(plan.pending.len()) }
+        let decision_s = Some((cpu_seconds() - began) / self.tasks.len() as f64);
+        match self.rules.pending_share {
+            None if plan.is_complete => Ok(Costs::default()),
+            Some(_) if plan.is_complete && self.may_stay(&plan.pending) => Ok(Costs {
+                spread: rules::spread(&plan.end, &self.tasks),
+                decision_s,
+                is_censored: false,
+            }),
+            None | Some(_) => Err(plan.pending.len()),
+        }
     }
 
     fn does_not_fit(&self, clones: usize, pending: usize) -> CompactError {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use clap::builder::TypedValueParser;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use replay::{Autoscaling, Options, Scenario};
@@ -14,6 +14,7 @@ use traces::ReadOptions;
 use crate::QueueChoice;
 use crate::args::{AccountingName, PolicyArgs, QueueName, RatioArg};
 use crate::autoscaling::{LimitsName, ScaleName};
+use crate::ordered::LARGEST_FIRST;
 use crate::reading::WindowArgs;
 use crate::run::choices::{
     AfterEvictionName, ChildrenName, CommitName, ConflictsName, InitialState, NeverRanName, Preset,
@@ -457,6 +458,11 @@ impl ScenarioArgs {
     }
 }
 
+fn released_queues() -> PossibleValuesParser {
+    let all = queues().possible_values().into_iter().flatten().collect::<Vec<_>>();
+    PossibleValuesParser::new(all.into_iter().filter(|it| it.get_name() != LARGEST_FIRST))
+}
+
 /// The value of `--queue`, if that is a discipline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -470,7 +476,8 @@ impl DisciplineArg {
     #[must_use]
     pub fn extend(queue: Arg) -> Arg {
         queue.value_parser(
-            queues().map(|name| QueueName::from_str(&name, false).unwrap_or(QueueName::Fifo)),
+            released_queues()
+                .map(|name| QueueName::from_str(&name, false).unwrap_or(QueueName::Fifo)),
         )
     }
 

@@ -29,7 +29,7 @@
 //! - [`report`], [`table`] and [`notes`]: results as data, results as tables, and what is odd about
 //!   a trace.
 //! - [`program`]: the command line of all this, also for programs that add a policy of their own.
-//! - [`args`] and [`cli`]: what the command lines of this workspace have in common.
+//! - [`args`] and [`cli`]: what the command lines of this workspace have in common. `ordered`: one more order.
 //! - [`internal`]: what other crates of this workspace need. `compat`: released types that nothing here uses.
 //!
 //! Source: Borg (EuroSys '15) §3.1 ("Fauxmaster"), §5.1 (cell compaction).
@@ -61,12 +61,14 @@ mod compact;
 #[doc(hidden)]
 mod compat;
 mod inflate;
+mod ordered;
 mod pack;
 mod placements;
 mod run;
 
 pub use compact::{
-    CompactError, CompactOptions, Compaction, PENDING_ALLOWANCE, compact, nearest_rank,
+    CompactError, CompactOptions, CompactRules, Compaction, MachineOrder, PENDING_ALLOWANCE,
+    compact, nearest_rank,
 };
 pub use inflate::{InflateError, InflateOptions, InflationPoint, arrivals, inflate};
 pub use pack::{

@@ -100,7 +100,10 @@ pub fn accounting(report: &Report) -> String {
 /// States offered load, start, queue order and accounting.
 #[must_use]
 pub fn setting(report: &Report) -> String {
-    let load = report.offered_load.map(|load| format!("{:.3} ({})", load.value, load.resource));
+    let load = report.offered_load.map(|load| {
+        let peak = load.peak.map(|it| format!(", at its peak {it:.2}")).unwrap_or_default();
+        format!("{:.3} ({}){peak}", load.value, load.resource)
+    });
     format!(
         "offered load {}, start {}, queue {}{}, accounting {}{}",
         load.as_deref().unwrap_or("not measured"),

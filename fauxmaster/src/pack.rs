@@ -157,8 +157,22 @@ impl<'t> Packing<'t> {
 /// # Errors
 /// If there are too few machines, or the options contradict each other.
 pub fn pack<'t>(trace: &'t Trace, options: &PackOptions) -> Result<Packing<'t>, PackError> {
+    let (snapshot, tasks) = begin(trace, options)?;
+    let began = Instant::now();
+    let plan = pass(&snapshot, &tasks, &options.pass(options.seed));
+    let seconds = began.elapsed().as_secs_f64();
+    let machines = machine_fills(&plan.end);
+    let report = report(trace, options, &plan, &tasks, seconds);
+    Ok(Packing { report, machines, plan, tasks })
+}
+
+/// Returns the state that a packing starts from, and its queue.
+fn begin<'t>(
+    trace: &'t Trace,
+    options: &PackOptions,
+) -> Result<(Snapshot<'t>, Vec<TaskId>), PackError> {
     let slots = slots(trace, options)?;
-    let (snapshot, tasks) = match options.start {
+    Ok(match options.start {
         Start::Empty => (
             Snapshot::empty(&trace.cell, &slots, options.accounting),
             workload::from_scratch_with(trace, Tied::on(&trace.cell, options.is_whole(trace))),
@@ -168,13 +182,17 @@ pub fn pack<'t>(trace: &'t Trace, options: &PackOptions) -> Result<Packing<'t>, 
             let waiting = workload::waiting(&recorded);
             (recorded, waiting)
         }
-    };
-    let began = Instant::now();
-    let plan = pass(&snapshot, &tasks, &options.pass(options.seed));
-    let seconds = began.elapsed().as_secs_f64();
-    let machines = machine_fills(&plan.end);
-    let report = report(trace, options, &plan, &tasks, seconds);
-    Ok(Packing { report, machines, plan, tasks })
+    })
+}
+
+/// Says why a packing gives a task its machine, if the policy can tell.
+pub(crate) fn explain_choice(
+    trace: &Trace,
+    options: &PackOptions,
+    task: TaskId,
+) -> Result<Vec<String>, PackError> {
+    let (snapshot, tasks) = begin(trace, options)?;
+    Ok(scheduler::why::explain_choice(&snapshot, &tasks, &options.pass(options.seed), task))
 }
 
 /// Returns the machines to pack onto, in the order in which they are used.

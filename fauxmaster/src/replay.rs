@@ -8,7 +8,7 @@ use crate::autoscaling::of_autoscaled;
 #[doc(hidden)]
 pub use crate::compat::ReplayArgs;
 pub use crate::run::choices::{AfterEvictionName, ChildrenName, NeverRanName, ReclaimName};
-pub use crate::run::values::{AwayArg, FactorArg, TimeArg};
+pub use crate::run::values::{AwayArg, FactorArg, ShareArg, TimeArg};
 
 /// Formats a moment of a replay as a line.
 #[must_use]

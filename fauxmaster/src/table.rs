@@ -6,6 +6,7 @@ use terminal::{Table, counted};
 #[doc(hidden)]
 pub use terminal::{grouped, percent, table};
 
+use crate::compact::{CompactRules, MachineOrder};
 use crate::kube::check::{CheckReport, PluginResult};
 use crate::kube::decisions::{Agreement, DecisionsReport, Difference};
 use crate::report::{CompactReport, PackReport};
@@ -122,6 +123,12 @@ pub fn of_pack(report: &PackReport) -> String {
 /// Formats the figures of a compaction.
 #[must_use]
 pub fn of_compact(report: &CompactReport) -> String {
+    of_compact_by(report, CompactRules::default())
+}
+
+/// Does the same for a compaction by other rules.
+#[must_use]
+pub fn of_compact_by(report: &CompactReport, rules: CompactRules) -> String {
     let mut trials = table(["trial", "machines", "lower bound", "above the bound"]);
     for (index, (&machines, &bound)) in
         report.machines_by_trial.iter().zip(&report.lower_bound_by_trial).enumerate()
@@ -135,6 +142,14 @@ pub fn of_compact(report: &CompactReport) -> String {
     } else {
         "tasks may stay pending"
     };
+    let allowed = match rules.pending_share {
+        Some(share) => format!("{share} of each resource's demand may stay pending"),
+        None => format!("{} {who}", grouped(report.pending_allowed)),
+    };
+    let drawn = match rules.machine_order {
+        MachineOrder::Random => "drawn at random",
+        MachineOrder::LargestFirst => "taken largest first",
+    };
     let softened = match report.jobs_softened {
         0 => String::new(),
         count => format!("; {count} jobs larger than half the cell have soft constraints"),
@@ -143,7 +158,7 @@ pub fn of_compact(report: &CompactReport) -> String {
         "{policy}, by {accounting}: {tasks} tasks need {p90} \
          (90th percentile of {count}; median {median}, {min} to {max})\n\
          {trials}\n\
-         {allowed} {who}{softened}; machines drawn from {clones} {copies} of the cell\n\
+         {allowed}{softened}; result and bound are for machines {drawn} from {clones} {copies} of the cell\n\
          {packings} in {seconds:.1} s, seed {seed}",
         policy = report.policy,
         accounting = report.accounting,
@@ -153,7 +168,6 @@ pub fn of_compact(report: &CompactReport) -> String {
         median = grouped(report.machines_median),
         min = grouped(report.machines_min),
         max = grouped(report.machines_max),
-        allowed = grouped(report.pending_allowed),
         clones = report.clones,
         copies = if report.clones == 1 { "copy" } else { "copies" },
         packings = counted(report.packings, "packing"),
@@ -163,13 +177,19 @@ pub fn of_compact(report: &CompactReport) -> String {
 }
 
 /// Formats the compaction of a changed workload.
-pub(crate) fn of_transformed(compacted: &crate::transform::Transformed) -> String {
+pub(crate) fn of_transformed(
+    compacted: &crate::transform::Transformed,
+    rules: CompactRules,
+) -> String {
     let unfit = match compacted.unfit_by_trial.iter().max() {
         Some(&most @ 1..) => format!("; up to {} found no room", counted(most, "rounded task")),
         _ => String::new(),
     };
     let (transform, cells) = (&compacted.transform, counted(compacted.cell_count, "cell"));
-    format!("changed by --transform {transform}: {cells}{unfit}\n{}", of_compact(&compacted.report))
+    format!(
+        "changed by --transform {transform}: {cells}{unfit}\n{}",
+        of_compact_by(&compacted.report, rules)
+    )
 }
 
 /// Formats the reasons why a task is pending, and the changes that would place it.

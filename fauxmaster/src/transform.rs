@@ -19,7 +19,10 @@ use scheduler::{Accounting, Snapshot, pass_on};
 use serde::Serialize;
 use traces::Trace;
 
-use crate::compact::{CompactError, CompactOptions, Compaction, compact, nearest_rank};
+use crate::compact::{
+    CompactError, CompactOptions, CompactRules, Compaction, Costs, PENDING_ALLOWANCE, compact_by,
+    nearest_rank,
+};
 use crate::report::CompactReport;
 use crate::workload::{self, Purpose};
 
@@ -87,7 +90,7 @@ impl fmt::Display for Transform {
     }
 }
 
-/// The option that names a transform.
+/// The options of a compaction beside its [shape](crate::args::CompactShape).
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct TransformArgs {
@@ -97,6 +100,23 @@ pub struct TransformArgs {
     /// fit nowhere are left out, or get a machine each).
     #[arg(long, value_name = "TRANSFORM", default_value = "none")]
     pub transform: Transform,
+    /// Where the method is not the paper's.
+    #[command(flatten)]
+    pub rules: CompactRules,
+}
+
+impl TransformArgs {
+    /// Refuses two measures of what may stay pending.
+    ///
+    /// # Errors
+    /// If both are given.
+    pub fn check(&self, options: &CompactOptions) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.rules.pending_share.is_none() || options.pending_allowance == PENDING_ALLOWANCE,
+            "--pending-share takes the place of --pending-allowance"
+        );
+        Ok(())
+    }
 }
 
 /// The result of compacting a changed workload.
@@ -112,23 +132,38 @@ pub struct Transformed {
     pub cell_count: usize,
     /// Number of bucketed tasks that found no room, in each trial.
     pub unfit_by_trial: Vec<usize>,
+    #[serde(skip)]
+    pub(crate) costs: Costs,
 }
 
-/// Does the same as [`compact()`] with a changed workload.
+/// Does the same as [`compact()`](crate::compact()) with a changed workload.
 ///
 /// # Errors
-/// As [`compact()`], for any of the cells.
+/// As [`compact()`](crate::compact()), for any of the cells.
 pub fn compact_transformed(
     trace: &Trace,
     options: &CompactOptions,
     transform: Transform,
     progress: &(dyn Fn(usize) + Sync),
 ) -> Result<Transformed, CompactError> {
+    compact_with(trace, options, TransformArgs { transform, ..TransformArgs::default() }, progress)
+}
+
+/// Does the same by other rules too.
+///
+/// # Errors
+/// As [`compact_transformed`].
+pub fn compact_with(
+    trace: &Trace,
+    options: &CompactOptions,
+    TransformArgs { transform, rules }: TransformArgs,
+    progress: &(dyn Fn(usize) + Sync),
+) -> Result<Transformed, CompactError> {
     let name = transform.to_string();
     if transform == Transform::None {
-        let (report, unfit_by_trial) =
-            (compact(trace, options, progress)?, vec![0; options.trials]);
-        return Ok(Transformed { report, transform: name, cell_count: 1, unfit_by_trial });
+        let ((report, costs), unfit_by_trial) =
+            (compact_by(trace, options, rules, progress)?, vec![0; options.trials]);
+        return Ok(Transformed { report, transform: name, cell_count: 1, unfit_by_trial, costs });
     }
     let began = Instant::now();
     let tasks = workload::from_scratch(trace);
@@ -140,10 +175,11 @@ pub fn compact_transformed(
     }
     let done = std::sync::atomic::AtomicUsize::new(0);
     let one = |trial: u64| {
-        let unfit = if is_bucketed { unfit(&cell, &tasks, &own, trial) } else { BTreeSet::new() };
+        let unfit =
+            if is_bucketed { unfit(&cell, &tasks, (&own, rules), trial) } else { BTreeSet::new() };
         let fitting = tasks.iter().copied().filter(|task| !unfit.contains(task)).collect();
         let cells = split(&cell, fitting, transform, (own.seed, trial)).into_iter();
-        let cells = cells.map(|tasks| Compaction::of(&cell, tasks, &own)?.one_trial(trial));
+        let cells = cells.map(|tasks| Compaction::of(&cell, tasks, &own, rules)?.one_trial(trial));
         let cells = cells.collect::<Result<Vec<CompactReport>, _>>()?;
         progress(done.fetch_add(1, std::sync::atomic::Ordering::Relaxed) + 1);
         Ok((cells, unfit.len()))
@@ -186,7 +222,8 @@ pub fn compact_transformed(
         packings: sums(|it| it.packings).into_iter().sum(),
         seconds: began.elapsed().as_secs_f64(),
     };
-    Ok(Transformed { report, transform: name, cell_count: trials[0].len(), unfit_by_trial })
+    let (cell_count, costs) = (trials[0].len(), Costs::default());
+    Ok(Transformed { report, transform: name, cell_count, unfit_by_trial, costs })
 }
 
 /// Returns the tasks of each cell that has any.
@@ -272,8 +309,15 @@ fn round_up(cell: &mut Cell, accounting: Accounting) -> Accounting {
 }
 
 /// Returns the rounded tasks that find no room in four copies of the cell, with those in such allocs.
-fn unfit(cell: &Cell, tasks: &[TaskId], options: &CompactOptions, trial: u64) -> BTreeSet<TaskId> {
-    let Ok(whole) = Compaction::of(cell, tasks.to_vec(), options) else { return BTreeSet::new() };
+fn unfit(
+    cell: &Cell,
+    tasks: &[TaskId],
+    (options, rules): (&CompactOptions, CompactRules),
+    trial: u64,
+) -> BTreeSet<TaskId> {
+    let Ok(whole) = Compaction::of(cell, tasks.to_vec(), options, rules) else {
+        return BTreeSet::new();
+    };
     let machines = whole.order(BUCKET_CLONES, trial);
     let empty = Snapshot::empty(whole.cell(), &machines, options.accounting);
     let pending = pass_on(empty, tasks, &whole.pass_options(trial, None)).pending;

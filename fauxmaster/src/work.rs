@@ -1,5 +1,6 @@
 //! The work of a replay: a recorded history, or a synthetic one that is drawn from a recording.
 
+mod fewest;
 mod load;
 mod spooled;
 
@@ -17,6 +18,8 @@ use replay::{
 };
 use traces::history::{History, HistoryOptions};
 use traces::{ReadOptions, Reading, Spool, Trace};
+
+pub(crate) use self::fewest::is_enough;
 
 /// Simulated time between the pauses of a recorded history.
 const PAUSE_EVERY_US: u64 = 3_600_000_000;
@@ -256,6 +259,10 @@ impl Work {
         if tail_s > (report.end_s - report.begin_s) / 4.0 {
             report.warnings.push(format!("averages over time include {:.2} h after the end of the trace, in which nothing arrives", tail_s / 3600.0));
         }
+        // A search ends at the edge of overload, and a batch queue is there to absorb it.
+        let queues = self.recording.gangs || self.scenario.queueing.settings.discipline.is_some();
+        let load = report.offered_load.filter(|_| self.scenario.probe.is_none() && !queues);
+        report.warnings.extend(load.and_then(|it| it.warning(&report)));
         report.warnings.extend(self.warnings.iter().cloned());
         if self.has_band_ratios {
             report.accounting = "reclaimed-by-band";

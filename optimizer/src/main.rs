@@ -9,7 +9,7 @@ use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use experiments::internal::ReplayDesign;
 use experiments::program::ReportArgs;
-use fauxmaster::args::{CompactShape, PackShape, PolicyArgs, TraceArgs, up_to};
+use fauxmaster::args::{CompactShape, PackShape, PolicyArgs, TraceArgs, share, up_to};
 use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::{CompactOptions, PackOptions, QueueChoice, arrivals};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -125,7 +125,7 @@ struct RepackArgs {
     start: RepackStartName,
     /// Share of the tasks, 0..1, to remove first with --start packed, so that the cell is as
     /// fragmented as a running one. Without it, none.
-    #[arg(long, value_name = "SHARE", allow_negative_numbers = true)]
+    #[arg(long, value_name = "SHARE", allow_negative_numbers = true, value_parser = share)]
     churn: Option<f64>,
     /// Budget for improving greedy's plan: time (10s, 500ms), or work (200steps), which gives the
     /// same result everywhere; 0 keeps greedy's plan.
@@ -223,7 +223,7 @@ struct ArrivalArgs {
     shape: PackShape,
     /// Share of the scarcest resource, 0..=1, that random running tasks take in a packed cell
     /// (--start empty); without it, 0.97.
-    #[arg(long, value_name = "SHARE", allow_negative_numbers = true)]
+    #[arg(long, value_name = "SHARE", allow_negative_numbers = true, value_parser = share)]
     fill: Option<f64>,
     /// Number of threads; without it, one for each core.
     #[arg(long, value_name = "N", value_parser = up_to::<256>)]

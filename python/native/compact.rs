@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use fauxmaster::args::CompactShape;
-use fauxmaster::internal::compact_options;
+use fauxmaster::internal::Ordered;
+use fauxmaster::transform::{TransformArgs, compact_with};
 use fauxmaster::{CompactOptions, table};
 use pyo3::prelude::*;
 use rayon::{ThreadPool, ThreadPoolBuilder};
@@ -21,6 +22,14 @@ pub(crate) struct Compacted {
     summary: String,
 }
 
+#[derive(clap::Args)]
+struct Arguments {
+    #[command(flatten)]
+    shape: Ordered<CompactShape>,
+    #[command(flatten)]
+    changes: TransformArgs,
+}
+
 pub(crate) fn compact(
     py: Python<'_>,
     trace: &Arc<Trace>,
@@ -29,17 +38,18 @@ pub(crate) fn compact(
     show: Option<Py<PyAny>>,
 ) -> PyResult<Compacted> {
     given.extend(wish.option()?);
-    let shape: CompactShape = read(&given)?;
+    let Arguments { shape, changes } = read(&given)?;
     let meter = Arc::new(Meter::new(show));
     meter.expect(shape.trials as u64);
     let judge = wish.judge(py, None, &meter)?;
     let custom = judge.as_ref().map(|judge| wish.policy(judge)).transpose()?;
-    let options = compact_options(&shape, custom).map_err(wrong)?;
+    let options = shape.options_with(custom).map_err(wrong)?;
+    changes.check(&options).map_err(wrong)?;
     let Some(judge) = judge else {
         let (trace, of_worker) = (Arc::clone(trace), Arc::clone(&meter));
-        return apart(py, &meter, move || compacted(&trace, &options, &of_worker))?;
+        return apart(py, &meter, move || compacted(&trace, &options, changes, &of_worker))?;
     };
-    let trials = || compacted(trace, &options, &meter);
+    let trials = || compacted(trace, &options, changes, &meter);
     py.detach(|| judge.run(|| ALONE.with(|alone| alone.install(trials))))?
 }
 
@@ -54,14 +64,21 @@ thread_local! {
         .expect("Python's threads are in no pool");
 }
 
-fn compacted(trace: &Trace, options: &CompactOptions, meter: &Meter) -> PyResult<Compacted> {
+fn compacted(
+    trace: &Trace,
+    options: &CompactOptions,
+    changes: TransformArgs,
+    meter: &Meter,
+) -> PyResult<Compacted> {
     let progress = |done: usize| {
         meter.set(done as u64);
         meter.go_on();
     };
-    let report = fauxmaster::compact(trace, options, &progress).map_err(wrong)?;
+    let report = compact_with(trace, options, changes, &progress)
+        .map_err(|it| wrong(changes.rules.explain(it)))?
+        .report;
     Ok(Compacted {
-        report: serde_json::to_string(&report).map_err(wrong)?,
-        summary: table::of_compact(&report),
+        report: changes.rules.beside(&report).map_err(wrong)?.to_string(),
+        summary: table::of_compact_by(&report, changes.rules),
     })
 }

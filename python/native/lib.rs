@@ -58,7 +58,7 @@ mod _native {
     #[pymodule_export]
     use crate::serve::serve;
     #[pymodule_export]
-    use crate::study::{study_gather, study_run, study_verify, study_work};
+    use crate::study::{study_benchmark, study_gather, study_run, study_verify, study_work};
     #[pymodule_export]
     use crate::task::{Queue, Task};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use fauxmaster::args::PackShape;
-use fauxmaster::internal::pack_options;
+use fauxmaster::internal::Ordered;
 use fauxmaster::kube::real::{RealScheduler, check_cell};
 use fauxmaster::{PackOptions, table};
 use pyo3::prelude::*;
@@ -36,20 +36,20 @@ pub(crate) fn pack(
     show: Option<Py<PyAny>>,
 ) -> PyResult<Packed> {
     given.extend(wish.option()?);
-    let shape: PackShape = read(&given)?;
+    let shape: Ordered<PackShape> = read(&given)?;
     let meter = Arc::new(Meter::of_tasks(show));
     let Some(judge) = wish.judge(py, None, &meter)? else {
         let trace = Arc::clone(trace);
         return apart(py, &meter, move || {
             let real = RealScheduler::for_packing(&shape.policy).map_err(wrong)?;
-            let options = pack_options(&shape, real.as_ref().map(RealScheduler::policy));
+            let options = shape.options_with(real.as_ref().map(RealScheduler::policy));
             check_cell(&shape.policy.policy, &trace.cell).map_err(wrong)?;
             let packed = packed(&trace, &options.map_err(wrong)?, Refused::default())?;
             real.map(|real| real.finish()).transpose().map_err(wrong)?;
             Ok(packed)
         })?;
     };
-    let options = pack_options(&shape, Some(wish.policy(&judge)?)).map_err(wrong)?;
+    let options = shape.options_with(Some(wish.policy(&judge)?)).map_err(wrong)?;
     meter.expect(trace.cell.task_count(|_, _| true) as u64);
     let packing = py.detach(|| judge.run(|| packed(trace, &options, Refused::default())))??;
     let Refused { count, names } = judge.refused();

@@ -189,6 +189,11 @@ pub(crate) fn replay(
             Ok(replayed)
         })?;
     };
+    if run.fewest_machines.is_some() {
+        return Err(wrong(anyhow::anyhow!(
+            "--fewest-machines needs a new instance of a custom policy for each replay: use fauxmaster.benchmark or fauxmaster.study"
+        )));
+    }
     let options = run.options(Some(wish.policy(&judge)?)).map_err(wrong)?;
     let of_worker = run.clone();
     let (work, options) = apart(py, &meter, move || load(&of_worker, recorded, options))??;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{anyhow, ensure};
 use experiments::manifest::OwnPolicies;
 use experiments::run::Progress;
-use experiments::study::{self, Bundle, Host, Source, StudyArgs, WithPolicy};
+use experiments::study::{self, BenchmarkArgs, Bundle, Host, Source, StudyArgs, WithPolicy};
 use fauxmaster::measure::Measured;
 use pyo3::prelude::*;
 
@@ -149,6 +149,26 @@ pub(crate) fn study_run(
         .map_or_else(|| Source::parse(None, text), |file| Source::read(&file))
         .map_err(wrong)?;
     hosted(py, host, show, move |host| study::run(&source, &args, host))
+}
+
+#[derive(clap::Args)]
+struct BenchmarkArguments {
+    #[command(flatten)]
+    wanted: BenchmarkArgs,
+    #[command(flatten)]
+    args: StudyArgs,
+}
+
+/// Runs a benchmark.
+#[pyfunction]
+pub(crate) fn study_benchmark(
+    py: Python<'_>,
+    options: Vec<String>,
+    host: Interpreter,
+    show: Option<Py<PyAny>>,
+) -> PyResult<String> {
+    let BenchmarkArguments { wanted, args } = read(&options)?;
+    hosted(py, host, show, move |host| study::benchmark(&wanted, &args, host))
 }
 
 /// Writes the files of a study whose runs other processes do.

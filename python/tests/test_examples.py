@@ -20,6 +20,13 @@ def test_an_example_prints_what_the_page_says(name: str) -> None:
     assert printed and [line for line in printed if line not in page] == []
 
 
+def test_the_search_prints_what_the_page_of_the_benchmark_says() -> None:
+    script = PYTHON / "examples" / "search.py"
+    run = subprocess.run([sys.executable, script], capture_output=True, text=True, check=True, timeout=600)
+    assert run.stdout.count("\n") == 2 and run.stdout in (PAGE.parent / "benchmark.md").read_text("utf-8")
+    assert len(script.read_text("utf-8").splitlines()) <= 60
+
+
 def test_the_notebook_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     nbformat = pytest.importorskip("nbformat")
     nbclient = pytest.importorskip("nbclient")

@@ -15,13 +15,14 @@
 //! - `state`: hosts with their tasks, and the hard rules ([`feasible`]).
 //! - `draft`: a snapshot that a search changes by trial.
 //! - `stage`: the stages of scheduling, as traits.
-//! - [`score`]: Borg's scores, one file each, and the weighted terms beside them.
+//! - [`score`]: Borg-style scores, one file each, and the weighted terms beside them.
 //! - [`peers`]: the scores of other systems and papers, one file each.
 //! - `pass`: Borg's pass: chooses a host by a score, and preempts if necessary.
 //! - `kube_pass`: the same stage by the rules of [`kube`].
 //! - [`queue`]: the batch queue with its gangs and disciplines.
 //! - `dispatch`: decision time, and Omega's schedulers.
 //! - `maintain`: the stage that looks after running tasks, and the autoscaler.
+//! - `migration`: the stage that moves running tasks to make room for waiting ones.
 //! - `hooks`: functions from outside as stages.
 //! - `policy`: the registry, which gives each name its stages.
 //! - `session`: drives the stages while a cell changes.
@@ -40,6 +41,7 @@ mod draft;
 mod hooks;
 mod kube_pass;
 mod maintain;
+mod migration;
 mod pass;
 mod policy;
 mod random;
@@ -54,7 +56,7 @@ pub use policy::{Base, PassOptions, Policy, UnknownPolicy, pass, pass_on, polici
 pub use random::mix;
 pub use session::Session;
 pub use speed::Speed;
-pub use stage::{Assignment, PendingLimit, Plan, QueueOrder, Step};
+pub use stage::{Assignment, Ordering, PendingLimit, Plan, QueueOrder, Step};
 pub use state::accounting::{Accounting, UsageRatio};
 pub use state::feasible;
 pub use state::occupancy::Occupancy;
@@ -71,6 +73,7 @@ pub mod internal {
     pub use crate::maintain::{
         CountRule, JobKey, JobKind, JobUse, LimitRule, Rules, Size, TaskUse,
     };
+    pub use crate::migration::{Clearing, MoveLimits};
     pub use crate::policy::{Abilities, Additions, System};
     pub use crate::session::{Improve, Saved, SavedSearch};
     pub use crate::stage::{Renamed, TaskNumber};

@@ -9,11 +9,26 @@ use std::fmt;
 use cell::{DomainKind, JobKind, TaskId};
 
 use crate::kube::{Reason, Rejection};
-use crate::policy::Policy;
+use crate::policy::{PassOptions, Policy};
 use crate::state::accounting::Accounting;
 use crate::state::feasible::{Infeasible, reasons};
 use crate::state::job_state::JobState;
 use crate::state::snapshot::Snapshot;
+
+/// Says in sentences why a [pass](crate::pass()) over a queue gives one of its tasks the machine that it does. There are
+/// none if the policy cannot tell, or the task gets no place without preemption.
+#[must_use]
+pub fn explain_choice(
+    snapshot: &Snapshot<'_>,
+    queue: &[TaskId],
+    options: &PassOptions<'_>,
+    task: TaskId,
+) -> Vec<String> {
+    match options.policy.abilities().learns {
+        true => options.begin(snapshot.clone()).0.explain(queue, task),
+        false => Vec::new(),
+    }
+}
 
 /// The reasons why a task has no place.
 #[derive(Clone, Debug, PartialEq)]

@@ -14,6 +14,7 @@
 //! - `jobs`: any table of jobs. `records` reads its rows from CSV, JSON or Parquet.
 //! - `google_2011`, `google_2019`, `openb`, `swf`, `alibaba_2017`, `cell_folder`, `manifests`: other readers.
 //! - `scaled`, `part`: traces that are made of others. `timeline` cuts windows and moments out of a history.
+//! - `generated`: seeded workloads with the statistics of published traces.
 //! - `export`: writes the schema of 2019. `workload_file` completes the tables of 2011 that a replay writes.
 //! - `input`: finds, reads, unpacks and hashes files.
 //! - `cache`: keeps what the readers make of them on disk, if a program asks for that.
@@ -32,6 +33,7 @@ pub mod export;
 mod finding;
 mod format;
 mod formats;
+mod generated;
 mod google_2011;
 mod google_2019;
 pub mod history;

@@ -2,12 +2,15 @@
 //!
 //! In: the state and the changes of each entry. Out: the [`Occupancy`] that schedulers plan on, and
 //! whether room may have appeared. Machines that take no new tasks are closed in it.
+//!
+//! For a policy that learns, it remembers the tasks that were placed. That is not replicated: a replica that has to build
+//! its first occupancy begins with the tasks that run then.
 
 use std::sync::Arc;
 
 use cell::live::{Change, State};
 use cell::{Host, JobKind, MachineId, TaskId};
-use scheduler::{Accounting, Occupancy, Slot, Snapshot};
+use scheduler::{Accounting, Occupancy, Policy, Slot, Snapshot};
 
 /// Number of machines for each row of an ended alloc that is tolerated. With more such rows the
 /// occupancy is rebuilt.
@@ -24,6 +27,10 @@ pub struct LiveOccupancy {
     occupancy: Option<Arc<Occupancy>>,
     /// Changes of the state that `occupancy` does not have yet.
     noted: Vec<Change>,
+    /// The last one, until the next has taken over what it has learned.
+    outdated: Option<Arc<Occupancy>>,
+    /// The cell's policy, and whether it learns.
+    policy: (String, bool),
 }
 
 impl LiveOccupancy {
@@ -40,7 +47,8 @@ impl LiveOccupancy {
                 // A row has its machine's number, so new machines need a new occupancy. After a
                 // restore, the noted changes refer to a state that is gone.
                 Change::Machines | Change::Restored => {
-                    *self = Self::default();
+                    self.outdated = self.occupancy.take().filter(|it| it.is_learning());
+                    self.noted.clear();
                     return true;
                 }
                 Change::Placed(id) => {
@@ -73,10 +81,22 @@ impl LiveOccupancy {
             occupancy.dead_row_count() * DEAD_ROW_SHARE > state.cell().machines.len()
         };
         if self.occupancy.as_ref().is_some_and(is_littered) {
-            self.occupancy = None;
+            self.outdated = self.occupancy.take();
         }
-        let all = || state.machines().map(|(id, _)| id).collect::<Vec<_>>();
-        self.occupancy.get_or_insert_with(|| Arc::new(build(state, &all())))
+        let name = &state.settings().policy;
+        if self.policy.0 != *name {
+            self.policy =
+                (name.clone(), Policy::by_name(name).is_ok_and(|it| it.abilities().learns));
+        }
+        let occupancy = self.occupancy.get_or_insert_with(|| {
+            let mut new = build(state, &state.machines().map(|(id, _)| id).collect::<Vec<_>>());
+            self.outdated.take().into_iter().for_each(|it| new.learn_from(&it));
+            Arc::new(new)
+        });
+        if occupancy.is_learning() != self.policy.1 {
+            Arc::make_mut(occupancy).set_learning(state.cell(), self.policy.1);
+        }
+        occupancy
     }
 }
 
@@ -153,5 +173,6 @@ fn place(
     };
     if let Some(row) = row {
         occupancy.place_recorded(state.cell(), id, row, Some(place.gpu_devices));
+        occupancy.learn(state.cell(), id);
     }
 }

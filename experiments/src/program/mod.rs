@@ -1,4 +1,4 @@
-//! The `experiments` program. `run` and `paper` do studies, `compare`, `gpu` and `replay` write reports,
+//! The `experiments` program. `run`, `benchmark` and `paper` do studies, `compare`, `gpu` and `replay` write reports,
 //! `verify` checks that either can be reproduced, `gap`, `ablation` and `fidelity` print a table.
 //!
 //! Exit codes: 0 done; 1 runs are missing, or the report cannot be reproduced; 2 bad input, which is explained in one
@@ -9,6 +9,7 @@ mod gap;
 mod report;
 mod study;
 mod terminal;
+mod traces;
 mod verify;
 
 use std::io::IsTerminal;
@@ -60,6 +61,17 @@ enum Command {
         Exit codes: 0 done, 1 runs have failed, 2 bad input"
     )]
     Run(study::RunArguments),
+    /// Ranks policies by the fewest machines that they need over a suite of workloads
+    ///
+    /// Writes scorecard.csv, tables for LaTeX and a page. It is a study: the same command resumes it, and `gather` and
+    /// `verify` take its folder. Cases whose trace is not in the data folder are skipped, and named.
+    #[command(after_help = "Examples:\n  experiments benchmark --quick --out out/benchmark\n  \
+        experiments benchmark --policies shape-fit,fgd,kube-1.34 --out out/benchmark\n\n\
+        Exit codes: 0 done, 1 runs or a control have failed, 2 bad input")]
+    Benchmark(study::BenchmarkArguments),
+    /// Lists the public traces of the benchmark with licence, address and checksum, or downloads one
+    #[command(after_help = "Example:\n  experiments traces --download alibaba-dlrm-2025")]
+    Traces(traces::Arguments),
     /// Repeats the figures of the Borg or the Omega paper, by studies that you can copy and change
     #[command(after_help = "Example:\n  experiments paper borg --quick --out out/borg")]
     Paper(study::PaperArguments),
@@ -220,7 +232,7 @@ struct VerifyCommand {
 /// ([`scheduler::own::add_policy`]) are known by their names.
 #[must_use]
 pub fn main() -> ExitCode {
-    traces::internal::use_cache();
+    ::traces::internal::use_cache();
     ::terminal::run("experiments", |cli: Cli| {
         interrupt::listen().context("cannot listen for ctrl-c")?;
         run(cli.command).map(exit_code)
@@ -258,6 +270,8 @@ fn run(command: Command) -> anyhow::Result<bool> {
             return study::verify(&folder, sample, threads);
         }
         Command::Run(arguments) => return study::run(&arguments),
+        Command::Benchmark(arguments) => return study::benchmark(&arguments),
+        Command::Traces(arguments) => traces::run(&arguments)?,
         Command::Paper(arguments) => return study::paper(&arguments),
         Command::Gather(arguments) => return study::gather(&arguments),
         Command::Schema => terminal::print(&crate::output::json(&crate::study::schema()))?,

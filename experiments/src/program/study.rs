@@ -1,4 +1,4 @@
-//! `experiments run`, `paper`, `gather` and `work`, with this program as the host of a study.
+//! `experiments run`, `benchmark`, `paper`, `gather` and `work`, with this program as the host of a study.
 
 use std::fs;
 use std::num::NonZeroUsize;
@@ -10,13 +10,22 @@ use super::terminal::{Bar, print};
 use crate::folder::replace_with_mode;
 use crate::paper::{self, Paper};
 use crate::run::Progress;
-use crate::study::{self, Bundle, Host, Source, Status, StudyArgs};
+use crate::study::{self, BenchmarkArgs, Bundle, Host, Source, Status, StudyArgs};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct RunArguments {
     /// The study, in YAML or JSON; `experiments schema` describes its fields
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    #[command(flatten)]
+    args: StudyArgs,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("quick", |arg| arg.help("Run small versions of the cases that need no download")))]
+pub(super) struct BenchmarkArguments {
+    #[command(flatten)]
+    wanted: BenchmarkArgs,
     #[command(flatten)]
     args: StudyArgs,
 }
@@ -94,6 +103,13 @@ pub(super) fn run(RunArguments { file, args }: &RunArguments) -> anyhow::Result<
     Ok(tell(|host| study::run(&source, args, host))?.failures.is_empty())
 }
 
+pub(super) fn benchmark(
+    BenchmarkArguments { wanted, args }: &BenchmarkArguments,
+) -> anyhow::Result<bool> {
+    let status = tell(|host| study::benchmark(wanted, args, host))?;
+    Ok(status.failures.is_empty() && status.failed_controls.is_empty())
+}
+
 pub(super) fn paper(
     PaperArguments { paper, published, args }: &PaperArguments,
 ) -> anyhow::Result<bool> {
@@ -104,7 +120,7 @@ pub(super) fn gather(
     GatherArguments { folder, no_wait }: &GatherArguments,
 ) -> anyhow::Result<bool> {
     let status = tell(|host| study::gather(folder, !no_wait, host))?;
-    Ok(status.is_written && status.failures.is_empty())
+    Ok(status.is_written && status.failures.is_empty() && status.failed_controls.is_empty())
 }
 
 pub(super) fn work(bundle: &Path) -> anyhow::Result<bool> {

@@ -3,6 +3,7 @@
 use std::num::NonZeroUsize;
 use std::path::Path;
 
+use ::replay::offered_load::OfferedLoad;
 use anyhow::Context;
 use serde_json::Value;
 use traces::Trace;
@@ -108,7 +109,14 @@ fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result
     if let Some(keys) = stored["rows"][0]["metrics"].as_object() {
         let rows = run.loads.iter_mut().flat_map(|it| &mut it.1).chain(&mut run.rows);
         let reports = rows.flat_map(|row| &mut row.reports).chain(&mut run.recorded);
-        reports.for_each(|report| report.metrics.retain(|key| keys.contains_key(key)));
+        let has_peak = stored["rows"][0].get("peak_offered_load").is_some();
+        for report in reports {
+            report.metrics.retain(|key| keys.contains_key(key));
+            if let (Some(load), false) = (&mut report.offered_load, has_peak) {
+                load.peak = None;
+                report.warnings.retain(|it| !it.starts_with(OfferedLoad::OVERLOAD));
+            }
+        }
     }
     let (_, mut outputs) = replay::output::all(&run, &ReplayResults::of(&run, &work.recording));
     outputs.extend(explored);

@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
     about = None,
     mut_arg("policy", |arg| arg.hide(true)),
     mut_arg("recorded", |arg| arg.hide(true)),
+    mut_arg("fewest_machines", |arg| arg.hide(true)),
     mut_arg("seed", |arg| arg.help("Seed of all random numbers; each resample derives its own from it")),
     mut_arg("sample_every", |arg| arg.default_value("5m"))
 )]
@@ -43,6 +44,10 @@ impl ReplayDesign {
         ensure!(
             self.config.policy.is_none() && !self.config.recorded,
             "--policy and --recorded are for one replay: write --policies"
+        );
+        ensure!(
+            self.config.fewest_machines.is_none(),
+            "--fewest-machines: all policies have the same machines here; use `experiments benchmark`, or a study"
         );
         // The page has a map of the machines.
         self.config.per_processor |= self.explore;

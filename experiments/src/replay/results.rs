@@ -84,8 +84,11 @@ impl LoadResults {
                 .collect::<Vec<_>>()
                 .join(", "),
         };
-        let load =
-            |it: &Report| it.offered_load.map(|it| format!("{:.3} ({})", it.value, it.resource));
+        let load = |it: &Report| {
+            let load = it.offered_load?;
+            let peak = load.peak.map(|it| format!("; at its peak {it:.2}")).unwrap_or_default();
+            Some(format!("{:.3} ({}{peak})", load.value, load.resource))
+        };
         format!(
             "Offered load {} on {}; start: {}; queue: {}; accounting: {}.",
             of(&|it| load(it).unwrap_or_default()),

@@ -6,6 +6,7 @@ use anyhow::anyhow;
 use fauxmaster::measure::Command;
 use jobfile::{Entry, Lines};
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -317,6 +318,36 @@ pub struct Source {
     pub(super) text: String,
     pub(super) study: Study,
     lines: Lines,
+    /// The field of that file from which the study was made, if it is not the whole.
+    within: Option<String>,
+}
+
+/// Reads a document. Messages name `file` and lines only if there is one.
+pub(super) fn parse<T: DeserializeOwned>(
+    file: Option<&String>,
+    text: &str,
+    expected: &str,
+) -> anyhow::Result<(T, Lines)> {
+    let place = |line| file.map_or(String::new(), |file| format!("{file}:{line}: "));
+    let Entry { lines, spec } = jobfile::parse_document::<Value>(text)
+        .map_err(|fault| anyhow!("{}{}", place(fault.line), fault.problem))?;
+    anyhow::ensure!(spec.is_object(), "{}expected {expected}", place(lines.first()));
+    let read = serde_path_to_error::deserialize(spec).map_err(|error| {
+        let (field, problem) = (error.path().to_string(), error.into_inner().to_string());
+        let named = if field == "." { String::new() } else { format!("field `{field}`: ") };
+        let problem = problem.replace("a sequence", "a list").replace("a map", "names with values");
+        anyhow!("{}{named}{problem}", place(lines.of(&field)))
+    })?;
+    Ok((read, lines))
+}
+
+pub(super) fn error_in(
+    file: Option<&String>,
+    lines: &Lines,
+    Mistake { field, problem }: Mistake,
+) -> anyhow::Error {
+    let place = file.map(|file| format!("{file}:{}: ", lines.of(&field)));
+    anyhow!("{}field `{field}`: {problem}", place.unwrap_or_default())
 }
 
 impl Source {
@@ -334,26 +365,23 @@ impl Source {
     /// # Errors
     /// If it is no study.
     pub fn parse(file: Option<String>, text: String) -> anyhow::Result<Self> {
-        let place = |line| file.as_ref().map_or(String::new(), |file| format!("{file}:{line}: "));
-        let Entry { lines, spec } = jobfile::parse_document::<Value>(&text)
-            .map_err(|fault| anyhow!("{}{}", place(fault.line), fault.problem))?;
-        anyhow::ensure!(
-            spec.is_object(),
-            "{}expected a study, which begins like `run: replay`",
-            place(lines.first())
-        );
-        let study = serde_path_to_error::deserialize(spec).map_err(|error| {
-            let (field, problem) = (error.path().to_string(), error.into_inner().to_string());
-            let named = if field == "." { String::new() } else { format!("field `{field}`: ") };
-            let problem =
-                problem.replace("a sequence", "a list").replace("a map", "names with values");
-            anyhow!("{}{named}{problem}", place(lines.of(&field)))
-        })?;
-        Ok(Self { file, text, study, lines })
+        let (study, lines) =
+            parse(file.as_ref(), &text, "a study, which begins like `run: replay`")?;
+        Ok(Self { file, text, study, lines, within: None })
+    }
+
+    /// Lets messages point to the field of another file, from which the study was made.
+    pub(super) fn within(self, origin: Option<(String, Lines)>, field: String) -> Self {
+        let Some((file, lines)) = origin else { return self };
+        Self { file: Some(file), lines, within: Some(field), ..self }
     }
 
     pub(super) fn error(&self, Mistake { field, problem }: Mistake) -> anyhow::Error {
-        let place = self.file.as_ref().map(|file| format!("{file}:{}: ", self.lines.of(&field)));
-        anyhow!("{}field `{field}`: {problem}", place.unwrap_or_default())
+        let field = match &self.within {
+            Some(within) if field.starts_with("options") => format!("{within}.{field}"),
+            Some(within) => within.clone(),
+            None => field,
+        };
+        error_in(self.file.as_ref(), &self.lines, Mistake { field, problem })
     }
 }

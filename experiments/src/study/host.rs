@@ -4,15 +4,10 @@ use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 
 use fauxmaster::measure::Measured;
-use replay::Watch;
-use scheduler::Policy;
+pub use fauxmaster::measure::WithPolicy;
 
 use crate::manifest::OwnPolicies;
 use crate::run::Progress;
-
-/// A run, or its check, that is given a custom policy if it names one, and an observer.
-pub type WithPolicy<'a> =
-    &'a mut dyn FnMut(Option<Policy>, &mut dyn Watch) -> anyhow::Result<Measured>;
 
 /// What a study needs from the program that runs it.
 pub trait Host: Debug + Sync {

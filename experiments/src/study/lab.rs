@@ -1,6 +1,6 @@
 //! Checks and does runs in this process, which reads each trace once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -11,7 +11,7 @@ use scheduler::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::file::Run;
-use super::host::Host;
+use super::host::{Host, WithPolicy};
 use crate::manifest::OwnPolicies;
 use crate::output::sha256;
 use crate::verify::TraceChanged;
@@ -88,6 +88,8 @@ pub(super) struct Lab<'h> {
     pub follows_records: bool,
     parsers: [OnceLock<Mutex<clap::Command>>; 3],
     inputs: Mutex<BTreeMap<String, Reading>>,
+    /// What readers have said, which parts of one trace repeat.
+    told: Mutex<BTreeSet<String>>,
     /// By the hash of their requests.
     setups: Mutex<BTreeMap<String, Arc<Setup>>>,
 }
@@ -108,6 +110,7 @@ impl<'h> Lab<'h> {
             follows_records: false,
             parsers: Default::default(),
             inputs: Mutex::default(),
+            told: Mutex::default(),
             setups: Mutex::default(),
         })
     }
@@ -124,7 +127,8 @@ impl<'h> Lab<'h> {
         let reading = Arc::clone(lock(&self.inputs).entry(setup.input_key()).or_default());
         let read = || {
             let input = setup.read().map_err(|error| format!("{error:#}"))?;
-            input.notes().iter().for_each(|line| self.host.note(line));
+            let is_new = |line: &&String| lock(&self.told).insert((*line).clone());
+            input.notes().iter().filter(is_new).for_each(|line| self.host.note(line));
             Ok(Arc::new(input))
         };
         reading.get_or_init(read).clone().map_err(anyhow::Error::msg)
@@ -213,17 +217,16 @@ impl<'h> Lab<'h> {
         let setup = Arc::clone(&lock(&self.setups)[&request.hash]);
         let input = self.input(&setup)?;
         let follows = self.follows_records && fauxmaster::kube::real::is_named(setup.policy());
-        let run = &mut |policy, watch: &mut dyn replay::Watch| match follows {
-            true => setup.follow(
-                &input,
-                seed,
-                decisions.context("its recorded decisions are not in the folder `runs`")?,
-                watch,
-            ),
-            false => setup.run(&input, seed, policy, watch),
-        };
-        let ran = catch_unwind(AssertUnwindSafe(|| {
+        let afresh = |run: WithPolicy<'_>| {
             self.host.with_policy(setup.policy(), request.run == Run::Replay, run)
+        };
+        let ran = catch_unwind(AssertUnwindSafe(|| match follows {
+            true => {
+                let decisions =
+                    decisions.context("its recorded decisions are not in the folder `runs`")?;
+                afresh(&mut |_, watch| setup.follow(&input, seed, decisions, watch))
+            }
+            false => setup.run_afresh(&input, seed, &afresh),
         }));
         // A replay that was stopped has a report of the time up to there.
         ensure!(!self.host.is_stopped(), "stopped");

@@ -10,7 +10,9 @@
 //! - `runner`: does the runs of studies and of presets. `bundle` and `slurm`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw` and `table`: what is shown.
 //! - `report` and `verify`: the folder, and its repetition.
+//! - `benchmark`: many studies with one scorecard.
 
+mod benchmark;
 mod bundle;
 mod design;
 mod draw;
@@ -36,6 +38,8 @@ use std::path::{Path, PathBuf};
 use anyhow::ensure;
 use serde::Serialize;
 
+use self::benchmark::Benchmark;
+pub use self::benchmark::{BenchmarkArgs, benchmark};
 pub use self::bundle::Bundle;
 pub use self::file::Source;
 pub use self::host::{Host, WithPolicy};
@@ -53,6 +57,7 @@ use crate::folder::replace;
 use crate::manifest::COMMIT;
 use crate::number::{count, counted};
 use crate::output::PAGE;
+pub use crate::public_traces::DataArgs;
 
 /// Where and how a study is run. Apart from `quick`, no result depends on it.
 #[derive(Clone, Debug, clap::Args)]
@@ -112,6 +117,8 @@ pub struct Status {
     pub pending_count: usize,
     /// Name and reason of each run that has failed.
     pub failures: Vec<(String, String)>,
+    /// The controls of a benchmark in which policies do not tie.
+    pub failed_controls: Vec<String>,
     /// The commands of the bundles, if they were asked for.
     pub commands: Vec<String>,
     /// Whether the page and all other files were written.
@@ -131,12 +138,13 @@ pub fn is_study(folder: &Path) -> bool {
 /// # Errors
 /// If the study or an option is wrong, or the folder cannot be written. A run that fails is no error.
 pub fn run(source: &Source, args: &StudyArgs, host: &dyn Host) -> anyhow::Result<Status> {
-    run_all(None, &[(String::new(), source.clone())], args, host)
+    run_all(None, None, &[(String::new(), source.clone())], args, host)
 }
 
 /// Does the same for studies that share their runs and a page with this heading, each in a folder of its own.
 pub(crate) fn run_all(
     heading: Option<(String, String)>,
+    benchmark: Option<Benchmark>,
     sources: &[(String, Source)],
     args: &StudyArgs,
     host: &dyn Host,
@@ -150,6 +158,7 @@ pub(crate) fn run_all(
     let plan = Plan {
         schema_version: VERSION,
         heading,
+        benchmark,
         program: lab.program.clone(),
         commit: COMMIT.to_owned(),
         own_policies: lab.own_policies.clone(),
@@ -259,8 +268,9 @@ fn finish(
 ) -> anyhow::Result<Status> {
     let mut files = Files::of(plan, records);
     status.text = std::mem::take(&mut files.text);
+    status.failed_controls = std::mem::take(&mut files.failed_controls);
     files.write(&store.folder, plan, records, status.failures.clone(), &|it| host.note(it))?;
-    if !HAS_PDF {
+    if !HAS_PDF && plan.benchmark.is_none() {
         host.note("this build writes no PDF: `make build` makes one that does, and `experiments gather` then adds them");
     }
     let (all, before, page) =

@@ -7,6 +7,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 
+use super::benchmark::Benchmark;
 use super::design::{Design, Setting, design};
 use super::file::{Compare, Mistake, Source, Study};
 use super::lab::{Lab, Refusal, Request};
@@ -27,6 +28,9 @@ pub(super) struct Plan {
     pub schema_version: u32,
     /// Heading and introduction of the page, if there are several studies.
     pub heading: Option<(String, String)>,
+    /// What makes a scorecard of the studies, if they are a benchmark.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub benchmark: Option<Benchmark>,
     /// Hash of the program that named the runs, and the commit that it was built from.
     pub program: String,
     pub commit: String,
@@ -129,7 +133,9 @@ impl Plan {
                 && it.check().is_ok()
         };
         ensure!(
-            !plan.studies.is_empty() && plan.studies.iter().all(is_whole),
+            !plan.studies.is_empty()
+                && plan.studies.iter().all(is_whole)
+                && plan.benchmark.as_ref().is_none_or(|it| it.has_studies(plan.studies.len())),
             "`{}` is damaged",
             folder.join(PLAN).display()
         );

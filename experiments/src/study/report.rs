@@ -18,7 +18,7 @@ use super::file::Compare;
 use super::plan::{PLAN, Plan, Planned, VERSION, read_json};
 use super::results::{Records, Results};
 use super::store::names_in;
-use super::{draw, figure, table};
+use super::{benchmark, draw, figure, table};
 use crate::chart::HAS_PDF;
 use crate::folder::{remove, replace};
 use crate::host::{Host, utc_now};
@@ -62,13 +62,16 @@ pub(super) struct Manifest {
 }
 
 /// The files of a plan that follow from its runs.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Files {
     pub outputs: Vec<Output>,
-    /// What the page shows of each study.
-    views: Vec<Value>,
+    /// Those that depend on the host.
+    pub timings: Vec<Output>,
+    /// What the page shows of each study, or of a benchmark.
+    pub views: Vec<Value>,
     /// The tables for a terminal.
     pub text: String,
+    pub failed_controls: Vec<String>,
 }
 
 /// Whether a name stays within the folder.
@@ -146,8 +149,11 @@ pub(super) fn check(folder: &Path, plan: &Plan) -> anyhow::Result<()> {
 
 impl Files {
     pub(super) fn of(plan: &Plan, records: &Records) -> Self {
-        let mut files = Self { outputs: Vec::new(), views: Vec::new(), text: String::new() };
-        plan.studies.iter().for_each(|study| files.add(study, records));
+        let mut files = Self::default();
+        match &plan.benchmark {
+            Some(benchmark) => benchmark::add_files(&mut files, benchmark, &plan.studies, records),
+            None => plan.studies.iter().for_each(|study| files.add(study, records)),
+        }
         files
     }
 
@@ -230,7 +236,8 @@ impl Files {
         failures: Vec<(String, String)>,
         note: &dyn Fn(&str),
     ) -> anyhow::Result<()> {
-        let Self { mut outputs, views, .. } = self;
+        let Self { mut outputs, timings, views, .. } = self;
+        outputs.extend(timings);
         let traces =
             plan.studies.iter().flat_map(|it| &it.requests).map(|it| (&it.trace, &it.trace_sha256));
         let traces: BTreeMap<_, _> = traces.collect();
@@ -259,7 +266,8 @@ impl Files {
             "is_python": plan.own_policies.is_some(),
             "folder": quoted(&folder.to_string_lossy()),
         });
-        let page = render("study.html", TEMPLATE, &context)
+        let template = if plan.benchmark.is_some() { benchmark::TEMPLATE } else { TEMPLATE };
+        let page = render("study.html", template, &context)
             .expect("the template fits its context, as every test of a study shows");
         let page = Output { name: PAGE.to_owned(), bytes: page.into_bytes(), deterministic: false };
         manifest.outputs.push(OutputEntry::from(&page));

@@ -276,7 +276,7 @@ impl<'a> Results<'a> {
 }
 
 /// Returns texts as the first fields of a row.
-fn fields<'t>(texts: impl IntoIterator<Item = &'t str>) -> String {
+pub(super) fn fields<'t>(texts: impl IntoIterator<Item = &'t str>) -> String {
     let field = |name| match text(name) {
         text if text.contains([',', '"', '\n', '\r']) => {
             format!("\"{}\",", text.replace('"', "\"\""))

@@ -28,6 +28,9 @@ pub(super) struct Header {
     pub command: String,
     pub seconds: f64,
     pub warnings: Vec<String>,
+    /// CPU time for a placement, after a search for the fewest machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decision_s: Option<f64>,
 }
 
 /// The file of a run.
@@ -50,7 +53,7 @@ impl Record {
         let recorded =
             earlier.and_then(|it| it.0.lines().find_map(|line| line.strip_prefix(DECISIONS)));
         let began = Instant::now();
-        let Measured { numbers, curves, warnings, decisions, .. } =
+        let Measured { numbers, curves, warnings, decisions, decision_s, .. } =
             lab.run(request, seed, recorded)?;
         let seconds = rounded(began.elapsed().as_secs_f64(), 6);
         let command = format!(
@@ -58,7 +61,7 @@ impl Record {
             request.run.name(),
             request.arguments.join(" ")
         );
-        let header = serde_json::to_string(&Header { command, seconds, warnings })?;
+        let header = serde_json::to_string(&Header { command, seconds, warnings, decision_s })?;
         let names: Vec<&str> = numbers.iter().map(|it| it.name.as_str()).collect();
         let values = numbers
             .iter()

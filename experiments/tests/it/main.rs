@@ -1,5 +1,6 @@
 //! Tests of the program `experiments`.
 
+mod benchmark;
 mod commit;
 mod front_ends;
 mod papers;

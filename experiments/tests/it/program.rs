@@ -83,7 +83,10 @@ fn a_report_is_whole_and_the_same_on_any_number_of_threads() {
     let workplace = workplace();
     let folder = workplace.path();
     let text = succeeds(&compare(folder, &["--out", "one", "--threads", "1"]));
-    assert!(text.contains("under Borg’s placement") && text.contains("one/index.html"), "{text}");
+    assert!(
+        text.contains("under Borg-style placement") && text.contains("one/index.html"),
+        "{text}"
+    );
     let json = succeeds(&compare(folder, &["--out", "two", "--threads", "2", "--json"]));
     let results = fs::read_to_string(folder.join("two/results.json")).unwrap();
     assert_eq!(json, results);

@@ -16,7 +16,7 @@
 //! - `waits`: quantiles of waiting times, of which some are not over.
 //! - `options`, `scenario` and `report`: what goes in, and what comes out.
 //! - [`metrics`] and [`records`]: the collectors of metrics, and a row for each job and task.
-//! - [`offered_load`]: how tight a cell is.
+//! - [`offered_load`]: how tight a cell is. [`fewest`]: how few machines it could have.
 //! - [`synthetic`]: a month of work like that of a recording of some hours.
 //! - [`steady`]: a cell that stays as full as asked, with tasks like those of a recording.
 //! - `draw` and `groups`: random numbers, and jobs that belong together, for the last two.
@@ -30,6 +30,7 @@ pub mod describe;
 mod draw;
 mod due;
 mod engine;
+pub mod fewest;
 mod groups;
 pub mod metrics;
 pub mod offered_load;
@@ -57,7 +58,9 @@ pub use engine::{
 pub use options::{AfterEviction, Away, BackOff, NeverRan, Options};
 pub use progress::Progress;
 pub use report::{Allocation, BandReport, Point, Quantiles, Report, TaskCounts, Unbalanced};
-pub use scenario::{Commit, Conflicts, DecisionTime, Queueing, Scenario, Schedulers, Start};
+pub use scenario::{
+    Commit, Conflicts, DecisionTime, Migration, Queueing, Scenario, Schedulers, Start,
+};
 pub use waits::Waits;
 
 /// What the other crates of this workspace need. It is unstable: any release may change it.

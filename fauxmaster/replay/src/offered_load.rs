@@ -3,14 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::{Host, MachineId, TaskState};
+use cell::{Cell, Host, MachineId, TaskState};
 use scheduler::Accounting;
 use serde::Serialize;
 use traces::history::{History, Outside, What};
 
 use crate::draw::Draw;
 use crate::groups::task_of;
-use crate::{NeverRan, Options, Scenario, Start, Stretches, Unbalanced, replay_scenario};
+use crate::report::ratio;
+use crate::{
+    NeverRan, Options, Report, Scenario, Start, Stretches, Unbalanced, Watch, replay_scenario,
+};
 
 /// The accounts that demand is charged to. Under Borg's rule production's limits have their own.
 const ACCOUNTS: [&str; 5] =
@@ -26,6 +29,78 @@ pub struct OfferedLoad {
     /// The resource for which it is highest.
     #[serde(rename = "scarcest_resource")]
     pub resource: &'static str,
+    /// The highest demand over capacity at any time, of any resource. Reports of earlier releases have none.
+    #[serde(rename = "peak_offered_load", default, skip_serializing_if = "Option::is_none")]
+    pub peak: Option<f64>,
+    /// The largest share of a resource's demand that is above the capacity, and so waits under any scheduler.
+    #[serde(skip)]
+    pub excess: f64,
+}
+
+impl OfferedLoad {
+    /// Chooses the scarcest account by the time averages of all.
+    pub(crate) fn of(means: [f64; 5], overload: &Overload) -> Self {
+        let loads = means.into_iter().zip(ACCOUNTS).rev();
+        let (value, resource) =
+            loads.max_by(|a, b| a.0.total_cmp(&b.0)).expect("there are accounts");
+        let shares = overload
+            .excess_us
+            .iter()
+            .zip(overload.demand_us)
+            .map(|(&excess, all)| ratio(excess, all));
+        let peak =
+            overload.peaks.iter().map(|&(demand, capacity)| ratio(demand.into(), capacity.into()));
+        Self {
+            value,
+            resource,
+            peak: Some(peak.fold(0.0, f64::max)),
+            excess: shares.fold(0.0, f64::max),
+        }
+    }
+
+    /// Returns a warning if overload explains so much of the waiting that a report says little about placement.
+    #[must_use]
+    pub fn warning(&self, report: &Report) -> Option<String> {
+        let shares =
+            ["cpu_waiting", "ram_waiting", "gpu_waiting"].map(|it| report.metrics.value(it));
+        let waiting = shares.into_iter().flatten().fold(0.0, f64::max);
+        // Our choice: a percent of the demand, or most of what waits if that is worth mentioning.
+        let decides = self.excess >= 0.01 || self.excess >= 0.001 && self.excess >= waiting / 2.0;
+        let peak = self.peak.filter(|_| decides && waiting > 0.0)?;
+        Some(format!(
+            "{}: the offered load peaks at {peak:.2}, and {:.1} % of the demand is above the capacity, so it waits under \
+             any scheduler",
+            Self::OVERLOAD,
+            self.excess * 100.0
+        ))
+    }
+
+    /// How that warning begins.
+    pub const OVERLOAD: &str = "overload decides here, not placement";
+}
+
+/// Demand against capacity over time, for each account.
+#[derive(Clone, Debug, Default, Serialize, serde::Deserialize)]
+pub(crate) struct Overload {
+    /// Demand and capacity when the one was highest over the other.
+    peaks: [(u64, u64); 5],
+    demand_us: [u128; 5],
+    excess_us: [u128; 5],
+}
+
+impl Overload {
+    /// Adds a span of time. A resource that no machine has does not count.
+    pub(crate) fn add(&mut self, us: u64, demand: [u64; 5], [cpu, ram, gpu]: [u64; 3]) {
+        let accounts = demand.into_iter().zip([cpu, ram, gpu, cpu, ram]).enumerate();
+        for (at, (demand, capacity)) in accounts.filter(|it| it.1.1 > 0 && us > 0) {
+            let wide = u128::from;
+            self.demand_us[at] += wide(demand) * wide(us);
+            self.excess_us[at] += wide(demand.saturating_sub(capacity)) * wide(us);
+            if wide(demand) * wide(self.peaks[at].1) >= wide(self.peaks[at].0) * wide(capacity) {
+                self.peaks[at] = (demand, capacity);
+            }
+        }
+    }
 }
 
 /// Measures the offered load by a replay in which there is always room, the warm-up included.
@@ -33,6 +108,15 @@ pub struct OfferedLoad {
 /// # Errors
 /// As [`crate::replay`].
 pub fn measure(work: &mut dyn Stretches, options: &Options) -> Result<OfferedLoad, Unbalanced> {
+    Ok(unhindered(work, options, &mut ())?.offered_load.expect("such a replay measures it"))
+}
+
+/// Makes that replay.
+pub(crate) fn unhindered(
+    work: &mut dyn Stretches,
+    options: &Options,
+    watch: &mut dyn Watch,
+) -> Result<Report, Unbalanced> {
     let options = Options {
         is_unlimited: true,
         pass_every_us: 0,
@@ -44,10 +128,7 @@ pub fn measure(work: &mut dyn Stretches, options: &Options) -> Result<OfferedLoa
         ..Options::new(options.policy.clone(), options.accounting)
     };
     let scenario = Scenario { start: Start::Empty, ..Scenario::default() };
-    let charged = replay_scenario(work, &options, scenario, &mut (), None)?.charged;
-    let loads = charged.into_iter().zip(ACCOUNTS).rev();
-    let (value, resource) = loads.max_by(|a, b| a.0.total_cmp(&b.0)).expect("there are accounts");
-    Ok(OfferedLoad { value, resource })
+    replay_scenario(work, &options, scenario, watch, None)
 }
 
 /// Returns the offered load of a job log as the HPC literature has it: all work, over the capacity
@@ -59,34 +140,50 @@ pub fn of_job_log(
     accounting: Accounting,
     never_ran: NeverRan,
 ) -> Option<OfferedLoad> {
-    let mut arrivals = history.outside.iter().filter(|it| matches!(it.what, What::Submit(_)));
-    let span_us = arrivals.next_back()?.time_us - history.begin_us;
+    let mut arrived_us = vec![history.begin_us; history.lives.len()];
+    let mut last_us = None;
+    for Outside { time_us, what } in &history.outside {
+        if let What::Submit(task) = *what {
+            (arrived_us[task as usize], last_us) = (*time_us, Some(*time_us));
+        }
+    }
+    let span_us = last_us? - history.begin_us;
     let tasks = history.cell.tasks().zip(&history.lives).zip(crate::groups::arriving(history));
-    let work = tasks.filter_map(|(((.., task), life), arrives)| {
+    let runs = tasks.zip(arrived_us).filter_map(|((((.., task), life), arrives), from_us)| {
         let is_offered =
             arrives && (life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran);
         let us = life.duration_us(&history.acts).filter(|_| is_offered)?;
         let charge = accounting.charge(task);
-        Some(
-            [charge.cpu.0, charge.ram.0, charge.gpu.total().0]
-                .map(|it| u128::from(us) * u128::from(it)),
-        )
+        Some((from_us, us, [charge.cpu.0, charge.ram.0, charge.gpu.total().0].map(i128::from)))
     });
-    let sum = |a: [u128; 3], b: [u128; 3]| [0, 1, 2].map(|at| a[at] + b[at]);
+    let (mut work, mut changes) = ([0_i128; 3], BTreeMap::<u64, [i128; 3]>::new());
+    for (from_us, us, amounts) in runs {
+        for (time_us, sign) in [(from_us, 1), (from_us.saturating_add(us), -1)] {
+            let change = changes.entry(time_us).or_default();
+            (0..3).for_each(|at| change[at] += sign * amounts[at]);
+        }
+        (0..3).for_each(|at| work[at] += i128::from(us) * amounts[at]);
+    }
     let sizes = history.cell.machines.iter().map(|it| &it.capacity);
     let capacity = sizes
-        .map(|it| [it.cpu.0, it.ram.0, u64::from(it.gpu_count) * 1000].map(u128::from))
-        .fold([0; 3], sum);
-    let work = work.fold([0; 3], sum);
-    let load = |at: usize| OfferedLoad {
-        value: work[at] as f64 / (capacity[at] as f64 * span_us as f64),
-        resource: ACCOUNTS[at],
+        .map(|it| [it.cpu.0, it.ram.0, u64::from(it.gpu_count) * 1000])
+        .fold([0_u64; 3], |a, b| [0, 1, 2].map(|at| a[at].saturating_add(b[at])));
+    let (mut overload, mut demand, mut since_us) = (Overload::default(), [0; 5], 0);
+    for (time_us, change) in changes {
+        overload.add(
+            time_us - since_us,
+            demand.map(|it| u64::try_from(it).unwrap_or(u64::MAX)),
+            capacity,
+        );
+        (0..3).for_each(|at| demand[at] += change[at]);
+        since_us = time_us;
+    }
+    let mean = |at: usize| match capacity.get(at) {
+        Some(&all @ 1..) => work[at] as f64 / (all as f64 * span_us as f64),
+        Some(0) | None => -1.0,
     };
-    (0..3)
-        .rev()
-        .filter(|&at| capacity[at] > 0 && span_us > 0)
-        .map(load)
-        .max_by(|a, b| a.value.total_cmp(&b.value))
+    (span_us > 0 && capacity != [0; 3])
+        .then(|| OfferedLoad::of(std::array::from_fn(mean), &overload))
 }
 
 /// Multiplies the times between arrivals. A kill keeps its distance from its task's arrival, and the
@@ -111,18 +208,28 @@ pub fn scale_arrivals(history: &mut History, factor: f64) {
 /// capacity changes have one name, and count once.
 #[must_use]
 pub fn machine_count(history: &History) -> usize {
-    history.cell.machines.iter().map(|it| &it.name).collect::<BTreeSet<_>>().len()
+    count_machines(&history.cell)
 }
 
-/// Gives the cell `count` machines: the first ones of a random order, which is repeated for clones.
-/// A removed machine takes its pinned tasks with it. A clone has none, and fails with its original.
-pub fn resize_cell(history: &mut History, count: usize, seed: u64) {
+pub(crate) fn count_machines(cell: &Cell) -> usize {
+    cell.machines.iter().map(|it| &it.name).collect::<BTreeSet<_>>().len()
+}
+
+/// Returns the machines in a random order, each with its records.
+pub(crate) fn machine_order(history: &History, seed: u64) -> Vec<Vec<usize>> {
     let mut by_name: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (row, machine) in history.cell.machines.iter().enumerate() {
         by_name.entry(&machine.name).or_default().push(row);
     }
     let mut order: Vec<Vec<usize>> = by_name.into_values().collect();
     order.sort_by_key(|rows| Draw::new(seed, 8).number(rows[0] as u64));
+    order
+}
+
+/// Gives the cell `count` machines: the first ones of a random order, which is repeated for clones.
+/// A removed machine takes its pinned tasks with it. A clone has none, and fails with its original.
+pub fn resize_cell(history: &mut History, count: usize, seed: u64) {
+    let order = machine_order(history, seed);
     let mut machines = Vec::new();
     let mut copies: Vec<Vec<MachineId>> = vec![Vec::new(); history.cell.machines.len()];
     for &row in order.iter().cycle().take(count).flatten() {

@@ -135,7 +135,7 @@ pub struct Report {
     /// The same for CPU.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_shortages: Option<u64>,
-    /// Number of migrations, if the policy has a timer.
+    /// Number of migrations, if the scenario or the policy's timer makes any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migrations: Option<u64>,
     /// Figures beside those of the same work as submitted. Only under the autoscaler.

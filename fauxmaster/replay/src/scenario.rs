@@ -2,6 +2,8 @@
 
 use cell::queue::{QueueSettings, Rack};
 
+use crate::fewest::Probe;
+
 /// The state from which a replay begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -91,6 +93,16 @@ pub struct Queueing {
     pub takes_turns: bool,
 }
 
+/// Migration of running tasks, so that one that fits nowhere can start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Migration {
+    /// Running time that a move adds to its task.
+    pub cost_us: u64,
+    /// Most moves in each hour of the trace's clock; `None`: one for each machine.
+    pub budget: Option<u64>,
+}
+
 /// Settings of a replay beside its [`Options`](crate::Options).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -109,6 +121,10 @@ pub struct Scenario {
     pub schedulers: Option<Schedulers>,
     /// The batch queue.
     pub queueing: Queueing,
+    /// Migration; by default only a policy's timer moves tasks.
+    pub migration: Option<Migration>,
+    /// What a [search for the fewest machines](crate::fewest) asks of this replay.
+    pub probe: Option<Probe>,
 }
 
 impl Scenario {

@@ -26,9 +26,10 @@ pub use self::names::{Form, Quantity, main_metrics, quantity};
 pub use self::values::{Curve, Measured, Number};
 use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
 use crate::kube::real::{self, RealScheduler};
+use crate::ordered::Ordered;
 use crate::run::{Run, RunConfig};
-use crate::transform::{Transform, TransformArgs, compact_transformed};
-use crate::work::Work;
+use crate::transform::{Transform, TransformArgs, compact_with};
+use crate::work::{Work, is_enough};
 use crate::workload::{self, Purpose};
 use crate::{Compaction, Start, kube, notes, pack, slots};
 
@@ -51,8 +52,10 @@ impl Command {
         let parser = clap::Command::new("fauxmaster").no_binary_name(true).disable_help_flag(true);
         match self {
             Self::Replay => RunConfig::augment_args(parser),
-            Self::Pack => PackShape::augment_args(parser),
-            Self::Compact => TransformArgs::augment_args(CompactShape::augment_args(parser)),
+            Self::Pack => Ordered::<PackShape>::augment_args(parser),
+            Self::Compact => {
+                TransformArgs::augment_args(Ordered::<CompactShape>::augment_args(parser))
+            }
         }
     }
 }
@@ -68,9 +71,13 @@ pub struct Setup {
 #[derive(Clone, Debug)]
 enum Shape {
     Replay(Box<Run>),
-    Pack(PackShape),
-    Compact(CompactShape, Transform),
+    Pack(Ordered<PackShape>),
+    Compact(Ordered<CompactShape>, TransformArgs),
 }
+
+/// A run, or its check, that is given a custom policy if it names one, and an observer.
+pub type WithPolicy<'a> =
+    &'a mut dyn FnMut(Option<Policy>, &mut dyn Watch) -> anyhow::Result<Measured>;
 
 /// A trace that was read.
 #[derive(Debug)]
@@ -119,10 +126,10 @@ impl Setup {
             Command::Replay => {
                 Shape::Replay(Box::new(RunConfig::from_arg_matches(matches)?.resolve()?))
             }
-            Command::Pack => Shape::Pack(PackShape::from_arg_matches(matches)?),
+            Command::Pack => Shape::Pack(Ordered::from_arg_matches(matches)?),
             Command::Compact => Shape::Compact(
-                CompactShape::from_arg_matches(matches)?,
-                TransformArgs::from_arg_matches(matches)?.transform,
+                Ordered::from_arg_matches(matches)?,
+                TransformArgs::from_arg_matches(matches)?,
             ),
         };
         Ok(Self { shape, resamples })
@@ -141,8 +148,8 @@ impl Setup {
     pub fn policy(&self) -> &str {
         match &self.shape {
             Shape::Replay(run) => run.policy_name(),
-            Shape::Pack(PackShape { policy, .. })
-            | Shape::Compact(CompactShape { policy, .. }, _) => &policy.policy,
+            Shape::Pack(shape) => &shape.policy.policy,
+            Shape::Compact(shape, _) => &shape.policy.policy,
         }
     }
 
@@ -155,8 +162,8 @@ impl Setup {
         };
         match &self.shape {
             Shape::Replay(run) => run.trace.clone(),
-            Shape::Pack(PackShape { trace, .. })
-            | Shape::Compact(CompactShape { trace, .. }, _) => of(trace),
+            Shape::Pack(shape) => of(&shape.trace),
+            Shape::Compact(shape, _) => of(&shape.trace),
         }
     }
 
@@ -165,10 +172,8 @@ impl Setup {
     pub fn input_key(&self) -> String {
         match &self.shape {
             Shape::Replay(run) => run.input_key(),
-            Shape::Pack(PackShape { trace, .. })
-            | Shape::Compact(CompactShape { trace, .. }, _) => {
-                format!("{} {}", trace.lenient, self.trace())
-            }
+            Shape::Pack(shape) => format!("{} {}", shape.trace.lenient, self.trace()),
+            Shape::Compact(shape, _) => format!("{} {}", shape.trace.lenient, self.trace()),
         }
     }
 
@@ -212,10 +217,8 @@ impl Setup {
                 work.measures_load = false;
                 Read::History(Box::new(work))
             }
-            Shape::Pack(PackShape { trace, .. })
-            | Shape::Compact(CompactShape { trace, .. }, _) => {
-                Read::Moment(Box::new(trace.load()?))
-            }
+            Shape::Pack(shape) => Read::Moment(Box::new(shape.trace.load()?)),
+            Shape::Compact(shape, _) => Read::Moment(Box::new(shape.trace.load()?)),
         }))
     }
 
@@ -254,8 +257,9 @@ impl Setup {
                 );
                 self.check_resample(&trace.cell)
             }
-            (Shape::Compact(shape, _), Read::Moment(trace)) => {
+            (Shape::Compact(shape, changes), Read::Moment(trace)) => {
                 let options = shape.options_with(custom)?;
+                changes.check(&options)?;
                 something_runs(trace, "").context("--trace")?;
                 Compaction::check(&workload::from_scratch(trace), &options)
                     .context("--pending-allowance and --trace")?;
@@ -295,6 +299,60 @@ impl Setup {
         }
     }
 
+    /// Does the same as [`Setup::run`] for a custom policy that serves one replay. `afresh` calls its argument with a new
+    /// instance and its observer, as often as a search for the fewest machines needs one.
+    ///
+    /// # Errors
+    /// Also if `afresh` fails.
+    pub fn run_afresh(
+        &self,
+        input: &Input,
+        seed: u64,
+        afresh: &dyn Fn(WithPolicy<'_>) -> anyhow::Result<Measured>,
+    ) -> anyhow::Result<Measured> {
+        let share = self.replay().and_then(|run| Some((run.with_seed(seed), run.fewest_machines?)));
+        let (Some((run, share)), Read::History(work)) = (share, &input.0) else {
+            return afresh(&mut |custom, watch| self.run(input, seed, custom, watch));
+        };
+        let (mut work, mut options) = (self.drawn(work, seed), Vec::new());
+        afresh(&mut |custom, _| {
+            options.push(run.options(custom)?);
+            Ok(Measured::default())
+        })?;
+        run.prepare_for(&mut work, &options)?;
+        // A replay without limits asks no policy.
+        let plain = run.options_of(Policy::by_name("best-fit")?, options[0].accounting)?;
+        let mut best = Measured::default();
+        let mut replay = |work: &Work, is_last: bool| {
+            let mut has_enough = false;
+            let measured = afresh(&mut |custom, watch| {
+                let (options, began) = (run.options(custom)?, cpu_seconds());
+                let report = work.replay(&options, watch, false, None)?;
+                let decision_s = Some((cpu_seconds() - began) / report.tasks.begun.max(1) as f64);
+                ensure!(!watch.is_over(), "stopped");
+                has_enough = is_enough(&report);
+                Ok(Measured { decision_s, ..values::of_replay(&report) })
+            })?;
+            // Each success is on fewer machines than the one before.
+            if has_enough || is_last {
+                best = measured;
+            }
+            Ok(has_enough)
+        };
+        if !work.take_fewest_machines(&plain, share, |it| replay(it, false))? {
+            replay(&work, true)?;
+        }
+        Ok(best)
+    }
+
+    fn drawn(&self, work: &Work, seed: u64) -> Work {
+        let mut work = work.clone();
+        if self.resamples {
+            work.draw_jobs(seed);
+        }
+        work
+    }
+
     /// Does the same as [`Setup::run`] by the recorded decisions of a real kube-scheduler, and checks each.
     ///
     /// # Errors
@@ -330,10 +388,7 @@ impl Setup {
         let drawn = |trace: &Trace| self.resamples.then(|| resample(trace, seed));
         match (&self.shape, &input.0) {
             (Shape::Replay(run), Read::History(work)) => {
-                let (run, mut work) = (run.with_seed(seed), work.clone());
-                if self.resamples {
-                    work.draw_jobs(seed);
-                }
+                let (run, mut work) = (run.with_seed(seed), self.drawn(work, seed));
                 let options = run.prepare(&mut work, run.options(custom)?)?;
                 Ok(values::of_replay(&work.replay(&options, watch, false, None)?))
             }
@@ -349,7 +404,11 @@ impl Setup {
                 let options = crate::CompactOptions { seed, ..shape.options_with(custom)? };
                 let drawn = drawn(trace);
                 let trace = drawn.as_ref().unwrap_or(trace);
-                let compacted = compact_transformed(trace, &options, *transform, &|_| ())?;
+                let mut transform = *transform;
+                transform.rules.censors = transform.rules.pending_share.is_some()
+                    && transform.transform == Transform::None;
+                let compacted = compact_with(trace, &options, transform, &|_| ())
+                    .map_err(|it| transform.rules.explain(it))?;
                 let mut measured = values::of_compaction(&compacted, trace.cell.machines.len());
                 measured.warnings.extend(notes::version_hint(trace, &options.policy));
                 Ok(measured)
@@ -372,6 +431,12 @@ pub fn program_hash(path: &Path) -> io::Result<String> {
         file.consume(length);
     }
     Ok(format!("{:032x}", hash.digest128()))
+}
+
+/// Returns the CPU time of this thread.
+pub(crate) fn cpu_seconds() -> f64 {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
 /// Draws as many jobs as the trace has, with replacement, in the order of their submission.

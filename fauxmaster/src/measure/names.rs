@@ -80,6 +80,7 @@ const OF_PACK: &[Entry] = &[
 const OF_COMPACT: &[Entry] = &[
     ("machines", "machines needed", Unit::Number, Form::Number, &[]),
     ("lower_bound", "lower bound", Unit::Number, Form::Number, &[]),
+    ("spread", "share of a job on one machine", Unit::Share, Form::Number, &[]),
     ("compacted_size", "compacted size", Unit::Share, Form::Number, &[]),
     ("cell_count", "cells", Unit::Number, Form::Number, &[]),
     ("unfit_count", "tasks without room", Unit::Number, Form::Number, &[]),

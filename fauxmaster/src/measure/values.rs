@@ -9,7 +9,7 @@ use crate::transform::Transformed;
 /// Most points of a curve: more than a column of a paper can show.
 const POINTS_MAX: usize = 100;
 
-/// The result of a run. It depends on options, trace and seed alone.
+/// The result of a run. Apart from a time, it depends on options, trace and seed alone.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Measured {
@@ -21,6 +21,8 @@ pub struct Measured {
     pub warnings: Vec<String>,
     /// The record of a real kube-scheduler, for [`Setup::follow`](super::Setup::follow).
     pub decisions: Option<String>,
+    /// After a search by shares of the demand: the CPU time of the run on the fewest machines, for each placement.
+    pub decision_s: Option<f64>,
 }
 
 /// The value of a metric.
@@ -178,10 +180,12 @@ pub(super) fn of_packing(packing: &Packing<'_>) -> Measured {
 pub(super) fn of_compaction(compacted: &Transformed, machine_count: usize) -> Measured {
     let (report, mut all) = (&compacted.report, Measured::default());
     all.count("machines", report.machines_p90);
+    all.numbers[0].is_lower_bound = compacted.costs.is_censored;
     all.count("lower_bound", report.lower_bound);
     all.add("compacted_size", report.machines_p90 as f64 / machine_count as f64);
     all.count("cell_count", compacted.cell_count);
     all.count("unfit_count", compacted.unfit_by_trial.iter().copied().max().unwrap_or(0));
     all.count("task_count", report.task_count);
-    all
+    compacted.costs.spread.into_iter().for_each(|it| all.add("spread", it));
+    Measured { decision_s: compacted.costs.decision_s, ..all }
 }

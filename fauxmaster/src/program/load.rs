@@ -235,7 +235,7 @@ fn answer(args: &LoadArgs, state: &State) -> anyhow::Result<ExitCode> {
             return super::answer_compact(
                 &trace,
                 &options,
-                crate::transform::Transform::None,
+                crate::transform::TransformArgs::default(),
                 *threads,
                 args.json,
             );

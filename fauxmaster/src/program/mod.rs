@@ -21,9 +21,10 @@ use traces::Trace;
 use crate::args::{CompactShape, PackShape, up_to};
 use crate::cli::{self, complain, json, say};
 use crate::kube::real::RealScheduler;
+use crate::ordered::Ordered;
 use crate::records::CsvFile;
 use crate::table::in_words;
-use crate::transform::{Transform, TransformArgs, compact_transformed};
+use crate::transform::{Transform, TransformArgs, compact_with};
 use crate::{CompactOptions, kube, pack, placements, table};
 
 /// Run the scheduler on a recorded workload or on a saved live cell.
@@ -102,7 +103,7 @@ struct KubeArgs {
 #[derive(Args, Debug)]
 struct PackArgs {
     #[command(flatten)]
-    shape: PackShape,
+    shape: Ordered<PackShape>,
     /// Write a row for each task to this CSV file: where it went, and who evicted it.
     #[arg(long, value_name = "FILE")]
     placements: Option<PathBuf>,
@@ -114,7 +115,7 @@ struct PackArgs {
 #[derive(Args, Debug)]
 struct CompactArgs {
     #[command(flatten)]
-    shape: CompactShape,
+    shape: Ordered<CompactShape>,
     #[command(flatten)]
     transform: TransformArgs,
     /// Number of threads; without it, one per core. The result does not depend on it.
@@ -128,7 +129,7 @@ struct CompactArgs {
 #[derive(Args, Debug)]
 struct WhyArgs {
     #[command(flatten)]
-    shape: PackShape,
+    shape: Ordered<PackShape>,
     /// Task to explain, as JOB/INDEX; a pod of a dump also as NAMESPACE/NAME.
     #[arg(long, value_name = "JOB/INDEX")]
     task: String,
@@ -150,6 +151,9 @@ struct WhyJson<'a> {
     /// The message that kube-scheduler would give; only under a Kubernetes policy.
     #[serde(skip_serializing_if = "Option::is_none")]
     kubernetes: Option<String>,
+    /// Why the policy chose the machine, if it can tell.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    choice: Vec<String>,
 }
 
 const NAME: &str = "fauxmaster";
@@ -226,16 +230,17 @@ fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn run_compact(args: &CompactArgs) -> anyhow::Result<ExitCode> {
-    let options = args.shape.options()?;
+    let options = args.shape.options_with(None)?;
+    args.transform.check(&options)?;
     let trace = args.shape.load(NAME, &options)?;
-    answer_compact(&trace, &options, args.transform.transform, args.threads, args.json)
+    answer_compact(&trace, &options, args.transform, args.threads, args.json)
 }
 
 /// Compacts the cell and prints the result.
 fn answer_compact(
     trace: &Trace,
     options: &CompactOptions,
-    transform: Transform,
+    changes: TransformArgs,
     threads: Option<usize>,
     is_json: bool,
 ) -> anyhow::Result<ExitCode> {
@@ -246,30 +251,29 @@ fn answer_compact(
     );
     bar.set_style(ProgressStyle::with_template("{bar:40} {pos}/{len} trials, {elapsed}")?);
     let threads = rayon::ThreadPoolBuilder::new().num_threads(threads.unwrap_or(0)).build()?;
-    let result = threads.install(|| {
-        compact_transformed(trace, options, transform, &|done| bar.set_position(done as u64))
-    });
+    let result = threads
+        .install(|| compact_with(trace, options, changes, &|done| bar.set_position(done as u64)));
     bar.finish_and_clear();
     let compacted = match result {
         Ok(compacted) => compacted,
         Err(error @ crate::CompactError::DoesNotFit { .. }) => {
-            complain(NAME, &error.into());
+            complain(NAME, &changes.rules.explain(error));
             return Ok(ExitCode::from(1));
         }
         Err(error) => return Err(error.into()),
     };
-    let text = match (transform, is_json) {
-        (Transform::None, true) => json(&compacted.report)?,
-        (Transform::None, false) => table::of_compact(&compacted.report),
-        (_, true) => json(&compacted)?,
-        (_, false) => table::of_transformed(&compacted),
+    let text = match (changes.transform, is_json) {
+        (Transform::None, true) => json(&changes.rules.beside(&compacted.report)?)?,
+        (Transform::None, false) => table::of_compact_by(&compacted.report, changes.rules),
+        (_, true) => json(&changes.rules.beside(&compacted)?)?,
+        (_, false) => table::of_transformed(&compacted, changes.rules),
     };
     say(NAME, &text);
     Ok(ExitCode::SUCCESS)
 }
 
 fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
-    let options = args.shape.options()?;
+    let options = args.shape.options_with(None)?;
     let trace = args.shape.load(NAME, &options)?;
     let task = trace
         .cell
@@ -286,6 +290,7 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
     let end = &packing.plan.end;
     if let Some(placement) = end.placement(task) {
         let machine = trace.cell.machine(end.slot(placement.row).machine);
+        let choice = crate::pack::explain_choice(&trace, &options, task)?;
         say(
             NAME,
             &if args.json {
@@ -298,9 +303,10 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
                     ruled_out: Vec::new(),
                     changes: Vec::new(),
                     kubernetes: None,
+                    choice,
                 })?
             } else {
-                table::of_placed(&args.task, end, placement.row)
+                [vec![table::of_placed(&args.task, end, placement.row)], choice].concat().join("\n")
             },
         );
         return Ok(ExitCode::from(1));
@@ -317,6 +323,7 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
                 // Changes that would place the task are computed by Borg's rules only.
                 changes: Vec::new(),
                 kubernetes: Some(explanation.message),
+                choice: Vec::new(),
             })?
         } else {
             table::of_why_in_kubernetes(&args.task, &explanation)
@@ -340,6 +347,7 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
                 .map(|change| (change.what.to_string(), change.host_count))
                 .collect(),
             kubernetes: None,
+            choice: Vec::new(),
         })?
     } else {
         table::of_why(&args.task, &explanation, is_in_alloc)

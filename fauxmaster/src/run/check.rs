@@ -59,6 +59,14 @@ impl Run {
             self.offered_load.iter().all(|load| load.0.0 > 0),
             "--offered-load has to be above 0"
         );
+        ensure!(
+            self.migration_budget.is_none() || self.migrate.is_some(),
+            "--migration-budget needs --migrate"
+        );
+        ensure!(
+            self.migrate.is_none_or(|it| it.0 <= Duration::from_hours(24)),
+            "--migrate: a move costs at most 24h"
+        );
         if self.is_recorded() && policies.len() == 1 {
             self.check_unchanged()?;
         }
@@ -213,6 +221,9 @@ impl Run {
         );
         if !self.offered_load.is_empty() {
             work.check_offered_load(self.initial_state()).context("--offered-load")?;
+        }
+        if self.fewest_machines.is_some() {
+            work.check_resizable(self.initial_state()).context("--fewest-machines")?;
         }
         // An offered load changes the length of a job log.
         if self.drain || history.gangs && !self.offered_load.is_empty() {

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, Command, FromArgMatches, ValueEnum};
 use replay::Autoscaling;
+use scheduler::Ordering;
 use scheduler::queue::DISCIPLINES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -15,10 +16,11 @@ use super::choices::{
     RackName, ReclaimName,
 };
 use super::values::{
-    AwayArg, BandRatioArg, DecisionTimeArg, FactorArg, SchedulersArg, TimeArg, steps,
+    AwayArg, BandRatioArg, DecisionTimeArg, FactorArg, SchedulersArg, ShareArg, TimeArg, steps,
 };
 use crate::args::{AccountingName, QueueName, RatioArg};
 use crate::autoscaling::{LimitsName, ScaleName};
+use crate::ordered::{LARGEST_FIRST, orders};
 use crate::reading::WindowArgs;
 
 /// The policy unless another is named.
@@ -139,6 +141,16 @@ pub struct RunConfig {
     #[arg(long, value_enum)]
     pub gang_rack: Option<RackName>,
 
+    /// Move a few running tasks when one that fits nowhere can then start. A move adds this much to its task's running
+    /// time [without a value: 30s]
+    #[arg(long, value_name = "COST", num_args = 0..=1, default_missing_value = "30s")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migrate: Option<TimeArg>,
+    /// Most such moves in an hour; without it, one for each machine.
+    #[arg(long, value_name = "N")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration_budget: Option<u64>,
+
     /// Time between two scheduling passes; 0s for a pass after each event.
     #[arg(long, visible_alias = "scheduling-interval", value_name = "TIME", default_value = "1s")]
     pub pass_every: TimeArg,
@@ -182,6 +194,11 @@ pub struct RunConfig {
     /// job log it scales the times between arrivals. `experiments replay` takes several.
     #[arg(long, value_name = "LOAD", value_delimiter = ',')]
     pub offered_load: Vec<FactorArg>,
+    /// Search for the fewest machines, drawn at random, with which at most this share of each resource's demand waits,
+    /// and report the replay on them. Needs --start empty [without a value: 0.2%]
+    #[arg(long, value_name = "SHARE", num_args = 0..=1, default_missing_value = "0.2%")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fewest_machines: Option<ShareArg>,
     /// Scale the arriving workload: 1.2 is a fifth more, 0.5 half as much, drawn by whole jobs.
     #[arg(long, value_name = "FACTOR")]
     pub load: Option<FactorArg>,
@@ -205,9 +222,8 @@ pub struct RunConfig {
 
 /// The values of `--queue`: the orders, and the disciplines but the first, which is what `fifo` means for gangs.
 pub(crate) fn queues() -> PossibleValuesParser {
-    let orders = QueueName::value_variants().iter().filter_map(ValueEnum::to_possible_value);
     let disciplines = DISCIPLINES[1..].iter().map(|it| PossibleValue::new(it.name).help(it.about));
-    PossibleValuesParser::new(orders.chain(disciplines))
+    PossibleValuesParser::new(orders().chain(disciplines))
 }
 
 static PARSER: LazyLock<Command> =
@@ -239,13 +255,22 @@ impl RunConfig {
     /// Returns the discipline that `--queue` names, if it names one and not an order.
     #[must_use]
     pub fn discipline(&self) -> Option<&str> {
-        QueueName::from_str(&self.queue, false).is_err().then_some(&self.queue)
+        orders().all(|it| it.get_name() != self.queue).then_some(&self.queue)
     }
 
     /// Returns the order of the tasks that no discipline orders.
     #[must_use]
     pub fn order(&self) -> QueueName {
         QueueName::from_str(&self.queue, false).unwrap_or(QueueName::Fifo)
+    }
+
+    /// Returns the order that `--queue` gives every policy, if it names one.
+    pub(super) fn ordering(&self) -> Option<Ordering> {
+        match &*self.queue {
+            LARGEST_FIRST => Some(Ordering::LargestFirst),
+            "fifo" => Some(Ordering::Submission),
+            _ => None,
+        }
     }
 
     /// Returns the rules of the autoscaler; `None` if the jobs stay as submitted.

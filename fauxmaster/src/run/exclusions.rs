@@ -5,6 +5,7 @@
 use anyhow::bail;
 use replay::Options;
 use scheduler::internal::{DECIDES_ALONE, NO_RECLAMATION};
+use scheduler::{Ordering, Policy};
 
 use self::Feature as F;
 use super::Run;
@@ -19,9 +20,14 @@ pub enum Feature {
     Autoscaling,
     Checkpoint,
     Discipline,
+    FewestMachines,
+    FollowsUsage,
     Gangs,
     HookState,
     Kubernetes,
+    LargestFirst,
+    Migration,
+    OfferedLoad,
     Optimizer,
     OrderHook,
     PlanHook,
@@ -34,12 +40,19 @@ pub enum Feature {
 }
 
 const ONE_ORDER: &str = "each decides alone whose turn it is";
+const FIXED_DEMAND: &str = "the lower bound needs a demand that no scheduler changes";
 
 const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::Schedulers, F::Discipline, ONE_ORDER),
     (F::Schedulers, F::ScheduleHook, ONE_ORDER),
     (F::OrderHook, F::Discipline, ONE_ORDER),
     (F::ScheduleHook, F::Discipline, ONE_ORDER),
+    (F::OrderHook, F::LargestFirst, ONE_ORDER),
+    (F::ScheduleHook, F::LargestFirst, ONE_ORDER),
+    (F::Migration, F::Schedulers, "it would start tasks that no scheduler has taken up yet"),
+    (F::FewestMachines, F::OfferedLoad, "each sets the number of machines"),
+    (F::FewestMachines, F::FollowsUsage, FIXED_DEMAND),
+    (F::FewestMachines, F::Autoscaling, FIXED_DEMAND),
     (F::Kubernetes, F::ReserveHook, NO_RECLAMATION),
     (F::Kubernetes, F::PlanHook, "kube-scheduler decides about one pod at a time"),
     (F::Checkpoint, F::HookState, "the state is an object of your program, which cannot be saved"),
@@ -54,6 +67,8 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::Real, F::Gangs, DECIDES_ALONE),
     (F::Real, F::Schedulers, DECIDES_ALONE),
     (F::Real, F::Optimizer, DECIDES_ALONE),
+    (F::Real, F::Migration, DECIDES_ALONE),
+    (F::Real, F::FewestMachines, "it is an outside program, which serves one replay"),
 ];
 
 impl Feature {
@@ -62,9 +77,14 @@ impl Feature {
             Self::Autoscaling => "`--scale` or `--auto-limits`",
             Self::Checkpoint => "`--checkpoint`",
             Self::Discipline => "a `--queue` discipline",
+            Self::FewestMachines => "`--fewest-machines`",
+            Self::FollowsUsage => "`--reclaim`",
             Self::Gangs => "a trace with gangs",
             Self::HookState => "`Hooks::with_state`",
             Self::Kubernetes => "a Kubernetes base",
+            Self::LargestFirst => "`--queue largest-first`",
+            Self::Migration => "`--migrate`",
+            Self::OfferedLoad => "`--offered-load`",
             Self::Optimizer => "`+optimizer`",
             Self::OrderHook => "the hook `order`",
             Self::PlanHook => "the hook `plan`",
@@ -108,12 +128,31 @@ fn present<const N: usize>(all: [(Feature, bool); N]) -> Vec<Feature> {
     all.into_iter().filter_map(|(feature, is_there)| is_there.then_some(feature)).collect()
 }
 
+fn of_hooks(policy: &Policy) -> Vec<Feature> {
+    let has = |name| policy.hooks().is_some_and(|it| it.first_of(&[name]).is_some());
+    present([
+        (F::HookState, policy.hooks().is_some_and(|it| it.has_state())),
+        (F::OrderHook, has("order")),
+        (F::ScheduleHook, has("schedule")),
+    ])
+}
+
+/// Refuses a second order for a packing.
+pub(crate) fn exclude_order(policy: &Policy, is_largest_first: bool) -> anyhow::Result<()> {
+    exclude(&[of_hooks(policy), present([(F::LargestFirst, is_largest_first)])].concat())
+}
+
 impl Run {
     /// Returns the features that the options ask for under the policy of this name.
     pub(super) fn features(&self, policy: &str) -> Vec<Feature> {
         present([
             (F::Autoscaling, self.autoscaling().is_some()),
             (F::Discipline, self.discipline().is_some()),
+            (F::FewestMachines, self.fewest_machines.is_some()),
+            (F::FollowsUsage, self.reclaim.is_some()),
+            (F::LargestFirst, self.ordering() == Some(Ordering::LargestFirst)),
+            (F::Migration, self.migrate.is_some()),
+            (F::OfferedLoad, !self.offered_load.is_empty()),
             (F::Optimizer, policy.ends_with(Options::OPTIMISED)),
             (F::Queue, self.queue != DEFAULT.queue),
             (F::Real, real::is_named(policy)),
@@ -127,13 +166,7 @@ impl Run {
     /// # Errors
     /// As [`exclude`].
     pub fn exclude_for(&self, options: &Options, more: Option<Feature>) -> anyhow::Result<()> {
-        let hooks = options.policy.hooks();
-        let has = |name| hooks.is_some_and(|it| it.first_of(&[name]).is_some());
-        let mut all = present([
-            (F::HookState, hooks.is_some_and(|it| it.has_state())),
-            (F::OrderHook, has("order")),
-            (F::ScheduleHook, has("schedule")),
-        ]);
+        let mut all = of_hooks(&options.policy);
         all.extend(self.features(&options.name()).into_iter().chain(more));
         exclude(&all).map_err(|error| error.context(options.name()))
     }

@@ -34,6 +34,7 @@ pub use self::check::check_recorded;
 use self::choices::CommitName;
 pub use self::config::RunConfig;
 pub(crate) use self::config::queues;
+pub(crate) use self::exclusions::exclude_order;
 pub use self::exclusions::{Feature, exclude, exclusion_table};
 pub use self::resolve::is_of_google;
 use self::values::TimeArg;

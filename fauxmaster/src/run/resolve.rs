@@ -84,7 +84,8 @@ impl RunConfig {
         if traces::traits(&self.trace).is_job_table {
             self.warm_up.get_or_insert(TimeArg(Duration::ZERO));
             let has_end = self.until.is_some() || Reading::split(&self.trace).1.length.is_some();
-            self.drain |= !has_end && self.autoscaling().is_none();
+            self.drain |=
+                !has_end && self.autoscaling().is_none() && self.fewest_machines.is_none();
         }
         Ok(())
     }
@@ -158,6 +159,8 @@ impl RunConfig {
             || self.gang_rack.is_some()
             || self.decision_time.is_some()
             || self.cells.is_some()
+            || self.migrate.is_some()
+            || self.fewest_machines.is_some()
     }
 }
 

@@ -3,8 +3,8 @@
 use anyhow::{Context, bail, ensure};
 use cell::live::estimate::Estimator;
 use replay::{
-    AfterEviction, Away, BackOff, Commit, Conflicts, NeverRan, Options, Queueing, Scenario,
-    Schedulers, Start,
+    AfterEviction, Away, BackOff, Commit, Conflicts, Migration, NeverRan, Options, Queueing,
+    Scenario, Schedulers, Start,
 };
 use scheduler::queue::{Rack, discipline_of};
 use scheduler::{Accounting, Policy, Speed};
@@ -99,6 +99,9 @@ impl Run {
     /// Sets the order of the queue, and charges tasks their own reservations if they have any.
     pub(crate) fn ordered_and_charged(&self, mut options: Options) -> Options {
         options.queue = QueueChoice::from(self.order()).for_policy(&options.policy);
+        if let Some(ordering) = self.ordering() {
+            options.policy = options.policy.in_order(ordering);
+        }
         if self.reclaim.is_some() || !self.band_ratio.is_empty() {
             options.accounting = Accounting::Recorded;
         }
@@ -119,6 +122,11 @@ impl Run {
         scenario.decision_time = self.decision_time.map(Into::into).unwrap_or_default();
         scenario.schedulers = self.omega();
         scenario.queueing = self.queueing()?;
+        scenario.migration = self.migrate.map(|cost| {
+            let mut migration = Migration::default();
+            (migration.cost_us, migration.budget) = (cost.micros(), self.migration_budget);
+            migration
+        });
         Ok(scenario)
     }
 

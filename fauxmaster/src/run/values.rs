@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use cell::Band;
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 use replay::what_if::Factor;
 use replay::{Away, DecisionTime};
 use scheduler::UsageRatio;
@@ -17,7 +17,7 @@ use crate::args::RatioArg;
 /// Most batch schedulers. Our limit; the paper goes up to 32.
 const BATCH_MAX: u16 = 1024;
 
-/// A factor as written on the command line: `1.2` or `2x`.
+/// A factor as written on the command line: `1.2`, `2x` or `95%`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct FactorArg(pub Factor);
@@ -37,16 +37,60 @@ impl FromStr for FactorArg {
         /// More of it does not fit into memory, or means nothing.
         const MAX: u64 = 100_000;
         let number = text.trim().trim_end_matches(['x', 'X']);
-        let thousandths = cell::quantity::decimal(number)
-            .and_then(|number| cell::quantity::scaled_up(number, 1000))
-            .ok()
-            .filter(|&thousandths| thousandths <= MAX);
-        let thousandths = thousandths.context("write a factor from 0 to 100, such as 1.2 or 2x")?;
+        let thousandths = in_parts(number, 1000).ok().filter(|&thousandths| thousandths <= MAX);
+        let thousandths =
+            thousandths.context("write a factor from 0 to 100, such as 1.2, 2x or 95%")?;
         Ok(Self(Factor(thousandths)))
     }
 }
 
-/// A duration as written on the command line: `10s`, `1h30m` or `250ms`.
+/// Reads a number, which may be in percent, in so many parts of 1. It is rounded up.
+pub(crate) fn in_parts(text: &str, parts: u64) -> anyhow::Result<u64> {
+    let (number, parts) =
+        text.trim().strip_suffix('%').map_or((text, parts), |it| (it.trim_end(), parts / 100));
+    Ok(cell::quantity::scaled_up(cell::quantity::decimal(number)?, parts)?)
+}
+
+/// A share of at least 0 and below 1, as written on the command line: `0.2%` or `0.002`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct ShareArg {
+    billionths: u32,
+}
+
+impl ShareArg {
+    /// Returns the share.
+    #[must_use]
+    pub fn value(self) -> f64 {
+        f64::from(self.billionths) / 1e9
+    }
+
+    /// Returns this share of an amount, rounded down.
+    pub(crate) fn of(self, amount: u128) -> u128 {
+        amount * u128::from(self.billionths) / 1_000_000_000
+    }
+}
+
+impl FromStr for ShareArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let parts = in_parts(text, 1_000_000_000).ok().filter(|&it| it < 1_000_000_000);
+        let billionths = parts.and_then(|it| it.try_into().ok());
+        Ok(Self {
+            billionths: billionths
+                .context("write a share of at least 0 and below 1, such as 0.2% or 0.002")?,
+        })
+    }
+}
+
+impl fmt::Display for ShareArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}%", f64::from(self.billionths) / 1e7)
+    }
+}
+
+/// A duration as written on the command line: `10s`, `1h30m`, `250ms` or `2d`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct TimeArg(pub Duration);
@@ -63,10 +107,12 @@ impl FromStr for TimeArg {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<Self> {
-        let parsed = text.trim().parse::<SignedDuration>().ok();
+        let with_days =
+            |_| text.trim().parse::<Span>()?.to_duration(SpanRelativeTo::days_are_24_hours());
+        let parsed = text.trim().parse::<SignedDuration>().or_else(with_days).ok();
         let duration = parsed.and_then(|parsed| Duration::try_from(parsed).ok());
         let duration = duration
-            .with_context(|| format!("{text:?} is not a duration, such as 10s, 90m or 6h"))?;
+            .with_context(|| format!("{text:?} is not a duration, such as 10s, 90m, 6h or 2d"))?;
         Ok(Self(duration))
     }
 }
@@ -237,6 +283,7 @@ written_as_text!(
     TimeArg,
     AwayArg,
     FactorArg,
+    ShareArg,
     DecisionTimeArg,
     BandRatioArg,
     SchedulersArg,

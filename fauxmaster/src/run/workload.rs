@@ -11,7 +11,7 @@ use super::values::{FactorArg, TimeArg};
 use super::{Run, is_of_google};
 use crate::args::AccountingName;
 use crate::kube::real;
-use crate::work::Work;
+use crate::work::{Work, is_enough};
 
 impl Run {
     /// Reads the trace.
@@ -34,6 +34,7 @@ impl Run {
             || self.machines_fail.is_some()
             || self.spread
             || !self.band_ratio.is_empty()
+            || self.fewest_machines.is_some()
             || !self.offered_load.is_empty();
         if changes || self.pools() || self.autoscaling().is_some() || self.is_recorded() {
             return self.read();
@@ -60,13 +61,18 @@ impl Run {
         self.until.map_or(u64::MAX, TimeArg::micros)
     }
 
-    /// Changes the workload as the options ask, and returns the policy's options for it.
+    /// Changes the workload and its machines as the options ask, and returns the policy's options for it.
     ///
     /// # Errors
     /// As [`Run::prepare_for`].
     pub fn prepare(&self, work: &mut Work, mut options: Options) -> anyhow::Result<Options> {
         if !self.is_recorded() {
             self.prepare_for(work, std::slice::from_ref(&options))?;
+            if let Some(share) = self.fewest_machines {
+                work.take_fewest_machines(&options, share, |it| {
+                    Ok(is_enough(&it.replay(&options, &mut (), false, None)?))
+                })?;
+            }
             return Ok(options);
         }
         work.scenario.is_recorded = true;
@@ -101,7 +107,9 @@ impl Run {
         if let Some(FactorArg(load)) = self.offered_load.first() {
             work.set_offered_load(load.value(), first).context("--offered-load")?;
         }
-        work.note_offered_load(policies)?;
+        if self.fewest_machines.is_none() {
+            work.note_offered_load(policies)?;
+        }
         if self.drain {
             return Ok(());
         }

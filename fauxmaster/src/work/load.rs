@@ -8,7 +8,7 @@ use traces::history::Arrival;
 use super::Work;
 
 /// Most machines that cloning makes. Our limit, so that a slip of the pen does not fill the memory.
-const MACHINES_MAX: f64 = 1e6;
+pub(super) const MACHINES_MAX: f64 = 1e6;
 
 /// Most cell sizes that are tried. Machines differ, so the first guess is a little off.
 const TRIES_MAX: usize = 5;
@@ -59,6 +59,11 @@ impl Work {
             !self.recording.gangs,
             "gangs need their machines; `load=` scales a synthetic job log"
         );
+        self.check_resizable(start)
+    }
+
+    /// Checks that replays with this start can have other machines.
+    pub(crate) fn check_resizable(&self, start: Start) -> anyhow::Result<()> {
         let has_initial = self.recording.lives.iter().any(|it| it.arrival == Arrival::AtBeginning);
         ensure!(
             start == Start::Empty || !has_initial,

@@ -14,18 +14,21 @@ use scheduler::own::{Hooks, View};
 use crate::tables::Site;
 
 /// Options by the feature that they are of. Two of one feature are no pair.
-const OPTIONS: [(&str, &str); 12] = [
+const OPTIONS: [(&str, &str); 15] = [
     ("scale", "--scale"),
     ("limits", "--auto-limits"),
     ("reclaim", "--reclaim medium"),
     ("drain", "--drain"),
     ("queue", "--queue conservative"),
     ("queue", "--queue round-robin"),
+    ("queue", "--queue largest-first"),
+    ("migration", "--migrate 5s"),
     ("schedulers", "--schedulers 2"),
     ("time", "--decision-time job=3s"),
     ("rack", "--gang-rack required"),
     ("outage", "--master-outage 2m/10m"),
     ("policy", "--policy kube-default"),
+    ("policy", "--policy shape-fit"),
     ("policy", "--policy best-fit+optimizer"),
 ];
 
@@ -66,7 +69,7 @@ fn busy() -> Site {
 }
 
 #[test]
-fn all_pairs_of_options_run_to_the_end_but_one() {
+fn all_pairs_of_options_run_to_the_end_but_two() {
     let (all, mut refused) = ([&OPTIONS[..], &OUTPUTS].concat(), Vec::new());
     for (at, (feature, one)) in all.iter().enumerate() {
         for (_, other) in all[at..].iter().filter(|it| it.0 != *feature) {
@@ -81,7 +84,7 @@ fn all_pairs_of_options_run_to_the_end_but_one() {
             assert!(report["tasks"]["ended"].as_u64() > Some(30), "{one} {other}: {said}");
         }
     }
-    assert_eq!(refused, ["--queue conservative --schedulers 2"]);
+    assert_eq!(refused, ["--queue conservative --schedulers 2", "--migrate 5s --schedulers 2"]);
 }
 
 #[derive(Default)]
@@ -143,7 +146,7 @@ fn hook(name: &str) -> Hooks {
 }
 
 #[test]
-fn all_pairs_of_a_hook_and_an_option_run_to_the_end_but_five() {
+fn all_pairs_of_a_hook_and_an_option_run_to_the_end_but_seven() {
     let (site, mut refused) = (busy(), Vec::new());
     for name in HOOKS {
         for option in OPTIONS.map(|it| it.1).into_iter().chain(["--checkpoint"]) {
@@ -157,7 +160,9 @@ fn all_pairs_of_a_hook_and_an_option_run_to_the_end_but_five() {
     }
     let expected = [
         "order --queue conservative",
+        "order --queue largest-first",
         "schedule --queue conservative",
+        "schedule --queue largest-first",
         "schedule --schedulers 2",
         "reserve --policy kube-default",
         "state --checkpoint",

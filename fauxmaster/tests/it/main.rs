@@ -18,6 +18,7 @@ mod kube_dumps;
 mod openb;
 mod options;
 mod outputs;
+mod placement;
 mod program;
 mod queueing;
 mod random_cluster;

@@ -18,6 +18,7 @@ In a replay either may take a third parameter, `now`. A subclass of `Policy` can
 `help(Machines)`, `help(Task)` and `help(Queue)` describe the columns with their units.
 """
 
+from ._benchmark import Scorecard, benchmark
 from ._cell import Cell, load
 from ._compact import Compaction, compact
 from ._compare import Comparison, Verification, compare, verify
@@ -49,11 +50,13 @@ __all__ = [
     "Queue",
     "Refused",
     "Replay",
+    "Scorecard",
     "Study",
     "Task",
     "TaskEvents",
     "Tasks",
     "Verification",
+    "benchmark",
     "by_class",
     "compact",
     "compare",

@@ -39,6 +39,10 @@ def compact(
     usage_ratio: float | tuple[float, float] = (0.27, 0.79),
     seed: int = 1,
     pending_allowance: float = 0.002,
+    pending_share: float | str | None = None,
+    keep_constraints: bool = False,
+    machine_order: str | None = None,
+    queue: str | None = None,
 ) -> Compaction:
     """Find the fewest machines that the running tasks of a cell need.
 
@@ -46,6 +50,9 @@ def compact(
     result is the 90th percentile. Trials of the same number and `seed` have the same order under every
     policy. A share `pending_allowance` of the tasks, at least 0 and below 1, may stay without a place.
     `accounting` and `usage_ratio` are as in `pack`.
+
+    `pending_share`, such as `"0.2%"`, counts each resource's demand instead of tasks. It, `keep_constraints`,
+    `machine_order` and `queue` are the options of `fauxmaster compact`.
 
     A function is asked about the whole cell some ten times in each trial: let it score `by_class`.
     """
@@ -55,6 +62,10 @@ def compact(
         usage_ratio=usage_ratio,
         seed=seed,
         pending_allowance=pending_allowance,
+        pending_share=pending_share,
+        keep_constraints=keep_constraints,
+        machine_order=machine_order,
+        queue=queue,
     )
     wanted = resolve(policy)
     with named_in_python(), Bar("trials") as bar:

@@ -68,6 +68,8 @@ struct Entry {
     failure_count: u32,
     timestamp_ms: u64,
     rejected_by: BTreeSet<Plugin>,
+    /// The position of its submission among all.
+    turn: u64,
 }
 
 /// The part of the queue in which a pod waits.
@@ -86,6 +88,8 @@ pub(crate) struct SavedPod {
     failure_count: u32,
     timestamp_ms: u64,
     rejected_by: BTreeSet<Plugin>,
+    #[serde(default)]
+    turn: u64,
 }
 
 /// The queue.
@@ -103,6 +107,7 @@ pub struct Queue {
     /// for the same events.
     rejected_by: BTreeMap<Plugin, BTreeMap<TemplateIndex, BTreeSet<PodIndex>>>,
     entry_count: u64,
+    turn_count: u64,
     /// No waiting pod has waited for an event for the maximum time before this time.
     none_stale_until_ms: u64,
     /// Whether an event releases only one of the pods that do not differ. When it finds a place,
@@ -124,6 +129,7 @@ impl Queue {
             unschedulable: BTreeSet::new(),
             rejected_by: BTreeMap::new(),
             entry_count: 0,
+            turn_count: 0,
             none_stale_until_ms: u64::MAX,
             releases_one_by_one: false,
             pops_from_back_off: true,
@@ -138,8 +144,9 @@ impl Queue {
     }
 
     /// Lets an event release all pods that it may help, for a caller who has an order of its own.
-    pub(crate) fn release_together(&mut self) {
+    pub(crate) fn release_together(&mut self, ends_back_off: bool) {
         self.releases_one_by_one = false;
+        self.pops_from_back_off |= ends_back_off;
     }
 
     /// Returns the next time at which a pod can be tried again without any event.
@@ -149,7 +156,11 @@ impl Queue {
 
     /// Adds a new pod.
     pub fn add(&mut self, pod: PodIndex, template: TemplateIndex, priority: i32, now_ms: u64) {
-        self.enter(pod, Entry { template, priority, timestamp_ms: now_ms, ..Entry::default() });
+        let turn = self.turn_count + 1;
+        self.enter(
+            pod,
+            Entry { template, priority, timestamp_ms: now_ms, turn, ..Entry::default() },
+        );
         self.activate(pod);
     }
 
@@ -157,7 +168,13 @@ impl Queue {
         if pod >= self.entries.len() {
             self.entries.resize(pod + 1, Entry::default());
         }
+        self.turn_count = self.turn_count.max(entry.turn);
         self.entries[pod] = entry;
+    }
+
+    /// Returns a number that is the larger the later a pod was added.
+    pub(crate) fn turn(&self, pod: PodIndex) -> u64 {
+        self.entries[pod].turn
     }
 
     /// Returns all pods, each part in its order.
@@ -166,18 +183,19 @@ impl Queue {
         let backing_off = self.backing_off.iter().map(|it| (it.3, Part::BackingOff));
         let unschedulable = self.unschedulable().map(|pod| (pod, Part::Unschedulable));
         let saved = |(pod, part): (PodIndex, Part)| {
-            let Entry { failure_count, timestamp_ms, rejected_by, .. } = self.entries[pod].clone();
-            SavedPod { pod, part, failure_count, timestamp_ms, rejected_by }
+            let Entry { failure_count, timestamp_ms, rejected_by, turn, .. } =
+                self.entries[pod].clone();
+            SavedPod { pod, part, failure_count, timestamp_ms, rejected_by, turn }
         };
         active.chain(backing_off).chain(unschedulable).map(saved).collect()
     }
 
     /// Adds a saved pod behind the others of its part.
     pub(super) fn restore(&mut self, saved: SavedPod, template: TemplateIndex, priority: i32) {
-        let SavedPod { pod, part, failure_count, timestamp_ms, rejected_by } = saved;
+        let SavedPod { pod, part, failure_count, timestamp_ms, rejected_by, turn } = saved;
         self.enter(
             pod,
-            Entry { template, priority, failure_count, timestamp_ms, ..Entry::default() },
+            Entry { template, priority, failure_count, timestamp_ms, turn, ..Entry::default() },
         );
         match part {
             Part::Active => self.activate(pod),

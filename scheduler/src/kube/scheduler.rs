@@ -158,8 +158,8 @@ impl Scheduler {
     }
 
     /// Does the same as [`Queue::release_together`].
-    pub(crate) fn release_together(&mut self) {
-        self.queue.release_together();
+    pub(crate) fn release_together(&mut self, ends_back_off: bool) {
+        self.queue.release_together(ends_back_off);
     }
 
     /// Lets nodes hold any number of pods.
@@ -242,6 +242,11 @@ impl Scheduler {
     /// Takes a pod out of the queue, because it no longer wants a place.
     pub fn withdraw(&mut self, pod: PodIndex) {
         self.cluster.clear_nomination(pod);
+        self.queue.remove(pod);
+    }
+
+    /// Takes a pod off the queue out of turn, as [`Scheduler::pop`] does with the next one.
+    pub(crate) fn take_out(&mut self, pod: PodIndex) {
         self.queue.remove(pod);
     }
 

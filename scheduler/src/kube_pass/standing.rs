@@ -41,7 +41,7 @@ impl<'a, 'c> Standing<'a, 'c> {
     /// Orders the pods as a `QueueSort` plugin would. It has to see all that an event may help.
     fn sort_by(&mut self, order: QueueOrder) {
         self.sorts = Some(order);
-        self.world.scheduler.release_together();
+        self.world.scheduler.release_together(self.options.is_by_submission);
     }
 
     fn try_to_place(&mut self, pod: PodIndex, now_ms: u64, steps: &mut Vec<Step>) {
@@ -64,7 +64,7 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     fn stay(&mut self) {
         self.world.is_standing = true;
         self.world.scheduler.stay();
-        if self.options.order.is_some() {
+        if self.options.order.is_some() || self.options.is_by_submission {
             self.sort_by(QueueOrder::Fifo);
         }
     }
@@ -171,12 +171,22 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
                 continue;
             };
             let World { scheduler, task_of, snapshot, .. } = &mut self.world;
-            let ready = std::iter::successors(Some(pod), |_| scheduler.pop(now_ms));
-            let tasks: Vec<TaskId> = ready.map(|pod| task_of[pod]).collect();
+            let mut ready: Vec<PodIndex> =
+                std::iter::successors(Some(pod), |_| scheduler.pop(now_ms)).collect();
+            if self.options.is_by_submission {
+                ready.sort_unstable_by_key(|&pod| scheduler.queue().turn(pod));
+            }
+            let tasks: Vec<TaskId> = ready.into_iter().map(|pod| task_of[pod]).collect();
             let mut queue = Queue::new(snapshot.cell, &tasks, order);
             while let Some(task) = queue.next(self.options.order.as_deref(), &self.world.snapshot) {
                 let pod = self.world.pod(task);
                 self.try_to_place(pod, now_ms, &mut steps);
+                // The room that a preemption has made is for the preemptor, before the next pod has its turn.
+                let is_nominated = self.world.scheduler.cluster().pod(pod).nominated.is_some();
+                if self.options.is_by_submission && is_nominated {
+                    self.world.scheduler.take_out(pod);
+                    self.try_to_place(pod, now_ms, &mut steps);
+                }
             }
         }
         // No event says when a hook stops sparing a victim, so these pods try again after their back-off.

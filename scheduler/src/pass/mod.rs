@@ -18,6 +18,8 @@
 //!    back to the queue.
 //! 5. Placing the task changes one row, which is appended to a journal of changes.
 //!
+//! `shape-fit` keeps no tables either, because its prices change with every placement: see `shapes`, `learner` and `grid`.
+//!
 //! Preemption:
 //!
 //! - `preempt`: chooses the host and a minimal set of victims.
@@ -46,7 +48,9 @@ mod desk;
 mod disruption;
 mod equivalence;
 mod evictable;
+mod grid;
 mod judged;
+mod learner;
 mod offers;
 mod ordered;
 mod preempt;
@@ -58,6 +62,7 @@ mod score_bounds;
 mod score_cache;
 mod score_table;
 mod scorer;
+mod shapes;
 mod shuffle;
 mod standing;
 
@@ -69,6 +74,7 @@ use cell::{JobId, Priority, TaskId};
 use self::backlog::{Backlog, Freed};
 use self::desk::Desk;
 use self::equivalence::{Class, ClassIndex, Classes};
+use self::learner::Learner;
 use self::rows::Needs;
 use self::score_blocks::Blocks;
 use self::score_cache::{ClassTable, Fresh, ScoreCache, Scores};
@@ -78,6 +84,7 @@ use self::shuffle::Shuffle;
 use self::standing::Standing;
 use crate::peers::shuffle::Limit;
 use crate::random::mix;
+use crate::score::best_fit::BestFit;
 use crate::score::judge::Asked;
 use crate::score::terms::Weights;
 use crate::score::{HostView, RowScore};
@@ -115,6 +122,12 @@ impl<'a, 'c: 'a> Setup<'a, 'c> {
     /// Begins the pass.
     pub(crate) fn scored_by(self, score: impl RowScore + 'static) -> Box<dyn Place<'c> + 'a> {
         self.begin(scorer::of(score))
+    }
+
+    /// Begins a pass of `shape-fit`. Among allocs, best fit decides.
+    pub(crate) fn by_shapes(self) -> Box<dyn Place<'c> + 'a> {
+        let (scorer, traits) = scorer::of(BestFit);
+        self.begin((scorer, Traits { learns: true, has_upper: false, ..traits }))
     }
 
     #[inline(never)]
@@ -179,6 +192,9 @@ pub(crate) struct Pass<'a, 'c> {
     pub(crate) has_local_rules: bool,
     /// The only rows on which the present task may find a place, if the backlog knows them.
     pub(crate) candidates: Option<Vec<usize>>,
+    learner: Option<Box<Learner>>,
+    /// The task whose place is to be explained, with the explanation.
+    explained: Option<(TaskId, Vec<String>)>,
 }
 
 /// The decisions for a queue of tasks, as in [`Plan`].
@@ -224,6 +240,8 @@ impl<'a, 'c> Pass<'a, 'c> {
             freed: Freed::default(),
             has_local_rules: false,
             candidates: None,
+            learner: traits.learns.then(|| Box::new(Learner::new(&snapshot))),
+            explained: None,
             inverse_weights: 1.0 / weights.sum(),
             scorer,
             traits,
@@ -274,6 +292,9 @@ impl<'a, 'c> Pass<'a, 'c> {
             self.waiting[class] -= 1;
             let Some((row, victims)) = self.find_place(class, task) else {
                 self.end_nomination(task);
+                if !self.is_standing {
+                    self.learn_waiting(task, false);
+                }
                 pending.push(task);
                 if self.gives_up(&pending) {
                     is_complete = false;
@@ -363,10 +384,14 @@ impl<'a, 'c> Pass<'a, 'c> {
         }
         if let Some(rows) = &self.candidates {
             let best = self.best_of_few(class, rows);
-            // A policy that samples need not take the best, and a judge has scores of its own.
-            if best.is_none() || self.examine == Examine::All && self.traits.judge.is_none() {
+            // A policy that samples need not take the best, and the others have scores of their own.
+            let has_own_scores = self.traits.judge.is_some() || self.traits.learns;
+            if best.is_none() || self.examine == Examine::All && !has_own_scores {
                 return best;
             }
+        }
+        if self.traits.learns {
+            return self.choose_by_shapes(class, task);
         }
         if let Some(judge) = self.traits.judge.clone() {
             return desk::choose(self, &*judge, class, task);
@@ -398,7 +423,7 @@ impl<'a, 'c> Pass<'a, 'c> {
 
     /// Whether a decision may use [`Pass::draw`]: to sample machines, or to choose GPU devices.
     fn draws(&self) -> bool {
-        self.examine != Examine::All || self.snapshot.is_wide
+        self.examine != Examine::All || self.snapshot.is_wide || self.traits.learns
     }
 
     /// Returns the random number of the present decision.
@@ -591,12 +616,14 @@ impl<'a, 'c> Pass<'a, 'c> {
         let class = self.class_of(task);
         let host = HostView::of(&self.snapshot.hosts[row]);
         let devices = self.scorer.devices(class, &host, self.draw());
+        let devices = devices.or_else(|| self.device_by_shapes(class, row));
         self.snapshot.place_on(task, row, devices);
         self.placed(task, row);
     }
 
     /// Follows a placement on the snapshot.
     fn placed(&mut self, task: TaskId, row: usize) {
+        self.learn_waiting(task, false);
         self.install(task, row);
         if let Some(ledger) = &mut self.evictions {
             ledger.add(self.snapshot.cell, task, self.snapshot.hosts[row].machine_row);

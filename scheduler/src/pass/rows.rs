@@ -103,5 +103,8 @@ impl Pass<'_, '_> {
         };
         let promised = kept_apart.then(|| HostView::promised(host));
         self.scorer.set_row(row, room, &view, promised.as_ref());
+        if let Some(learner) = self.learner.as_mut().filter(|_| host.alloc.is_none()) {
+            learner.set_machine(row, room, host);
+        }
     }
 }

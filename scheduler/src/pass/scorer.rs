@@ -22,6 +22,8 @@ pub(crate) struct Traits {
     pub least_name_wins_ties: bool,
     pub tells_remainders_apart: bool,
     pub has_upper: bool,
+    /// Whether `shape-fit` chooses among machines in its place.
+    pub learns: bool,
     pub judge: Option<Arc<dyn Judge>>,
 }
 
@@ -77,6 +79,7 @@ pub(super) fn of<S: RowScore + 'static>(score: S) -> (Box<dyn Scorer>, Traits) {
         least_name_wins_ties: S::LEAST_NAME_WINS_TIES,
         tells_remainders_apart: S::FOR_REMAINDERS.is_some(),
         has_upper: S::HAS_UPPER,
+        learns: false,
         judge: score.judge().filter(|_| S::IS_JUDGED),
     };
     let (rows, promised, classes) = Default::default();

@@ -36,6 +36,15 @@ impl<'a, 'c> Standing<'a, 'c> {
         Self { pass, waiting, turn_of, turn_count: 0, has_backlog: None }
     }
 
+    /// Decides about tasks that all arrive now.
+    fn decide_once(&mut self, tasks: &[TaskId]) -> Decisions {
+        for &task in tasks {
+            self.pass.learn(task);
+            self.pass.learn_waiting(task, true);
+        }
+        self.pass.decide(tasks)
+    }
+
     /// Prepares the pass for its first decision, and returns whether it keeps the queue.
     fn stand(&mut self) -> bool {
         *self.has_backlog.get_or_insert_with(|| {
@@ -50,8 +59,18 @@ impl<'a, 'c> Standing<'a, 'c> {
 
 impl<'c> Place<'c> for Standing<'_, 'c> {
     fn run(mut self: Box<Self>, tasks: &[TaskId]) -> Plan<'c> {
-        let Decisions { assignments, pending, is_complete, .. } = self.pass.decide(tasks);
+        let Decisions { assignments, pending, is_complete, .. } = self.decide_once(tasks);
         Plan { assignments, pending, is_complete, end: self.pass.snapshot }
+    }
+
+    fn explain(mut self: Box<Self>, tasks: &[TaskId], task: TaskId) -> Vec<String> {
+        self.pass.explained = Some((task, Vec::new()));
+        self.decide_once(tasks);
+        self.pass.explained.take().map(|it| it.1).unwrap_or_default()
+    }
+
+    fn learn(&mut self, task: TaskId) {
+        self.pass.learn(task);
     }
 
     fn snapshot(&self) -> &Snapshot<'c> {
@@ -62,6 +81,9 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         self.turn_count += 1;
         self.waiting.insert(self.turn_count, task);
         self.turn_of.insert(task, self.turn_count);
+        // A victim is submitted after the pass, in which it may have found a place already.
+        let waits = self.pass.traits.learns && self.pass.snapshot.placement(task).is_none();
+        self.pass.learn_waiting(task, waits);
         if self.has_backlog == Some(true) {
             self.pass.set_waiting(self.turn_count, task, true);
         }
@@ -70,6 +92,7 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     fn withdraw(&mut self, task: TaskId) {
         let turn = self.turn_of.remove(&task).expect("the task is in the queue");
         self.waiting.remove(&turn);
+        self.pass.learn_waiting(task, false);
         if self.has_backlog == Some(true) {
             self.pass.set_waiting(turn, task, false);
         }
@@ -81,6 +104,10 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     }
 
     fn remove(&mut self, task: TaskId) -> Vec<TaskId> {
+        // A task of the queue had its place only by trial.
+        if self.pass.traits.learns && self.turn_of.contains_key(&task) {
+            self.pass.learn_waiting(task, true);
+        }
         self.pass.remove(task)
     }
 
@@ -125,6 +152,7 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
             installed.iter().map(|(&row, it)| (row, it.iter().map(ToString::to_string).collect()));
         let mut pass = SavedPass { installed: installed.collect(), ..SavedPass::default() };
         self.pass.save_shuffle(&mut pass);
+        pass.learner = self.pass.learner.as_ref().map(|it| it.save());
         let (waiting, decision_count) = (self.waiting(), *decision_count);
         SavedPlace { waiting, decision_count, pass: Some(pass), ..SavedPlace::default() }
     }
@@ -134,6 +162,9 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         let (pass, own) = (&mut self.pass, saved.pass.unwrap_or_default());
         pass.decision_count = saved.decision_count;
         pass.restore_shuffle(&own);
+        if let Some((learner, saved)) = pass.learner.as_mut().zip(own.learner) {
+            learner.restore(saved);
+        }
         for (row, packages) in own.installed {
             pass.installed.entry(row).or_default().extend(packages.into_iter().map(Into::into));
             pass.changed(row);

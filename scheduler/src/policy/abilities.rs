@@ -34,6 +34,8 @@ pub struct Abilities {
     pub reads_pods: bool,
     /// It is subject to all three speed-ups of Borg §3.4, and does not sample yet.
     pub has_speed_ups: bool,
+    /// It learns from the tasks that have arrived, and can say why it chose a machine.
+    pub learns: bool,
     /// Its system.
     pub system: System,
 }
@@ -50,7 +52,9 @@ impl Policy {
             Base::Hybrid | Base::BestFit | Base::EPvm | Base::Own(_) => System::Borg,
         };
         let is_kube = system == System::Kubernetes;
+        let learns = matches!(&self.base, Base::Own(own) if own.learns());
         Abilities {
+            learns,
             reclaims: !is_kube,
             plans: !is_kube,
             has_own_queue: is_kube,
@@ -58,7 +62,8 @@ impl Policy {
             spreads: is_kube || self.weights.spread > 0.0,
             reads_pods: is_kube,
             has_speed_ups: matches!(system, System::Borg | System::Own)
-                && self.examine == Examine::All,
+                && self.examine == Examine::All
+                && !learns,
             system,
         }
     }

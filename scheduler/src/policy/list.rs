@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::{LazyLock, PoisonError, RwLock};
 
-use super::{Base, Policy};
+use super::{Base, Own, Policy};
 use crate::kube::fit::Strategy;
 use crate::kube::{Profile, Release};
 use crate::pass::Examine;
@@ -11,6 +11,7 @@ use crate::peers::Peer;
 use crate::peers::fgd::Descent;
 use crate::peers::nomad::Fit;
 use crate::peers::shuffle::Limit;
+use crate::score::alphaevolve::AlphaEvolve;
 use crate::score::terms::Weights;
 use crate::stage::QueueOrder;
 
@@ -53,6 +54,16 @@ fn built_in() -> Vec<Policy> {
         about: "kube-scheduler of this version, its default profile, sampled nodes",
         ..Policy::kubernetes(format!("kube-{release}"), default()).of_release(release)
     }));
+    let about = "learns the shapes of tasks, and keeps the room that is scarce";
+    let shape_fit = borg("shape-fit", about, Base::Own(Own::shape_fit()));
+    all.extend([
+        Policy { weights: Weights { mixing: 0.0, ..Weights::BORG }, ..shape_fit },
+        borg(
+            "alphaevolve",
+            "the term that AlphaEvolve found for Borg's score: keep the shape of the free room",
+            Base::Own(Own::of(AlphaEvolve)),
+        ),
+    ]);
     all
 }
 

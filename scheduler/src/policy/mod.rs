@@ -27,7 +27,7 @@ use crate::peers::Peer;
 use crate::score::RowScore;
 use crate::score::judge::{Judge, Judged};
 use crate::score::terms::Weights;
-use crate::stage::QueueOrder;
+use crate::stage::{Ordering, QueueOrder};
 
 /// The base score of a policy, to which weighted terms are added.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,7 +42,7 @@ pub enum Base {
     Kube(Box<Profile>),
     /// A policy of [`crate::peers`].
     Peer(Peer),
-    /// A policy from outside of this crate.
+    /// Any other score: a policy from outside of this crate, or a built-in one that is newer than this closed enum.
     Own(Own),
 }
 
@@ -55,6 +55,7 @@ pub struct Policy {
     /// The scheduler that decides in place of the model of [`Base::Kube`].
     external: Option<Arc<dyn External>>,
     hooks: Option<Arc<Hooks>>,
+    ordering: Option<Ordering>,
     /// The base score.
     pub base: Base,
     /// Weights of the base score and of the terms beside it.
@@ -91,6 +92,7 @@ impl Policy {
             release: Release::default(),
             external: None,
             hooks: None,
+            ordering: None,
             weights: Weights::BASE_ONLY,
             examine: Examine::All,
             queue: QueueOrder::RoundRobin,
@@ -129,6 +131,19 @@ impl Policy {
         hooks.check_settings(self.abilities().reclaims, self.external.is_some())?;
         let (about, hooks) = ("a custom policy with hooks", Some(Arc::new(hooks)));
         Ok(Self { name: name.into(), about, hooks, ..self })
+    }
+
+    /// Makes a policy that takes waiting tasks in an order which is the same for every policy. A hook that orders or
+    /// schedules still decides before it.
+    #[must_use]
+    pub fn in_order(self, ordering: Ordering) -> Self {
+        Self { ordering: Some(ordering), queue: QueueOrder::Fifo, ..self }
+    }
+
+    /// Returns that order, if the policy was given one.
+    #[must_use]
+    pub fn ordering(&self) -> Option<Ordering> {
+        self.ordering
     }
 
     /// Returns the hooks.

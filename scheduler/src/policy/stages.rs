@@ -25,7 +25,10 @@ use crate::queue::Schedule;
 use crate::score::judge::Judged;
 use crate::score::{RowScore, best_fit, e_pvm, hybrid};
 use crate::speed::Speed;
-use crate::stage::{Admit, Listen, Order, PendingLimit, Place, QueueOrder, Settings, Victims};
+use crate::stage::{
+    Admit, LargestFirst, Listen, Order, Ordering, PendingLimit, Place, QueueOrder, Settings,
+    Victims,
+};
 use crate::state::snapshot::Snapshot;
 
 /// The options of a pass.
@@ -54,6 +57,8 @@ pub struct Additions {
     pub takes_turns: bool,
     /// The rules of the autoscaler.
     pub autoscaling: Option<Rules>,
+    /// Whether the owner calls [`Session::make_room`](crate::Session::make_room).
+    pub migrates: bool,
 }
 
 /// The stages around [`Place`] that a policy has.
@@ -69,13 +74,15 @@ pub(crate) struct Stages {
 }
 
 impl Stages {
-    fn of(policy: &Policy) -> Self {
+    fn of(policy: &Policy, snapshot: &Snapshot<'_>) -> Self {
+        let by_size = (policy.ordering == Some(Ordering::LargestFirst))
+            .then(|| Arc::new(LargestFirst::of(snapshot)));
         let with = |names| policy.hooks.clone().filter(|it| it.first_of(names).is_some());
         Self {
             dispatch: None,
             admit: with(&["admit"]).map(|it| it as _),
-            order: with(&["order"]).map(|it| it as _),
-            schedule: with(&["order", "schedule"]).map(|it| it as _),
+            order: with(&["order"]).map(|it| it as _).or(by_size.clone().map(|it| it as _)),
+            schedule: with(&["order", "schedule"]).map(|it| it as _).or(by_size.map(|it| it as _)),
             victims: with(&["victims"]).map(|it| it as _),
             maintain: with(&["reserve", "peak", "timer"])
                 .map(|it| Box::new(it) as _)
@@ -105,9 +112,11 @@ impl<'a> PassOptions<'a> {
     ) -> (Box<dyn Place<'c> + 'a>, Stages) {
         let Self { ref policy, queue, seed, speed, pending_limit } = *self;
         let policy = &*policy.for_run();
-        let stages = Stages::of(policy);
+        let stages = Stages::of(policy, &snapshot);
         let (order, victims) = (stages.order.clone(), stages.victims.clone());
-        let options = Settings { queue, seed, speed, pending_limit, order, victims };
+        let is_by_submission = policy.ordering.is_some();
+        let options =
+            Settings { queue, seed, speed, pending_limit, is_by_submission, order, victims };
         (policy.place(snapshot, options), stages)
     }
 }
@@ -201,10 +210,34 @@ impl Own {
     pub(super) fn of(score: impl RowScore + Clone + Send + 'static) -> Self {
         Self(Arc::new(score))
     }
+
+    pub(super) fn shape_fit() -> Self {
+        Self(Arc::new(ShapeFit))
+    }
+
+    pub(super) fn learns(&self) -> bool {
+        self.0.learns()
+    }
 }
 
 trait Begin: Send + Sync {
     fn begin<'a, 'c: 'a>(&self, pass: Setup<'a, 'c>) -> Box<dyn Place<'c> + 'a>;
+
+    fn learns(&self) -> bool {
+        false
+    }
+}
+
+struct ShapeFit;
+
+impl Begin for ShapeFit {
+    fn begin<'a, 'c: 'a>(&self, pass: Setup<'a, 'c>) -> Box<dyn Place<'c> + 'a> {
+        pass.by_shapes()
+    }
+
+    fn learns(&self) -> bool {
+        true
+    }
 }
 
 impl<S: RowScore + Clone + Send + 'static> Begin for S {

@@ -112,6 +112,9 @@ pub struct JobQueue {
     pub(super) wakes_at_ms: Option<u64>,
     /// Jobs whose turn it was in the last pass, and for which the policy found no room.
     pub(super) refused: BTreeSet<TaskId>,
+    /// Whether room is made for those by migration. Only then the same is noted of gangs.
+    pub(crate) migrates: bool,
+    pub(super) refused_gangs: Vec<Queued>,
     /// The job of each queue whose reservation holds until the queue's next turn.
     pub(super) protected: BTreeMap<LevelKey, Queued>,
     /// Number of jobs that were planned in this pass, and the most.
@@ -146,6 +149,8 @@ impl JobQueue {
             victims: None,
             wakes_at_ms: None,
             refused: BTreeSet::new(),
+            migrates: false,
+            refused_gangs: Vec::new(),
             protected: BTreeMap::new(),
             reserve_count: 0,
             reserve_count_max: usize::MAX,
@@ -276,6 +281,12 @@ impl JobQueue {
         self.refused.iter().copied().filter(|it| self.members[it].run.is_none())
     }
 
+    /// Iterates over the tasks of each such gang.
+    pub(crate) fn refused_gangs(&self) -> impl Iterator<Item = &[TaskId]> {
+        let entries = self.refused_gangs.iter().filter_map(|it| self.entries[it.0].as_ref());
+        entries.filter(|it| it.started_ms.is_none()).map(|it| &it.tasks[..])
+    }
+
     /// Whether others than the policy may choose a row for a task.
     pub(crate) fn leaves_open(&self, task: TaskId, row: usize) -> bool {
         let is_bound = self.ticket(task).and_then(|it| it.gang).is_some_and(|it| it.rack.is_some());
@@ -319,6 +330,7 @@ impl JobQueue {
         self.reserve_count = 0;
         self.wakes_at_ms = None;
         self.refused.clear();
+        self.refused_gangs.clear();
         placer.renew_budgets();
         let (mut after, mut blocked) = (Bound::Unbounded, Vec::new());
         loop {

@@ -9,8 +9,8 @@ use cell::UserId;
 use super::calendar::View;
 use super::fit::{Room, capacity, open_rows, plus};
 use super::jobs::{JobQueue, Level, LevelKey, Queued};
-use super::{QueueSettings, Ticket};
-use crate::stage::{Place, Step};
+use super::{QueueSettings, Schedule, Ticket};
+use crate::stage::{LargestFirst, Place, Step};
 use crate::state::snapshot::Snapshot;
 
 /// The jobs of one priority in one partition, and what a discipline may do with them. Whatever it does, gangs stay
@@ -73,7 +73,8 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
 
     /// Returns the partition if it is blocked.
     pub(super) fn finish(mut self) -> Option<usize> {
-        if self.queue.levels.len() > 1 || !self.queue.refused.is_empty() {
+        let has_refused = !(self.queue.refused.is_empty() && self.queue.refused_gangs.is_empty());
+        if self.queue.levels.len() > 1 || has_refused {
             self.settle_protection();
         }
         self.is_blocked.then_some(self.key.1)
@@ -246,5 +247,11 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
     /// Asks for a pass at a time.
     pub fn wake_at(&mut self, at_ms: u64) {
         self.queue.wakes_at_ms = Some(self.queue.wakes_at_ms.map_or(at_ms, |it| it.min(at_ms)));
+    }
+}
+
+impl Schedule for LargestFirst {
+    fn schedule(&self, round: &mut Round<'_, '_, '_>) {
+        round.backfill_by(|round, job| -self.size(round.queue.entry(job).shape.total), false);
     }
 }

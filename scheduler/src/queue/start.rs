@@ -47,6 +47,9 @@ impl<'c> Round<'_, '_, 'c> {
             if own.is_some() {
                 self.book(job, own);
             }
+            if is_gang && self.queue.migrates && !self.queue.refused_gangs.contains(&job) {
+                self.queue.refused_gangs.push(job);
+            }
             return false;
         };
         let tasks = &self.queue.entry(job).tasks;
@@ -64,7 +67,7 @@ impl<'c> Round<'_, '_, 'c> {
 
     /// Whether no waiting job can start, and trying would change nothing. It looks at the first job of each class.
     pub(crate) fn is_hopeless(&mut self) -> bool {
-        if !self.placer.speed().cache {
+        if !self.placer.speed().cache || self.queue.migrates {
             return false;
         }
         let mut after = Bound::Unbounded;

@@ -7,11 +7,13 @@
 //!
 //! To add a score, write a file here and add a line to [`crate::policies`].
 
+pub mod alphaevolve;
 pub mod best_fit;
 pub(crate) mod columns;
 pub mod e_pvm;
 pub mod hybrid;
 pub(crate) mod judge;
+pub mod shape_fit;
 pub mod terms;
 
 use std::sync::Arc;

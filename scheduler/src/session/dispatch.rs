@@ -98,6 +98,7 @@ impl<'a, 'c: 'a> Planner<'c> for Session<'a, 'c> {
     fn claim(&mut self, task: TaskId, at: Placement, now_ms: u64) -> bool {
         let is_admitted = self.admits(task, at);
         if is_admitted {
+            self.placer.learn(task);
             self.put(task, at.row, Some(at.gpu_devices), now_ms);
         }
         is_admitted

@@ -7,7 +7,9 @@ use cell::TaskId;
 
 use super::Session;
 use crate::maintain::{JobKey, JobUse, Size};
-use crate::stage::Move;
+use crate::migration::{self, Clearing, MoveLimits};
+use crate::queue::JobQueue;
+use crate::stage::{Move, Queue, QueueOrder};
 
 #[doc(hidden)]
 impl Session<'_, '_> {
@@ -27,6 +29,20 @@ impl Session<'_, '_> {
     pub fn moves(&mut self) -> Vec<Move> {
         self.flush_events();
         self.stages.maintain.iter().flat_map(|it| it.moves(self.placer.snapshot())).collect()
+    }
+
+    /// Plans migrations that let tasks start for which the last pass found no room. The cell stays as it is.
+    pub fn make_room(&mut self, limits: MoveLimits<'_>) -> Vec<Clearing> {
+        let mut tasks = self.waiting();
+        tasks.extend(self.refused());
+        let snapshot = self.placer.snapshot();
+        let mut queue = Queue::new(snapshot.cell, &tasks, QueueOrder::Fifo);
+        let order = self.stages.order.as_deref();
+        let tasks: Vec<TaskId> = std::iter::from_fn(|| queue.next(order, snapshot)).collect();
+        let jobs = self.jobs.as_deref();
+        let groups = tasks.chunks(1).chain(jobs.into_iter().flat_map(JobQueue::refused_gangs));
+        let is_open = |task, row| jobs.is_none_or(|it| it.leaves_open(task, row));
+        migration::plan(&mut *self.placer, groups, limits, &is_open, self.now_ms)
     }
 
     /// Tells what all jobs have used in a window of five minutes, and returns the sizes that they should have.

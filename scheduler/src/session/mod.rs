@@ -84,6 +84,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     #[doc(hidden)]
     pub fn add_stages(&mut self, additions: Additions) {
         self.stages.add(additions, self.placer.snapshot());
+        self.jobs.iter_mut().for_each(|jobs| jobs.migrates = additions.migrates);
         if additions.takes_turns {
             self.placer.take_turns();
             self.jobs.iter_mut().for_each(|jobs| jobs.takes_turns = true);
@@ -145,6 +146,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Adds a task to the batch queue: one that waits, or one that has had its place since a time. Without such a
     /// queue, the first is [submitted](Self::submit).
     pub fn enqueue(&mut self, task: TaskId, ticket: Ticket, since_ms: u64) {
+        if self.snapshot().placement(task).is_none() {
+            self.placer.learn(task);
+        }
         if self.needs_admission(task) {
             return self.admission.hold(task, Some(ticket));
         }
@@ -178,10 +182,13 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Adds a task without a place to the queue.
     pub fn submit(&mut self, task: TaskId, now_ms: u64) {
-        if self.gang_turn.is_none() && self.needs_admission(task) {
-            return self.admission.hold(task, None);
-        }
-        let Some(turn) = &mut self.gang_turn else { return self.placer.submit(task, now_ms) };
+        let Some(turn) = &mut self.gang_turn else {
+            self.placer.learn(task);
+            return match self.needs_admission(task) {
+                true => self.admission.hold(task, None),
+                false => self.placer.submit(task, now_ms),
+            };
+        };
         *turn += 1;
         let ticket = Ticket { submitted: *turn, gang: Some(Gang::default()), ..Ticket::default() };
         self.enqueue(task, ticket, now_ms);
@@ -367,6 +374,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         }
         for &(task, at) in places {
             self.placer.put(task, at.row, Some(at.gpu_devices), now_ms);
+        }
+        // A gang starts with the first of its tasks, so all have their places by then.
+        for &(task, _) in places {
             self.jobs.iter_mut().for_each(|jobs| jobs.follow(self.placer.snapshot(), task));
             self.changed(task);
         }

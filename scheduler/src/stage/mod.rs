@@ -5,11 +5,12 @@
 //! |---|---|---|
 //! | `dispatch::Dispatch` | when an arriving job is decided, in simulated time | one server, Omega's schedulers |
 //! | [`Admit`] | when a task joins the queue | hooks |
-//! | [`Order`] | whose turn it is | `QueueOrder`, hooks; for whole jobs, a `queue::Discipline` |
+//! | [`Order`] | whose turn it is | `QueueOrder`, [`Ordering`], hooks; for whole jobs, a `queue::Discipline` |
 //! | [`Place`] | the host | `pass`, `kube_pass`, an external kube-scheduler |
 //! | [`Victims`] | who makes room | hooks; without one, the rules of the [`Place`] stage |
 //! | `session::Improve` | better decisions than those of the pass | the optimizer's search |
 //! | `maintain::Maintain` | reservations, migrations, limits and numbers of running tasks | hooks, the autoscaler |
+//! | `migration` | which tasks move, so that one that fits nowhere can start | the same for every [`Place`] stage |
 //!
 //! A stage is made for one run, so it may keep state. With [`Listen`] it hears of arrivals, starts and ends.
 
@@ -26,13 +27,13 @@ use cell::TaskId;
 
 pub(crate) use self::events::Listen;
 pub use self::events::{Event, EventKind};
-pub use self::order::QueueOrder;
-pub(crate) use self::order::{Order, Queue, sort};
+pub(crate) use self::order::{LargestFirst, Order, Queue, sort};
+pub use self::order::{Ordering, QueueOrder};
 pub(crate) use self::place::{Place, Settings};
 pub(crate) use self::plan::Picky;
 pub use self::plan::{Assignment, PendingLimit, Plan, Step};
 pub use self::saved::Renamed;
-pub(crate) use self::saved::{SavedKube, SavedPass, SavedPlace};
+pub(crate) use self::saved::{SavedKube, SavedLearner, SavedPass, SavedPlace};
 pub(crate) use self::victims::{Costs, Victims};
 use crate::state::snapshot::Snapshot;
 

@@ -45,6 +45,44 @@ pub enum QueueOrder {
     Fifo,
 }
 
+/// An order inside one priority that is the same for every policy: see [`Policy::in_order`](crate::Policy::in_order).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Ordering {
+    /// The order of submission, in which a task that fits overtakes those that do not. Kubernetes' policies then neither
+    /// back off nor put a pod behind the others when it has failed.
+    Submission,
+    /// The largest share of the mean machine first, of any resource, and of a gang all its tasks together. Ties go by
+    /// submission.
+    LargestFirst,
+}
+
+/// [`Ordering::LargestFirst`], with the share of the mean machine that a unit of each resource is.
+#[derive(Debug)]
+pub(crate) struct LargestFirst([f64; 4]);
+
+impl LargestFirst {
+    pub(crate) fn of(snapshot: &Snapshot<'_>) -> Self {
+        Self(snapshot.mean_capacity().map(|it| if it > 0.0 { 1.0 / it } else { 0.0 }))
+    }
+
+    /// Returns the size of amounts as [`Snapshot::charged`] has them.
+    pub(crate) fn size(&self, [cpu, ram, disk, gpu, prod_cpu, prod_ram]: [i64; 6]) -> f64 {
+        let amounts = [cpu.max(prod_cpu), ram.max(prod_ram), disk, gpu];
+        amounts
+            .into_iter()
+            .zip(self.0)
+            .map(|(amount, share)| amount as f64 * share)
+            .fold(0.0, f64::max)
+    }
+}
+
+impl Order for LargestFirst {
+    fn keys(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<f64> {
+        tasks.iter().map(|&task| -self.size(snapshot.demand(task).amounts())).collect()
+    }
+}
+
 /// The highest priority among the jobs that run in each alloc set. Computed when the first alloc is
 /// queued, because most queues have none.
 type HighestInside = BTreeMap<JobId, Priority>;

@@ -17,6 +17,8 @@ pub(crate) struct Settings<'a> {
     pub seed: u64,
     pub speed: Speed,
     pub pending_limit: Option<PendingLimit<'a>>,
+    /// Whether the order of submission holds also where the stage has a queue of its own.
+    pub is_by_submission: bool,
     pub order: Option<Arc<dyn Order>>,
     pub victims: Option<Arc<dyn Victims>>,
 }
@@ -27,6 +29,14 @@ pub(crate) struct Settings<'a> {
 pub(crate) trait Place<'c> {
     /// Decides about a queue of tasks in a single pass.
     fn run(self: Box<Self>, tasks: &[TaskId]) -> Plan<'c>;
+
+    /// Does the same, and says in sentences why one of them got its place.
+    fn explain(self: Box<Self>, _tasks: &[TaskId], _task: TaskId) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Is told that a task has arrived, in whichever queue it waits.
+    fn learn(&mut self, _task: TaskId) {}
 
     /// Prepares for many passes instead of [`Place::run`].
     fn stay(&mut self) {}

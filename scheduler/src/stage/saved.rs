@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::kube::queue::SavedPod;
 use crate::kube::{NodeIndex, PodIndex};
+use crate::state::arrivals::{Arrivals, Shape};
 
 /// Gives a saved task its id in the cell of the new session; `None` if it has ended, and that cell lacks it.
 pub type Renamed<'r> = &'r dyn Fn(TaskId) -> Option<TaskId>;
@@ -34,6 +35,16 @@ pub(crate) struct SavedPass {
     pub barren: Vec<u64>,
     /// Rows with the packages that tasks have left there.
     pub installed: Vec<(usize, Vec<String>)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub learner: Option<SavedLearner>,
+}
+
+/// What `shape-fit` has learned.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SavedLearner {
+    pub arrivals: Arrivals,
+    pub typical: Vec<(Shape, u64)>,
+    pub refit_in: u64,
 }
 
 /// What only the model of kube-scheduler has.

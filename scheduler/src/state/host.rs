@@ -70,6 +70,13 @@ impl HostInfo {
 }
 
 impl Demand {
+    /// Returns the amounts in the order and units of [`Occupancy::free`](crate::Occupancy::free).
+    pub(crate) fn amounts(&self) -> [i64; 6] {
+        let (charge, prod) = (self.charge, self.prod_limit.unwrap_or_default());
+        let gpu = i64::try_from(self.gpu.total().0).unwrap_or(i64::MAX);
+        [charge.cpu, charge.ram, charge.disk, gpu, prod.cpu, prod.ram]
+    }
+
     /// Computes the demand of a task.
     pub(crate) fn of(cell: &Cell, accounting: Accounting, id: TaskId) -> Self {
         let task = cell.task(id);

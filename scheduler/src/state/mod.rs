@@ -13,6 +13,7 @@
 
 pub(crate) mod accounting;
 pub(crate) mod amounts;
+pub(crate) mod arrivals;
 pub(crate) mod cluster_rules;
 pub mod feasible;
 mod gpus;

@@ -18,6 +18,7 @@ use cell::{Bytes, Cell, CowVec, GPU_DEVICE, JobId, JobKind, MilliCpu, TaskId};
 
 use crate::state::accounting::Accounting;
 use crate::state::amounts::{Amounts, DISK_UNSTATED, exact};
+use crate::state::arrivals::{Arrivals, Shape};
 use crate::state::cluster_rules::ClusterRules;
 use crate::state::gpus::Gpus;
 use crate::state::host::{Demand, HostInfo};
@@ -51,6 +52,8 @@ pub struct Occupancy {
     pub(crate) cluster: Option<ClusterRules>,
     /// Whether this began as the recorded state, in which pods have their start times, deletions and nominations.
     pub(crate) is_recorded: bool,
+    /// The tasks that the owner has told of. Without them, a policy that learns begins with the placed ones.
+    pub(crate) arrivals: Option<Arc<Arrivals>>,
 }
 
 /// The placed tasks of a job.
@@ -107,7 +110,36 @@ impl Occupancy {
             ports: Ports::default(),
             cluster: None,
             is_recorded: false,
+            arrivals: None,
         }
+    }
+
+    /// Begins to keep a memory of tasks for a policy that learns, or drops it. This is unstable.
+    #[doc(hidden)]
+    pub fn set_learning(&mut self, cell: &Cell, learns: bool) {
+        self.arrivals = learns.then(|| Arc::new(Arrivals::of_placed(cell, self)));
+    }
+
+    /// Whether there is such a memory. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_learning(&self) -> bool {
+        self.arrivals.is_some()
+    }
+
+    /// Adds a task to that memory, if there is one. This is unstable.
+    #[doc(hidden)]
+    pub fn learn(&mut self, cell: &Cell, task: TaskId) {
+        let shape = self.is_learning().then(|| Shape::of(cell, self, task)).flatten();
+        if let Some((arrivals, shape)) = self.arrivals.as_mut().zip(shape) {
+            Arc::make_mut(arrivals).add(shape);
+        }
+    }
+
+    /// Takes that memory over from the occupancy that this one replaces. This is unstable.
+    #[doc(hidden)]
+    pub fn learn_from(&mut self, earlier: &Self) {
+        self.arrivals.clone_from(&earlier.arrivals);
     }
 
     pub(crate) fn push_host(
@@ -223,6 +255,13 @@ impl Occupancy {
             exact(disk),
             f64::from(host.gpus.count * 1000),
         ]
+    }
+
+    /// Returns the mean of the machines' [capacities](Occupancy::capacities).
+    pub(crate) fn mean_capacity(&self) -> [f64; 4] {
+        let add = |sum: [f64; 4], own: [f64; 4]| std::array::from_fn(|at| sum[at] + own[at]);
+        let sums = (0..self.machine_count).map(|row| self.capacities(row)).fold([0.0; 4], add);
+        sums.map(|sum| sum / self.machine_count.max(1) as f64)
     }
 
     /// Returns the free resources of a host: CPU in milli-cores, RAM and disk in bytes, GPU in

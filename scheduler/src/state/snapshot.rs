@@ -170,11 +170,7 @@ impl<'c> Snapshot<'c> {
     /// Returns what a task is charged, or would be if it were placed, in the order and units of [`Occupancy::free`].
     #[must_use]
     pub fn charged(&self, task: TaskId) -> [i64; 6] {
-        let demand = self.placed(task).map_or_else(|| self.demand(task), |placed| *placed.demand);
-        let Demand { charge, prod_limit, gpu, .. } = demand;
-        let gpu = i64::try_from(gpu.total().0).unwrap_or(i64::MAX);
-        let prod = prod_limit.unwrap_or_default();
-        [charge.cpu, charge.ram, charge.disk, gpu, prod.cpu, prod.ram]
+        self.placed(task).map_or_else(|| self.demand(task).amounts(), |it| it.demand.amounts())
     }
 
     /// Whether a task is a pod that is being deleted, and so needs no new place after an eviction.

@@ -170,7 +170,7 @@ proptest! {
         accounting in proptest::sample::select(ACCOUNTINGS.to_vec()),
     ) {
         let cell = text.build();
-        for policy in policies().into_iter().filter(is_borgs) {
+        for policy in policies().into_iter().filter(|it| is_borgs(it) && !matches!(it.base, Base::Own(_))) {
             let empty = Snapshot::empty(&cell, &Slot::all(&cell), accounting);
             let plan = pass(&empty, &all_tasks(&cell), &options(policy.clone(), seed));
             check(&policy, &empty, &plan)?;

@@ -322,7 +322,7 @@ fn an_order_is_asked_only_when_a_job_may_start() {
         });
         let cell = cell(&cores(&[4, 1]), &vec![job(count, 4 / count, 100); 4]);
         let mut options =
-            options(Policy::by_name(base).unwrap().with_hooks("mine", hooks).unwrap());
+            options(Policy::by_name(base).unwrap().with_hooks("mine", hooks).unwrap(), 1);
         options.speed.cache = cache;
         let mut bench = Bench::new(&cell, &options, "fifo");
         if is_batch {

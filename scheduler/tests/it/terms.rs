@@ -1,6 +1,6 @@
 //! The weighted terms beside the base score, each tested in a pass where everything else is equal.
 
-use scheduler::policies;
+use scheduler::{Policy, policies};
 use serde_json::{Value, json};
 
 use crate::cells::{build, host_of, is_borgs, pack, pack_recorded};
@@ -8,8 +8,12 @@ use crate::cells::{build, host_of, is_borgs, pack, pack_recorded};
 /// Checks that `j/0` goes to `expected` under every Borg policy and several seeds,
 /// which break ties.
 fn check(machines: &[Value], jobs: &[Value], expected: &str) {
+    check_under(is_borgs, machines, jobs, expected);
+}
+
+fn check_under(is_wanted: fn(&Policy) -> bool, machines: &[Value], jobs: &[Value], expected: &str) {
     let cell = build(machines, &[], jobs);
-    for policy in policies().into_iter().filter(is_borgs) {
+    for policy in policies().into_iter().filter(is_wanted) {
         for seed in 0..8 {
             let plan = pack_recorded(&cell, policy.name(), seed);
             assert_eq!(host_of(&plan, "j/0"), expected, "{} with seed {seed}", policy.name());
@@ -97,11 +101,12 @@ fn production_and_the_rest_mix() {
         jobs.push(job(json!({"priority": priority})));
         jobs
     };
+    let mixes = |it: &Policy| is_borgs(it) && it.weights.mixing > 0.0;
     for production in [120, 200, 359, 360, 450] {
-        check(&machines, &next(production), "a");
+        check_under(mixes, &machines, &next(production), "a");
     }
     for other in [0, 100, 119] {
-        check(&machines, &next(other), "b");
+        check_under(mixes, &machines, &next(other), "b");
     }
 }
 

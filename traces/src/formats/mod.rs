@@ -29,6 +29,7 @@ pub(crate) const ALL: &[Format] = &[
     built_in::ALIBABA_2017,
     built_in::SYNTHETIC,
     built_in::STEADY,
+    crate::generated::FORMAT,
     built_in::JOBS,
     sacct::FORMAT,
     helios::FORMAT,

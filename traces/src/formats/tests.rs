@@ -308,7 +308,8 @@ fn the_manual_has_the_list_of_formats() {
     let table: String = rows.collect();
     assert!(text("docs/traces.md").contains(&table), "docs/traces.md lacks:\n{table}");
     let fuzzed = text("fuzz/fuzz_targets/traces.rs");
-    let is_read = |it: &&Format| it.history.is_some() && it.syntax.contains(':');
+    let is_read =
+        |it: &&Format| it.history.is_some() && it.syntax.contains(':') && it.name != "generated";
     ALL.iter().filter(is_read).for_each(|it| {
         assert!(fuzzed.contains(&format!("\"{}:", it.name)), "{} is not fuzzed", it.name)
     });

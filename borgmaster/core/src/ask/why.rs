@@ -6,7 +6,7 @@
 use cell::TaskId;
 use cell::live::view::{NextPass, PhaseKind, QueuedJob, TaskStatus, Why};
 use cell::live::{JobEnd, JobRecord, Rejected, State, Timestamp, UNSET};
-use scheduler::why::{explain, in_kubernetes_words};
+use scheduler::why::{explain, explain_choice, in_kubernetes_words};
 use scheduler::{Occupancy, Policy, Snapshot};
 
 use super::{count, pass_options, reasons, with_snapshot};
@@ -58,6 +58,7 @@ pub fn why_at(
         (may_start, notes) = in_queue(state, now.max(state.now()), id, policy, seed);
         why.notes.extend(notes);
     }
+    why.notes.extend(choice(state, id, policy, seed));
     lines.extend(why.notes.iter().cloned());
     if why.phase == PhaseKind::Pending {
         with_snapshot(state, |snapshot| ask_hosts(&mut why, state, snapshot, id, policy, seed));
@@ -67,6 +68,27 @@ pub fn why_at(
     }
     why.text = lines.join("\n");
     Ok(why)
+}
+
+/// Says how a policy that can tell would choose the task's machine now. The prices of the past are not kept.
+fn choice(state: &State, id: TaskId, policy: &Policy, seed: u64) -> Vec<String> {
+    if !policy.abilities().learns
+        || state.task_place(id).is_none()
+        || state.cell().job(id.job).kind != cell::JobKind::Job
+    {
+        return Vec::new();
+    }
+    let lines = with_snapshot(state, |snapshot| {
+        let mut without = snapshot.clone();
+        if without.placement(id).is_some() {
+            without.remove(id);
+        }
+        explain_choice(&without, &[id], &pass_options(policy, seed), id)
+    });
+    lines
+        .into_iter()
+        .map(|it| format!("if it were placed now, among the tasks that run: {it}"))
+        .collect()
 }
 
 /// Returns the facts that the state holds about a task, one sentence each.

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod batch;
+mod learning;
 mod life;
 mod local;
 mod moves;

@@ -29,6 +29,7 @@ pub(super) fn additions(history: &History, options: &Options, scenario: &Scenari
         decision_time: time(scenario.decision_time),
         schedulers,
         autoscaling,
+        migrates: scenario.migration.is_some(),
         takes_turns: scenario.queueing.takes_turns,
     }
 }

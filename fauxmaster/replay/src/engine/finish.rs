@@ -1,6 +1,6 @@
 //! The end of a replay: when a drain is over, and the report.
 
-use scheduler::{Accounting, QueueOrder};
+use scheduler::{Accounting, Ordering, QueueOrder};
 use traces::history::What;
 use traces::sample::Pair;
 
@@ -9,6 +9,7 @@ use super::tasks::Phase;
 use crate::AfterEviction;
 use crate::due::{Due, DueKind};
 use crate::metrics::{Metrics, Source};
+use crate::offered_load::OfferedLoad;
 use crate::records::seconds;
 use crate::report::{self, Allocation, Report, TaskCounts, Unbalanced, ratio};
 use crate::scenario::Scenario;
@@ -105,6 +106,7 @@ impl Engine<'_, '_> {
             knows_machines: self.keeps_ledger && self.knows_machines,
             has_time_limits: super::batch::has_discipline(options, scenario),
             has_timer: self.timing_us().is_some(),
+            is_pool: self.pool.is_some(),
         };
         let (metrics, all) = (Metrics::of(&source), source.all);
         let count = |key| metrics.value(key).map(|it| it as u64);
@@ -114,6 +116,7 @@ impl Engine<'_, '_> {
         let accounts =
             [(0, milli_cpu_us), (1, byte_us), (3, milli_gpu_us), (4, milli_cpu_us), (5, byte_us)];
         let ran = all.allocation.ran.0.iter().map(|it| it.milli_cpu_us);
+        let charged = accounts.map(|(at, capacity)| ratio(all.allocation.charged_us[at], capacity));
         Report {
             trace: history.source.clone(),
             trace_sha256: history.sha256.clone(),
@@ -138,7 +141,9 @@ impl Engine<'_, '_> {
             queue: self.queue_name(),
             oracle: record.is_oracle,
             drain: scenario.drains,
-            offered_load: None,
+            offered_load: options
+                .is_unlimited
+                .then(|| OfferedLoad::of(charged, &all.allocation.overload)),
             warnings: Vec::new(),
             seed: options.seed,
             begin_s: seconds(record.began_us),
@@ -154,7 +159,7 @@ impl Engine<'_, '_> {
                 pair: Pair { cpu, memory },
                 gpu: metrics.value("gpu_allocation"),
             },
-            charged: accounts.map(|(at, capacity)| ratio(all.allocation.charged_us[at], capacity)),
+            charged,
             job_slowdowns: all.jobs.outcomes.iter().map(|job| job.slowdown()).collect(),
             schedule: all.jobs.schedule(),
             placed_by_policy: ratio(all.allocation.placed_milli_cpu_us.0.iter().sum(), ran.sum()),
@@ -178,6 +183,8 @@ impl Engine<'_, '_> {
             Scenario::RECORDED
         } else if self.hooks.is_some_and(|it| it.first_of(&["order", "schedule"]).is_some()) {
             "custom"
+        } else if self.options.policy.ordering() == Some(Ordering::LargestFirst) {
+            "largest-first"
         } else if is_fifo && !self.scenario.queueing.takes_turns {
             self.discipline.name
         } else {

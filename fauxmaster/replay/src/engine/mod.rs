@@ -6,6 +6,7 @@
 //!
 //! - `tasks`: a task arrives, waits, runs and ends. `machines`, `dependencies`: what else makes it do so.
 //! - `dispatch`, `batch`, `passes`: hand it to the scheduler's session, and follow up its decisions. `recorded`: the trace's own.
+//!   `migration`: makes room after a pass.
 //! - `reclaim`, `autoscale`, `timer`: what happens at regular times. `timeline`: the past that hooks see.
 //! - `ledger`, `job_log`: the records of tasks and jobs. `finish`: the drain, and the report.
 //! - `begin`, `stretches`, `carried`, `released`: the first state, and pauses.
@@ -20,6 +21,7 @@ mod finish;
 pub(crate) mod job_log;
 mod ledger;
 mod machines;
+mod migration;
 mod passes;
 mod reclaim;
 mod recorded;
@@ -220,6 +222,7 @@ struct Record {
     /// [`Timeline::finished`] between two stretches.
     finished: Vec<FinishedJob>,
     collectors: Collectors,
+    migration: migration::Spent,
 }
 
 /// What has ended when the engine stops.
@@ -286,7 +289,10 @@ impl<'a> Engine<'a, '_> {
             } else if pass_at < event_at && pass_at <= sample_at {
                 self.advance(pass_at);
                 self.pass();
-                if self.watch.is_over() {
+                let all = &self.record.collectors;
+                if self.watch.is_over()
+                    || self.scenario.probe.is_some_and(|it| it.gives_up && it.is_exceeded(all))
+                {
                     break;
                 }
             } else if sample_at < event_at {

@@ -53,11 +53,15 @@ impl Engine<'_, '_> {
                 }
             }
         }
+        self.make_room();
         if let Some(wakes_ms) = self.session.wakes_at_ms() {
-            let wakes_us = (wakes_ms * 1000).max(self.now_us + 1);
-            let at = self.options.pass_at(self.record.began_us, wakes_us);
-            self.pass_at = Some(self.pass_at.map_or(at, |pass_at| pass_at.min(at)));
+            self.want_later_pass(wakes_ms * 1000);
         }
+    }
+
+    pub(super) fn want_later_pass(&mut self, at_us: u64) {
+        let at = self.options.pass_at(self.record.began_us, at_us.max(self.now_us + 1));
+        self.pass_at = Some(self.pass_at.map_or(at, |pass_at| pass_at.min(at)));
     }
 
     /// Lets a preempted task wait. The scheduler has it in its queue already.

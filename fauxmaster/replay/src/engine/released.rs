@@ -35,6 +35,8 @@ pub(super) struct StoredRecord {
     #[serde(default)]
     finished: Vec<FinishedJob>,
     collectors: Option<Collectors>,
+    #[serde(default)]
+    migration: super::migration::Spent,
     capacity_us: Option<[u128; 2]>,
     gpu_capacity_us: Option<u128>,
     charged_us: Option<[u128; 6]>,
@@ -92,6 +94,7 @@ impl From<StoredRecord> for Record {
             is_oracle: stored.is_oracle,
             refused_moves: stored.refused_moves,
             finished: stored.finished,
+            migration: stored.migration,
         }
     }
 }

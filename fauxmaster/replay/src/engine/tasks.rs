@@ -236,7 +236,6 @@ impl Engine<'_, '_> {
     /// Takes a running task off its machine, except in the scheduler's view.
     pub(super) fn stop(&mut self, number: TaskNumber, why: Stop) -> MachineId {
         self.hide(number);
-        let [_, migration_us] = self.timing_us().unwrap_or_default();
         self.charge(number, -1);
         let task = &mut self.tasks[number as usize];
         let Phase::Running { since, on } = task.phase else {
@@ -262,8 +261,8 @@ impl Engine<'_, '_> {
         } else if why == Stop::Preempted {
             lost_us = self.scenario.queueing.preemption_us;
             task.progress.added_us += lost_us;
-        } else if why == Stop::Migrated {
-            lost_us = migration_us;
+        } else if let Stop::Migrated { cost_us } = why {
+            lost_us = cost_us;
             task.progress.added_us += lost_us;
         }
         task.log.lost_us += lost_us;

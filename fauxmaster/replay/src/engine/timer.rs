@@ -3,28 +3,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cell::{JobId, MachineId, TaskId};
+use cell::{JobId, TaskId};
 use scheduler::Placement;
-use traces::events::TaskEventKind;
-use traces::history::TaskNumber;
+use traces::history::{History, TaskNumber};
 
 use super::Engine;
-use super::tasks::{Phase, Stop};
+use super::tasks::{Phase, Stop, Task};
 
 /// A drain gives up on a timer after so many calls with moves in which no task has ended. Our choice.
 const FUTILE_TICK_COUNT_MAX: u32 = 10_000;
 
+/// Counts the tasks of a job that wait after an eviction.
+pub(super) fn down_count(
+    history: &History,
+    first_of: &[TaskNumber],
+    tasks: &[Task],
+    job: JobId,
+) -> usize {
+    let positions = (0..).take(history.cell.job(job).tasks.len());
+    let numbers =
+        positions.map(|position| first_of[history.number(TaskId { job, position }) as usize]);
+    let tasks = numbers.map(|number| &tasks[number as usize]);
+    tasks.filter(|it| it.log.evictions > 0 && matches!(it.phase, Phase::Waiting { .. })).count()
+}
+
 impl Engine<'_, '_> {
     pub(super) fn is_timer_off(&self) -> bool {
         self.drain.futile_tick_count >= FUTILE_TICK_COUNT_MAX
-    }
-
-    /// Counts the tasks of a job that wait after an eviction.
-    fn down_count(&self, job: JobId) -> usize {
-        let tasks = (0..)
-            .take(self.history.cell.job(job).tasks.len())
-            .map(|position| &self.tasks[self.number(TaskId { job, position }) as usize]);
-        tasks.filter(|it| it.log.evictions > 0 && matches!(it.phase, Phase::Waiting { .. })).count()
     }
 
     /// Returns the period of the timer and the cost of a migration.
@@ -88,7 +93,9 @@ impl Engine<'_, '_> {
             (self.number(task), &self.history.cell, self.session.snapshot());
         let (job, count) = (
             cell.job(task.job),
-            disrupted.entry(task.job).or_insert_with(|| self.down_count(task.job)),
+            disrupted
+                .entry(task.job)
+                .or_insert_with(|| down_count(self.history, &self.first_of, &self.tasks, task.job)),
         );
         let size = if self.history.gangs { job.tasks.len() } else { 1 };
         match to {
@@ -106,29 +113,11 @@ impl Engine<'_, '_> {
                     .choose(cell.task(task).limit.gpu)
                     .map(|gpu_devices| Placement { row, gpu_devices });
                 let at = at.filter(|&at| is_open && self.session.admits(task, at));
-                self.migrate(number, at.ok_or("it does not fit there")?);
+                let [_, cost_us] = self.timing_us().unwrap_or_default();
+                self.migrate(number, at.ok_or("it does not fit there")?, cost_us);
             }
         }
         *count += size;
         Ok(())
-    }
-
-    /// Traces have no event for a migration, so it is an eviction, a submission and a start in one instant.
-    fn migrate(&mut self, number: TaskNumber, to: Placement) {
-        let (id, on) = (self.id(number), MachineId::from_index(to.row));
-        let from = self.stop(number, Stop::Migrated);
-        // The batch queue keeps a gang as one job; a single task gets a new ticket with the cost in it.
-        if self.history.gangs && self.history.cell.job(id.job).tasks.len() > 1 {
-            self.session.rearrange(&[(id, to)], self.now_ms());
-        } else {
-            self.session.remove(id);
-            self.session.put(id, to.row, Some(to.gpu_devices), self.now_ms());
-        }
-        self.record.begun_count += self.weight(number);
-        self.count(number, TaskEventKind::Evict, Some(from));
-        self.count(number, TaskEventKind::Submit, None);
-        self.count(number, TaskEventKind::Schedule, Some(on));
-        self.tasks[number as usize].is_placed = true;
-        self.runs(number, on);
     }
 }

@@ -100,5 +100,8 @@ pub(crate) enum Stop {
     OutOfRoom,
     /// The task wanted more memory than the limit that the autoscaler gave it.
     OutOfMemory,
-    Migrated,
+    /// The task moves, which adds so much running time.
+    Migrated {
+        cost_us: u64,
+    },
 }

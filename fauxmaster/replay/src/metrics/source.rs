@@ -22,6 +22,7 @@ pub(crate) struct Source<'a> {
     pub knows_machines: bool,
     pub has_time_limits: bool,
     pub has_timer: bool,
+    pub is_pool: bool,
 }
 
 /// Makes a value of the whole cell.

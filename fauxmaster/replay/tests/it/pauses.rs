@@ -12,7 +12,7 @@ use replay::{
 };
 use scheduler::own::Hooks;
 use scheduler::queue::DISCIPLINES;
-use scheduler::{Accounting, Examine, Policy};
+use scheduler::{Accounting, Examine, Ordering, Policy};
 use traces::events::Happened;
 use traces::history::History;
 
@@ -93,23 +93,30 @@ fn setting() -> impl Strategy<Value = (Options, Scenario)> {
         "nomad-binpack",
         "random-fit",
         "fgd",
+        "shape-fit",
         "kube-default",
         "kube-1.20",
     ]);
     let disciplines = DISCIPLINES.iter().map(|it| it.name);
-    let queues = select(disciplines.chain(["", "turns", "omega"].repeat(4)).collect::<Vec<_>>());
+    let queues = select(
+        disciplines
+            .chain(["", "turns", "omega", "fifo for all", "largest-first"].repeat(4))
+            .collect::<Vec<_>>(),
+    );
     let rules = (
         prop::option::of(select(vec![ScaleRule::Hpa, ScaleRule::Autopilot])),
         prop::option::of(select(vec![LimitsRule::Autopilot, LimitsRule::Vpa])),
     );
     let flags = prop::array::uniform5(any::<bool>());
-    let extras = prop::array::uniform3(prop::bool::weighted(0.25));
+    let extras = prop::array::uniform4(prop::bool::weighted(0.25));
     (policies, queues, rules, flags, extras).prop_map(
         |(name, queue, (scale, limits), flags, extras)| {
-            let ([reclaims, is_empty, drains, is_slow, is_rare], [has_hooks, searches, scales]) =
-                (flags, extras);
+            let (
+                [reclaims, is_empty, drains, is_slow, is_rare],
+                [has_hooks, searches, scales, migrates],
+            ) = (flags, extras);
             let accounting = if reclaims { Accounting::Recorded } else { Accounting::Limits };
-            let options = Options {
+            let mut options = Options {
                 reclaim: reclaims.then_some(Estimator { hold_ms: 60_000, margin_permille: 50 }),
                 search_steps: searches.then_some(50),
                 autoscaling: scales.then_some(Autoscaling { scale, limits }),
@@ -121,12 +128,16 @@ fn setting() -> impl Strategy<Value = (Options, Scenario)> {
             let mut scenario = Scenario::default();
             scenario.start = if is_empty { Start::Empty } else { Start::Recorded };
             scenario.drains = drains;
+            scenario.migration = (migrates && queue != "omega").then(Default::default);
+            scenario.migration.iter_mut().for_each(|it| it.cost_us = 3 * SECOND);
             if is_slow || queue == "omega" {
                 scenario.decision_time = DecisionTime { job_us: 9 * SECOND, task_us: SECOND };
             }
             scenario.queueing.settings.thresholds_ms = vec![100_000];
             match queue {
                 "" => {}
+                "fifo for all" => options.policy = options.policy.in_order(Ordering::Submission),
+                "largest-first" => options.policy = options.policy.in_order(Ordering::LargestFirst),
                 "turns" => scenario.queueing.takes_turns = true,
                 "omega" => scenario.schedulers = Some(Schedulers::default()),
                 _ => scenario.queueing.settings.discipline = Some(queue.to_owned()),

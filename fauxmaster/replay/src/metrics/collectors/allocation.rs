@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, Metric, Scope, Source, Unit, Value};
+use crate::offered_load::Overload;
 use crate::tally::{Bands, Integral};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -13,6 +14,9 @@ pub(crate) struct Allocation {
     pub capacity: Integral,
     /// [`State::charged`](crate::metrics::event::State::charged) over time.
     pub charged_us: [u128; 6],
+    /// The same against the capacity.
+    #[serde(default)]
+    pub overload: Overload,
 }
 
 impl Collector for Allocation {
@@ -57,6 +61,15 @@ impl Collector for Allocation {
         self.capacity.add(state.capacity, us);
         for (sum, amount) in self.charged_us.iter_mut().zip(state.charged) {
             *sum += over_time(amount.unsigned_abs());
+        }
+        if state.charged != [0; 6] {
+            let ([cpu, ram, _, gpu, prod_cpu, prod_ram], all) =
+                (state.charged.map(i64::unsigned_abs), state.capacity);
+            self.overload.add(
+                us,
+                [cpu, ram, gpu, prod_cpu, prod_ram],
+                [all.milli_cpu, all.bytes, all.milli_gpu],
+            );
         }
     }
 }

@@ -14,13 +14,16 @@ impl Collector for Migrations {
         label: "migrations",
         unit: Unit::Number,
         negligible: 10.0,
-        definition: "if the policy has a timer: moves of a running task to another machine",
+        definition: "with `--migrate`, or if the policy has a timer: moves of a running task to another machine",
         scope: Scope::Cell,
-        compute: |of| cell(of.has_timer.then_some(of.all.migrations.0 as f64)),
+        compute: |of| {
+            let migrates = of.has_timer || of.scenario.migration.is_some();
+            cell(migrates.then_some(of.all.migrations.0 as f64))
+        },
     }];
 
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
-        if let Event::Task(.., TaskEvent::Stopped(Stop::Migrated)) = event {
+        if let Event::Task(.., TaskEvent::Stopped(Stop::Migrated { .. })) = event {
             self.0 += 1;
         }
     }

@@ -8,6 +8,7 @@
 pub(crate) mod allocation;
 pub(crate) mod efficiency;
 pub(crate) mod evictions;
+pub(crate) mod fewest;
 pub(crate) mod jobs;
 pub(crate) mod migrations;
 pub(crate) mod packing;
@@ -70,6 +71,7 @@ collectors! {
     shortages: shortages::Shortages,
     migrations: migrations::Migrations,
     efficiency: efficiency::Windows,
+    fewest: fewest::Fewest,
 }
 
 /// All metrics, in the order of tables.

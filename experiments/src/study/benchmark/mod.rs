@@ -1,0 +1,214 @@
+//! The benchmark of placement quality: how many machines each policy needs in each case of a suite.
+//!
+//! In: policies and a suite. Out: the folder of a study, with a scorecard. Each sample of a case is a study of its own with
+//! the policies as its factor, so all that studies can do holds here too.
+//!
+//! - `suite`: the file, and the studies that it stands for.
+//! - `scorecard`: the runs as distances from the best. `tables`: what is shown of them.
+
+mod scorecard;
+mod suite;
+mod tables;
+
+use std::num::NonZeroU16;
+use std::path::PathBuf;
+
+use anyhow::{Context, ensure};
+use fauxmaster::kube::config::policy_by_name;
+use fauxmaster::measure::Measured;
+use fauxmaster::metrics::distinct;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use self::suite::Suite;
+pub(super) use self::tables::{TEMPLATE, add_files};
+use super::file::{Map, Run, hint};
+use super::{Host, Status, StudyArgs};
+use crate::public_traces::DataArgs;
+
+/// What a benchmark compares.
+#[derive(Clone, Debug, clap::Args)]
+#[non_exhaustive]
+pub struct BenchmarkArgs {
+    /// Policies to compare [default: those of the suite]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub policies: Vec<String>,
+    /// Run only these cases
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub cases: Vec<String>,
+    /// Number of samples of each workload [default: that of the suite; with --quick, 2]
+    #[arg(long, value_name = "N")]
+    pub seeds: Option<NonZeroU16>,
+    /// Leave out the whole schedulers, which add a queue order and migration to each score
+    #[arg(long)]
+    pub scores_only: bool,
+    /// A suite of your own [default: the one that comes with the program]
+    #[arg(long, value_name = "FILE")]
+    pub suite: Option<PathBuf>,
+    /// Where the public traces are.
+    #[command(flatten)]
+    pub data: DataArgs,
+}
+
+const QUICK_SEED_COUNT: u16 = 2;
+
+/// What a plan says about its studies if they are a benchmark.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Benchmark {
+    title: String,
+    version: u32,
+    share: String,
+    /// The file of the suite.
+    text: String,
+    is_quick: bool,
+    seed_count: u16,
+    /// The plan has a study for each of these and each seed, in this order.
+    cases: Vec<Case>,
+    /// Cases that lack a file, each with the reason.
+    skipped: Vec<(String, String)>,
+    entrants: Vec<Entrant>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Case {
+    name: String,
+    about: String,
+    run: Run,
+    is_control: bool,
+    /// Whether the seed draws the workload, beside machines and ties.
+    is_sampled: bool,
+}
+
+/// A policy, alone or with stages.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Entrant {
+    name: String,
+    policy: String,
+    /// Whether it only chooses machines. The others are whole schedulers, and take part only in replays that are no controls.
+    is_score: bool,
+    options: Map,
+}
+
+impl Entrant {
+    fn takes_part(&self, case: &Case) -> bool {
+        self.is_score || case.run == Run::Replay && !case.is_control
+    }
+}
+
+impl Benchmark {
+    /// Whether a plan with so many studies can be this benchmark.
+    pub(super) fn has_studies(&self, count: usize) -> bool {
+        self.cases.len() * usize::from(self.seed_count) == count
+    }
+}
+
+/// Whether a policy decides more than the machine of a task.
+fn is_whole_scheduler(name: &str, host: &dyn Host) -> anyhow::Result<bool> {
+    let (base, mut is_whole) = (name.strip_suffix(replay::Options::OPTIMISED), false);
+    host.with_policy(name, true, &mut |custom, _| {
+        let policy = custom.map_or_else(|| policy_by_name(base.unwrap_or(name)), Ok)?;
+        is_whole = policy
+            .hooks()
+            .is_some_and(|it| it.first_of(&["admit", "order", "schedule", "timer"]).is_some());
+        Ok(Measured::default())
+    })?;
+    Ok(is_whole || base.is_some())
+}
+
+fn entrants(suite: &Suite, args: &BenchmarkArgs, host: &dyn Host) -> anyhow::Result<Vec<Entrant>> {
+    let names = if args.policies.is_empty() { &suite.policies } else { &args.policies };
+    ensure!(distinct(names).len() == names.len(), "--policies names a policy twice");
+    let mut all = Vec::new();
+    for name in names {
+        let is_score = !is_whole_scheduler(name, host).context("--policies")?;
+        all.push(Entrant {
+            name: name.clone(),
+            policy: name.clone(),
+            is_score,
+            options: Map::new(),
+        });
+    }
+    let scores: Vec<Entrant> = all.iter().filter(|it| it.is_score).cloned().collect();
+    ensure!(
+        !scores.is_empty(),
+        "--policies needs a policy that only chooses machines, to measure distances from"
+    );
+    for (stages, options) in suite.schedulers.iter().filter(|_| !args.scores_only) {
+        let with_stages = |it: &Entrant| {
+            let (name, options) = (format!("{}+{stages}", it.name), options.clone());
+            Entrant { name, options, is_score: false, ..it.clone() }
+        };
+        all.extend(scores.iter().map(with_stages));
+    }
+    Ok(all)
+}
+
+/// Runs a benchmark as [`run`](super::run) does a study.
+///
+/// # Errors
+/// As that does, and if no case can be run.
+pub fn benchmark(
+    wanted: &BenchmarkArgs,
+    args: &StudyArgs,
+    host: &dyn Host,
+) -> anyhow::Result<Status> {
+    let suite = Suite::read(wanted.suite.as_deref())?;
+    let known = || suite.cases.iter().map(|it| it.0.as_str());
+    if let Some(name) = wanted.cases.iter().find(|name| known().all(|it| it != *name)) {
+        anyhow::bail!("--cases: the suite has no case `{name}`; {}", hint(name, known()));
+    }
+    let usual_count = if args.quick { QUICK_SEED_COUNT } else { suite.seeds.get() };
+    let mut plan = Benchmark {
+        title: suite.title.clone(),
+        version: suite.version,
+        share: suite.share.clone(),
+        text: suite.text.clone(),
+        is_quick: args.quick,
+        seed_count: wanted.seeds.map_or(usual_count, NonZeroU16::get),
+        cases: Vec::new(),
+        skipped: Vec::new(),
+        entrants: entrants(&suite, wanted, host)?,
+    };
+    let mut sources = Vec::new();
+    for (name, written) in
+        suite.cases.iter().filter(|it| wanted.cases.is_empty() || wanted.cases.contains(&it.0))
+    {
+        if args.quick && written.quick.is_none() {
+            ensure!(wanted.cases.is_empty(), "--cases: `{name}` has no quick version");
+            continue;
+        }
+        let options = match written.options_in(&wanted.data.folder()?, args.quick) {
+            Ok(options) => options,
+            Err(why) => {
+                plan.skipped.push((name.clone(), why));
+                continue;
+            }
+        };
+        let case = Case {
+            name: name.clone(),
+            about: written.about.clone(),
+            run: written.run,
+            is_control: written.control,
+            is_sampled: options.contains_key("load")
+                || options.values().any(|it| it.to_string().contains("${seed}")),
+        };
+        let level = |it: &Entrant| {
+            let mut options = it.options.clone();
+            options.insert("policy".to_owned(), json!(it.policy));
+            (it.name.clone(), options.into())
+        };
+        let levels: Map =
+            plan.entrants.iter().filter(|it| it.takes_part(&case)).map(level).collect();
+        for seed in 1..=plan.seed_count {
+            sources.push((
+                format!("cases/{name}-{seed}/"),
+                suite.study(&case, &options, &levels, seed)?,
+            ));
+        }
+        plan.cases.push(case);
+    }
+    let why: String = plan.skipped.iter().map(|(name, why)| format!("; {name}: {why}")).collect();
+    ensure!(!plan.cases.is_empty(), "no case can be run{why}");
+    // The sources are the quick version already.
+    super::run_all(None, Some(plan), &sources, &StudyArgs { quick: false, ..args.clone() }, host)
+}

@@ -1,0 +1,128 @@
+//! The options of a compaction that go beyond the paper's method.
+
+use cell::{Cell, JobKind, TaskId};
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
+use scheduler::{Slot, Snapshot};
+
+use super::CompactError;
+use crate::bound::amounts;
+use crate::run::values::ShareArg;
+
+/// Where a compaction departs from the paper's method; by default nowhere.
+#[derive(clap::Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[command(about = None, long_about = None)]
+#[non_exhaustive]
+pub struct CompactRules {
+    /// Let at most this share of each resource's demand stay pending, such as 0.2%, instead of --pending-allowance.
+    /// That counts tasks, and so rewards leaving out the largest.
+    #[arg(long, value_name = "SHARE")]
+    pub pending_share: Option<ShareArg>,
+    /// Keep the hard rules of jobs that are larger than half the cell, which the paper makes soft.
+    #[arg(long)]
+    pub keep_constraints: bool,
+    /// Which machines are kept.
+    #[arg(long, value_enum, default_value_t)]
+    pub machine_order: MachineOrder,
+    /// Whether a trial without enough machines is a censored result, and no error.
+    #[arg(skip)]
+    pub(crate) censors: bool,
+}
+
+/// The order in which a trial takes machines.
+#[derive(ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MachineOrder {
+    /// Drawn at random, which keeps their mix.
+    #[default]
+    Random,
+    /// Those that cover the largest share of the demand, over all resources.
+    LargestFirst,
+}
+
+impl CompactRules {
+    /// Returns a report as JSON has it, with the rules that are not the paper's.
+    ///
+    /// # Errors
+    /// If the report is no JSON.
+    pub fn beside(self, report: &impl serde::Serialize) -> serde_json::Result<serde_json::Value> {
+        let mut all = serde_json::to_value(report)?;
+        if self != Self::default() {
+            all["pending_share"] = self.pending_share.map(ShareArg::value).into();
+            all["keep_constraints"] = self.keep_constraints.into();
+            all["machine_order"] =
+                self.machine_order.to_possible_value().as_ref().map(PossibleValue::get_name).into();
+        }
+        Ok(all)
+    }
+
+    /// Words the error of a compaction by these rules.
+    #[must_use]
+    pub fn explain(self, error: CompactError) -> anyhow::Error {
+        match (self.pending_share, &error) {
+            (Some(share), CompactError::DoesNotFit { policy, pending, clones, .. }) => {
+                anyhow::anyhow!(
+                    "more than {share} of a resource's demand stays pending under {policy}: {pending} tasks fit on no machine, \
+                 or found no room on {clones} times the cell's"
+                )
+            }
+            _ => error.into(),
+        }
+    }
+
+    /// Whether copies of the cell come one after another. A number of machines then means the same ones under every policy.
+    pub(super) fn repeats_order(self) -> bool {
+        self.pending_share.is_some() || self.machine_order != MachineOrder::Random
+    }
+}
+
+/// Sums up the limits of tasks: CPU, RAM, disk and GPU.
+pub(super) fn demand(cell: &Cell, tasks: &[TaskId]) -> [u128; 4] {
+    let limits = tasks.iter().map(|&task| amounts(cell.task(task).limit));
+    limits.fold([0; 4], |sum, own| std::array::from_fn(|at| sum[at] + u128::from(own[at])))
+}
+
+/// Returns the most tasks whose limits can be within an allowance.
+pub(super) fn most_within(cell: &Cell, tasks: &[TaskId], allowed: [u128; 4]) -> usize {
+    let most = |at: usize| {
+        let mut all: Vec<u64> =
+            tasks.iter().map(|&task| amounts(cell.task(task).limit)[at]).collect();
+        all.sort_unstable();
+        let sums = all.into_iter().scan(0, |sum, own| {
+            *sum += u128::from(own);
+            Some(*sum)
+        });
+        sums.take_while(|&sum| sum <= allowed[at]).count()
+    };
+    (0..4).map(most).min().unwrap_or(0)
+}
+
+/// Sorts machines by the shares of a demand that they cover.
+pub(super) fn sort_by_size(cell: &Cell, order: &mut [Slot], demand: [u128; 4]) {
+    let size = |slot: &Slot| -> f64 {
+        let of = &cell.machine(slot.machine).capacity;
+        let amounts =
+            [of.cpu.0, of.ram.0, of.disk.map_or(0, |it| it.0), u64::from(of.gpu_count) * 1000];
+        amounts
+            .into_iter()
+            .zip(demand)
+            .filter(|it| it.1 > 0)
+            .map(|(own, all)| own as f64 / all as f64)
+            .sum()
+    };
+    order.sort_by(|a, b| size(b).total_cmp(&size(a)));
+}
+
+/// Returns the mean share of a job's placed tasks on one machine, over the jobs that have several.
+pub(super) fn spread(end: &Snapshot<'_>, tasks: &[TaskId]) -> Option<f64> {
+    let tasks = tasks.iter().filter(|task| end.cell().job(task.job).kind == JobKind::Job);
+    let mut places: Vec<_> =
+        tasks.filter_map(|&it| Some((it.job, end.slot(end.placement(it)?.row)))).collect();
+    places.sort_unstable_by_key(|(job, slot)| (*job, slot.machine, slot.clone));
+    let share = |job: &[_]| {
+        job.chunk_by(PartialEq::eq).map(<[_]>::len).max().unwrap_or(0) as f64 / job.len() as f64
+    };
+    let shares: Vec<f64> =
+        places.chunk_by(|a, b| a.0 == b.0).filter(|it| it.len() > 1).map(share).collect();
+    (!shares.is_empty()).then(|| shares.iter().sum::<f64>() / shares.len() as f64)
+}

@@ -1,0 +1,116 @@
+"""The benchmark of placement quality, as `experiments benchmark` runs it."""
+
+from __future__ import annotations
+
+import html
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+import pyarrow as pa
+
+from . import _native
+from ._host import Host
+from ._options import named_in_python, written
+from ._policy import Policy, PolicyLike
+from ._progress import Bar
+from ._study import Study, _of, _plain
+
+
+@dataclass(frozen=True, repr=False)
+class Scorecard:
+    """The result of a benchmark. Distances are shares: 0.02 is 2 % more machines."""
+
+    policy: str
+    """Name of the policy that `worst`, `mean` and `over_bound` are about."""
+    study: Study
+    """The runs, with their folder and their failures."""
+
+    def summary(self) -> str:
+        """Return the tables, the cases that are lost and those that were skipped, to print."""
+        return self.study.summary()
+
+    @cached_property
+    def runs(self) -> pa.Table:
+        """`scorecard.csv`: `case`, `policy`, `seed`, `machines`, `bound`, and the costs of tight packing."""
+        return self.study._table("scorecard.csv")
+
+    @cached_property
+    def cases(self) -> pa.Table:
+        """`cases.csv`: each policy's mean in each case, and its distances from the best and from its best rival."""
+        return self.study._table("cases.csv")
+
+    @cached_property
+    def policies(self) -> pa.Table:
+        """`summary.csv`: the headline of each policy."""
+        return self.study._table("summary.csv")
+
+    @property
+    def worst(self) -> float:
+        """The distance from the best score in the policy's worst case."""
+        return self._headline("worst")
+
+    @property
+    def mean(self) -> float:
+        """The mean of that distance over the cases."""
+        return self._headline("mean")
+
+    @property
+    def over_bound(self) -> float:
+        """The mean distance from the lower bound, which does not depend on the rivals."""
+        return self._headline("over_bound")
+
+    def _headline(self, column: str) -> float:
+        for name, why in self.study.failures.items():
+            raise ValueError(f"{name} has failed: {why}")
+        for row in self.policies.to_pylist():
+            if row["policy"] == self.policy:
+                return float(row[column])
+        raise ValueError(f"{self.policy} took part in no case other than a control")
+
+    def _repr_html_(self) -> str:
+        """Show the tables below the cell of a notebook."""
+        return f"<pre>{html.escape(self.summary())}</pre>"
+
+    def __repr__(self) -> str:
+        return f"<fauxmaster.Scorecard of {self.policy} in {self.study.folder}>"
+
+
+def benchmark(
+    policy: PolicyLike = "shape-fit",
+    *,
+    against: Sequence[PolicyLike] = ("shape-fit", "borg-hybrid", "best-fit", "kube-default"),
+    out: str | os.PathLike[str] = "out/benchmark",
+    cases: Sequence[str] = (),
+    quick: bool = False,
+    scores_only: bool = False,
+    threads: int | None = None,
+    sbatch: Sequence[str] = (),
+    **options: Any,
+) -> Scorecard:
+    """Measure how many machines a policy needs beside others, over a suite of workloads.
+
+    >>> fm.benchmark(mine, quick=True).worst  # doctest: +SKIP
+
+    It is a `study` in the folder `out`, so a second call repeats only the runs of a function that has changed.
+    The other parameters are the options of `experiments benchmark`, such as `suite`, `data`, `seeds` and `on`.
+    """
+    for name, value in [("against", against), ("cases", cases), ("sbatch", sbatch)]:
+        if isinstance(value, str):
+            raise TypeError(f"{name} is a list, such as [{value!r}]")
+    functions: dict[str, Policy] = {}
+    names = list(dict.fromkeys(_plain([policy, *against], functions)))
+    host = Host.of(list(functions.values()))
+    given = written(
+        out=os.fspath(out),
+        policies=",".join(names),
+        cases=",".join(cases) or None,
+        quick=quick,
+        scores_only=scores_only,
+        threads=1 if threads is None and host.shares_functions else threads,
+        **options,
+    )
+    with named_in_python(), Bar("runs") as bar:
+        return Scorecard(names[0], _of(out, _native.study_benchmark([*given, "--", *sbatch], host, bar.show)))

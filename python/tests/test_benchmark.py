@@ -1,0 +1,55 @@
+import pytest
+
+import fauxmaster as fm
+
+SMALL = {"quick": True, "seeds": 1, "against": ["best-fit"]}
+SUITE = """{title: t, version: 1, share: 1%, seeds: 1, policies: [best-fit], schedulers: {moves: {migrate: 1s}},
+cases: {pods: {options: {trace: 'generated:gpu,scale=0.1', until: 1h}}}}"""
+
+
+@fm.by_class
+def emptiest(task, machines):
+    return machines.free_cpu / machines.cpu
+
+
+def broken(task, machines):
+    return 1 // 0
+
+
+class Newest(fm.Policy):
+    """It fails if one instance serves two replays."""
+
+    last = 0.0
+
+    def order(self, waiting, cell):
+        assert cell.now >= self.last
+        self.last = cell.now
+        return -waiting.submitted
+
+
+def test_a_function_gets_its_distance_from_the_best(tmp_path):
+    card = fm.benchmark(emptiest, cases=["services"], scores_only=True, out=tmp_path, **SMALL)
+    mine, best = card.runs["machines"].to_pylist()
+    assert card.worst == card.mean == pytest.approx(mine / best - 1) and mine > best
+    assert card.over_bound > card.worst and "emptiest loses services" in card.summary()
+    assert fm.verify(tmp_path).is_same
+
+
+def test_a_policy_that_orders_is_a_whole_scheduler_and_new_for_each_replay(tmp_path):
+    (tmp_path / "suite.yaml").write_text(SUITE)
+    card = fm.benchmark(Newest, against=["best-fit"], suite=tmp_path / "suite.yaml", out=tmp_path / "out")
+    kinds = {row["policy"]: row["kind"] for row in card.policies.to_pylist()}
+    assert kinds == {"Newest": "scheduler", "best-fit": "score", "best-fit+moves": "scheduler"}
+
+
+def test_a_failure_is_no_score(tmp_path):
+    card = fm.benchmark(broken, cases=["google-packing"], out=tmp_path, **SMALL)
+    with pytest.raises(ValueError, match="ZeroDivisionError"):
+        _ = card.worst
+    with pytest.raises(ValueError, match="benchmark"):
+        fm.replay("generated:unit", emptiest, fewest_machines=True)
+
+
+def test_a_compaction_takes_a_share_of_each_resource():
+    compaction = fm.compact("part:30:google-2011-t0", "shape-fit", trials=1, pending_share="1%", keep_constraints=True)
+    assert "1% of each resource" in compaction.summary() and compaction.report["jobs_softened"] == 0

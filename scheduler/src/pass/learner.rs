@@ -1,0 +1,218 @@
+//! What a pass keeps for [`shape_fit`](crate::score::shape_fit): the past, the queue and the machines in terms of its shapes.
+//!
+//! All sums are integers. So prices follow from the cell as it is and from what has arrived, and not from the order of
+//! changes, and a pause changes no decision.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::TaskId;
+
+use super::grid::Grid;
+use super::rows::Room;
+use crate::score::shape_fit::{
+    Counter, Devices, Lanes, Machine, Market, Point, Quote, SHAPE_COUNT, Scale, Typical,
+};
+use crate::score::{HostView, inverse};
+use crate::stage::SavedLearner;
+use crate::state::arrivals::{Arrivals, Shape};
+use crate::state::snapshot::{DISK_UNSTATED, Demand, HostInfo, Snapshot};
+
+/// Most machines that are all scored. Our choice: a larger cell gains little from it.
+const SCAN_MAX: usize = 1024;
+
+/// The typical shapes are chosen anew when the arrivals have grown by a quarter, and at the latest after so many, or
+/// after one for each machine if that is more.
+const REFIT_EVERY: usize = 1024;
+
+/// Sums of slots and of sizes count in so many parts.
+const PARTS: f64 = (1 << 20) as f64;
+
+#[expect(clippy::cast_possible_truncation, reason = "far below 2^63")]
+fn parts(amount: f64) -> i64 {
+    (amount * PARTS) as i64
+}
+
+#[derive(Debug)]
+pub(super) struct Learner {
+    scale: Scale,
+    arrivals: Arrivals,
+    typical: Typical,
+    /// Arrivals until the typical shapes are chosen anew.
+    refit_in: u64,
+    points: Vec<Point>,
+    pub counter: Counter,
+    /// By row. The rooms lie apart, because most machines of a full cell fail by these alone.
+    pub rooms: Vec<Room>,
+    pub machines: Vec<Machine>,
+    pub grid: Option<Grid>,
+    slots: [i64; SHAPE_COUNT],
+    /// Free CPU, RAM and GPUs of the open machines, less those of the waiting tasks.
+    room: [i64; 3],
+    waiting: BTreeSet<TaskId>,
+    waiting_shapes: BTreeMap<Shape, i64>,
+    /// The size of the waiting tasks that are nearest to each typical shape.
+    wanted: [i64; SHAPE_COUNT],
+}
+
+/// Positions of the resources of [`Learner::room`] among the amounts.
+const SUMMED: [usize; 3] = [0, 1, 3];
+
+impl Learner {
+    pub(super) fn new(snapshot: &Snapshot<'_>) -> Self {
+        let (scale, count) = (Scale::of(snapshot), snapshot.machine_count());
+        let kept = snapshot.arrivals.as_deref().cloned();
+        Self {
+            grid: (count > SCAN_MAX)
+                .then(|| Grid::new([scale.per_unit[0], scale.per_unit[1]], count)),
+            arrivals: kept.unwrap_or_else(|| Arrivals::of_placed(snapshot.cell, snapshot)),
+            scale,
+            typical: Typical::default(),
+            refit_in: 0,
+            points: Vec::new(),
+            counter: Counter::default(),
+            rooms: Vec::with_capacity(count),
+            machines: Vec::with_capacity(count),
+            slots: [0; SHAPE_COUNT],
+            room: [0; 3],
+            waiting: BTreeSet::new(),
+            waiting_shapes: BTreeMap::new(),
+            wanted: [0; SHAPE_COUNT],
+        }
+    }
+
+    /// Replaces a machine, or adds the next one.
+    pub(super) fn set_machine(&mut self, row: usize, room: Room, host: &HostInfo) {
+        if row == self.rooms.len() {
+            self.rooms.push(room);
+            self.machines.push(Machine::default());
+        }
+        self.count_machine(row, -1);
+        let HostView { free: [cpu, ram, disk, gpu], capacity, .. } = HostView::of(host);
+        let devices = Devices::of(&host.gpus);
+        let resource_count = capacity.iter().filter(|it| **it > 0.0).count() as f64;
+        // Without a stated disk there is enough, but an infinite amount would make the free fraction NaN.
+        let disk = if host.capacity.disk == DISK_UNSTATED { f64::MAX } else { disk };
+        let free = [cpu, ram, disk, gpu, room.prod_free_cpu, room.prod_free_ram];
+        let is_open = !room.free_cpu.is_nan();
+        self.rooms[row] = room;
+        self.machines[row] = match is_open {
+            true => Machine {
+                free,
+                per_unit: capacity.map(|it| inverse(it * resource_count)),
+                devices,
+                slots: self.counter.slots(|at| free[at], &devices),
+            },
+            false => Machine::default(),
+        };
+        self.count_machine(row, 1);
+        if let Some(grid) = &mut self.grid {
+            grid.set(row, is_open.then_some(([cpu, ram], devices.whole_count)));
+        }
+    }
+
+    fn count_machine(&mut self, row: usize, sign: i64) {
+        let Machine { free, slots, .. } = &self.machines[row];
+        (0..SHAPE_COUNT).for_each(|at| self.slots[at] += sign * parts(slots[at].into()));
+        for (sum, at) in self.room.iter_mut().zip(SUMMED) {
+            *sum += sign * parts(free[at].max(0.0) * self.scale.per_unit[at]);
+        }
+    }
+
+    /// Notes the arrival of a task.
+    pub(super) fn learn(&mut self, snapshot: &Snapshot<'_>, task: TaskId) {
+        let Some(shape) = Shape::of(snapshot.cell, snapshot, task) else { return };
+        let is_news = self.arrivals.add(shape)
+            && (self.points.len() < SHAPE_COUNT
+                || self.scale.point(&shape).size > self.points[0].size);
+        self.refit_in = if is_news { 0 } else { self.refit_in.saturating_sub(1) };
+    }
+
+    /// Notes that a task is in the queue, or that it is not.
+    pub(super) fn set_waiting(&mut self, snapshot: &Snapshot<'_>, task: TaskId, waits: bool) {
+        let is_change = if waits { self.waiting.insert(task) } else { self.waiting.remove(&task) };
+        let shape = is_change.then(|| Shape::of(snapshot.cell, snapshot, task)).flatten();
+        let Some(shape) = shape.filter(|it| self.scale.can_help(it)) else { return };
+        let sign = if waits { 1 } else { -1 };
+        let count = self.waiting_shapes.entry(shape).or_default();
+        *count += sign;
+        if *count == 0 {
+            self.waiting_shapes.remove(&shape);
+        }
+        for (sum, at) in self.room.iter_mut().zip(SUMMED) {
+            *sum -= sign * parts(shape.amounts[at] as f64 * self.scale.per_unit[at]);
+        }
+        want(&mut self.wanted, &self.points, self.scale.point(&shape), sign);
+    }
+
+    /// Chooses the typical shapes anew if that is due.
+    pub(super) fn refit(&mut self) {
+        if self.refit_in == 0 {
+            let most = REFIT_EVERY.max(self.machines.len()) as u64;
+            self.refit_in = 1 + (self.arrivals.count() / 4).min(most);
+            self.set_typical(Typical::of(&self.arrivals, &self.scale));
+        }
+    }
+
+    fn set_typical(&mut self, typical: Typical) {
+        let shapes = typical.shapes();
+        if std::mem::replace(&mut self.typical, typical).shapes() == shapes {
+            return;
+        }
+        self.points = shapes.iter().map(|it| self.scale.point(it)).collect();
+        self.counter = Counter::of(&shapes);
+        for row in 0..self.machines.len() {
+            self.count_machine(row, -1);
+            let Machine { free, devices, slots, .. } = &mut self.machines[row];
+            if !self.rooms[row].free_cpu.is_nan() {
+                *slots = self.counter.slots(|at| free[at], devices);
+            }
+            self.count_machine(row, 1);
+        }
+        self.wanted = [0; SHAPE_COUNT];
+        for (shape, &count) in &self.waiting_shapes {
+            want(&mut self.wanted, &self.points, self.scale.point(shape), count);
+        }
+    }
+
+    fn markets(&self) -> impl Iterator<Item = Market> + Clone {
+        self.points.iter().enumerate().map(|(at, point)| Market {
+            size: point.size,
+            share: self.typical.share(at),
+            waiting: self.wanted[at] as f64 / PARTS,
+            slots: self.slots[at].max(0) as f64 / PARTS,
+        })
+    }
+
+    /// Returns the present prices for a task.
+    pub(super) fn quote(&self, demand: &Demand) -> Quote {
+        let shape = Shape::of_demand(demand);
+        let stated = self.room.into_iter().zip(SUMMED).filter(|it| self.scale.per_unit[it.1] > 0.0);
+        let room = stated.map(|it| it.0).min().unwrap_or(0) as f64 / PARTS;
+        Quote::new((shape.amounts, demand.gpu, self.scale.point(&shape).size), self.markets(), room)
+    }
+
+    /// Iterates over the typical shapes, each with the slots that the cell has for it.
+    pub(super) fn typical(&self) -> impl Iterator<Item = (Shape, f64)> {
+        self.typical.shapes().into_iter().zip(self.markets().map(|it| it.slots))
+    }
+
+    /// Returns what [`Quote::on`] does, for a row.
+    #[inline(always)]
+    pub(super) fn cost(&self, quote: &Quote, row: usize) -> Option<(f32, u16, Lanes)> {
+        quote.on(&self.counter, &self.machines[row])
+    }
+
+    pub(super) fn save(&self) -> SavedLearner {
+        let (arrivals, refit_in) = (self.arrivals.clone(), self.refit_in);
+        SavedLearner { arrivals, typical: self.typical.0.clone(), refit_in }
+    }
+
+    pub(super) fn restore(&mut self, saved: SavedLearner) {
+        (self.arrivals, self.refit_in) = (saved.arrivals, saved.refit_in);
+        self.set_typical(Typical(saved.typical));
+    }
+}
+
+fn want(wanted: &mut [i64; SHAPE_COUNT], typical: &[Point], point: Point, count: i64) {
+    point.nearest(typical).into_iter().for_each(|at| wanted[at] += count * parts(point.size));
+}
