@@ -27,7 +27,9 @@ def blend(weight):
 
 def objective(weight, cases, out):
     # The quick version keeps this example short; a paper needs the full one.
-    card = fm.benchmark(blend(weight), against=[], cases=cases, quick=True, seeds=1, scores_only=True, out=out)
+    card = fm.benchmark(
+        blend(weight), against=[], cases=cases, quick=True, seeds=1, scores_only=True, out=out
+    )
     return card.over_bound
 
 
@@ -36,4 +38,5 @@ if __name__ == "__main__":
         tuned = {weight: objective(weight, TUNING, out) for weight in [0.0, 0.5, 1.0]}
         best = min(tuned, key=tuned.get)
         print(f"tuned: the weight {best} is {tuned[best]:.1%} over the bound, and best fit {tuned[0.0]:.1%}")
-        print(f"tested: it is {objective(best, TEST, out):.1%} over, and best fit {objective(0.0, TEST, out):.1%}")
+        tested = {weight: objective(weight, TEST, out) for weight in [best, 0.0]}
+        print(f"tested: it is {tested[best]:.1%} over, and best fit {tested[0.0]:.1%}")

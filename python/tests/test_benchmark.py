@@ -3,7 +3,8 @@ import pytest
 import fauxmaster as fm
 
 SMALL = {"quick": True, "seeds": 1, "against": ["best-fit"]}
-SUITE = """{title: t, version: 1, share: 1%, seeds: 1, policies: [best-fit], schedulers: {moves: {migrate: 1s}},
+SUITE = """{title: t, version: 1, share: 1%, seeds: 1, policies: [best-fit],
+schedulers: {moves: {migrate: 1s}},
 cases: {pods: {options: {trace: 'generated:gpu,scale=0.1', until: 1h}}}}"""
 
 
@@ -51,5 +52,7 @@ def test_a_failure_is_no_score(tmp_path):
 
 
 def test_a_compaction_takes_a_share_of_each_resource():
-    compaction = fm.compact("part:30:google-2011-t0", "shape-fit", trials=1, pending_share="1%", keep_constraints=True)
+    compaction = fm.compact(
+        "part:30:google-2011-t0", "shape-fit", trials=1, pending_share="1%", keep_constraints=True
+    )
     assert "1% of each resource" in compaction.summary() and compaction.report["jobs_softened"] == 0

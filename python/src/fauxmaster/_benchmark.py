@@ -39,7 +39,7 @@ class Scorecard:
 
     @cached_property
     def cases(self) -> pa.Table:
-        """`cases.csv`: each policy's mean in each case, and its distances from the best and from its best rival."""
+        """`cases.csv`: each policy's mean in each case, and its distance from the best and its best rival."""
         return self.study._table("cases.csv")
 
     @cached_property
@@ -94,8 +94,8 @@ def benchmark(
 
     >>> fm.benchmark(mine, quick=True).worst  # doctest: +SKIP
 
-    It is a `study` in the folder `out`, so a second call repeats only the runs of a function that has changed.
-    The other parameters are the options of `experiments benchmark`, such as `suite`, `data`, `seeds` and `on`.
+    It is a `study` in the folder `out`, so a second call repeats only the runs of a changed function.
+    The other parameters are the options of `experiments benchmark`, such as `suite`, `data` and `on`.
     """
     for name, value in [("against", against), ("cases", cases), ("sbatch", sbatch)]:
         if isinstance(value, str):
