@@ -228,50 +228,18 @@ impl<'a> Compaction<'a> {
             true => (Cow::Borrowed(cell), 0),
             false => soften_large_jobs(cell, &tasks),
         };
-        let task_count = count_tasks(&cell, &tasks);
-        #[expect(
-            clippy::cast_precision_loss,
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "a share of a count of tasks"
-        )]
-        let allowed = (task_count as f64 * options.pending_allowance).floor() as usize;
         let fitting = fitting_machines(&cell, &tasks);
         let hopeless = tasks.iter().zip(&fitting).filter(|it| *it.1 == 0).map(|it| *it.0).collect();
         let demand = rules::demand(&cell, &tasks);
-        if let Some(share) = rules.pending_share {
-            let limits = demand.map(|it| share.of(it));
-            let allowed = rules::most_within(&cell, &tasks, limits);
-            let volume =
-                Volume::of(&cell, &tasks, options.accounting, 0, None).without(limits, allowed);
-            let picky = None;
-            return Ok(Self {
-                cell,
-                tasks,
-                options,
-                rules,
-                volume,
-                allowed,
-                demand,
-                picky,
-                hopeless,
-                jobs_softened,
-            });
-        }
-        let is_picky = |machines: &usize| machines * PICKY_ONE_IN < cell.machines.len();
-        let picky_tasks: Vec<bool> = fitting.iter().map(is_picky).collect();
-        let has_picky = picky_tasks.contains(&true);
-        let volume = Volume::of(
-            &cell,
-            &tasks,
-            options.accounting,
-            allowed,
-            has_picky.then_some(picky_tasks.as_slice()),
-        );
-        let picky = has_picky.then(|| {
-            let wanted: BTreeMap<TaskId, bool> = tasks.iter().copied().zip(picky_tasks).collect();
-            cell.tasks().map(|(id, _, _)| wanted.get(&id).copied().unwrap_or(false)).collect()
-        });
+        let (volume, allowed, picky) = match rules.pending_share {
+            Some(share) => {
+                let limits = demand.map(|it| share.of(it));
+                let allowed = rules::most_within(&cell, &tasks, limits);
+                let whole = Volume::of(&cell, &tasks, options.accounting, 0, None);
+                (whole.without(limits, allowed), allowed, None)
+            }
+            None => by_task_count(&cell, &tasks, options, &fitting),
+        };
         Ok(Self {
             cell,
             tasks,
@@ -516,6 +484,38 @@ impl<'a> Compaction<'a> {
             allowed: self.allowed,
         }
     }
+}
+
+/// Applies the paper's allowance. Returns the volume that has to fit, the number of tasks that may stay pending, and which
+/// tasks of the cell may. `fitting` has the number of machines that could run each task.
+#[expect(
+    clippy::cast_precision_loss,
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "a share of a count of tasks"
+)]
+fn by_task_count(
+    cell: &Cell,
+    tasks: &[TaskId],
+    options: &CompactOptions,
+    fitting: &[usize],
+) -> (Volume, usize, Option<Vec<bool>>) {
+    let allowed = (count_tasks(cell, tasks) as f64 * options.pending_allowance).floor() as usize;
+    let is_picky = |machines: &usize| machines * PICKY_ONE_IN < cell.machines.len();
+    let picky_tasks: Vec<bool> = fitting.iter().map(is_picky).collect();
+    let has_picky = picky_tasks.contains(&true);
+    let volume = Volume::of(
+        cell,
+        tasks,
+        options.accounting,
+        allowed,
+        has_picky.then_some(picky_tasks.as_slice()),
+    );
+    let picky = has_picky.then(|| {
+        let wanted: BTreeMap<TaskId, bool> = tasks.iter().copied().zip(picky_tasks).collect();
+        cell.tasks().map(|(id, _, _)| wanted.get(&id).copied().unwrap_or(false)).collect()
+    });
+    (volume, allowed, picky)
 }
 
 fn count_tasks(cell: &Cell, tasks: &[TaskId]) -> usize {
