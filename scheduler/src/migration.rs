@@ -30,8 +30,9 @@ const FAILURE_COUNT_MAX: usize = 16;
 pub struct MoveLimits<'a> {
     /// Most moves in all.
     pub move_count_max: usize,
-    /// Returns how many tasks of a running task's job may move now; 0 if this one may not.
-    pub spare_count: &'a dyn Fn(TaskId) -> usize,
+    /// Returns how many tasks of a running task's job may move now for a waiting task, which is the second argument; 0 if
+    /// this one may not.
+    pub spare_count: &'a dyn Fn(TaskId, TaskId) -> usize,
 }
 
 impl std::fmt::Debug for MoveLimits<'_> {
@@ -260,7 +261,7 @@ impl Planner<'_, '_> {
                 && elsewhere.iter().any(|it| holds(it, &need))
                 && self.log.iter().all(|it| it.0 != other)
         };
-        let with_budget = |other: TaskId| (other, (self.limits.spare_count)(other));
+        let with_budget = |other: TaskId| (other, (self.limits.spare_count)(other, task));
         let mut left: Vec<_> =
             snapshot.tasks_on(row).iter().copied().filter(may_move).map(with_budget).collect();
         let (need, gpu) = (snapshot.charged(task), snapshot.cell.task(task).limit.gpu);

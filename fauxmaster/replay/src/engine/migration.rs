@@ -48,7 +48,7 @@ impl Engine<'_, '_> {
         let mut moving = std::mem::take(&mut self.record.migration.moving);
         moving.retain(|it| it.0 > self.now_us);
         let (history, first_of, tasks) = (self.history, &self.first_of, &self.tasks);
-        let spare_count = |task: TaskId| {
+        let spare_count = |task: TaskId, _| {
             let job = history.cell.job(task.job);
             let number = history.lives[history.number(task) as usize].key.job;
             let moving_count = || moving.iter().filter(|it| it.1 == number).count();
