@@ -69,7 +69,11 @@ impl Master {
     /// it starts again.
     fn rules_max(&self, seed: u64) -> u32 {
         let is_older = self.id == 2 && self.start == 0 && seed.is_multiple_of(4);
-        if is_older { 1 + u32::from(seed.is_multiple_of(8)) } else { RULES_NEWEST }
+        if is_older {
+            1 + u32::from(seed.is_multiple_of(8)) + u32::from(seed.is_multiple_of(16))
+        } else {
+            RULES_NEWEST
+        }
     }
 
     pub(crate) fn begin(&mut self, seed: u64, mutations: &Mutations) -> Result<(), String> {

@@ -7,7 +7,7 @@
 use cell::live::{Entry, Op, Seen};
 
 /// Newest format that this version reads.
-const FORMAT: u8 = 3;
+const FORMAT: u8 = 4;
 
 /// Returns whether the second format brought an operation, or a part of it.
 fn is_new(op: &Op) -> bool {
@@ -34,10 +34,16 @@ fn is_new(op: &Op) -> bool {
 
 /// Returns the first format that has all operations of an entry.
 fn format_of(entry: &Entry) -> u8 {
-    // A replica that does not know the third rules has to stop at their adoption.
     let of = |op: &Op| {
-        1 + u8::from(is_new(op))
-            + u8::from(matches!(op, Op::Adopt { rules: 3.. } | Op::ConfigureQueue(_)))
+        let rules = if let Op::Adopt { rules } = op {
+            // A replica that does not know the rules has to stop at their adoption.
+            (*rules).max(2)
+        } else if let Some(op) = op.extended() {
+            op.rules()
+        } else {
+            1 + u32::from(is_new(op)) + u32::from(matches!(op, Op::ConfigureQueue(_)))
+        };
+        u8::try_from(rules).unwrap_or(FORMAT).min(FORMAT)
     };
     entry.commands.iter().map(|command| of(&command.op)).max().unwrap_or(1)
 }
@@ -85,20 +91,22 @@ pub(crate) fn decode_up_to(newest: u8, bytes: &[u8]) -> Result<Entry, EntryError
 
 #[cfg(test)]
 mod tests {
-    use cell::live::{Command, Timestamp};
+    use cell::live::{Command, ExtendedOp, NamedSettings, Timestamp};
 
     use super::*;
 
     #[test]
     fn entries_come_back_and_newer_ones_are_refused() {
         let adopt = |rules| Op::Adopt { rules };
-        for (op, format) in [(Op::Expire, 1), (adopt(2), 2), (adopt(3), 3)] {
+        let set = ExtendedOp::Set(NamedSettings::new()).into();
+        for (op, format) in [(Op::Expire, 1), (adopt(2), 2), (adopt(3), 3), (adopt(4), 4), (set, 4)]
+        {
             let entry = Entry { at: Timestamp(7), commands: vec![Command { request: None, op }] };
             let mut bytes = encode(&entry);
             assert_eq!(bytes[0], format);
             assert_eq!(decode(&bytes).unwrap(), entry);
             bytes[0] = FORMAT + 1;
-            assert!(matches!(decode(&bytes), Err(EntryError::TooNew(4))));
+            assert!(matches!(decode(&bytes), Err(EntryError::TooNew(5))));
         }
         let mut bytes = encode(&Entry { at: Timestamp(7), commands: Vec::new() });
         bytes[0] = 0;

@@ -255,13 +255,13 @@ async fn data_of_a_newer_version_is_refused_by_both_versions() {
         let mut entry: Entry = open(value).unwrap();
         let is_old = entry.data.first() == Some(&1);
         if is_old {
-            entry.data[0] = 4;
+            entry.data[0] = 99;
             *value = seal(&entry);
         }
         is_old
     });
     let said = refusal(&data);
-    assert!(said.contains("format 4 is newer than 3"), "{said}");
+    assert!(said.contains("format 99 is newer than 4"), "{said}");
     assert!(said.contains("log entry ") && said.contains(data.to_str().unwrap()), "{said}");
 
     // This version's own format is accepted.

@@ -20,7 +20,7 @@ pub enum Choice {
     LessHarm,
     /// The optimiser needed the policy's place for other tasks.
     MakesWay,
-    /// A user moved the task.
+    /// A user or the master's migration moved the task.
     Moved,
 }
 
@@ -30,7 +30,7 @@ impl Choice {
     pub const fn by(self) -> &'static str {
         match self {
             Self::BestScore | Self::FoundRoom | Self::LessHarm | Self::MakesWay => "the optimizer",
-            Self::Moved => "`borgcfg repack`",
+            Self::Moved => "migration or `borgcfg repack`",
         }
     }
 

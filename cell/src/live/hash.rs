@@ -54,6 +54,7 @@ enum Kind {
     Move,
     Revoked,
     Queue,
+    Extended,
 }
 
 fn of(kind: Kind, record: &impl Serialize) -> u128 {
@@ -183,6 +184,7 @@ impl State {
             sum.add(of(Kind::Rules, &self.rules));
         }
         self.queue_record().into_iter().for_each(|record| sum.add(of(Kind::Queue, record)));
+        self.saved_extended().into_iter().for_each(|it| sum.add(of(Kind::Extended, &it)));
         sum.0
     }
 

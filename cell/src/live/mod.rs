@@ -16,6 +16,7 @@
 //! - `history`: earlier specs of jobs, and canaries. `services`: where the tasks of jobs listen.
 //! - `schedule`: jobs that run at given times. `home`: tasks that belong to a machine.
 //! - `queue`: the batch queue's settings, past usage, and gangs.
+//! - `extended`: operations and settings that are newer than the released types.
 //! - `rules`: which version of the rules holds, so that old logs give their old states.
 //! - [`account`], `ports`, `disruption`: what fits on a host, which ports are taken there, and how many
 //!   tasks may be disrupted. `standing`: where these give way to a higher band.
@@ -36,6 +37,7 @@ mod details;
 mod disruption;
 pub mod estimate;
 mod export;
+mod extended;
 mod hash;
 mod history;
 mod home;
@@ -67,6 +69,9 @@ pub use blob::Blob;
 pub use check::{Fault, KnownSpecs};
 pub use choice::{Choice, Destination};
 pub use disruption::DisruptionsLeft;
+pub use extended::{
+    ExtendedOp, ExtendedSettings, ExtendedStatus, Migration, MigrationCounts, NamedSettings,
+};
 pub use history::{History, Release, Trial};
 pub use home::DataOf;
 pub use members::{Invitation, KEY_CHAR_COUNT, Member, MemberChange, Overseers, Roster};
@@ -90,6 +95,7 @@ pub use staged::{RESTORE_BYTES_MAX, RESTORE_PART_BYTES_MAX, restore_checksum};
 pub use standing::GRACE_MS_MAX_IN_THE_WAY;
 
 use self::account::{Account, Need, Size};
+use self::extended::ExtendedRecord;
 use self::hash::Sum;
 pub(crate) use self::queue::QueueRecord;
 pub(crate) use self::session::Session;
@@ -175,6 +181,7 @@ pub struct State {
     /// Destinations of the tasks that stop because they are moved.
     moves: BTreeMap<TaskId, Destination>,
     queue: Arc<QueueRecord>,
+    extended: Arc<ExtendedRecord>,
 
     // The fields below are derived from those above, and are not saved.
     cell: Cell,
@@ -252,6 +259,7 @@ impl State {
             choices: BTreeMap::new(),
             moves: BTreeMap::new(),
             queue: Arc::default(),
+            extended: Arc::default(),
             cell: Cell::default(),
             slots: BTreeMap::new(),
             job_names: BTreeMap::new(),

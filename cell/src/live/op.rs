@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::blob::Blob;
 use super::choice::{Choice, Destination};
+use super::extended::{ENVELOPE_OFFSET, needs_of_envelope};
 use super::members::MemberChange;
 use super::quota::{Capability, Quota};
 use super::settings::Settings;
@@ -73,7 +74,7 @@ pub struct Request {
     pub answered_below: u64,
 }
 
-/// Operation on a cell.
+/// Operation on a cell. Newer ones are [`ExtendedOp`](super::ExtendedOp)s.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
     /// Opens a session and answers with its number.
@@ -167,7 +168,7 @@ pub enum Op {
     /// Ends sessions that were idle for too long, and drops jobs that ended long ago. Also stops tasks at their time
     /// limit, and starts and ends the extra tasks of surge updates.
     Expire,
-    /// Brings in a part of a saved state that is to replace this one.
+    /// Brings in a part of a saved state that is to replace this one, or carries a newer operation ([`Op::extended`]).
     RestorePart {
         /// Number of the restore. There is only one at a time: another one replaces it.
         restore: u64,
@@ -314,6 +315,9 @@ impl Op {
     #[must_use]
     pub const fn needs(&self) -> Needs {
         match self {
+            Self::RestorePart { restore, offset: ENVELOPE_OFFSET, .. } => {
+                needs_of_envelope(*restore)
+            }
             Self::OpenSession
             | Self::Submit { .. }
             | Self::Update { .. }
@@ -413,7 +417,7 @@ pub enum EvictCause {
     Updated,
     /// The alloc around the task ended.
     AllocEnded,
-    /// A user moves the task to another machine.
+    /// A user or the master moves the task to another machine.
     Moved,
     /// Another task of its gang lost its place.
     GangBroken,

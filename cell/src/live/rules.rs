@@ -30,13 +30,17 @@
 //! - Jobs may have a time limit, surge updates and files.
 //! - Jobs may be gangs and wait for quota, and the batch queue has settings.
 //!
+//! Version 4:
+//! - There are extended operations and settings, and with them migration.
+//! - The policy may be `shape-fit` or `alphaevolve`.
+//!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart
 
 use super::State;
 
 /// The newest version of the rules that this program knows.
-pub const RULES_NEWEST: u32 = 3;
+pub const RULES_NEWEST: u32 = 4;
 
 impl State {
     /// Returns the version of the rules by which the next entry is applied.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::account::Account;
+use super::extended::SavedExtended;
 use super::home::with_format;
 use super::op::Timestamp;
 use super::quota::{Capability, Quota};
@@ -73,6 +74,9 @@ pub struct Saved {
     /// Missing before the third format, and while it is empty.
     #[serde(default)]
     pub(crate) queue: Option<QueueRecord>,
+    /// Missing before the fourth format, and while it is empty.
+    #[serde(default)]
+    pub(crate) extended: Option<SavedExtended>,
 }
 
 /// State as it is written: the fields of [`Saved`], borrowed.
@@ -102,6 +106,8 @@ pub(crate) struct Saving<'a> {
     pub(crate) revoked_machines: Vec<&'a String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) queue: Option<&'a QueueRecord>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) extended: Option<SavedExtended>,
 }
 
 /// Reason why a state cannot be read.
@@ -172,6 +178,7 @@ impl State {
             choices,
             moves,
             queue,
+            extended,
             sum,
             cell: _,
             slots: _,
@@ -214,6 +221,7 @@ impl State {
             choices: choices.clone(),
             moves: moves.clone(),
             queue: Arc::clone(queue),
+            extended: Arc::clone(extended),
             sum: *sum,
             ..Self::new(settings.clone())
         })
@@ -249,7 +257,7 @@ impl State {
             return Err(SavedError::TooNew { found, newest });
         }
         // Earlier versions wrote fewer fields. If a missing one was not empty, the hash tells.
-        let whole = [rest, &NOTHING_NEW, &[0]].concat();
+        let whole = [rest, &NOTHING_NEW, &[0, 0]].concat();
         let saved: Saved = postcard::from_bytes(&whole).map_err(SavedError::Malformed)?;
         Self::from_saved_under(found, saved)
     }
@@ -261,6 +269,7 @@ impl State {
     }
 
     pub(crate) fn saving(&self) -> Saving<'_> {
+        let extended = self.saved_extended();
         Saving {
             settings: &self.settings,
             now: self.now,
@@ -284,7 +293,9 @@ impl State {
             choices: self.choices.iter().collect(),
             moves: self.moves.iter().collect(),
             revoked_machines: self.revoked_machines.iter().collect(),
-            queue: self.queue_record(),
+            // Fields of a binary record have no names, so only the last ones may be missing.
+            queue: self.queue_record().or(extended.as_ref().map(|_| &*self.queue)),
+            extended,
         }
     }
 
@@ -337,6 +348,7 @@ impl State {
             state.put_kept(of, Some(machine));
         }
         state.enter_jobs(saved.slot_count as usize, saved.jobs)?;
+        state.extended = saved.extended.map(|it| it.0).unwrap_or_default();
         state.queue = Arc::new(saved.queue.unwrap_or_default());
         state.queue.settings.check().map_err(|error| wrong(error.to_string()))?;
         if state

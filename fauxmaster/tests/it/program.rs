@@ -391,9 +391,9 @@ fn a_compressed_cell_file_is_read_and_a_bad_one_is_refused_in_one_line() {
     let refused = |file: &str, parts: &[&str]| is_refused(&["load", file, "status"], parts);
     refused(&put("cut.cell", &bytes[..bytes.len() / 2]), &["cut.cell", "line ", "cut short"]);
     refused(&put("cut.cell.gz", &gz[..gz.len() / 2]), &["cut.cell.gz", "line ", "cut short"]);
-    let newer = text.replacen("{\"cell_file\":1", "{\"cell_file\":4", 1);
+    let newer = text.replacen("{\"cell_file\":1", "{\"cell_file\":99", 1);
     let newer = put("newer.cell", newer.as_bytes());
-    refused(&newer, &["newer.cell", "line 1", "cell_file", "format 4 is newer", "newer version"]);
+    refused(&newer, &["newer.cell", "line 1", "cell_file", "format 99 is newer", "newer version"]);
     let damaged = text.replacen("\"is_drained\":false", "\"is_drained\":maybe", 1);
     let damaged = put("damaged.cell", damaged.as_bytes());
     refused(&damaged, &["damaged.cell", "line 3", "machine.is_drained", "damaged"]);

@@ -9,6 +9,7 @@ mod job;
 mod limits;
 mod machine;
 mod members;
+mod migration;
 mod moves;
 mod observe;
 mod release;
@@ -28,7 +29,7 @@ use super::outcome::{Applied, Change, Done, Event, Outcome, Rejected, What};
 use super::record::{Phase, Place};
 use super::session::Session;
 use super::staged::check_part;
-use super::{Capability, Member, State};
+use super::{Capability, ExtendedOp, ExtendedSettings, Member, State};
 use crate::id::{TaskId, UserId};
 use crate::job::{Job, JobKind};
 use crate::resources::{Bytes, MilliCpu};
@@ -117,6 +118,8 @@ impl State {
     fn check_rules(&self, op: &Op) -> Result<(), Rejected> {
         let new = if let Op::Submit { spec, .. } | Op::Update { spec } = op {
             new_field(spec, self.rules)
+        } else if let Some(op) = op.extended() {
+            (self.rules < op.rules()).then_some(op.name())
         } else if let Op::ConfigureQueue(_) = op {
             (!self.has_rules_3()).then_some("queue")
         } else if self.has_rules_2() {
@@ -192,6 +195,13 @@ impl State {
             && !user.is_some_and(|user| self.is_about_itself(user, op))
         {
             self.require(user, capability)?;
+        }
+        if let Some(op) = op.extended() {
+            match op {
+                ExtendedOp::Set(changes) => self.set_extended(&changes)?,
+                ExtendedOp::Migrate(migration) => self.migrate(context, &migration)?,
+            }
+            return Ok(Done::Done);
         }
         match op {
             Op::OpenSession => Err(Rejected::NoSession(0)),
@@ -397,7 +407,11 @@ fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
             settings.weights.keys().try_for_each(|user| check_name("weights", user))?;
         }
         Op::Members(change) => change.check()?,
-        Op::RestorePart { offset, data, .. } => check_part(*offset, data)?,
+        Op::RestorePart { offset, data, .. } => match op.extended() {
+            Some(ExtendedOp::Set(changes)) => _ = ExtendedSettings::default().with(&changes)?,
+            Some(ExtendedOp::Migrate(_)) => {}
+            None => check_part(*offset, data)?,
+        },
         Op::Propose(proposal) => assign::check_proposal(proposal)?,
         Op::Move { .. }
         | Op::OpenSession

@@ -1,4 +1,4 @@
-//! Moves: a running task stops, and starts again on a machine that a user chose.
+//! Moves: a running task stops, and starts again on a machine that a user or a migration chose.
 //!
 //! A task never runs twice, so it is down in between. The machine takes no other task while it stops, and so
 //! still has room for it then.
@@ -29,7 +29,7 @@ impl State {
         Ok(Done::Done)
     }
 
-    fn check_move(
+    pub(super) fn check_move(
         &self,
         task: TaskKey,
         incarnation: Incarnation,
@@ -60,6 +60,11 @@ impl State {
     /// If no job has the slot.
     #[must_use]
     pub fn can_spare_a_task(&self, slot: JobId) -> bool {
+        self.spare_count(slot) > 0
+    }
+
+    /// Returns for how many tasks, one after the other, [`State::can_spare_a_task`] holds.
+    pub(super) fn spare_count(&self, slot: JobId) -> u32 {
         let job = self.job_at(slot);
         let (mut well_count, mut down_count) = (0_u32, 0_u32);
         for task in job.tasks.iter().filter(|task| task.placed_count > 0) {
@@ -72,8 +77,8 @@ impl State {
                 | Phase::Stopping { .. } => down_count += 1,
             }
         }
-        down_count == 0
-            || (well_count > 1 && job.spec.max_disrupted.is_none_or(|max| down_count < max))
+        let left = job.spec.max_disrupted.map_or(u32::MAX, |max| max.saturating_sub(down_count));
+        well_count.saturating_sub(1).min(left).max(u32::from(down_count == 0))
     }
 
     /// Says why a task cannot be moved to any machine now; `None` if it can.
@@ -99,7 +104,11 @@ impl State {
     pub(super) fn finish_move(&mut self, context: &mut Context, id: TaskId) {
         let Some(to) = self.put_move(id, None) else { return };
         context.change(Change::Open(to.machine, self.takes_tasks(to.machine)));
-        if let Ok((_, on, _)) = self.check_assignment(&assignment(self.key(id), to)) {
+        // The machine may keep room for other tasks of the same migration, which does not close it to this one.
+        let others = std::mem::take(&mut self.moves);
+        let checked = self.check_assignment(&assignment(self.key(id), to));
+        self.moves = others;
+        if let Ok((_, on, _)) = checked {
             self.place(context, id, on, to.gpu_devices, Some(Choice::Moved));
         }
     }

@@ -141,6 +141,9 @@ impl State {
         queue.held.retain(|&uid| state.job_of(uid).is_some_and(|job| job.ended.is_none()));
         // Replicas under older rules know no batch queue.
         state.queue = Arc::new(if state.has_rules_3() { queue } else { Default::default() });
+        // What migration has cost and used up has happened, whichever state follows.
+        state.extended = Arc::clone(&self.extended);
+        Arc::make_mut(&mut state.extended).settings = saved.extended.settings.clone();
         state.share_ports(|_| true);
         state.enter_places()?;
         state.settle_on_machines(index);

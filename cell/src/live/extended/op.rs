@@ -1,0 +1,95 @@
+//! Operations that are newer than [`Op`], and their envelope.
+//!
+//! Released programs read logs as lists of `Op` and apply them, so every operation has to be an `Op`, which can gain no
+//! variant. The envelope is an [`Op::RestorePart`] at an offset that no saved state reaches: its bytes are the operation
+//! as JSON, and its number names the permission. To a program that does not open it, it is a part that restores nothing.
+
+use serde::{Deserialize, Serialize};
+
+use super::NamedSettings;
+use crate::borglet::{Incarnation, TaskKey};
+use crate::live::{Assignment, Blob, Capability, Destination, Needs, Op};
+
+/// Operation on a cell that [`Op`] has no variant for. `Op::from` wraps it, and [`Op::extended`] unwraps it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum ExtendedOp {
+    /// Changes these of the [`ExtendedSettings`](super::ExtendedSettings), and leaves the others.
+    Set(NamedSettings),
+    /// Moves running tasks and gives their room to waiting ones: all of that, or nothing.
+    Migrate(Migration),
+}
+
+/// Moves, and the task or the gang that starts in the room that they free.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Migration {
+    /// Running tasks, each with the placement that is to end and its new place.
+    pub moves: Vec<(TaskKey, Incarnation, Destination)>,
+    /// Assignments without victims, all of one job.
+    pub starts: Vec<Assignment>,
+}
+
+impl ExtendedOp {
+    /// Returns the name of the operation in errors and in the audit log.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Set(_) => "settings",
+            Self::Migrate(_) => "migrate",
+        }
+    }
+
+    /// Returns the first version of the rules that has the operation.
+    #[must_use]
+    pub const fn rules(&self) -> u32 {
+        match self {
+            Self::Set(_) | Self::Migrate(_) => 4,
+        }
+    }
+
+    /// Returns the permission that the operation needs.
+    #[must_use]
+    pub const fn needs(&self) -> Needs {
+        match self {
+            Self::Set(_) => Needs::Capability(Capability::Cell),
+            Self::Migrate(_) => Needs::Master,
+        }
+    }
+}
+
+pub(in crate::live) const ENVELOPE_OFFSET: u64 = u64::MAX;
+
+/// Permissions by the number of an envelope. Logs store that number, so new ones come last.
+const NEEDS: [Needs; 2] = [Needs::Master, Needs::Capability(Capability::Cell)];
+
+/// Returns the permission that an envelope names. [`Op::needs`] is a `const fn`, and cannot parse the bytes.
+#[expect(clippy::cast_possible_truncation, reason = "the number is an index of `NEEDS`")]
+pub(in crate::live) const fn needs_of_envelope(number: u64) -> Needs {
+    if number < NEEDS.len() as u64 { NEEDS[number as usize] } else { Needs::Master }
+}
+
+impl From<ExtendedOp> for Op {
+    fn from(op: ExtendedOp) -> Self {
+        let number = (0..).zip(NEEDS).find(|it| it.1 == op.needs()).map(|it| it.0);
+        let bytes = serde_json::to_vec(&op).expect("all keys of its maps are text");
+        Self::RestorePart {
+            restore: number.expect("`NEEDS` has the permission of every operation"),
+            offset: ENVELOPE_OFFSET,
+            data: Blob::from(&bytes[..]),
+        }
+    }
+}
+
+impl Op {
+    /// Returns the operation in an envelope; `None` for every other operation. An envelope that cannot be read, or that
+    /// names the wrong permission, is a part beyond the end of a saved state, and is rejected as such.
+    #[must_use]
+    pub fn extended(&self) -> Option<ExtendedOp> {
+        let Self::RestorePart { offset: ENVELOPE_OFFSET, data, .. } = self else { return None };
+        let op: ExtendedOp = serde_json::from_slice(data.bytes()).ok()?;
+        (op.needs() == self.needs()).then_some(op)
+    }
+}
