@@ -1,7 +1,7 @@
 //! Admission of client requests: answers at once those that are plainly wrong or were answered
 //! before, and proposes the rest.
 
-use cell::live::{Capability, Done, Op, Rejected, Request, Settings, Timestamp};
+use cell::live::{Capability, Done, Op, Rejected, Request, Settings, State, Timestamp};
 use cell::spec::SpecError;
 use scheduler::mix;
 use scheduler::queue::discipline_of;
@@ -22,6 +22,19 @@ pub fn check_settings(settings: &Settings) -> Result<(), SpecError> {
     let names: Vec<&str> = policies.iter().map(|policy| policy.name()).collect();
     let problem = format!("{:?} is no policy; choose one of {}", settings.policy, names.join(", "));
     Err(SpecError::new("settings.policy", problem))
+}
+
+/// Policies that older replicas lack, each with the first version of the rules under which all have it.
+const NEWER_POLICIES: [(&str, u32); 2] = [("shape-fit", 4), ("alphaevolve", 4)];
+
+/// Checks that every replica has a newly chosen policy: one that lacks it would lead with the default one.
+fn check_policy_is_shared(state: &State, policy: &str) -> Result<(), SpecError> {
+    let is_too_new = NEWER_POLICIES.iter().any(|it| it.0 == policy && it.1 > state.rules());
+    if is_too_new && policy != state.settings().policy {
+        let problem = "some replicas of the master run a version that does not know this yet";
+        return Err(SpecError::new("settings.policy", problem));
+    }
+    Ok(())
 }
 
 /// Session, sequence number and user of a request. The numbers alone would not do: another user can guess them, and
@@ -54,7 +67,8 @@ impl Core {
         // calendar.
         let mut checked = Ok(());
         if let Op::Configure(settings) = &op {
-            checked = check_settings(settings);
+            checked = check_settings(settings)
+                .and_then(|()| check_policy_is_shared(&self.state, &settings.policy));
         }
         if let Op::ConfigureQueue(settings) = &op {
             checked = discipline_of(settings).map(drop).map_err(|it| SpecError::new("queue", it));

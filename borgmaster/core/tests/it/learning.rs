@@ -66,3 +66,14 @@ fn why_gives_the_prices_of_a_running_task() {
     );
     assert!(!text("best-fit").contains("placed now"));
 }
+
+#[test]
+fn a_policy_that_older_replicas_lack_needs_rules_4() {
+    let mut local = uneven("best-fit");
+    let policy = "shape-fit".to_owned();
+    let change = Op::Configure(Settings { policy, ..local.master.core.state().settings().clone() });
+    local.own(Op::Adopt { rules: 3 });
+    assert!(local.ask(change.clone()).unwrap_err().to_string().contains("some replicas"));
+    local.own(Op::Adopt { rules: 4 });
+    local.ask(change).unwrap();
+}
