@@ -1,13 +1,15 @@
 //! Explanations: why a task is where it is or is pending, how many more tasks would fit, and why a job
 //! was scaled.
 
+use cell::live::ExtendedStatus;
 use cell::live::view::{Fits, Measure, NextPass, Queue, QueuedJob, Reason, Why, WhyScale};
 use cell::spec::JobSpec;
 
 use crate::field::{List, Names, Text, message};
+use crate::parts::{read_json, write_json};
 use crate::reply::reply;
 use crate::status::Consistency;
-use crate::wire;
+use crate::{WireError, wire};
 
 /// Question why a task is where it is, or why it is pending.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +49,32 @@ pub struct QueueQuery {
     pub consistency: Consistency,
 }
 
+/// Question about the settings and counts that the status of the cell has no field for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExtendedQuery {
+    /// Required consistency of the answer.
+    pub consistency: Consistency,
+}
+
+message!(ExtendedQuery = wire::ExtendedRequest { consistency });
+
+impl TryFrom<ExtendedStatus> for wire::Extended {
+    type Error = WireError;
+
+    fn try_from(own: ExtendedStatus) -> Result<Self, WireError> {
+        Ok(Self { json: write_json("json", &own)? })
+    }
+}
+
+impl TryFrom<wire::Extended> for ExtendedStatus {
+    type Error = WireError;
+
+    fn try_from(message: wire::Extended) -> Result<Self, WireError> {
+        read_json("json", message.json)
+    }
+}
+
+reply!(ExtendedReply, wire::extended_reply::Result { Extended, "extended" }, ExtendedStatus);
 reply!(QueueReply, wire::queue_reply::Result { Queue, "queue" }, Queue);
 reply!(WhyScaleReply, wire::why_scale_reply::Result { WhyScale, "why_scale" }, WhyScale);
 reply!(WhyReply, wire::why_reply::Result { Why, "why" }, Why);

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 
 use cell::MachineId;
 use cell::borglet::Incarnation;
-use cell::live::{Destination, Done, MemberChange, Op, Quota, ReleaseStep, Request};
+use cell::live::{
+    Destination, Done, ExtendedOp, MemberChange, Needs, Op, Quota, ReleaseStep, Request,
+};
 
 use crate::error::{Inside, WireError, required};
 use crate::field::{Field, message, part};
@@ -16,7 +18,8 @@ use crate::limits::{
 };
 use crate::members::Holder;
 use crate::parts::{
-    Coded, decode, read_job, read_machine, read_settings, write_job, write_machine, write_settings,
+    Coded, decode, read_job, read_json, read_machine, read_settings, write_job, write_json,
+    write_machine, write_settings,
 };
 use crate::reply::reply;
 use crate::wire;
@@ -61,12 +64,17 @@ message!(Request = wire::RequestId { user, session, sequence, answered_below });
 
 part!(Op = wire::Op);
 
+const FOR_MASTERS: &str = "is for masters alone; clients cannot ask for it";
+
 impl TryFrom<Op> for wire::Op {
     type Error = WireError;
 
     fn try_from(own: Op) -> Result<Self, WireError> {
         use wire::op as to;
         use wire::op::Op as To;
+        if let Some(op) = own.extended().filter(|it| it.needs() != Needs::Master) {
+            return Ok(Self { op: Some(To::Extended(write_json("extended", &op)?)) });
+        }
         let op = match own {
             Op::OpenSession => To::OpenSession(to::OpenSession {}),
             Op::Submit { spec, is_alloc_set } => {
@@ -148,12 +156,7 @@ impl TryFrom<Op> for wire::Op {
             | Op::SetLimits { .. }
             | Op::Release { step: ReleaseStep::Pass(_) | ReleaseStep::GiveUp(_), .. }
             | Op::RestorePart { .. }
-            | Op::RestoreFinish { .. } => {
-                return Err(WireError::new(
-                    "op",
-                    "is for masters alone; clients cannot ask for it",
-                ));
-            }
+            | Op::RestoreFinish { .. } => return Err(WireError::new("op", FOR_MASTERS)),
         };
         Ok(Self { op: Some(op) })
     }
@@ -168,6 +171,12 @@ impl TryFrom<wire::Op> for Op {
             From::ConfigureQueue(it) => {
                 Self::ConfigureQueue(Field::read("configure_queue.settings", it.settings)?)
             }
+            From::Extended(json) => match read_json::<ExtendedOp>("extended", json)? {
+                op if op.needs() == Needs::Master => {
+                    return Err(WireError::new("extended", FOR_MASTERS));
+                }
+                op => op.into(),
+            },
             From::OpenSession(_) => Self::OpenSession,
             From::Submit(it) => Self::Submit {
                 spec: read_job("submit.spec", it.spec)?,

@@ -209,13 +209,16 @@ impl TryFrom<wire::ExitCause> for ExitCause {
 }
 
 /// Writes a spec or settings as JSON.
-fn write_json(field: &str, value: &impl serde::Serialize) -> Result<String, WireError> {
+pub(crate) fn write_json(field: &str, value: &impl serde::Serialize) -> Result<String, WireError> {
     let json = serde_json::to_string(value)
         .map_err(|error| WireError::new(field, format!("cannot be written: {error}")))?;
     text(field, json, SPEC_BYTES_MAX)
 }
 
-fn read_json<T: serde::de::DeserializeOwned>(field: &str, json: String) -> Result<T, WireError> {
+pub(crate) fn read_json<T: serde::de::DeserializeOwned>(
+    field: &str,
+    json: String,
+) -> Result<T, WireError> {
     let json = text(field, json, SPEC_BYTES_MAX)?;
     serde_json::from_str(&json).map_err(|error| WireError::new(field, cut(error.to_string())))
 }

@@ -457,7 +457,10 @@ impl Local {
             let machines = node::machines(&mut client).await;
             let up = machines.iter().flatten().filter(|it| it.health == Health::Up).count();
             let count = count.or_else(|| Some(machines.as_ref().ok()?.len()));
-            if count == Some(up) && (!self.has_optimizer() || is_optimized(&mut client).await) {
+            if count == Some(up)
+                && has_newest_rules(&mut client).await
+                && (!self.has_optimizer() || is_optimized(&mut client).await)
+            {
                 return Ok(());
             }
             let gone = self.processes.iter().find(|it| !it.is_there());
@@ -488,6 +491,12 @@ impl Local {
         let log = log.unwrap_or_default();
         log.lines().next_back().unwrap_or("its log is empty").to_owned()
     }
+}
+
+/// Returns whether the cell has adopted the newest rules, before which it refuses what only they have. An older master
+/// does not say.
+async fn has_newest_rules(client: &mut Client) -> bool {
+    client.extended().await.is_ok_and(|it| it.is_none_or(|it| it.rules >= cell::live::RULES_NEWEST))
 }
 
 /// Returns whether the leader leaves waiting tasks to an optimiser.

@@ -1,6 +1,6 @@
 //! `settings`: shows the settings of a cell, and changes them.
 
-use cell::live::{Op, Rejected, Settings};
+use cell::live::{ExtendedOp, ExtendedSettings, NamedSettings, Op, Rejected, Settings};
 use cell::queue::QueueSettings;
 use clap::Args;
 use client::{Client, Error, Session};
@@ -29,7 +29,9 @@ Settings:
   dead_job_keep_ms             time for which ended jobs are kept
   dead_job_count_max           number of ended jobs that are kept
   session_keep_ms              time without a request after which a client's session ends
-  policy                       placement policy; `fauxmaster policies` lists them";
+  policy                       placement policy; `fauxmaster policies` lists them
+  migration_moves_per_hour     running tasks that may be moved in an hour so that waiting ones can start; 0: none
+  migration_lost_ms_max        run time after which a task that is no service is not moved, because it would begin anew";
 
 const QUEUE_SETTINGS: &str = "\
 Settings of the batch queue, which are listed once one is set:
@@ -53,8 +55,10 @@ pub(crate) async fn run(
     client: &mut Client,
 ) -> Result<(), Failure> {
     let mut settings = client.cell().await?.settings;
+    let mut extended = client.extended().await?.map(|it| it.settings).unwrap_or_default();
+    let (of_extended, others) = split_extended(&extended, &args.changes)?;
     let (of_queue, of_cell): (Vec<String>, Vec<String>) =
-        args.changes.iter().cloned().partition(|change| change.starts_with("queue"));
+        others.into_iter().partition(|change| change.starts_with("queue"));
     let mut queue = match super::queue::ask(client, false).await {
         Ok(queue) => queue.settings,
         // An older master has no batch queue.
@@ -63,9 +67,13 @@ pub(crate) async fn run(
     };
     settings = changed(&settings, &of_cell)?;
     of_queue.iter().try_for_each(|change| change_queue(&mut queue, change))?;
-    let ops =
-        [(Op::ConfigureQueue(queue.clone()), of_queue), (Op::Configure(settings.clone()), of_cell)];
-    for (op, _) in ops.into_iter().filter(|(_, changes)| !changes.is_empty()) {
+    extended.extend(of_extended.clone());
+    let ops = [
+        (!of_extended.is_empty()).then(|| ExtendedOp::Set(of_extended).into()),
+        (!of_queue.is_empty()).then(|| Op::ConfigureQueue(queue.clone())),
+        (!of_cell.is_empty()).then(|| Op::Configure(settings.clone())),
+    ];
+    for op in ops.into_iter().flatten() {
         let done = Session::open(&mut *client, options.user()?).await?.change(op).await;
         // Only the master knows which policies and disciplines there are. An unknown one is bad input nevertheless.
         if let Err(Error::Rejected(it @ Rejected::Invalid { .. })) = done {
@@ -83,13 +91,15 @@ pub(crate) async fn run(
         queue_half_life_ms: queue.half_life_ms,
         queue_thresholds_ms: queue.thresholds_ms,
     });
-    answer(options.json, &All { settings, queue }, settings_text)
+    answer(options.json, &All { settings, extended, queue }, settings_text)
 }
 
 #[derive(Serialize)]
 struct All {
     #[serde(flatten)]
     settings: Settings,
+    #[serde(flatten)]
+    extended: NamedSettings,
     #[serde(flatten)]
     queue: Option<Queue>,
 }
@@ -101,6 +111,43 @@ struct Queue {
     queue_weights: Vec<String>,
     queue_half_life_ms: u64,
     queue_thresholds_ms: Vec<u64>,
+}
+
+/// Returns the extended settings that get another value than they have, and the changes of all other settings. The master
+/// checks the values, because it may know more settings than this program.
+fn split_extended(
+    present: &NamedSettings,
+    changes: &[String],
+) -> Result<(NamedSettings, Vec<String>), Failure> {
+    let (mut changed, mut others) = (NamedSettings::new(), Vec::new());
+    for change in changes {
+        let (name, text) = change.split_once('=').unwrap_or_default();
+        if let Some(old) = present.get(name) {
+            changed.insert(name.to_owned(), value_like(old, text));
+        } else if ExtendedSettings::default().by_name().contains_key(name) {
+            let problem =
+                format!("setting `{name}`: the master runs a version that does not know it");
+            return Err(Failure::BadInput(problem));
+        } else {
+            others.push(change.clone());
+        }
+    }
+    changed.retain(|name, value| present.get(name) != Some(value));
+    Ok((changed, others))
+}
+
+/// Reads a value of the type that a setting has now.
+fn value_like(old: &Value, text: &str) -> Value {
+    match old {
+        Value::String(_) => Value::String(text.to_owned()),
+        Value::Array(_) => {
+            let items = text.split(',').filter(|item| !item.is_empty());
+            Value::Array(items.map(|item| Value::String(item.to_owned())).collect())
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_) => {
+            serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.to_owned()))
+        }
+    }
 }
 
 fn change_queue(settings: &mut QueueSettings, change: &str) -> Result<(), Failure> {
@@ -146,16 +193,7 @@ fn changed(settings: &Settings, changes: &[String]) -> Result<Settings, Failure>
         let slot = all.get_mut(name).ok_or_else(|| {
             bad(format!("there is no setting {name:?}; `borgcfg settings` lists all"))
         })?;
-        *slot = match slot {
-            Value::String(_) => Value::String(text.to_owned()),
-            Value::Array(_) => {
-                let items = text.split(',').filter(|item| !item.is_empty());
-                Value::Array(items.map(|item| Value::String(item.to_owned())).collect())
-            }
-            Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_) => {
-                serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.to_owned()))
-            }
-        };
+        *slot = value_like(slot, text);
     }
     let changed: Settings = serde_path_to_error::deserialize(all)
         .map_err(|error| bad(format!("setting `{}`: {}", error.path(), error.inner())))?;
@@ -204,7 +242,8 @@ mod tests {
     fn the_help_explains_every_setting() {
         let names: Vec<&str> =
             SETTINGS.lines().skip(1).filter_map(|line| line.split_whitespace().next()).collect();
-        let all = settings_text(&Settings::default());
+        let extended = ExtendedSettings::default().by_name();
+        let all = settings_text(&All { settings: Settings::default(), extended, queue: None });
         let all: Vec<&str> = all.lines().filter_map(|line| line.split('=').next()).collect();
         assert_eq!(
             BTreeSet::from_iter(names.iter().copied()),
@@ -229,6 +268,18 @@ mod tests {
         {
             assert!(change_queue(&mut settings.clone(), change).is_err(), "{change}");
         }
+    }
+
+    #[test]
+    fn only_extended_settings_that_change_are_sent_and_the_master_says_which_there_are() {
+        let present =
+            NamedSettings::from([("newer".to_owned(), 1.into()), ("same".to_owned(), 2.into())]);
+        let changes = ["newer=5", "same=2", "policy=e-pvm"].map(str::to_owned);
+        let (changed, others) = split_extended(&present, &changes).unwrap();
+        assert_eq!(changed, NamedSettings::from([("newer".to_owned(), 5.into())]));
+        assert_eq!(others, ["policy=e-pvm"]);
+        let older = split_extended(&present, &["migration_moves_per_hour=1".to_owned()]);
+        assert!(older.unwrap_err().to_string().contains("does not know it"));
     }
 
     #[test]

@@ -58,6 +58,9 @@ struct CellReport {
     jobs: Vec<JobStatus>,
     /// Whether the cell has more jobs than the limit.
     has_more: bool,
+    /// Left out until migration has moved a task.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    migration: Option<cell::live::MigrationCounts>,
 }
 
 /// Answer in JSON about a job.
@@ -83,7 +86,9 @@ pub(crate) async fn run(
             let cell = cell_of_leader(client).await?;
             let (jobs, has_more) = client.list::<JobStatus>(&filter, limit).await?;
             check_machine(machine.as_deref().filter(|_| jobs.is_empty()), client).await?;
-            answer(options.json, &CellReport { cell, jobs, has_more }, cell_text)
+            let migration = client.extended().await?.map(|it| it.migration);
+            let migration = migration.filter(|it| it.move_count > 0);
+            answer(options.json, &CellReport { cell, jobs, has_more, migration }, cell_text)
         }
         Some(name) if *spec => {
             let spec = client.spec(name).await?;
@@ -136,9 +141,17 @@ pub(crate) fn more(has_more: bool) -> &'static str {
 }
 
 fn cell_text(report: &CellReport) -> String {
-    let CellReport { cell, jobs, has_more } = report;
+    let CellReport { cell, jobs, has_more, migration } = report;
     let mut text = totals_text(cell);
     text.push_str(&format!("\n{}", planning_text(cell.planning)));
+    if let Some(migration) = migration {
+        text.push_str(&format!(
+            "\nmigration has moved {} so that {} could start, and lost {} s of their work",
+            show::count(migration.move_count, "task"),
+            show::grouped(migration.start_count),
+            show::grouped(migration.lost_ms / 1000),
+        ));
+    }
     if cell.is_mass_loss {
         text.push_str(
             "\nso many machines are down that the network is the likely cause: their tasks are not moved",

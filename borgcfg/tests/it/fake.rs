@@ -111,6 +111,13 @@ impl Cell for Fake {
         not_scripted()
     }
 
+    async fn extended(
+        &self,
+        _: Request<wire::ExtendedRequest>,
+    ) -> Result<Response<wire::ExtendedReply>, Status> {
+        not_scripted()
+    }
+
     async fn web_login(
         &self,
         _: Request<wire::WebLoginRequest>,

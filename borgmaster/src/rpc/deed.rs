@@ -7,6 +7,9 @@ use tonic::{Response, Status};
 
 /// Returns the kind of an operation and what it is about; `None`: it is not noted.
 pub(super) fn of(op: &Op) -> Option<(&'static str, String)> {
+    if let Some(op) = op.extended() {
+        return Some((op.name(), String::new()));
+    }
     Some(match op {
         // Plans come several times a second, and would push everything else out of the file. Events tell of them.
         Op::OpenSession | Op::Propose(_) => return None,

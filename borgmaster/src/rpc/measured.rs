@@ -11,7 +11,7 @@ use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
 
 /// The methods of the service `Cell`. A caller chooses the path, so all others count as one.
-const METHODS: [&str; 17] = [
+const METHODS: [&str; 18] = [
     "Mutate",
     "Status",
     "Why",
@@ -26,6 +26,7 @@ const METHODS: [&str; 17] = [
     "History",
     "WhyScale",
     "Queue",
+    "Extended",
     "Follow",
     "WebLogin",
     "WebPeer",

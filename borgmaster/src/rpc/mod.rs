@@ -49,7 +49,7 @@ use borgmaster_web::Logins;
 use callers::{Audit, Caller, Connector, PLACE_COUNT_MAX, Refusals, Trust, Turn, Turns, caller_of};
 use cell::live::{Member, MemberChange, Rejected};
 use crossbeam_channel::Sender;
-use proto::explain::{FitsQuery, JobQuery};
+use proto::explain::{ExtendedQuery, FitsQuery, JobQuery};
 use proto::limits::MESSAGE_BYTES_MAX;
 use proto::members::MembersQuery;
 use proto::mutate::Mutation;
@@ -458,6 +458,16 @@ impl Cell for Service {
         let (_, turn) = self.asker(&request).await?;
         let query = request.into_inner().try_into().map_err(malformed)?;
         self.list_queue(query, &turn).await?.try_into().map(Response::new).map_err(too_large)
+    }
+
+    async fn extended(
+        &self,
+        request: Request<wire::ExtendedRequest>,
+    ) -> Result<Response<wire::ExtendedReply>, Status> {
+        let (_, _turn) = self.asker(&request).await?;
+        let ExtendedQuery { consistency } = request.into_inner().try_into().map_err(malformed)?;
+        let reply = self.ask(consistency, |thread| Ok(thread.replica.state().extended_status()));
+        reply.await?.try_into().map(Response::new).map_err(too_large)
     }
 
     async fn fits(

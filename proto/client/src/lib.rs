@@ -356,6 +356,19 @@ impl Client {
         Ok(*cell)
     }
 
+    /// Asks for the settings and counts that [`Client::cell`] has no field for; `None`: the master is too old to have any.
+    pub async fn extended(&mut self) -> Result<Option<cell::live::ExtendedStatus>, Error> {
+        let query = proto::explain::ExtendedQuery { consistency: self.consistency() };
+        let message = wire::ExtendedRequest::try_from(query)?;
+        self.ask(Repeat::Freely, |mut service| async move {
+            match service.extended(message).await {
+                Err(status) if status.code() == Code::Unimplemented => Ok(None),
+                reply => answer(reply).map(Some),
+            }
+        })
+        .await
+    }
+
     /// Asks about a job.
     pub async fn job(&mut self, name: &str) -> Result<JobStatus, Error> {
         let Answer::Job(job) = self.status(Question::Job(name.to_owned())).await?.answer else {

@@ -71,7 +71,7 @@ const REQUIRED: &str = "\
      WhyReply.why WhyRequest.consistency WhyRequest.task";
 
 /// Fields without which a message is refused that `bf1e54f` did not know.
-const REQUIRED_LATER: [&str; 78] = [
+const REQUIRED_LATER: [&str; 84] = [
     "Admit.member",
     "Assignment.choice",
     "Assignment.task",
@@ -79,6 +79,11 @@ const REQUIRED_LATER: [&str; 78] = [
     "Difference.after",
     "Difference.before",
     "ExecInput.resize",
+    "Extended.json",
+    "ExtendedReply.extended",
+    "ExtendedReply.rejected",
+    "ExtendedReply.unserved",
+    "ExtendedRequest.consistency",
     "GoneService.job",
     "GoneService.user",
     "HistoryReply.rejected",
@@ -110,6 +115,7 @@ const REQUIRED_LATER: [&str; 78] = [
     "Op.admit",
     "Op.back_to",
     "Op.configure_queue",
+    "Op.extended",
     "Op.invite",
     "Op.move",
     "Op.need_proof",

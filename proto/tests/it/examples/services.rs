@@ -111,6 +111,9 @@ pub(super) fn all() -> Vec<Example> {
     };
     let mut queue = Queue { jobs: vec![waiting], row_count: 1, index: 7, ..Queue::default() };
     queue.settings.discipline = some("easy");
+    let mut extended = cell::live::ExtendedStatus::default();
+    extended.rules = 4;
+    extended.settings.insert(text("migration_moves_per_hour"), 60.into());
     examples![
         "ask-services": ServicesRequest = ServicesQuery { scope, follow: true, consistency },
         "news": News = news(),
@@ -133,6 +136,11 @@ pub(super) fn all() -> Vec<Example> {
         "queue": QueueReply = Reply::Ok(Ok(queue)),
         "queue-rejected": QueueReply = rejected::<Queue>(),
         "queue-unserved": QueueReply = Reply::<Queue>::Err(Unserved::DiskFull),
+        "op-extended": Op = Op::from(cell::live::ExtendedOp::Set(extended.settings.clone())),
+        "ask-extended": ExtendedRequest = proto::explain::ExtendedQuery { consistency },
+        "extended": ExtendedReply = Reply::Ok(Ok(extended)),
+        "extended-rejected": ExtendedReply = rejected::<cell::live::ExtendedStatus>(),
+        "extended-unserved": ExtendedReply = Reply::<cell::live::ExtendedStatus>::Err(Unserved::DiskFull),
         "ask-web-login": WebLoginRequest = WebLoginQuery { user: text("ann"), for_metrics: true },
         "web-login": WebLoginReply = WebLogin { credential: text("a.b") },
         "ask-web-peer": WebPeerRequest = wire::WebPeerRequest {},
