@@ -132,6 +132,27 @@ fn repack_frees_machines_one_task_at_a_time() {
 }
 
 #[test]
+fn migration_makes_room_once_an_operator_turns_it_on() {
+    let cell = Cell::alone().with_machines(2);
+    // Each machine gets one task beside a large one that ends.
+    for (name, cpu) in [("large", 22), ("web", 10)] {
+        submit(&cell, name, 2, cpu);
+        cell.borgcfg(&["wait", name, "--for", "running"]).out();
+    }
+    cell.borgcfg(&["kill", "large"]).out();
+    submit(&cell, "whole", 1, 30);
+    until("the cell has the newest rules", || {
+        (cell.borgcfg(&["settings", "migration_moves_per_hour=5"]).code == Some(0)).then_some(())
+    });
+    let said = cell.borgcfg(&["settings", "migration_moves_per_hour=many"]).failure(2);
+    assert!(said.contains("migration_moves_per_hour"), "{said}");
+    assert_eq!(cell.borgcfg(&["settings", "--json"]).json()["migration_moves_per_hour"], 5);
+    until_it_says(&cell, &["status"], "migration has moved 1 task so that 1 could start");
+    cell.borgcfg(&["wait", "whole", "--for", "running"]).out();
+    assert!(cell.borgcfg(&["status", "--json"]).json()["migration"]["lost_ms"].as_u64() > Some(0));
+}
+
+#[test]
 fn repack_mixes_tasks_that_strand_each_other_s_resources() {
     let cell = Cell::alone().with_machines(2);
     // Job `cpu` uses up the CPU of m-0, and job `ram` most of the RAM of m-1.

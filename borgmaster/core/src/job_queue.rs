@@ -232,6 +232,11 @@ impl QueuePass {
         Kept { settings, queue, claims, away, seen }
     }
 
+    /// Returns the queue as a new leader would have it.
+    pub(crate) fn fresh_queue(self, snapshot: &Snapshot<'_>) -> JobQueue {
+        self.follow(None, snapshot).queue
+    }
+
     /// Makes a pass.
     pub(crate) fn run(
         self,
@@ -298,7 +303,7 @@ impl QueuePass {
     ) -> Vec<Forecast> {
         let changed = self.cell_for(cell, &occupancy);
         let snapshot = Snapshot::resume(changed.as_ref().unwrap_or(cell), occupancy);
-        let queue = self.follow(None, &snapshot).queue;
+        let queue = self.fresh_queue(&snapshot);
         let mut session = Session::new(snapshot, options);
         session.set_job_queue(queue);
         session.forecast()

@@ -27,6 +27,7 @@
 //!   changes of the occupancy wait until the pass is over.
 //! - `live_pass`: the passes themselves, in which lower bands give way to higher ones.
 //! - `job_queue`: the passes of the batch queue, for gangs and for jobs under a discipline.
+//! - `migration`: the pass that moves running tasks so that waiting ones can start, if an operator turns it on.
 //! - `occupancy`: the scheduler's view of the cell, kept current by the changes of each applied
 //!   entry.
 //! - `outside`: leaves waiting tasks to the optimiser while it does its work. `mirror` is the optimiser's side.
@@ -66,6 +67,7 @@ mod health;
 mod job_queue;
 mod link;
 mod live_pass;
+mod migration;
 mod mirror;
 mod observations;
 mod occupancy;

@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{
-    Applied, Assignment, Change, Entry, EvictCause, Op, Refusal, State, Target, Timestamp,
+    Applied, Assignment, Change, Entry, EvictCause, ExtendedOp, Op, Refusal, State, Target,
+    Timestamp,
 };
 use cell::{Cell, Host, TaskId};
 use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
@@ -20,6 +21,7 @@ use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
 use crate::backlog::{AGAIN_MS, Backlog};
 use crate::job_queue::{Kept, QueuePass, QueuePlan};
 use crate::live_pass::{LivePass, Planned};
+use crate::migration::{self, MigrationPass, PlannedMigration};
 use crate::occupancy::LiveOccupancy;
 use crate::outside::Look;
 use crate::{Core, Output, PROPOSE_AGAIN_MS, stats};
@@ -47,7 +49,12 @@ pub(crate) struct Planner {
     news_count: u64,
     pass_count: u64,
     batch: Batch,
+    /// Time of migration's last look at the state.
+    migration_looked_at: Timestamp,
 }
+
+/// Number of migration's scheduler.
+const MIGRATION: u32 = u32::MAX - 1;
 
 /// Number of the batch queue's scheduler.
 const BATCH: u32 = u32::MAX;
@@ -66,6 +73,7 @@ struct Batch {
 enum Pass {
     Tasks(LivePass),
     Batch(Box<(QueuePass, Option<Kept>)>),
+    Migration(Box<MigrationPass>),
 }
 
 /// A scheduling pass that is ready to run.
@@ -100,6 +108,7 @@ pub struct PlanResult {
     planned: Vec<Planned>,
     preempted: Vec<TaskId>,
     kept: Option<Box<Kept>>,
+    migrations: Vec<PlannedMigration>,
 }
 
 impl PlanRequest {
@@ -108,12 +117,17 @@ impl PlanRequest {
     pub fn run(self) -> PlanResult {
         let options = pass_options(self.policy, self.seed);
         let occupancy = Arc::unwrap_or_clone(self.occupancy);
+        let mut migrations = Vec::new();
         let QueuePlan { planned, preempted, kept } = match self.pass {
             Pass::Tasks(pass) => QueuePlan {
                 planned: pass.run(&self.cell, occupancy, &self.queue, &options),
                 ..QueuePlan::default()
             },
             Pass::Batch(both) => both.0.run(both.1, &self.cell, occupancy, &options),
+            Pass::Migration(pass) => {
+                migrations = pass.run(self.cell, occupancy, &options);
+                QueuePlan::default()
+            }
         };
         PlanResult {
             scheduler: self.scheduler,
@@ -122,6 +136,7 @@ impl PlanRequest {
             planned,
             preempted,
             kept: kept.map(Box::new),
+            migrations,
         }
     }
 }
@@ -172,6 +187,8 @@ impl Planner {
         self.backlog.clear();
         self.planning.clear();
         self.batch = Batch::default();
+        // The next leader's clock may be behind.
+        self.migration_looked_at = Timestamp::default();
     }
 
     /// Starts anew with another state, which a snapshot brought.
@@ -291,6 +308,22 @@ impl Core {
             self.plan_one(now, scheduler, count, out);
         }
         self.plan_batch(now, out);
+        self.plan_migration(now, out);
+    }
+
+    /// Starts a pass of migration if it is turned on and due.
+    fn plan_migration(&mut self, now: Timestamp, out: &mut Vec<Output>) {
+        let (state, planner) = (&self.state, &mut self.planner);
+        if state.migration_moves_left(now) == 0
+            || now.since_ms(planner.migration_looked_at) < migration::PAUSE_MS
+            || planner.planning.contains_key(&MIGRATION)
+        {
+            return;
+        }
+        planner.migration_looked_at = now;
+        if let Some(pass) = MigrationPass::new(state, now) {
+            self.start_pass(MIGRATION, Vec::new(), Pass::Migration(Box::new(pass)), out);
+        }
     }
 
     /// Starts a pass of the batch queue if something may have changed for it, and its last plan has been applied.
@@ -374,13 +407,20 @@ impl Core {
 
     /// Proposes those assignments of a finished plan that still make sense.
     pub(crate) fn planned(&mut self, now: Timestamp, result: PlanResult, out: &mut Vec<Output>) {
-        let PlanResult { scheduler, origin, examined_count, planned, preempted, kept } = result;
+        let PlanResult { scheduler, origin, examined_count, planned, preempted, kept, migrations } =
+            result;
         let (state, planner) = (&self.state, &mut self.planner);
         let Some(leader) = &mut self.leader else { return };
         if planner.planning.get(&scheduler) != Some(&origin.pass) {
             return; // Planned for an earlier leader.
         }
         planner.planning.remove(&scheduler);
+        if scheduler == MIGRATION {
+            for migration in migration::still_possible(state, now, &origin, &migrations) {
+                self.propose(now, ExtendedOp::Migrate(migration).into(), out);
+            }
+            return;
+        }
         if scheduler == BATCH {
             planner.batch.kept = kept.map(|it| *it);
         }

@@ -5,6 +5,7 @@ mod batch;
 mod learning;
 mod life;
 mod local;
+mod migration;
 mod moves;
 mod outside;
 mod queue;
