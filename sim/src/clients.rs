@@ -177,6 +177,9 @@ impl Client {
                 Some(self.again[self.random.random_range(0..count)].clone())
             }
             95..=97 => Some(Op::Members(members::change(&mut self.random, self.user, is_admin))),
+            98..=99 if is_admin && self.random.random_bool(0.5) => {
+                Some(tasks::migration(&mut self.random))
+            }
             98..=99 if is_admin => Some(tasks::queue(&mut self.random)),
             _ => None,
         }

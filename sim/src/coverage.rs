@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use cell::live::Op;
+use cell::live::{ExtendedOp, Op};
 
 /// A fault that can strike an operation, a message or a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,7 +82,7 @@ pub const OPS: [&str; 26] = [
 ];
 
 /// Rows for messages and timers.
-const OTHERS: [&str; 28] = [
+const OTHERS: [&str; 29] = [
     "rpc mutate",
     "rpc read",
     "rpc answer",
@@ -97,6 +97,7 @@ const OTHERS: [&str; 28] = [
     "rpc history",
     "rpc why scale",
     "rpc queue",
+    "rpc extended",
     "rpc services",
     "rpc follow",
     "rpc events",
@@ -114,7 +115,12 @@ const OTHERS: [&str; 28] = [
 ];
 
 /// Returns the row of an operation.
-pub(crate) const fn op_row(op: &Op) -> &'static str {
+pub(crate) fn op_row(op: &Op) -> &'static str {
+    match op.extended() {
+        Some(ExtendedOp::Migrate(_)) => return "op move",
+        Some(_) => return "op configure",
+        None => {}
+    }
     match op {
         Op::OpenSession => "op open session",
         Op::Submit { .. } => "op submit",
@@ -161,7 +167,7 @@ pub fn reason(row: &str, column: Column) -> Option<&'static str> {
     let is_timer = row.starts_with("timer");
     match row {
         "rpc why" | "rpc fits" | "rpc events" | "rpc checkpoint" | "rpc plan" | "rpc history"
-        | "rpc why scale" | "rpc queue" | "rpc services" | "rpc follow" => {
+        | "rpc why scale" | "rpc queue" | "rpc extended" | "rpc services" | "rpc follow" => {
             return Some("one replica answers it from its own state, and it changes nothing");
         }
         "rpc restore" => return Some("in the log it is `op restore part` and `op restore finish`"),

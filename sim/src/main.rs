@@ -101,6 +101,7 @@ fn main() -> ExitCode {
             "leaders": total.leader_count,
             "placed": total.placed_count,
             "restored": total.restored_count,
+            "migrated": total.migrated_count,
             "busy": total.busy_count,
             "forbidden": total.forbidden_count,
             "digest": format!("{:016x}", total.digest),
@@ -146,6 +147,7 @@ fn add(total: &mut Summary, one: &Summary) {
     total.leader_count += one.leader_count;
     total.placed_count += one.placed_count;
     total.restored_count += one.restored_count;
+    total.migrated_count += one.migrated_count;
     total.busy_count += one.busy_count;
     total.forbidden_count += one.forbidden_count;
     for (fault, count) in &one.faults {

@@ -129,6 +129,13 @@ pub(crate) fn queue(random: &mut ChaCha8Rng) -> Op {
     Op::ConfigureQueue(settings)
 }
 
+/// Returns a change of the budget of migration, which may be none or soon used up.
+pub(crate) fn migration(random: &mut ChaCha8Rng) -> Op {
+    let move_count = [0, 3, 1000, 1000][random.random_range(0..4)];
+    let changes = [("migration_moves_per_hour".to_owned(), move_count.into())];
+    cell::live::ExtendedOp::Set(changes.into()).into()
+}
+
 /// Returns whether jobs of this name have a task on every machine, which an update cannot change.
 fn is_on_every_machine(name: &str) -> bool {
     name.starts_with("free-1-")

@@ -33,6 +33,7 @@ fn hold(seeds: std::ops::Range<u64>) {
     }
     let restored: u64 = summaries.iter().map(|summary| summary.restored_count).sum();
     assert!(restored > 0, "no seed restored its cell");
+    assert!(summaries.iter().any(|summary| summary.migrated_count > 0), "no seed migrated a task");
     let busy: u64 = summaries.iter().map(|summary| summary.busy_count).sum();
     assert!(busy > 0, "no flood was too much for a replica");
     let (_, empty) = coverage.table();

@@ -84,7 +84,7 @@ impl Invariant for Restore {
                         | Rejected::NoSession(_)
                         | Rejected::TooManyAnswers(_))
                 );
-            if was_not_carried_out {
+            if was_not_carried_out || command.op.extended().is_some() {
                 continue;
             }
             if let Op::RestorePart { restore, offset, data } = &command.op {

@@ -35,6 +35,9 @@ fn is_allowed(state: &State, user: &str, op: &Op) -> Option<bool> {
     let has = |capability| has(state, user, capability);
     let may_act_for = |owner: &str| owner == user || has(Capability::AnyJob);
     let may_change = |job: &str| state.job(job).map(|job| may_act_for(&job.spec.user));
+    if let Some(op) = op.extended() {
+        return Some(matches!(op, cell::live::ExtendedOp::Set(_)) && has(Capability::Cell));
+    }
     match op {
         Op::OpenSession | Op::Members(MemberChange::Admit { .. }) => None,
         Op::Submit { spec, .. } => Some(may_act_for(&spec.user)),

@@ -91,6 +91,8 @@ pub struct Summary {
     pub ops: BTreeMap<&'static str, u64>,
     /// Number of restores of the cell.
     pub restored_count: u64,
+    /// Number of tasks that migration moved.
+    pub migrated_count: u64,
     /// Number of requests that replicas refused because there were too many.
     pub busy_count: u64,
     /// Number of requests in the log that were refused for lack of a right.
@@ -245,6 +247,7 @@ pub fn run(options: &Options) -> Result<Summary, Failure> {
             summary.entry_count = world.oracle.state.index();
             summary.placed_count = world.oracle.state.next_numbers().0 - 1;
             summary.restored_count = world.oracle.restored_count;
+            summary.migrated_count = world.oracle.state.extended_status().migration.move_count;
             summary.forbidden_count = world.oracle.forbidden_count;
             summary.ops = std::mem::take(&mut world.oracle.ops);
             summary.trace = world.trace.take_text();
