@@ -7,16 +7,19 @@
 //! x(s, m)     min over resources of free(m) / s; GPU devices count one by one; at most s's limit for a machine
 //! slots(s, m) floor(x) + 0.1 frac(x) + 0.65 frac(x)^4
 //! supply(s)   size(s) (0.5 + sum of slots(s, m) over the open machines)
-//! demand(s)   size of the waiting tasks that are nearest to s + their share of all arrivals by size × horizon
+//! queued(s)   size of the waiting tasks that are nearest to s
+//! demand(s)   queued(s) + the share of s in all arrivals by size × horizon
 //! horizon     the free room that the queue leaves of the scarcest resource, but at least a tenth of the queue
-//! price(s)    demand(s) / supply(s)^4, normalised to the sum 1
+//! price(s)    demand(s) (queued(s) + horizon / 16) / supply(s)^4, normalised to the sum 1
 //! cost(m)     sum over s of price(s) size(s) (slots before - slots after) / size(task)
 //!             + 0.1 × mean free fraction of m after placing
 //! score       1 / (1 + cost)                                                                0..=1
 //! ```
 //!
-//! The fourth power of `frac` spares a machine that is about to regain a slot. Before any task has arrived the score
-//! orders machines as best fit does. Prices depend on the whole cell, so this is no [`RowScore`](super::RowScore).
+//! The fourth power of `frac` spares a machine that is about to regain a slot. The second factor of the price is the same
+//! for all shapes while nothing waits, since a rare shape may come at any time; in a long queue, which shows what is needed,
+//! it favours the common ones. Before any task has arrived the score orders machines as best fit does.
+//! Prices depend on the whole cell, so this is no [`RowScore`](super::RowScore).
 //!
 //! Source: it extends fragmentation gradient descent (Weng et al., ATC '23) from whether a shape fits to how many fit,
 //! and how scarce that room is. `docs/benchmark.md` says how the constants were chosen.
@@ -223,7 +226,8 @@ impl Quote {
         for (price, market) in prices.iter_mut().zip(markets) {
             let supply = market.size * (SPARE_SLOTS + market.slots);
             let square = supply * supply;
-            let own = (market.waiting + market.share * horizon) / (square * square);
+            let demand = market.waiting + market.share * horizon;
+            let own = demand * (market.waiting + horizon / SHAPE_COUNT as f64) / (square * square);
             (*price, sum) = (own * market.size, sum + own);
         }
         let factor = super::inverse(sum * size.max(SIZE_MIN));
@@ -303,5 +307,15 @@ mod tests {
         let (small, large, half) = (1.0 / 17.0, 32.0 / 17.0, 0.1 * 0.5 + 0.65 * 0.0625);
         check(4.0, small + large * half);
         check(8.0, small + large * (1.0 - half) + 0.1 * 0.5);
+    }
+
+    #[test]
+    fn a_queue_raises_the_price_of_its_shape_twice() {
+        // With a horizon of 16, the demands are 3 + 8 and 8, and the second factors 3 + 1 and 1.
+        let markets =
+            [3.0, 0.0].map(|waiting| Market { size: 1.0, share: 0.5, waiting, slots: 9.0 });
+        let task = ([1, 0, 0, 0, 0, 0], GpuRequest::default(), 1.0);
+        let prices = Quote::new(task, markets.into_iter(), 16.0).per_slot;
+        assert!((prices[0] / prices[1] - 44.0 / 8.0).abs() < 1e-3, "{prices:?}");
     }
 }
