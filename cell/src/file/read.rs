@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::{CellFile, End, Header};
 use crate::JobId;
 use crate::live::{
-    Entry, JobRecord, MachineRecord, RULES_NEWEST, Saved, SavedError, Session, State,
+    Entry, JobRecord, MachineRecord, Op, RULES_NEWEST, Saved, SavedError, Session, State,
 };
 
 /// Maximum length of a line in bytes: many times what the largest job takes. A file with a longer
@@ -26,6 +26,7 @@ enum Line {
     Machine(Box<MachineRecord>),
     Job(JobId, Box<JobRecord>),
     Session(u64, Session),
+    #[serde(alias = "entry-of-newer-version")]
     Entry(u64, Option<Entry>),
     End(End),
 }
@@ -255,6 +256,13 @@ impl CellFile {
                     return Err(CellFileError::Gap { line, expected, found });
                 }
                 Line::Entry(index, entry) => {
+                    for command in entry.iter().flat_map(|it| &it.commands) {
+                        if let Op::Adopt { rules } = command.op
+                            && rules > RULES_NEWEST
+                        {
+                            return Err(CellFileError::TooNew { found: rules.into() });
+                        }
+                    }
                     log.push((index, entry));
                     expected = expected.saturating_add(1);
                 }

@@ -18,6 +18,9 @@ enum Line<'a> {
     Job(crate::JobId, &'a JobRecord),
     Session(u64, &'a Session),
     Entry(u64, Option<&'a Entry>),
+    /// An entry that a reader from before rules 4 would apply wrongly, and so has to refuse. The header cannot say that,
+    /// because it has the rules of the first state.
+    EntryOfNewerVersion(u64, Option<&'a Entry>),
     End(&'a End),
 }
 
@@ -102,7 +105,12 @@ pub fn write<E: Borrow<Entry>>(
         if index != at + 1 {
             return Err(WriteError::Gap { expected: at + 1, found: index });
         }
-        sink.put(&Line::Entry(index, entry.as_ref().map(Borrow::borrow)))?;
+        let entry: Option<&Entry> = entry.as_ref().map(Borrow::borrow);
+        let mut commands = entry.iter().flat_map(|it| &it.commands);
+        sink.put(&match commands.any(|it| it.op.extended().is_some()) {
+            true => Line::EntryOfNewerVersion(index, entry),
+            false => Line::Entry(index, entry),
+        })?;
         at = index;
         entries += 1;
     }

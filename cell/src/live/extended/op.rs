@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::NamedSettings;
+use super::{ExtendedSettings, NamedSettings};
 use crate::borglet::{Incarnation, TaskKey};
 use crate::live::{Assignment, Blob, Capability, Destination, Needs, Op};
 
@@ -15,7 +15,7 @@ use crate::live::{Assignment, Blob, Capability, Destination, Needs, Op};
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum ExtendedOp {
-    /// Changes these of the [`ExtendedSettings`](super::ExtendedSettings), and leaves the others.
+    /// Changes these of the [`ExtendedSettings`], and leaves the others.
     Set(NamedSettings),
     /// Moves running tasks and gives their room to waiting ones: all of that, or nothing.
     Migrate(Migration),
@@ -44,9 +44,12 @@ impl ExtendedOp {
 
     /// Returns the first version of the rules that has the operation.
     #[must_use]
-    pub const fn rules(&self) -> u32 {
+    pub fn rules(&self) -> u32 {
         match self {
-            Self::Set(_) | Self::Migrate(_) => 4,
+            Self::Set(changes) => {
+                changes.keys().filter_map(|it| ExtendedSettings::rules_of(it)).fold(4, u32::max)
+            }
+            Self::Migrate(_) => 4,
         }
     }
 

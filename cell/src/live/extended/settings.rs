@@ -35,6 +35,11 @@ impl ExtendedSettings {
         all.into_iter().collect()
     }
 
+    /// Returns the first version of the rules that has a setting. Until then, some replica would reject it.
+    pub(super) fn rules_of(name: &str) -> Option<u32> {
+        matches!(name, "migration_moves_per_hour" | "migration_lost_ms_max").then_some(4)
+    }
+
     /// Returns the settings with some of them changed.
     ///
     /// # Errors

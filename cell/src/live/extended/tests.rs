@@ -41,9 +41,19 @@ fn a_setting_needs_rules_4_and_leaves_the_others() {
 }
 
 #[test]
-fn every_setting_can_be_set_by_its_name() {
+fn every_setting_has_its_rules_and_can_be_set_by_its_name() {
     let defaults = ExtendedSettings::default();
+    assert!(defaults.by_name().keys().all(|it| ExtendedSettings::rules_of(it).is_some()));
     assert_eq!(defaults.with(&defaults.by_name()), Ok(defaults));
+}
+
+#[test]
+fn a_file_whose_log_adopts_unknown_rules_is_refused() {
+    let mut bytes = Vec::new();
+    crate::file::write(&mut bytes, &under(4), [(2, Some(entry(Op::Adopt { rules: 99 })))], 2)
+        .unwrap();
+    let error = CellFile::read(&bytes[..]).unwrap_err().to_string();
+    assert!(error.contains("format 99 is newer"), "{error}");
 }
 
 #[test]
@@ -60,6 +70,7 @@ fn settings_are_hashed_and_saved_without_their_defaults() {
     // A program that knows only `Op` reads such a file, and applies its log.
     let (mut bytes, next) = (Vec::new(), entry(set(json!({ "migration_lost_ms_max": 5 }))));
     crate::file::write(&mut bytes, &state, [(3, Some(&next))], 3).unwrap();
+    assert!(String::from_utf8_lossy(&bytes).contains(r#"{"entry-of-newer-version":[3,"#));
     let file = CellFile::read(&bytes[..]).unwrap();
     let mut read = file.state().clone();
     read.apply(3, file.log()[0].1.as_ref().unwrap());
