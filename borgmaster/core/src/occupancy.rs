@@ -3,13 +3,14 @@
 //! In: the state and the changes of each entry. Out: the [`Occupancy`] that schedulers plan on, and
 //! whether room may have appeared. Machines that take no new tasks are closed in it.
 //!
-//! For a policy that learns, it remembers the tasks that were placed. That is not replicated: a replica that has to build
-//! its first occupancy begins with the tasks that run then.
+//! For a policy that learns, it remembers the tasks that were submitted. That is not replicated: a replica that has to build
+//! its first occupancy begins with the tasks that run or wait then.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cell::live::{Change, State};
-use cell::{Host, JobKind, MachineId, TaskId};
+use cell::live::{Change, Phase, State};
+use cell::{Host, JobId, JobKind, MachineId, TaskId};
 use scheduler::{Accounting, Occupancy, Policy, Slot, Snapshot};
 
 /// Number of machines for each row of an ended alloc that is tolerated. With more such rows the
@@ -31,12 +32,18 @@ pub struct LiveOccupancy {
     outdated: Option<Arc<Occupancy>>,
     /// The cell's policy, and whether it learns.
     policy: (String, bool),
+    /// For each slot, the number of the job whose tasks were learned last, and how many they were.
+    learned: BTreeMap<JobId, (u64, usize)>,
+    /// Whether a job may have tasks that were not learned yet.
+    has_arrivals: bool,
 }
 
 impl LiveOccupancy {
     /// Follows the changes of an applied entry. Returns whether tasks that found no place before
     /// may find one now.
     pub fn follow(&mut self, state: &State, changes: &[Change]) -> bool {
+        self.has_arrivals |=
+            changes.iter().any(|it| matches!(it, Change::Job(_) | Change::Restored));
         if self.occupancy.is_none() {
             return !changes.is_empty();
         }
@@ -93,8 +100,23 @@ impl LiveOccupancy {
             self.outdated.take().into_iter().for_each(|it| new.learn_from(&it));
             Arc::new(new)
         });
-        if occupancy.is_learning() != self.policy.1 {
+        let is_switched = occupancy.is_learning() != self.policy.1;
+        if is_switched {
             Arc::make_mut(occupancy).set_learning(state.cell(), self.policy.1);
+            self.learned.clear();
+        }
+        if self.policy.1 && (std::mem::take(&mut self.has_arrivals) || is_switched) {
+            for (slot, job) in state.jobs() {
+                let known = self.learned.insert(slot, (job.uid, job.tasks.len()));
+                let known_count = known.filter(|it| it.0 == job.uid).map_or(0, |it| it.1);
+                for position in (0..).take(job.tasks.len()).skip(known_count) {
+                    let id = TaskId { job: slot, position };
+                    // A new memory has the tasks that run, and needs none that have ended.
+                    if !is_switched || matches!(state.record(id).phase, Phase::Waiting { .. }) {
+                        Arc::make_mut(occupancy).learn(state.cell(), id);
+                    }
+                }
+            }
         }
         occupancy
     }
@@ -173,6 +195,5 @@ fn place(
     };
     if let Some(row) = row {
         occupancy.place_recorded(state.cell(), id, row, Some(place.gpu_devices));
-        occupancy.learn(state.cell(), id);
     }
 }

@@ -50,6 +50,19 @@ fn the_master_keeps_room_for_shapes_that_have_ended_and_a_failover_loses_no_task
 }
 
 #[test]
+fn the_master_learns_shapes_that_were_never_placed() {
+    let mut local = uneven("shape-fit");
+    let nowhere = json!([{ "attribute": "zone", "op": "=", "value": "none" }]);
+    local
+        .apply("past", json!({ "limit": { "cpu": 2, "ram": 1000 }, "constraints": nowhere }))
+        .unwrap();
+    local.run_ms(1_000);
+    local.ask(Op::Kill { job: "past".to_owned(), indexes: None }).unwrap();
+    place(&mut local, "small", "1", 100).unwrap();
+    assert!(place(&mut local, "next", "2", 1000).is_some());
+}
+
+#[test]
 fn why_gives_the_prices_of_a_running_task() {
     let mut local = uneven("shape-fit");
     place(&mut local, "small", "1", 100).unwrap();
