@@ -457,10 +457,8 @@ impl Local {
             let machines = node::machines(&mut client).await;
             let up = machines.iter().flatten().filter(|it| it.health == Health::Up).count();
             let count = count.or_else(|| Some(machines.as_ref().ok()?.len()));
-            if count == Some(up)
-                && has_newest_rules(&mut client).await
-                && (!self.has_optimizer() || is_optimized(&mut client).await)
-            {
+            let has_rules = count == Some(up) && has_newest_rules(&mut client).await;
+            if has_rules && (!self.has_optimizer() || is_optimized(&mut client).await) {
                 return Ok(());
             }
             let gone = self.processes.iter().find(|it| !it.is_there());
@@ -472,6 +470,9 @@ impl Local {
             }
             if Instant::now() >= give_up {
                 return Err(Failure::Failed(match count {
+                    Some(count) if count == up && !has_rules => {
+                        format!("after {UP_MAX:?} some replica still runs an older version")
+                    }
                     Some(count) if count == up => {
                         format!("after {UP_MAX:?} the optimizer is not running")
                     }

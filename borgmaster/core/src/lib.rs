@@ -97,6 +97,7 @@ pub use codec::{EntryError, decode, encode};
 pub use evictions::evictions;
 pub use link::{Heard, LinkShard, ShardInput, ShardOutput};
 pub use live_pass::{LivePass, Planned};
+pub use migration::{MIGRATION_PAUSE_MS, migrations};
 pub use mirror::{Batch, BatchPlan, Mirror};
 pub use occupancy::LiveOccupancy;
 pub use plan::{PlanRequest, PlanResult};

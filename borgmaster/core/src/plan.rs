@@ -12,8 +12,7 @@ use std::sync::Arc;
 
 use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{
-    Applied, Assignment, Change, Entry, EvictCause, ExtendedOp, Op, Refusal, State, Target,
-    Timestamp,
+    Applied, Assignment, Change, Entry, EvictCause, Op, Refusal, State, Target, Timestamp,
 };
 use cell::{Cell, Host, TaskId};
 use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
@@ -315,7 +314,7 @@ impl Core {
     fn plan_migration(&mut self, now: Timestamp, out: &mut Vec<Output>) {
         let (state, planner) = (&self.state, &mut self.planner);
         if state.migration_moves_left(now) == 0
-            || now.since_ms(planner.migration_looked_at) < migration::PAUSE_MS
+            || now.since_ms(planner.migration_looked_at) < migration::MIGRATION_PAUSE_MS
             || planner.planning.contains_key(&MIGRATION)
         {
             return;
@@ -416,8 +415,8 @@ impl Core {
         }
         planner.planning.remove(&scheduler);
         if scheduler == MIGRATION {
-            for migration in migration::still_possible(state, now, &origin, &migrations) {
-                self.propose(now, ExtendedOp::Migrate(migration).into(), out);
+            for op in migration::still_possible(state, now, &origin, &migrations) {
+                self.propose(now, op, out);
             }
             return;
         }

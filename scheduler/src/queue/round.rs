@@ -74,7 +74,7 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
     /// Returns the partition if it is blocked.
     pub(super) fn finish(mut self) -> Option<usize> {
         let has_refused = !(self.queue.refused.is_empty() && self.queue.refused_gangs.is_empty());
-        if self.queue.levels.len() > 1 || has_refused {
+        if self.queue.levels.len() > 1 || has_refused || self.queue.migrates {
             self.settle_protection();
         }
         self.is_blocked.then_some(self.key.1)

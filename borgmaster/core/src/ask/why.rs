@@ -102,7 +102,7 @@ fn notes(state: &State, now: Timestamp, id: TaskId, task: &TaskStatus) -> Vec<St
         }
         PhaseKind::Pending => vec![format!("it left its last machine {ago} ago: {cause}")],
         PhaseKind::Assigned => {
-            vec!["it starts there once the tasks preempted for it have stopped".to_owned()]
+            vec!["it starts there once the tasks preempted or moved for it have stopped".to_owned()]
         }
         PhaseKind::Stopping => vec![format!("it was told to stop: {cause}")],
         PhaseKind::Failed => vec![format!("it {cause}")],
@@ -132,6 +132,10 @@ fn notes(state: &State, now: Timestamp, id: TaskId, task: &TaskStatus) -> Vec<St
         });
     }
     notes.extend(home(state, id));
+    let budget = state.extended_settings().migration_moves_per_hour;
+    if budget > 0 && state.migration_moves_left(now) == 0 {
+        notes.push(format!("migration has used up the moves of this hour, which are {budget}"));
+    }
     notes.extend(
         state
             .destinations()

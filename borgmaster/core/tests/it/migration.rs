@@ -23,6 +23,11 @@ fn spread(machine_count: u32, each: u32, name: &str, mut fields: Value) -> Local
     if fields["run"]["restart"].is_null() {
         fields["run"]["restart"] = json!("always");
     }
+    for (field, value) in [("update_max_down", 2), ("healthy_seconds", 0)] {
+        if fields["run"][field].is_null() {
+            fields["run"][field] = json!(value);
+        }
+    }
     fields["count"] = json!(machine_count * each);
     fields["limit"] = json!({ "cpu": 1, "ram": 1 });
     local.apply(name, fields).unwrap();
@@ -56,6 +61,45 @@ fn it_is_off_until_an_operator_turns_it_on() {
 }
 
 #[test]
+fn it_works_under_every_policy() {
+    for policy in scheduler::policies() {
+        let mut local = spread(2, 1, "small", json!({}));
+        let (policy, settings) = (policy.name().to_owned(), local.master.core.state().settings());
+        local.ask(Op::Configure(Settings { policy: policy.clone(), ..settings.clone() })).unwrap();
+        assert_eq!(start_large(&mut local, 9, json!({})), 1, "{policy}");
+    }
+}
+
+#[test]
+fn a_task_that_keeps_failing_gets_room_once() {
+    let mut local = spread(2, 1, "small", json!({}));
+    set(&mut local, json!({ "migration_moves_per_hour": 100 }));
+    local.apply("crash", json!({ "limit": { "cpu": 4, "ram": 1 } })).unwrap();
+    local.run_ms(30_000);
+    // By now the moved task may move again.
+    local.another_leads(2, 700_000);
+    local.run_ms(60_000);
+    assert_eq!(counts(&local).move_count, 1);
+}
+
+#[test]
+fn a_task_may_move_within_a_rack_that_it_fills() {
+    let mut local = spread(2, 0, "none", json!({}));
+    let in_rack = |i| {
+        let spec = json!({ "name": format!("m{i}"), "cpu": 4, "ram": 4096, "rack": "r" });
+        (serde_json::from_value(spec).unwrap(), format!("m{i}:1"))
+    };
+    local.ask(Op::AddMachines { machines: (0..2).map(in_rack).collect() }).unwrap();
+    for name in ["a", "b"] {
+        let spread = json!([{ "domain": "rack", "max_per_domain": 1 }]);
+        local.apply(name, json!({ "spread": spread })).unwrap();
+        local.run_ms(1_000);
+    }
+    assert_eq!(start_large(&mut local, 9, json!({})), 1);
+    assert_eq!(counts(&local).move_count, 1);
+}
+
+#[test]
 fn two_tasks_go_to_one_machine_and_no_other_task_takes_either_room() {
     let mut local = spread(2, 2, "stubborn", json!({}));
     set(&mut local, json!({ "migration_moves_per_hour": 10 }));
@@ -81,6 +125,8 @@ fn tasks_stay_for_their_budget_their_priority_and_a_long_grace_period() {
         (json!({}), 1, 0),
         (json!({ "max_disrupted": 2 }), 9, 1),
         (json!({ "max_disrupted": 1 }), 9, 0),
+        (json!({ "run": { "update_max_down": 1 } }), 9, 0),
+        (json!({ "run": { "healthy_seconds": 300 } }), 9, 0),
         (json!({ "priority": 201 }), 9, 0),
         (json!({ "run": { "grace_seconds": 61 } }), 9, 0),
     ] {
@@ -97,6 +143,9 @@ fn the_budget_of_an_hour_outlasts_the_leader() {
     local.another_leads(2, 0);
     local.run_ms(30_000);
     assert_eq!(local.count("large", "running"), 1);
+    let (state, policy) = (local.master.core.state(), local.master.core.policy());
+    let why = borgmaster_core::ask::why(state, "large/1", &policy, 1).unwrap().text;
+    assert!(why.contains("used up the moves of this hour"), "{why}");
     local.another_leads(3, 3_600_000);
     local.run_ms(30_000);
     assert_eq!((local.count("large", "running"), counts(&local).move_count), (2, 2));

@@ -10,12 +10,15 @@ use crate::id::{JobId, TaskId};
 use crate::job::Host;
 use crate::live::account::Need;
 use crate::live::{
-    AfterStop, Applied, Change, EvictCause, GRACE_MS_MAX_IN_THE_WAY, Migration, Phase, Refusal,
-    State, Timestamp,
+    AfterStop, Applied, Change, Choice, EvictCause, GRACE_MS_MAX_IN_THE_WAY, Migration, Phase,
+    Refusal, State, Timestamp,
 };
 use crate::spec::{RestartPolicy, SpecError};
 
 const HOUR_MS: u64 = 3_600_000;
+
+/// Time for which a task stays after a move, so that none is sent back and forth. Our choice.
+const REST_MS: u64 = 600_000;
 
 impl State {
     /// Returns the number of tasks that the master may still move in the hour of this time.
@@ -37,8 +40,8 @@ impl State {
     }
 
     /// Returns whether the master may move a task for one of its own priority or above, as far as that depends on the task
-    /// alone. It stays if it has not started, is unhealthy, would lose too much work, or takes so long to stop that it
-    /// would hold up two machines.
+    /// alone. It stays if it does not run well yet, has just been moved, would lose too much work, or takes so long to stop
+    /// that it would hold up two machines.
     ///
     /// # Panics
     /// If there is no such task.
@@ -47,22 +50,30 @@ impl State {
         let job = self.job_at(id.job);
         let stop_ms = job.drain_ms(AfterStop::Requeue(EvictCause::Moved))
             + u64::from(job.spec.run.grace_seconds) * 1000;
-        matches!(
-            self.record(id).phase,
-            Phase::Running { started_at: Some(_), is_healthy: true, .. }
-        ) && self.stays(id).is_none()
+        let is_new_here = self.task_place(id).is_some_and(|it| now.since_ms(it.since) < REST_MS);
+        job.does_well(self.record(id), now)
+            && !(is_new_here && self.choice(id) == Some(Choice::Moved))
+            && self.stays(id).is_none()
             && self.home(id).is_none()
             && stop_ms <= GRACE_MS_MAX_IN_THE_WAY
             && self.lost_ms(id, now) <= self.extended.settings.migration_lost_ms_max
     }
 
-    /// Returns how many of a job's tasks may be moved at once.
+    /// Returns how many of a job's tasks may be moved at once. A service keeps the pace of its updates: a task counts as down
+    /// until it has run well for `run.healthy_seconds`.
     ///
     /// # Panics
     /// If no job has the slot.
     #[must_use]
-    pub fn migratable_count(&self, slot: JobId) -> u32 {
-        self.spare_count(slot).min(self.disruptions_left(slot).unwrap_or(u32::MAX))
+    pub fn migratable_count(&self, slot: JobId, now: Timestamp) -> u32 {
+        let job = self.job_at(slot);
+        let count = self.spare_count(slot).min(self.disruptions_left(slot).unwrap_or(u32::MAX));
+        if job.spec.run.restart != RestartPolicy::Always {
+            return count;
+        }
+        let living = job.tasks.iter().filter(|it| !matches!(it.phase, Phase::Dead { .. }));
+        let down = living.filter(|it| it.placed_count > 0 && !job.does_well(it, now));
+        count.min(down.fold(job.spec.run.update_max_down, |left, _| left.saturating_sub(1)))
     }
 
     /// Returns whether a migration would be carried out at this time. It is tried on a copy of the state.
@@ -107,9 +118,15 @@ impl State {
         }
         let (mut booked, mut lost_ms) = (Vec::new(), 0_u64);
         for &(task, incarnation, to) in moves {
-            let id = self.check_move(task, incarnation, to)?;
+            let id = self.task_id(task).ok_or("a task is gone")?;
+            let from = self.task_place(id).ok_or("a task has no place")?.machine;
+            // A task does not count against its own move within a failure domain.
+            self.count_on_machine(id, from, -1);
+            self.check_move(task, incarnation, to)?;
+            self.count_on_machine(id, from, 1);
             if self.cell.job(id.job).priority > self.cell.job(slot).priority
                 || !self.is_migratable(id, self.now)
+                || self.migratable_count(id.job, self.now) == 0
             {
                 return Err("a task has to stay where it is");
             }

@@ -6,7 +6,7 @@
 //!
 //! The master's own decisions are made afresh. The fork's policy chooses places, in a pass at each
 //! recorded entry that assigned tasks, and soon after any other change that may let more tasks be
-//! placed. Evictions from lost and drained machines and of updated jobs are those that a master
+//! placed. Evictions from lost and drained machines and of updated jobs, and migrations, are those that a master
 //! would propose ([`borgmaster_core::evictions`]). [`State::apply`] is the only way in which the
 //! fork's state changes.
 //!

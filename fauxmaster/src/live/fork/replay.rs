@@ -51,6 +51,7 @@ pub(super) struct Replay<'a> {
     passes: BTreeSet<Timestamp>,
     pass_count: u64,
     last_round: Timestamp,
+    last_migration: Timestamp,
     /// Numbers of sessions and jobs: from the recording to the fork, and back.
     to_fork: BTreeMap<u64, u64>,
     to_recorded: BTreeMap<u64, u64>,
@@ -71,6 +72,7 @@ impl<'a> Replay<'a> {
         let (begin, end) = (recording.side.begin, recording.side.state.now());
         let mut replay = Self {
             refused_operations: 0,
+            last_migration: Timestamp::default(),
             options,
             occupancy: LiveOccupancy::default(),
             lives: recording.lives.clone(),
@@ -410,10 +412,21 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Evicts tasks as a master would, and removes machines that have become empty.
+    /// Evicts and migrates tasks as a master would, and removes machines that have become empty.
     fn round(&mut self, at: Timestamp) {
         for op in evictions(&self.side.state, at) {
             self.apply(at, vec![master_command(op)]);
+        }
+        let state = &self.side.state;
+        if state.waiting_count() > 0
+            && state.migration_moves_left(at) > 0
+            && at.since_ms(self.last_migration) >= borgmaster_core::MIGRATION_PAUSE_MS
+        {
+            self.last_migration = at;
+            let options = self.pass_options();
+            for op in borgmaster_core::migrations(state, at, self.occupancy.get(state), &options) {
+                self.apply(at, vec![master_command(op)]);
+            }
         }
         for machine in self.leaving.clone() {
             let op = Op::RemoveMachine { machine: machine.clone() };
@@ -421,6 +434,16 @@ impl<'a> Replay<'a> {
             if applied.answers.iter().all(|(_, answer)| *answer == Ok(Done::Done)) {
                 self.leaving.remove(&machine);
             }
+        }
+    }
+
+    fn pass_options(&self) -> PassOptions<'static> {
+        PassOptions {
+            policy: self.options.policy.clone(),
+            queue: self.options.policy.queue,
+            seed: scheduler::mix(self.options.seed ^ self.pass_count),
+            speed: Speed::default(),
+            pending_limit: None,
         }
     }
 
@@ -435,13 +458,7 @@ impl<'a> Replay<'a> {
             return;
         }
         self.pass_count += 1;
-        let options = PassOptions {
-            policy: self.options.policy.clone(),
-            queue: self.options.policy.queue,
-            seed: scheduler::mix(self.options.seed ^ self.pass_count),
-            speed: Speed::default(),
-            pending_limit: None,
-        };
+        let options = self.pass_options();
         let occupancy = scheduler::Occupancy::clone(self.occupancy.get(state));
         let plan = LivePass::new(state, &queue).run(state.cell(), occupancy, &queue, &options);
         let assignments = plan.iter().filter_map(|found| {

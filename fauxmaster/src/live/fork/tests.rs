@@ -62,6 +62,26 @@ fn a_job_that_found_no_place_may_find_one_in_the_fork() {
 }
 
 #[test]
+fn a_fork_migrates_if_the_cell_does() {
+    let mut cell = Recorder::new("e-pvm", 2);
+    cell.run(Op::Adopt { rules: cell::live::RULES_NEWEST }).unwrap();
+    cell.checkpoint();
+    let budget = [("migration_moves_per_hour".to_owned(), 5.into())];
+    cell.run(cell::live::ExtendedOp::Set(budget.into()).into()).unwrap();
+    for (name, cpu) in [("a", "4"), ("b", "4"), ("large", "8")] {
+        cell.submit(&job(name, 200, 1, cpu, ""), None).unwrap();
+        cell.pass_time(5);
+    }
+    for _ in 0..4 {
+        cell.pass_time(10);
+        cell.run(Op::Expire).unwrap();
+    }
+    let options = options("e-pvm");
+    let state = replay(&cell, &options).1.side.state;
+    assert_eq!((state.extended_status().migration.move_count, state.waiting_count()), (1, 0));
+}
+
+#[test]
 fn machines_that_go_and_come_do_so_in_the_fork() {
     let mut cell = Recorder::new("e-pvm", 3);
     cell.checkpoint();
