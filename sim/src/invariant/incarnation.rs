@@ -47,7 +47,8 @@ impl Invariant for OnePlacement {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         for event in &step.applied.events {
             if matches!(event.what, What::Restored { .. }) {
-                self.restored(step.state)?;
+                // The state is that after the whole entry, in which a gang that the restore broke has been stopped.
+                return self.restored(step.state);
             }
             let What::Task { job, task, incarnation, step: what, .. } = &event.what else {
                 continue;
