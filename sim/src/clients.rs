@@ -120,6 +120,10 @@ impl Client {
         let names = tasks::names(self.number);
         let name = names[self.random.random_range(0..names.len())].clone();
         let is_admin = self.number == 0;
+        // Often, because a restore may turn it off again.
+        if is_admin && self.random.random_ratio(1, 20) {
+            return Some(tasks::migration(&mut self.random));
+        }
         let machine = machines::name(self.random.random_range(0..machine_count));
         match self.random.random_range(0..100) {
             0..=34 => {
@@ -177,9 +181,6 @@ impl Client {
                 Some(self.again[self.random.random_range(0..count)].clone())
             }
             95..=97 => Some(Op::Members(members::change(&mut self.random, self.user, is_admin))),
-            98..=99 if is_admin && self.random.random_bool(0.5) => {
-                Some(tasks::migration(&mut self.random))
-            }
             98..=99 if is_admin => Some(tasks::queue(&mut self.random)),
             _ => None,
         }

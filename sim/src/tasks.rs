@@ -29,6 +29,8 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
         _ if name.starts_with("service") => random.random_range(120..300),
         _ if name.starts_with("free") => random.random_range(0..100),
         _ if name.starts_with("in") => random.random_range(100..140),
+        // Tasks of one priority preempt no other, and so may move them.
+        _ if random.random_bool(0.5) => 119,
         _ => random.random_range(100..119),
     };
     let is_one_in = |random: &mut ChaCha8Rng, n: u32| random.random_range(0..n) == 0;
@@ -62,13 +64,15 @@ pub(crate) fn spec(random: &mut ChaCha8Rng, name: &str, user: &str) -> JobSpec {
     };
     let is_scaled = name.starts_with("batch") || name.starts_with("service");
     let auto = (is_scaled && is_one_in(random, 4)).then_some(Auto::Limits);
+    // A task that needs most of a machine fits nowhere in a busy cell, which is what migration is for.
+    let is_wide = !run.every_machine && auto.is_none() && is_one_in(random, 5);
     let spec = JobSpec {
         name: name.to_owned(),
         user: user.to_owned(),
         priority,
-        count: random.random_range(1..6),
+        count: random.random_range(1..if is_wide { 3 } else { 6 }),
         limit: LimitSpec {
-            cpu: Some(MilliCpu(size * 250)),
+            cpu: Some(MilliCpu(if is_wide { 3_500 } else { size * 250 })),
             ram: Some(Bytes((9 - size) * 128)),
             disk: Bytes(0),
             gpu: None,
@@ -131,7 +135,7 @@ pub(crate) fn queue(random: &mut ChaCha8Rng) -> Op {
 
 /// Returns a change of the budget of migration, which may be none or soon used up.
 pub(crate) fn migration(random: &mut ChaCha8Rng) -> Op {
-    let move_count = [0, 3, 1000, 1000][random.random_range(0..4)];
+    let move_count = [0, 3, 1000, 1000, 1000, 1000][random.random_range(0..6)];
     let changes = [("migration_moves_per_hour".to_owned(), move_count.into())];
     cell::live::ExtendedOp::Set(changes.into()).into()
 }
