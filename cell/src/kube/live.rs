@@ -1,6 +1,6 @@
 //! What a dump says about single pods beyond the template of their job.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,9 @@ pub struct Live {
     pub pods: BTreeMap<TaskId, LivePod>,
     /// Their specs, which equal pods of a job share.
     pub specs: Vec<LiveSpec>,
+    /// Positions of the disruption budgets that let a pod be evicted which is not ready, whatever else they allow.
+    #[serde(default)]
+    pub budgets_evicting_unready: BTreeSet<usize>,
 }
 
 /// A pod as it stands in a dump.
@@ -37,6 +40,9 @@ pub struct LivePod {
     pub is_daemon: bool,
     /// Whether the pod is being deleted because of a preemption.
     pub is_preempted: bool,
+    /// Whether the pod reports that it is not ready.
+    #[serde(default)]
+    pub is_unready: bool,
 }
 
 /// All that filters and scores read of a pod.

@@ -182,17 +182,25 @@ impl Drains<'_> {
             }
             let pod = self.kube.pod_of(task);
             // Unlike in preemption, an empty selector covers the whole namespace.
-            let mut covering = self.kube.budgets.iter().zip(&mut allowed).filter(|(budget, _)| {
-                budget.namespace == pod.namespace
-                    && budget.selector.as_ref().is_some_and(|it| it.matches(&pod.labels))
-            });
+            let mut covering = self.kube.budgets.iter().zip(allowed.iter_mut().enumerate()).filter(
+                |(budget, _)| {
+                    budget.namespace == pod.namespace
+                        && budget.selector.as_ref().is_some_and(|it| it.matches(&pod.labels))
+                },
+            );
             match (covering.next(), covering.next()) {
                 (None, _) => {}
                 (Some(_), Some(_)) => {
                     return refused("has several disruption budgets, and so cannot be evicted");
                 }
-                (Some((_, ..=0)), None) => return refused("would exceed its disruption budget"),
-                (Some((_, left)), None) => *left -= 1,
+                // A pod that is not ready uses up nothing of such a budget.
+                (Some((_, (at, _))), None)
+                    if self.kube.live.budgets_evicting_unready.contains(&at)
+                        && self.kube.live.pods.get(&task).is_some_and(|it| it.is_unready) => {}
+                (Some((_, (_, ..=0))), None) => {
+                    return refused("would exceed its disruption budget");
+                }
+                (Some((_, (_, left))), None) => *left -= 1,
             }
         }
         Ok(allowed)

@@ -343,6 +343,35 @@ fn fits_counts_replicas_by_node_without_preemption() {
 }
 
 #[test]
+fn a_pod_that_is_not_ready_may_go_as_its_budget_says() {
+    let Some(path) = test_support::shared("inputs/lab-2/23-removable-unready-pod/cluster.yaml")
+    else {
+        return;
+    };
+    let always = std::fs::read_to_string(path).unwrap();
+    let by_default = always.replace(", unhealthyPodEvictionPolicy: AlwaysAllow", "");
+    let healthy = by_default.replace("desiredHealthy: 2", "desiredHealthy: 1");
+    for (dump, removable) in
+        [(always, json!(["a"])), (by_default, json!([])), (healthy, json!(["a"]))]
+    {
+        let said = run(&["removable", "--manifests", File::of(&dump).path(), "--json"]).stdout;
+        let plan: Value = serde_json::from_slice(&said).unwrap();
+        assert_eq!(plan["removable"], removable);
+    }
+}
+
+#[test]
+fn a_gang_of_another_scheduler_is_named() {
+    let Some(path) =
+        test_support::shared("inputs/lab-2/30-volcano-gang-placed-in-part/cluster.yaml")
+    else {
+        return;
+    };
+    let said = run(&["pack", "--manifests", path.to_str().unwrap()]).stderr;
+    assert!(String::from_utf8_lossy(&said).contains("1 gangs of another scheduler"));
+}
+
+#[test]
 fn removable_keeps_to_disruption_budgets_and_bare_pods() {
     let plan = |dump: File, options: &[&str]| -> Value {
         json(&[&["removable", "--manifests", dump.path(), "--json"], options].concat())

@@ -154,7 +154,8 @@ pub(super) fn assemble(
     kube.namespaces = namespaces(&dump, &kube.pods);
     let live: Vec<&LivePod> =
         pods_of.into_iter().flatten().chain(alone.iter().map(|&at| &dump.pods[at])).collect();
-    kube.budgets = budgets(&dump.budgets, &dump.controllers, &owners, &live);
+    (kube.budgets, kube.live.budgets_evicting_unready) =
+        budgets(&dump.budgets, &dump.controllers, &owners, &live);
     cell.kube = Some(Box::new(kube));
     Ok(cell)
 }
@@ -206,6 +207,10 @@ impl<'d> Assembly<'d, '_> {
         let mut name = origin.identity.path();
         if let Some(part) = controller.part.as_ref().filter(|part| !part.is_empty()) {
             name = format!("{name}@{part}");
+        }
+        if controller.is_gang {
+            let note = "gangs of another scheduler, whose pods are placed one by one";
+            self.examiner.remark(FindingKind::OtherScheduler, note, &origin.place, || name.clone());
         }
         if let Some(assumed) = controller.assumed {
             let detail = format!("{name}: {assumed}");

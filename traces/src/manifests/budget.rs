@@ -46,6 +46,8 @@ pub(super) struct Budget {
     protection: Protection,
     /// Names of pods that already count as disrupted.
     disrupted: BTreeSet<String>,
+    /// Whether a pod that is not ready may be evicted, if the policy or the status says so.
+    evicts_unready: Option<bool>,
 }
 
 impl Budget {
@@ -75,7 +77,11 @@ impl Budget {
             (None, None, None) => Protection::NotStated,
         };
         let disrupted = status.and_then(|status| status.disrupted_pods.as_ref());
+        let policy = spec.and_then(|spec| spec.unhealthy_pod_eviction_policy.as_deref());
+        let counts = status.and_then(|status| status.current_healthy.zip(status.desired_healthy));
+        let is_healthy = counts.map(|(healthy, desired)| desired > 0 && healthy >= desired);
         Ok(Self {
+            evicts_unready: if policy == Some("AlwaysAllow") { Some(true) } else { is_healthy },
             namespace,
             selector: selector.filter(|selector| empty_selects_all || !selector.0.is_empty()),
             protection,
@@ -84,13 +90,14 @@ impl Budget {
     }
 }
 
-/// Returns all budgets, each with the number of pods that may be disrupted now.
+/// Returns all budgets, each with the number of pods that may be disrupted now, and the positions of those that let a
+/// pod go that is not ready. By default that needs as many healthy pods as the budget wants.
 pub(super) fn budgets(
     budgets: &[Budget],
     controllers: &[Controller],
     owners: &Owners<'_>,
     live: &[&LivePod],
-) -> Vec<DisruptionBudget> {
+) -> (Vec<DisruptionBudget>, BTreeSet<usize>) {
     let mut by_namespace: BTreeMap<&str, Vec<&LivePod>> = BTreeMap::new();
     for pod in live {
         by_namespace.entry(pod.origin.identity.namespace.as_str()).or_default().push(pod);
@@ -119,13 +126,21 @@ pub(super) fn budgets(
         }
         health
     };
+    let evicts_unready = |&at: &usize| {
+        budgets[at].evicts_unready.unwrap_or_else(|| {
+            // With one healthy pod more, a budget that has all that it wants would allow a disruption.
+            let health = health(&budgets[at]);
+            allowed(&budgets[at].protection, Health { healthy: health.healthy + 1, ..health }) > 0
+        })
+    };
+    let evicting = (0..budgets.len()).filter(evicts_unready).collect();
     let budgets = budgets.iter().map(|budget| DisruptionBudget {
         namespace: budget.namespace.clone(),
         selector: budget.selector.clone(),
         allowed: allowed(&budget.protection, health(budget)),
         disrupted: budget.disrupted.clone(),
     });
-    budgets.collect()
+    (budgets.collect(), evicting)
 }
 
 /// Numbers of the pods that a budget selects.

@@ -35,6 +35,9 @@ pub(super) fn controllers<'d>(reading: &Reading<'d>) -> Result<Vec<Controller>, 
     let Ok(metadata) = reading.metadata() else { return Ok(Vec::new()) };
     let is_true = |path: &str| spec.at(path).is_some_and(|spot| spot.tree == Tree::Bool(true));
     let is_inactive = is_true("suspend") || is_true("runPolicy.suspend") || is_over(reading.spot);
+    // As Volcano's jobs and Kubeflow's state it.
+    let is_gang =
+        ["minAvailable", "runPolicy.schedulingPolicy"].iter().any(|it| spec.at(it).is_some());
     let read = |part: &Part<'d>| {
         let pods: core::PodTemplateSpec = reading.decode_at(part.pods)?;
         let number = i32::try_from(part.times.number).unwrap_or(i32::MAX);
@@ -43,6 +46,7 @@ pub(super) fn controllers<'d>(reading: &Reading<'d>) -> Result<Vec<Controller>, 
             part: Some(part.name.clone()),
             shape: if is_inactive { Shape::LiveOnly } else { controller.shape },
             is_fallback: true,
+            is_gang: is_gang && std::ptr::eq(part, &parts[0]),
             ..controller
         })
     };

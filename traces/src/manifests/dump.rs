@@ -108,6 +108,8 @@ pub(super) struct Controller {
     /// made counts by itself. This is so if the number of pods depends on the moment, or if there
     /// are several templates.
     pub(super) is_fallback: bool,
+    /// Whether its pods are meant to start together.
+    pub(super) is_gang: bool,
     /// The template of its pods.
     pub(super) template: Template,
     /// Path of the template's pod spec in the object.
@@ -266,6 +268,7 @@ impl Dump {
             shape,
             assumed: None,
             is_fallback: false,
+            is_gang: false,
             template,
             spec_path: "spec".to_owned(),
             selector: None,

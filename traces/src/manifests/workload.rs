@@ -132,6 +132,7 @@ fn of_one_pod(
         shape: Shape::Replicas(1),
         assumed: None,
         is_fallback: false,
+        is_gang: false,
         template: template.map_err(|fault| fault.within(&spec_path))?,
         spec_path,
         selector: None,

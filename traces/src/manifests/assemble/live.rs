@@ -90,6 +90,7 @@ impl Assembly<'_, '_> {
                 pod.is_daemon =
                     live.origin.controller.as_ref().is_some_and(|it| it.0.kind == Kind::DaemonSet);
                 pod.is_preempted = live.is_preempted;
+                pod.is_unready = live.is_ready == Some(false);
             } else if specs.all[spec].volumes.is_empty() {
                 continue;
             }
