@@ -40,6 +40,41 @@ const GRACE: Duration = Duration::from_secs(3);
 /// Number of failures of `squeue` in a row that are taken for a busy controller.
 const SILENCES_MAX: u32 = 5;
 
+/// Parts of the reasons for which a job waits for ever, unless somebody changes it or its partition. Source: "Job Reason
+/// Codes" in Slurm's documentation.
+const LASTING_REASONS: [&str; 9] = [
+    "PartitionTimeLimit",
+    "PartitionNodeLimit",
+    "PartitionConfig",
+    "PerJob",
+    "PerNode",
+    "Invalid",
+    "BadConstraints",
+    "NotAllowed",
+    "NeverSatisfied",
+];
+
+/// Returns the most tasks of an array, by what `scontrol show config` prints.
+fn array_size(config: &str) -> usize {
+    let size = config
+        .lines()
+        .find_map(|line| line.strip_prefix("MaxArraySize")?.split_once('=')?.1.trim().parse().ok());
+    let words = config.split(|it: char| it == ',' || it.is_whitespace());
+    let tasks = words.filter_map(|it| it.strip_prefix("max_array_tasks=")?.parse().ok());
+    tasks.fold(size.unwrap_or(ARRAY_SIZE), usize::min).max(1)
+}
+
+/// Adds what helps to an error of `sbatch` about the number of jobs.
+fn with_advice(error: anyhow::Error, task_count: usize) -> anyhow::Error {
+    let said = error.to_string();
+    match ["MaxSubmit", "GrpSubmit", "job submit limit"].iter().any(|it| said.contains(it)) {
+        true => anyhow::anyhow!(
+            "{said}; each of the array's {task_count} tasks counts as a job, and a larger --bundle makes fewer"
+        ),
+        false => error,
+    }
+}
+
 /// What was submitted.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Slurm {
@@ -68,6 +103,10 @@ pub(super) fn check(options: &[String]) -> anyhow::Result<()> {
         let is_ours = ["--array", "--wrap", "--wait", "-W", "--test-only"].contains(&name)
             || option.starts_with("-a");
         ensure!(!is_ours, "sbatch {name}: the study makes its own job arrays, and waits for them");
+        ensure!(
+            !["--quiet", "-Q"].contains(&name),
+            "sbatch {name}: that hides the job, which the study has to follow"
+        );
     }
     call("sbatch", &["--version".to_owned()]).map(drop)
 }
@@ -75,6 +114,8 @@ pub(super) fn check(options: &[String]) -> anyhow::Result<()> {
 /// Returns what a program of Slurm prints.
 fn call(program: &str, arguments: &[String]) -> anyhow::Result<String> {
     let mut command = Command::new(program);
+    // This one would keep `sbatch` from naming the job until it has ended.
+    command.env_remove("SBATCH_WAIT");
     // These would hide jobs that live.
     for (name, _) in
         std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("SQUEUE_"))
@@ -107,7 +148,8 @@ impl Slurm {
         bundling: Bundling,
         options: Vec<String>,
     ) -> anyhow::Result<Self> {
-        let tasks = Self::read(store)?.map_or(Ok(Vec::new()), |earlier| earlier.live_tasks())?;
+        let tasks = Self::read(store)?
+            .map_or(Ok(Vec::new()), |earlier| earlier.live_tasks().map(|it| it.0))?;
         let live: BTreeSet<&String> = tasks.iter().flat_map(|task| &task.ids).collect();
         jobs.iter()
             .filter(|unit| !live.contains(&unit.id))
@@ -136,16 +178,17 @@ impl Slurm {
         self.bundling.attempts.unwrap_or(1)
     }
 
-    fn live_tasks(&self) -> anyhow::Result<Vec<Task>> {
+    /// Returns the tasks that Slurm still has, and the reasons for which some of them will not start.
+    fn live_tasks(&self) -> anyhow::Result<(Vec<Task>, BTreeSet<String>)> {
         let mut jobs: BTreeMap<Option<&String>, BTreeSet<&str>> = BTreeMap::new();
         self.tasks
             .iter()
             .for_each(|task| _ = jobs.entry(task.cluster.as_ref()).or_default().insert(&task.job));
-        let mut live = Vec::new();
+        let (mut live, mut reasons) = (Vec::new(), BTreeSet::new());
         for (cluster, jobs) in jobs {
             let jobs = format!("--jobs={}", Vec::from_iter(jobs).join(","));
             let arguments =
-                ["--noheader", "--array", "--all", "--format=%F_%K", &jobs].map(str::to_owned);
+                ["--noheader", "--array", "--all", "--format=%F_%K %r", &jobs].map(str::to_owned);
             let arguments: Vec<String> =
                 arguments.into_iter().chain(cluster.map(|it| format!("--clusters={it}"))).collect();
             let said = match call("squeue", &arguments) {
@@ -153,13 +196,15 @@ impl Slurm {
                 said => said?,
             };
             let names: BTreeSet<&str> = said.split_whitespace().collect();
+            let is_lasting = |word: &&&str| LASTING_REASONS.iter().any(|it| word.contains(it));
+            reasons.extend(names.iter().filter(is_lasting).map(|it| (*it).to_owned()));
             let lives = |task: &&Task| {
                 task.cluster.as_ref() == cluster
                     && names.contains(&*format!("{}_{}", task.job, task.index))
             };
             live.extend(self.tasks.iter().filter(lives).cloned());
         }
-        Ok(live)
+        Ok((live, reasons))
     }
 
     fn submit(
@@ -170,15 +215,10 @@ impl Slurm {
         host: &dyn Host,
     ) -> anyhow::Result<()> {
         let config = call("scontrol", &["show", "config"].map(str::to_owned)).unwrap_or_default();
-        let limit = config.lines().find_map(|line| {
-            line.strip_prefix("MaxArraySize")?.split_once('=')?.1.trim().parse().ok()
-        });
         // Slurm fails a job whose folder for output is missing, without a word.
         let logs = absolute(store.work("logs"))?;
         fs::create_dir_all(&logs).with_context(|| format!("cannot make `{}`", logs.display()))?;
-        for bundles in
-            self.bundling.write(origin, store, units)?.chunks(limit.unwrap_or(ARRAY_SIZE).max(1))
-        {
+        for bundles in self.bundling.write(origin, store, units)?.chunks(array_size(&config)) {
             let script = self.script(bundles);
             let path =
                 absolute(store.work(&format!("bundles/{}.sh", &sha256(script.as_bytes())[..16])))?;
@@ -188,7 +228,8 @@ impl Slurm {
             let own = ["--parsable".to_owned(), "--open-mode=append".to_owned(), output];
             let last =
                 [format!("--array=0-{}", bundles.len() - 1), path.to_string_lossy().into_owned()];
-            let said = call("sbatch", &[&own[..], &self.options, &last].concat())?;
+            let said = call("sbatch", &[&own[..], &self.options, &last].concat())
+                .map_err(|it| with_advice(it, bundles.len()))?;
             let line = said.lines().rfind(|line| line.starts_with(|it: char| it.is_ascii_digit()));
             let Some(line) = line else { bail!("sbatch named no job: {}", said.trim()) };
             let (job, cluster) =
@@ -236,6 +277,7 @@ impl Slurm {
         let began = Instant::now();
         let mut left: Vec<&Job> = all.iter().collect();
         let (mut told, mut silence_count, mut ask_at) = (BTreeSet::new(), 0, began);
+        let mut told_reasons = BTreeSet::new();
         loop {
             ensure!(!host.is_stopped(), "stopped; the jobs go on");
             Self::look(store, &mut left);
@@ -259,7 +301,15 @@ impl Slurm {
             }
             if Instant::now() >= ask_at {
                 match self.live_tasks() {
-                    Ok(live) => {
+                    Ok((live, reasons)) => {
+                        for reason in
+                            reasons.into_iter().filter(|it| told_reasons.insert(it.clone()))
+                        {
+                            host.note(&format!(
+                                "Slurm holds the tasks back for {reason}, which does not pass by itself: cancel them with \
+                                 `scancel`, and run again with other options for sbatch"
+                            ));
+                        }
                         let open_count = self.renew(origin, store, &live, &mut left, host)?;
                         if open_count == 0 || !waits {
                             return Ok(open_count);
@@ -329,5 +379,30 @@ impl Slurm {
             self.submit(origin, store, &again, host)?;
         }
         Ok(open_count + again.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_array_keeps_both_limits_of_the_site() {
+        assert_eq!(array_size(""), ARRAY_SIZE);
+        assert_eq!(
+            array_size(
+                "MaxArraySize = 50\nSchedulerParameters = defer,max_array_tasks=4,bf_continue"
+            ),
+            4
+        );
+        assert_eq!(array_size("MaxArraySize = 3\nSchedulerParameters = max_array_tasks=4"), 3);
+    }
+
+    #[test]
+    fn options_and_errors_of_sbatch_get_advice() {
+        assert!(check(&["-Q".to_owned()]).unwrap_err().to_string().contains("hides the job"));
+        let said = |error| with_advice(anyhow::Error::msg(error), 6).to_string();
+        assert!(said("sbatch: error: AssocMaxSubmitJobLimit").contains("a larger --bundle"));
+        assert_eq!(said("sbatch: no such partition"), "sbatch: no such partition");
     }
 }
