@@ -110,6 +110,7 @@ fn escape(text: &str) -> String {
             '−' => "$-$".to_owned(),
             '±' => "$\\pm$".to_owned(),
             '≥' => "$\\geq$".to_owned(),
+            '÷' => "$\\div$".to_owned(),
             '×' => "$\\times$".to_owned(),
             _ if character.is_control() => " ".to_owned(),
             // These Latin letters and quotes need the font encoding T1.
