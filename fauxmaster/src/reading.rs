@@ -8,7 +8,7 @@ use traces::Reading;
 #[non_exhaustive]
 pub struct TableArgs {
     /// Machines for a trace that has none, such as 135:cpu=48,ram=376Gi,gpu=8, also with disk= and partition=; may be
-    /// repeated.
+    /// repeated. `infer` takes the smallest cluster that a table of jobs shows.
     #[arg(long, value_name = "COUNT:SIZE")]
     pub cluster: Vec<String>,
     /// Columns of a table that are not recognised, with their units: submit=timestamp:ms,ram=mem:GiB. FIELD=VALUE

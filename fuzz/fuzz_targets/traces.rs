@@ -9,7 +9,7 @@ use traces::history::HistoryOptions;
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
-const FORMATS: [(&str, [&str; 2]); 19] = [
+const FORMATS: [(&str, [&str; 2]); 23] = [
     ("google-2011-t0:DIR", ["cell_t0_machines.csv", "cell_t0_tasks.csv"]),
     ("google-2011:DIR", ["machine_events/part-0.csv", "task_events/part-0.csv"]),
     ("openb:DIR/nodes.csv,DIR/pods.csv", ["nodes.csv", "pods.csv"]),
@@ -29,6 +29,10 @@ const FORMATS: [(&str, [&str; 2]); 19] = [
     ("google-2019:DIR", ["machine_events.json", "instance_events.json"]),
     ("jobs:DIR/jobs --cluster 2:cpu=8,gpu=2 --from begin+1s", ["jobs", "unused"]),
     ("DIR/any --cluster 2:cpu=8 --at peak", ["any", "unused"]),
+    ("sacct:DIR --cluster infer", ["first", "second"]),
+    ("jobs:DIR --cluster infer", ["first", "second"]),
+    ("pbs:DIR/log --cluster infer", ["log", "unused"]),
+    ("azure-2019:DIR/machines,DIR/vms", ["machines", "vms"]),
 ];
 
 fn check<T>(read: Result<T, TraceError>) {

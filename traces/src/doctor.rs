@@ -75,6 +75,9 @@ const TOLD: &str = "how the file is read";
 /// Maximum number of file names in one line. Our guess at what still reads well.
 const NAMED_MAX: usize = 10;
 
+/// Most columns in one line. `sacct --format ALL` has about as many.
+const COLUMNS_NAMED_MAX: usize = 120;
+
 impl Doctor {
     /// Returns one line for each kind of finding that is `wanted`, with its count and first
     /// occurrence.
@@ -129,6 +132,20 @@ impl Doctor {
     }
 }
 
+/// Occurrences that are counted where no examiner is at hand.
+#[derive(Debug, Default)]
+pub(crate) struct Tally {
+    count: u64,
+    first: Option<(u64, String)>,
+}
+
+impl Tally {
+    pub(crate) fn add(&mut self, line: u64, detail: impl FnOnce() -> String) {
+        self.count += 1;
+        self.first.get_or_insert_with(|| (line, detail()));
+    }
+}
+
 /// Collects findings while a trace is read, and decides whether a wrong row is an error or skipped.
 #[derive(Debug)]
 pub(crate) struct Examiner {
@@ -168,6 +185,25 @@ impl Examiner {
         self.doctor.findings.insert(at, Finding { kind, count: 1, note: TOLD, example });
     }
 
+    /// Says how a file is read, unless the same was said about another one.
+    pub(crate) fn tell_once(&mut self, file: &str, text: String) {
+        let text = one_line(&text);
+        if self.doctor.findings.iter().all(|it| it.is_count() || it.example.detail != text) {
+            self.tell(file, text);
+        }
+    }
+
+    /// Names the columns of a file that are not read, if there are any.
+    pub(crate) fn tell_unread<'a>(&mut self, file: &str, names: impl Iterator<Item = &'a str>) {
+        let names: Vec<&str> = names.filter(|it| !it.is_empty()).collect();
+        let (named, more) = names.split_at(names.len().min(COLUMNS_NAMED_MAX));
+        let more =
+            if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
+        if !named.is_empty() {
+            self.tell_once(file, format!("unread columns: {}{more}", named.join(", ")));
+        }
+    }
+
     /// Counts a narrower case of a kind of finding, which `note` describes in the plural.
     pub(crate) fn remark(
         &mut self,
@@ -177,6 +213,20 @@ impl Examiner {
         detail: impl FnOnce() -> String,
     ) {
         self.record_as(kind, note, (&place.file, place.line), detail);
+    }
+
+    /// Does the same as [`remark`](Self::remark) for all rows of a tally.
+    pub(crate) fn remark_all(
+        &mut self,
+        kind: FindingKind,
+        note: &'static str,
+        file: &str,
+        tally: Tally,
+    ) {
+        let Some((line, detail)) = tally.first else { return };
+        self.record_as(kind, note, (file, line), || detail);
+        let finding = self.doctor.findings.iter_mut().find(|it| it.kind == kind && it.note == note);
+        finding.into_iter().for_each(|it| it.count += tally.count - 1);
     }
 
     /// Begins a file: [`admit`](Self::admit) counts the rows that follow as rows of this file.

@@ -13,7 +13,7 @@ use crate::formats::ALL;
 use crate::history::{History, HistoryOptions, Outside};
 use crate::input::{self, InputFile, InputHash, listed};
 use crate::jobs::mapping::is_known;
-use crate::jobs::read::FIELDS;
+use crate::jobs::read::{FIELDS, table_files};
 use crate::records::{Layout, Records, plain};
 use crate::source::Source;
 use crate::{ReadOptions, Workload};
@@ -49,6 +49,7 @@ impl<'a> Reader<'a> {
     pub(crate) fn read(&mut self, path: &Path) -> Result<InputFile, TraceError> {
         let file = InputFile::read(path)?;
         self.hash.add(file.name(), &file);
+        file.choice().into_iter().for_each(|it| self.examiner.tell(&file.label, it));
         Ok(file)
     }
 }
@@ -222,6 +223,15 @@ pub fn recognise(source: &str) -> Result<String, TraceError> {
         None => Probe::of(&paths)?,
     };
     let mut found: Vec<&Format> = ALL.iter().filter(|it| (it.recognises)(&probe)).collect();
+    // Any other folder may be one table in several files.
+    if let Some(folder) = paths.last().filter(|it| found.is_empty() && it.is_dir())
+        && let Some(first) =
+            table_files(folder, &mut Examiner::new(ReadOptions::default()))?.first()
+        && let Ok(probe) = Probe::of(std::slice::from_ref(first))
+    {
+        let takes_folders = |it: &&Format| it.is_job_table && it.syntax.contains(",]");
+        found = ALL.iter().filter(|it| takes_folders(it) && (it.recognises)(&probe)).collect();
+    }
     // Each named table is a table of jobs too.
     if found.len() > 1 {
         found.retain(|it| it.name != "jobs");
@@ -231,6 +241,9 @@ pub fn recognise(source: &str) -> Result<String, TraceError> {
     };
     match found[..] {
         [format] => Ok(format!("{}:{source}", format.name)),
+        [] if let Some(what) = crate::other_traces::batch_log(&probe.start) => {
+            Err(named.error(what))
+        }
         [] => {
             let kind = if paths[0].is_dir() { ["DIR", "PATH"] } else { ["JOBS", "FILE"] };
             let is_candidate = |it: &&Format| kind.iter().any(|kind| it.syntax.contains(kind));

@@ -157,7 +157,31 @@ pub fn is_bundled(source: &str) -> bool {
 /// If the source names no format, a file cannot be read, a row or an entry is wrong (in strict
 /// reading only), or the trace has no machine or no job. The message is one line.
 pub fn load(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
-    let source = &*recognise(source)?;
+    let recognised = recognise(source)?;
+    let mut trace = load_named(&recognised, options)?;
+    tell_format(&mut trace.doctor, source, &recognised);
+    Ok(trace)
+}
+
+/// Says which format a trace was read as, if that was recognised by its content or decides what columns mean.
+fn tell_format(doctor: &mut Doctor, given: &str, recognised: &str) {
+    let named = Source::new(recognised);
+    if let (Ok(format), Some(path)) = (Format::of(&named), named.path)
+        && (given != recognised || format.is_job_table)
+    {
+        let mut examiner = Examiner::of(std::mem::take(doctor));
+        examiner.tell_once(path, format!("read in the format `{}`", format.name));
+        *doctor = examiner.finish();
+    }
+}
+
+/// Returns whether an error says that a table of jobs has no machines, and that `--cluster infer` would give it some.
+#[must_use]
+pub fn can_infer_machines(error: &TraceError) -> bool {
+    matches!(error, TraceError::BadSource { problem, .. } if problem.contains(jobs::machines::PROPOSAL))
+}
+
+fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
     if let Some(scaled) = source.strip_prefix("scaled:") {
         return load_scaled(source, scaled, options);
     }
@@ -292,7 +316,7 @@ fn read_history(
     of: HistoryOptions,
     pools: bool,
 ) -> Result<History, TraceError> {
-    let source = &*recognise(source)?;
+    let (given, source) = (source, &*recognise(source)?);
     if let Some(part) = part::Wish::read(source) {
         return history_of_part(source, part?, options, of);
     }
@@ -324,6 +348,7 @@ fn read_history(
         history.decisions = Default::default();
     }
     length_us.into_iter().for_each(|us| history.end_at(from_us.saturating_add(us)));
+    tell_format(&mut history.doctor, given, source);
     Ok(history)
 }
 

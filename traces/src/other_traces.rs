@@ -1,5 +1,5 @@
-//! Published traces that may be taken for `openb`. Their columns identify them, so that the error
-//! can name them.
+//! Files that are not read but known, so that the error can name them: published traces that may be taken for `openb`,
+//! and the logs of other batch systems.
 
 use crate::error::TraceError;
 use crate::input::InputFile;
@@ -37,4 +37,18 @@ pub(crate) fn named(file: &InputFile, error: TraceError) -> TraceError {
             ),
         },
     }
+}
+
+/// Says what to do with the accounting log of LSF or Grid Engine, if a text begins like one.
+pub(crate) fn batch_log(start: &str) -> Option<String> {
+    let line = start.lines().find(|it| !it.starts_with('#'))?;
+    let (system, fields) = match line.split(':').count() {
+        _ if line.starts_with("\"JOB_FINISH\"") => ("LSF", "8, 11, 3 and 7"),
+        40.. if !line.contains(['|', '{']) => ("Grid Engine", "9, 10, 11 and 35"),
+        _ => return None,
+    };
+    Some(format!(
+        "this is an accounting log of {system}, which is not read: make a table with the columns submit, start, end and \
+         cpus of its fields {fields}"
+    ))
 }

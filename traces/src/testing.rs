@@ -65,6 +65,22 @@ pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
+/// Makes a zip archive of these files.
+pub(crate) fn zip(files: &[(&str, &str)]) -> Vec<u8> {
+    use std::io::Write;
+    let mut archive = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
+    for (name, text) in files {
+        archive.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
+        archive.write_all(text.as_bytes()).unwrap();
+    }
+    archive.finish().unwrap().into_inner()
+}
+
+/// Returns what the doctor says about a history, a line for each finding.
+pub(crate) fn notes(history: &History) -> String {
+    history.doctor.lines(|_| true).join("\n")
+}
+
 /// Encodes a text as UTF-16 with a byte-order mark, as PowerShell redirects output.
 pub(crate) fn utf_16(text: &str, in_order: fn(u16) -> [u8; 2]) -> Vec<u8> {
     format!("\u{feff}{text}").encode_utf16().flat_map(in_order).collect()

@@ -8,6 +8,12 @@ use crate::history::{Act, Arrival, Decision, History, Outside, TaskNumber, What}
 
 /// Returns a key that can never begin, because what it follows does so in a cycle.
 pub(crate) fn in_a_cycle<K: Copy + Ord>(before: &BTreeMap<K, Vec<K>>) -> Option<K> {
+    let ordered = BTreeSet::from_iter(in_order(before));
+    before.keys().copied().find(|it| !ordered.contains(it))
+}
+
+/// Returns the keys in topological order: each after those that it follows. Those that wait for a cycle are left out.
+pub(crate) fn in_order<K: Copy + Ord>(before: &BTreeMap<K, Vec<K>>) -> Vec<K> {
     let mut after: BTreeMap<K, Vec<K>> = BTreeMap::new();
     let mut left: BTreeMap<K, usize> = BTreeMap::new();
     for (&key, others) in before {
@@ -15,14 +21,16 @@ pub(crate) fn in_a_cycle<K: Copy + Ord>(before: &BTreeMap<K, Vec<K>>) -> Option<
         left.insert(key, others.map(|&other| after.entry(other).or_default().push(key)).count());
     }
     let mut free: Vec<K> = left.iter().filter(|it| *it.1 == 0).map(|it| *it.0).collect();
+    let mut ordered = Vec::with_capacity(before.len());
     while let Some(key) = free.pop() {
+        ordered.push(key);
         for next in after.get(&key).into_iter().flatten() {
             let count = left.entry(*next).or_default();
             *count -= 1;
             free.extend((*count == 0).then_some(*next));
         }
     }
-    left.into_iter().find(|it| it.1 > 0).map(|it| it.0)
+    ordered
 }
 
 const NEVER: u64 = u64::MAX;
@@ -62,7 +70,13 @@ impl Timeline {
         for life in left.iter().map(|&task| &lives[task]).filter(|life| life.has_run) {
             jobs.entry(life.key.job).and_modify(|job| job.0 += 1);
         }
-        // A task has to wait for a later round only if it follows one with a higher number.
+        if !history.dependencies.is_empty() {
+            // Never iterated.
+            let rank: HashMap<u64, usize> =
+                in_order(&history.dependencies).into_iter().zip(1..).collect();
+            left.sort_by_cached_key(|&task| rank.get(&lives[task].key.job).copied());
+        }
+        // A task has to wait for a later round only if its parent comes after it.
         loop {
             let count = left.len();
             left.retain(|&task| {

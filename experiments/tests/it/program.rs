@@ -389,10 +389,10 @@ fn bad_input_of_the_gpu_experiment_is_said_in_one_line() {
     let without_gpus: Vec<&str> =
         PODS.lines().filter(|line| line.starts_with("name") || line.starts_with("p4")).collect();
     fs::write(folder.join("pods.csv"), without_gpus.join("\n")).unwrap();
-    refused(&gpu(folder, &["--out", "x"]), "no task of the workload asks for a GPU");
+    refused(&gpu(folder, &["--quiet", "--out", "x"]), "no task of the workload asks for a GPU");
     fs::write(folder.join("nodes.csv"), NODES.lines().next().unwrap().to_owned() + "\nn3,1,1,0,\n")
         .unwrap();
-    refused(&gpu(folder, &["--out", "x"]), "the cell has no GPU");
+    refused(&gpu(folder, &["--quiet", "--out", "x"]), "the cell has no GPU");
     assert!(!folder.join("x").exists());
 }
 

@@ -55,6 +55,8 @@ struct DescribeJson<'a> {
     limit_unit: Option<LimitUnit>,
     /// Number of tasks by the GPUs that each asks for, if any asks for some.
     tasks_by_gpus: &'a [GpuCount],
+    /// What the reader took, left out and warns of, as on standard error.
+    notes: &'a [String],
 }
 
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -98,7 +100,12 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             }
             false => {
                 let of = HistoryOptions { until_us, ..HistoryOptions::default() };
-                let work = Work::read(trace, options, of)?;
+                let work = Work::read(trace, options, of).or_else(|error| {
+                    match error.downcast_ref().is_some_and(traces::can_infer_machines) {
+                        true => Work::read(&format!("{trace} --cluster infer"), options, of),
+                        false => Err(error),
+                    }
+                })?;
                 let any = Policy::by_name("best-fit")?;
                 let description = describe(work.stretches(false, None).as_mut(), any)?;
                 gpus = count_gpus(&work.recording.cell);
@@ -106,10 +113,9 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
                 (description, work.recording.doctor)
             }
         };
-    if !args.quiet && !traces::is_bundled(&recording) {
-        for line in doctor.lines(|_| true) {
-            complain(NAME, &anyhow::Error::msg(line));
-        }
+    let notes = doctor.lines(|_| !traces::is_bundled(&recording));
+    if !args.quiet {
+        notes.iter().for_each(|line| complain(NAME, &anyhow::Error::msg(line.clone())));
     }
     let description = description
         .with_context(|| format!("{trace}: nothing happens after the trace's beginning"))?;
@@ -120,6 +126,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             description: &description,
             limit_unit,
             tasks_by_gpus: &gpus,
+            notes: &notes,
         })?,
         false => in_tables(trace, &description, &limits(&description, limit_unit, &gpus)),
     };

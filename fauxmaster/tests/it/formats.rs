@@ -347,3 +347,14 @@ fn the_example_table_runs_to_its_end() {
     assert_eq!((&report["tasks"]["waiting"], &report["warm_up_s"]), (&0.into(), &0.0.into()));
     assert!(report["tasks"]["ended"].as_u64() > Some(40) && hours_waited(&report) > 0.0);
 }
+
+#[test]
+fn a_dump_without_machines_is_described_with_the_notes_of_its_reader() {
+    let Some(path) = test_support::shared("inputs/lab-2/79-sacct-without-nodes/jobs.txt") else {
+        return;
+    };
+    let output = crate::program::run(&["describe", path.to_str().unwrap(), "--json"]);
+    let described: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let notes = described["notes"].to_string();
+    assert!(notes.contains("the format `sacct`") && notes.contains("3:cpu=20"), "{notes}");
+}

@@ -56,7 +56,7 @@ pub(crate) const BATCH: Preset = Preset {
     needs_times: false,
     spans: false,
     band: Band::Batch,
-    gpus_of_a_node: 0,
+    ..Preset::PLAIN
 };
 
 pub(crate) const CONTAINERS: Preset = Preset {
@@ -187,6 +187,7 @@ pub(crate) fn read_machines(
         |at: usize| records.column(COLUMNS[at])?.ok_or_else(|| records.lacks(COLUMNS[at], ""));
     let [name, rack, power, cpu, ram] =
         [column(0)?, column(2)?, column(3)?, column(4)?, column(5)?];
+    records.report_unread(&mut reader.examiner);
     let (mut machines, mut names) = (Vec::new(), BTreeSet::new());
     records.for_each(&mut reader.examiner, |row, _| {
         let text = |column| row.value(Some(column)).stated().text().map(String::from);

@@ -46,17 +46,25 @@ struct Profile {
     delay: Option<f64>,
     seq: Option<Vec<String>>,
     repeat: Option<f64>,
+    ret: Option<i64>,
 }
 
-/// Returns the seconds of each profile that is a delay, or a sequence of them.
-fn delays(profiles: &BTreeMap<String, Profile>) -> BTreeMap<&str, f64> {
-    let mut known = BTreeMap::new();
+/// Returns the seconds of each profile that is a delay or a sequence of them, and whether it fails. A failure ends its
+/// sequence.
+fn delays(profiles: &BTreeMap<String, Profile>) -> BTreeMap<&str, (f64, bool)> {
+    let mut known: BTreeMap<&str, (f64, bool)> = BTreeMap::new();
     for (name, profile) in (0..DEPTH_MAX).flat_map(|_| profiles) {
-        let once =
-            |names: &Vec<String>| names.iter().map(|it| known.get(&**it)).sum::<Option<f64>>();
+        let add = |(sum, has_failed): (f64, bool), name: &String| match has_failed {
+            true => Some((sum, true)),
+            false => known.get(&**name).map(|it| (sum + it.0, it.1)),
+        };
+        let once = profile.seq.as_ref().and_then(|names| names.iter().try_fold((0.0, false), add));
+        let repeat = profile.repeat.unwrap_or(1.0);
         let sequence =
-            profile.seq.as_ref().and_then(once).map(|it| it * profile.repeat.unwrap_or(1.0));
-        known.extend(profile.delay.or(sequence).map(|seconds| (&**name, seconds)));
+            once.map(|(seconds, fails)| (if fails { seconds } else { seconds * repeat }, fails));
+        let own = profile.delay.map(|it| (it, false)).or(sequence);
+        known
+            .extend(own.map(|it| (&**name, (it.0, it.1 || profile.ret.is_some_and(|it| it != 0)))));
     }
     known
 }
@@ -78,8 +86,8 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         let read = || {
             let problem =
                 format!("{:?} is no delay, so its run time depends on a platform", job.profile);
-            let delay = delays.get(&*job.profile).and_then(|&it| us(it));
-            let delay = delay.ok_or_else(|| place.field("profile", problem))?;
+            let delay = delays.get(&*job.profile).and_then(|it| Some((us(it.0)?, it.1)));
+            let (delay, fails) = delay.ok_or_else(|| place.field("profile", problem))?;
             let requested = job.walltime.and_then(us).filter(|&it| it > 0);
             Ok(JobRow {
                 submit: Some(
@@ -87,7 +95,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
                 ),
                 // Batsim kills a job at its wall time.
                 duration: Some(delay.min(requested.unwrap_or(u64::MAX))),
-                has_failed: requested.is_some_and(|it| it < delay),
+                has_failed: fails || requested.is_some_and(|it| it < delay),
                 requested,
                 milli_cpu: Some(1000),
                 tasks: Some(job.res)

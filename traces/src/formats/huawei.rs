@@ -58,6 +58,6 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
                 .note(FindingKind::OrphanTask, &jobs.place(&vm), || format!("VM {}", vm.name));
         }
     }
-    let machines = jobs::machines_of(reader, machines.as_deref(), &PRESET)?;
+    let machines = jobs::machines_of(reader, machines.as_deref(), &jobs, &PRESET)?;
     jobs::build(reader, machines, jobs)
 }

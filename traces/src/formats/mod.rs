@@ -8,6 +8,7 @@ pub(crate) mod dlrm;
 pub(crate) mod helios;
 pub(crate) mod huawei;
 pub(crate) mod opendc;
+pub(crate) mod pbs;
 pub(crate) mod philly;
 pub(crate) mod sacct;
 #[cfg(test)]
@@ -32,10 +33,12 @@ pub(crate) const ALL: &[Format] = &[
     crate::generated::FORMAT,
     built_in::JOBS,
     sacct::FORMAT,
+    pbs::FORMAT,
     helios::FORMAT,
     philly::FORMAT,
     batsim::FORMAT,
     azure_2017::FORMAT,
+    azure_2017::FORMAT_2019,
     huawei::FORMAT,
     alibaba_2018::FORMAT,
     dlrm::FORMAT,

@@ -30,6 +30,8 @@ pub(super) const FORMAT: Format = Format::of_jobs(
 /// The unit of memory is that of OpenDC's documentation.
 pub(crate) const PRESET: Preset = Preset {
     columns: &["submit=submission_time:ms", "duration=duration:ms", "ram=mem_capacity:MiB"],
+    // It is read with the usage.
+    extra: &["cpu_capacity"],
     spans: false,
     band: Band::Batch,
     ..Preset::PLAIN
@@ -37,6 +39,9 @@ pub(crate) const PRESET: Preset = Preset {
 
 /// Most windows of usage. Our own limit, the memory of a few gigabytes.
 const WINDOW_COUNT_MAX: usize = 50_000_000;
+
+/// A bare size of memory from this on is in bytes: in MiB it would be a petabyte.
+const MIB_COUNT_MAX: f64 = 1e9;
 
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let source = reader.source;
@@ -46,7 +51,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let jobs = Jobs::of(reader, &tasks, &PRESET)?;
     let machines = match topology {
         Some(path) if source.reading.cluster.is_empty() => hosts(reader, &path)?,
-        topology => jobs::machines_of(reader, topology.as_deref(), &PRESET)?,
+        topology => jobs::machines_of(reader, topology.as_deref(), &jobs, &PRESET)?,
     };
     let most = machines.iter().map(|it| it.capacity.ram.0).max().filter(|&it| it > 0);
     if let Some(job) = jobs.rows.iter().find(|job| most.is_some() && job.ram > most)
@@ -142,6 +147,12 @@ struct Host {
     count: Option<u32>,
     cpu: Cpu,
     memory: Memory,
+    gpu: Option<Gpu>,
+}
+
+#[derive(Deserialize)]
+struct Gpu {
+    count: Option<u16>,
 }
 
 #[derive(Deserialize)]
@@ -162,17 +173,31 @@ fn hosts(reader: &mut Reader<'_>, path: &Path) -> Result<Vec<Machine>, TraceErro
     let wrong = |problem: String| TraceError::Unreadable { file: file.label.to_string(), problem };
     let mut all = Vec::new();
     for cluster in parse_json::<Topology>(&file)?.clusters {
-        for Host { name, count, cpu, memory } in cluster.hosts {
-            let size = memory
-                .size
-                .as_str()
-                .map_or_else(|| format!("{}Mi", memory.size), |it| it.replace(' ', ""));
+        for Host { name, count, cpu, memory, gpu } in cluster.hosts {
+            let size = match (memory.size.as_str(), memory.size.as_f64()) {
+                (Some(text), _) => text.replace(' ', "").replace("Bytes", "").replace("bytes", ""),
+                (None, Some(number)) if number >= MIB_COUNT_MAX => {
+                    reader.examiner.tell_once(
+                        &file.label,
+                        format!("a memory of {number} is too large for MiB, and is read as bytes"),
+                    );
+                    format!("{number:.0}")
+                }
+                (None, _) => format!("{}Mi", memory.size),
+            };
             let capacity = Capacity {
                 cpu: MilliCpu(u64::from(cpu.core_count) * u64::from(cpu.count.unwrap_or(1)) * 1000),
                 ram: Bytes::parse(&size)
                     .map_err(|error| wrong(format!("`memory.size`: {error}")))?,
+                gpu_count: gpu.map_or(0, |it| it.count.unwrap_or(1).into()),
                 ..Capacity::default()
             };
+            if capacity.gpu_count as usize > cell::GPU_DEVICE_COUNT_MAX {
+                return Err(wrong(format!(
+                    "`gpu.count` is more than {}",
+                    cell::GPU_DEVICE_COUNT_MAX
+                )));
+            }
             let count = u64::from(count.unwrap_or(1)) * u64::from(cluster.count.unwrap_or(1));
             let model = Machine { name: name.unwrap_or_default(), capacity, ..Machine::default() };
             machines::add_alike(&mut all, count, &model)

@@ -11,6 +11,7 @@ use crate::history::History;
 use crate::input::InputFile;
 use crate::jobs::{self, JobRow, Jobs, Preset, units};
 use crate::records::parse_json;
+use crate::submissions::Run;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [
@@ -64,7 +65,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         }
         Ok(_) | Err(_) => Jobs::of(reader, &file, &PRESET)?,
     };
-    let machines = jobs::machines_of(reader, machines.as_deref(), &PRESET)?;
+    let machines = jobs::machines_of(reader, machines.as_deref(), &jobs, &PRESET)?;
     jobs::build(reader, machines, jobs)
 }
 
@@ -87,6 +88,9 @@ fn original(reader: &mut Reader<'_>, file: &InputFile) -> Result<Jobs, TraceErro
         let length =
             |it: &Attempt| time(it.end_time.as_ref())?.checked_sub(time(it.start_time.as_ref())?);
         let gpus = |it: &Attempt| it.detail.iter().map(|server| server.gpus.len() as u64).sum();
+        let still_runs = job.attempts.last().is_some_and(|it| {
+            time(it.start_time.as_ref()).is_some() && time(it.end_time.as_ref()).is_none()
+        });
         let row = JobRow {
             user: jobs.users.number(job.user.as_deref()),
             partition: jobs.partitions.number(job.vc.as_deref()),
@@ -96,7 +100,9 @@ fn original(reader: &mut Reader<'_>, file: &InputFile) -> Result<Jobs, TraceErro
                 .iter()
                 .filter_map(length)
                 .reduce(u64::saturating_add)
-                .map(|us| us.min(1 << 53)),
+                .map(|us| us.min(1 << 53))
+                .filter(|_| !still_runs),
+            otherwise: if still_runs { Run::Endless } else { Run::Unmeasured },
             has_failed: job.status.is_some_and(|it| it != "Pass"),
             milli_gpu: job.attempts.iter().map(gpus).max().unwrap_or(0_u64) * 1000,
             ..JobRow::new(line, job.jobid)
@@ -110,6 +116,10 @@ fn original(reader: &mut Reader<'_>, file: &InputFile) -> Result<Jobs, TraceErro
             let rows = "jobs without an attempt, whose GPUs are unknown, left out";
             reader.examiner.remark(FindingKind::MissingValue, rows, &place, || row.name);
             continue;
+        }
+        if still_runs {
+            let rows = "jobs whose last attempt had not ended, taken to run on";
+            jobs.remark(&mut reader.examiner, FindingKind::MissingValue, rows, &row);
         }
         jobs.rows.push(row);
     }

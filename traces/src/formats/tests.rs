@@ -10,13 +10,14 @@ use crate::history::{History, HistoryOptions};
 use crate::jobs::{JobRow, Jobs, Preset};
 use crate::source::Source;
 use crate::submissions::Run;
-use crate::testing::{STRICT, history_of, work_us};
+use crate::testing::{STRICT, history_of, notes, work_us};
 
 const OPEN_LOOP: HistoryOptions =
     HistoryOptions { until_us: u64::MAX, follows_parents: false, reads_usage: false };
 
 fn with_reader<T>(read: impl FnOnce(&mut Reader<'_>) -> T) -> T {
-    read(&mut Reader::new(&Source::new("jobs:"), STRICT, OPEN_LOOP))
+    // The READMEs count waits from the submission.
+    read(&mut Reader::new(&Source::new("jobs: --columns eligible=-"), STRICT, OPEN_LOOP))
 }
 
 fn rows(name: &str, preset: &Preset) -> Option<Jobs> {
@@ -84,7 +85,7 @@ fn sacct_and_sinfo_give_memory_gpus_nodes_and_partitions() {
     let nodes = "NODELIST|PARTITION|CPUS|MEMORY|GRES\nn1|a*|8|64000|gpu:t4:2(S:0,1)\nn1|b|8|64000|gpu:t4:2(S:0,1)\n\
         n2|a*|8|64000|(null)\n";
     let jobs = "NCPUS|JobID|Partition|Submit|Start|End|Timelimit|NNodes|ReqMem|AllocTRES|Priority\n\
-        4|7_1|a|2025-03-01T09:00:00|2025-03-01T09:00:00|2025-03-01T10:00:00|1-00:00:00|2|2147486648Mn|cpu=4|99999\n\
+        4|7_1|a|2025-03-01T09:00:00|2025-03-01T09:00:00|2025-03-01T10:00:00|1-00:00:00|2|2147486648Mn||99999\n\
         2|8|b|2025-03-01T09:00:00|2025-03-01T09:00:00|2025-03-01T10:00:00|UNLIMITED|1|1Gc|mem=62.50G,gres/gpu:t4=2|1\n\
         2|9|b|2025-03-01T09:00:00|Unknown|Unknown|Partition_Limit|1|1Gc||1\n";
     let history = history_of("sacct:DIR/n,DIR/j", &[("n", nodes), ("j", jobs)], STRICT).unwrap();
@@ -272,6 +273,90 @@ fn the_originals_of_derived_tables_are_read_too() {
         );
         assert_eq!(history.acts.iter().map(|it| it.work_us).collect::<Vec<_>>(), [60_000_000]);
     }
+}
+
+#[test]
+fn pbs_has_the_requests_of_torque_and_of_pbs_pro() {
+    let Some(jobs) = rows("batch-accounting/pbs.log", &pbs::PRESET) else { return };
+    assert_eq!((jobs.rows.len(), load(&jobs, |it| it.start, |_| 1, 1).0), (9, 258_535));
+    let sizes = jobs.rows.iter().map(|it| (it.milli_cpu.unwrap() / 1000, it.milli_gpu / 1000));
+    let expected = [(32, 0), (32, 0), (4, 0), (65, 0), (12, 0), (28, 1), (24, 4), (28, 2), (48, 4)];
+    assert_eq!(sizes.collect::<Vec<_>>(), expected);
+    assert_eq!(
+        (jobs.rows[0].nodes, jobs.rows[8].ram, jobs.rows[8].has_failed),
+        (4, Some(185_547 << 20), true)
+    );
+    for (name, said) in
+        [("pbs", "--cluster infer"), ("lsf", "LSF"), ("sge", "Grid Engine"), ("uge", "Grid Engine")]
+    {
+        let path = outside_trace(&format!("batch-accounting/{name}.log")).unwrap();
+        let error =
+            crate::history(path.to_str().unwrap(), STRICT, OPEN_LOOP).unwrap_err().to_string();
+        assert!(error.contains(said), "{error}");
+    }
+}
+
+#[test]
+fn helios_own_table_gives_each_virtual_cluster_its_largest_size() {
+    let days = "date,a,b,total\n2020-04-01,80,0,80\n2020-04-02,8,16,24\n2020-04-03,16,8,24\n";
+    let log = "vc,gpu_num,submit_time,duration\na,8,2020-04-02 10:00:00,5\nb,8,2020-04-03 10:00:00,5\nb,0,2020-04-03 10:00:00,5\n";
+    let history = history_of("DIR/days,DIR/log", &[("days", days), ("log", log)], STRICT).unwrap();
+    assert_eq!((history.cell.machines.len(), history.cell.jobs.len()), (4, 2));
+    assert!(
+        ["which makes 32 GPUs", "1 jobs without GPUs"]
+            .iter()
+            .all(|it| notes(&history).contains(it))
+    );
+}
+
+#[test]
+fn azure_2019_has_open_buckets_with_or_without_its_header() {
+    let rows = "a,s,d,0,900,1,1,1,Delay-insensitive,8,32\nb,s,d,0,900,1,1,1,Unknown,>24,>64\n";
+    let header = "vmid,subscriptionid,deploymentid,vmcreated,vmdeleted,maxcpu,avgcpu,p95maxcpu,vmcategory,vmcorecount,vmmemory";
+    for text in [rows.to_owned(), format!("{header}\n{rows}")] {
+        let history =
+            history_of("DIR/vms --cluster 1:cpu=48,ram=1Ti", &[("vms", &text)], STRICT).unwrap();
+        assert!(
+            history.source.starts_with("azure-2019")
+                && notes(&history).contains("1 VMs in the open buckets")
+        );
+        let sizes = history.cell.tasks().map(|(.., it)| (it.limit.cpu.0, it.limit.ram.0 >> 30));
+        assert_eq!(sizes.collect::<Vec<_>>(), [(8000, 32), (30_000, 70)]);
+    }
+}
+
+#[test]
+fn opendc_has_parents_sizes_in_bytes_and_gpus() {
+    let tasks = "id,submission_time,duration,cpu_count,mem_capacity,gpu_count,parents\n0,0,1000,1,1,1,[]\n1,0,1000,1,1,0,[0]\n";
+    for size in [r#""68719476736 Bytes""#, "68719476736", "65536"] {
+        let hosts = format!(
+            r#"{{"clusters": [{{"hosts": [{{"cpu": {{"coreCount": 8}}, "gpu": {{}}, "memory": {{"memorySize": {size}}}}}]}}]}}"#
+        );
+        let history = history_of(
+            "opendc:DIR/hosts,DIR/w",
+            &[("hosts", &hosts), ("w/tasks.csv", tasks)],
+            STRICT,
+        )
+        .unwrap();
+        let host = &history.cell.machines[0].capacity;
+        assert_eq!(
+            (host.ram.0, host.gpu_count, &history.dependencies),
+            (64 << 30, 1, &[(2, vec![1])].into())
+        );
+    }
+}
+
+#[test]
+fn a_failing_profile_ends_its_sequence_and_an_open_attempt_runs_on() {
+    let batsim = r#"{"nb_res": 1, "jobs": [{"id": "a", "subtime": 0, "res": 1, "profile": "all"}], "profiles": {
+        "good": {"delay": 1}, "bad": {"delay": 10, "ret": 1}, "all": {"seq": ["good", "bad", "good"], "repeat": 3}}}"#;
+    let act = history_of("DIR/w", &[("w", batsim)], STRICT).unwrap().acts[0];
+    assert_eq!((act.work_us, act.end), (11_000_000, crate::history::ActEnd::Fail));
+    let philly = r#"[{"jobid": "1", "submitted_time": "2017-10-07 01:00:00", "attempts": [
+        {"start_time": "2017-10-07 01:00:00", "end_time": "2017-10-07 01:01:00", "detail": [{"gpus": ["a"]}]},
+        {"start_time": "2017-10-07 01:02:00", "end_time": null, "detail": [{"gpus": ["a"]}]}]}]"#;
+    let history = history_of("DIR/log --cluster 1:gpu=8", &[("log", philly)], STRICT).unwrap();
+    assert!(history.lives[0].has_run && history.lives[0].duration_us(&history.acts).is_none());
 }
 
 #[test]

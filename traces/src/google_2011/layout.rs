@@ -84,5 +84,5 @@ fn missing(folder: &Path, table: &str) -> TraceError {
 }
 
 fn is_part_or_packed(name: &str) -> bool {
-    is_part(name.trim_end_matches(".gz"))
+    is_part(crate::input::unpacked(name))
 }

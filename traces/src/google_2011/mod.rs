@@ -46,7 +46,7 @@ pub(crate) use self::tables::Tables;
 use self::tables::{JOB_EVENTS, TASK_EVENTS};
 use self::time_zero::TimeZero;
 pub use self::usage::Usage;
-pub(crate) use self::usage::WINDOW_US as USAGE_WINDOW_US;
+pub(crate) use self::usage::{INCOMPLETE as INCOMPLETE_USAGE, WINDOW_US as USAGE_WINDOW_US};
 pub(crate) use self::write::tables_hash;
 pub use self::write::{Happened, TableWriter, machine_events};
 use crate::doctor::{Examiner, FindingKind};

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::event::{Event, Events, TaskKey, TimeUs};
 use super::scale::{self, Amounts};
 use super::tables::Part;
-use crate::doctor::Examiner;
+use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
-use crate::input::{InputFile, InputHash};
+use crate::input::{InputFile, InputHash, Place};
 use crate::table::Row;
 
 /// Duration of the windows in which the trace measures usage.
@@ -20,6 +20,9 @@ pub(crate) const WINDOW_US: TimeUs = 300_000_000;
 
 /// Parts of the largest machine in which usage is kept. Readings have fewer digits.
 const PARTS_OF_ONE: u64 = 1_000_000_000;
+
+/// Describes rows that would be taken for no usage at all.
+pub(crate) const INCOMPLETE: &str = "rows of usage without CPU or memory, left out";
 
 const COLUMNS: &[&str] = &[
     "start_time",
@@ -57,7 +60,9 @@ pub struct Usage {
 struct Measured {
     window: u64,
     task: TaskKey,
-    used: [u32; 2],
+    /// `None` if CPU or memory is missing.
+    used: Option<[u32; 2]>,
+    line: u64,
 }
 
 impl Event for Measured {
@@ -67,10 +72,12 @@ impl Event for Measured {
             let parts = share / (scale::SHARES_OF_ONE / PARTS_OF_ONE);
             u32::try_from(parts).expect("a share is at most 1")
         };
+        let amounts = Amounts::read(row, 5, 6, None)?;
         Ok(Self {
+            line: row.place().line,
             window: start / WINDOW_US,
             task: TaskKey { job: row.integer(2)?, index: row.integer(3)? },
-            used: Amounts::read(row, 5, 6, None)?.shares.map(parts),
+            used: amounts.cpu.and(amounts.ram).map(|_| amounts.shares.map(parts)),
         })
     }
 }
@@ -90,8 +97,17 @@ impl Usage {
             examiner.open(&file.label);
             let mut rows = measured(&file)?;
             for row in &mut rows {
-                let Some(Measured { window, task, used }) = examiner.admit(row)? else { continue };
+                let Some(Measured { window, task, used, line }) = examiner.admit(row)? else {
+                    continue;
+                };
                 has_late = window * WINDOW_US > until;
+                let Some(used) = used else {
+                    let place = Place { file: file.label.clone(), line };
+                    examiner.remark(FindingKind::MissingValue, INCOMPLETE, &place, || {
+                        format!("task {}/{}", task.job, task.index)
+                    });
+                    continue;
+                };
                 all.extend((window * WINDOW_US <= until).then_some((window, task, used)));
             }
             rows.report(examiner);
@@ -177,4 +193,18 @@ impl Usage {
 fn measured(file: &InputFile) -> Result<Events<'_, Measured>, TraceError> {
     // The trace's first version lacks the last column.
     Events::open_with(file, COLUMNS, COLUMNS.len() - 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_reading_is_no_usage() {
+        let rest = ",0".repeat(12);
+        let text = format!("1,2,3,0,5,0.5,0.25{rest}\n1,2,3,1,5,,0.25{rest}\n");
+        let file = InputFile::of("part-0.csv", text.as_bytes());
+        let used: Vec<_> = measured(&file).unwrap().map(|it| it.unwrap().used).collect();
+        assert_eq!(used, [Some([500_000_000, 250_000_000]), None]);
+    }
 }

@@ -66,6 +66,12 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Rows, TraceError> {
         let file = reader.read(&path)?;
         rows.read(table, &file, reader, (&choices, &mut used))?;
     }
+    // The submission of a task that ran only on dedicated machines would be work that never ran.
+    rows.instances
+        .iter()
+        .filter(|it| it.machine.is_some())
+        .for_each(|it| _ = rows.dedicated.remove(&it.task));
+    rows.instances.retain(|it| !rows.dedicated.contains(&it.task));
     match choices.iter().find(|it| !used.contains(it.field)) {
         Some(it) => {
             Err(source.error(format!("--columns: no table has the column {:?}", it.column)))

@@ -8,7 +8,7 @@ use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::events::{Amounts, MachineEvent, MachineEventKind, TaskEventKind, TaskKey};
 use crate::format::Reader;
-use crate::google_2011::{Scale, USAGE_WINDOW_US};
+use crate::google_2011::{INCOMPLETE_USAGE, Scale, USAGE_WINDOW_US};
 use crate::input::InputFile;
 use crate::jobs::mapping::Choice;
 use crate::records::{LIST_SEPARATOR, Layout, Records, Value, items, plain, rounded};
@@ -180,6 +180,8 @@ pub(crate) struct Rows {
     pub(crate) attributes: BTreeMap<(u64, String), (u64, String)>,
     pub(crate) collections: BTreeMap<u64, Collection>,
     pub(crate) instances: Vec<Instance>,
+    /// Tasks with an event on a dedicated machine.
+    pub(crate) dedicated: BTreeSet<TaskKey>,
     /// Those of each collection's first instance that has any. Without a test, the attribute has to be absent.
     pub(crate) constraints: BTreeMap<u64, Vec<(String, Option<Test>)>>,
     pub(crate) usage: Vec<(u64, TaskKey, [u64; 2])>,
@@ -291,18 +293,24 @@ impl Row<'_> {
             .map(|it| ["name", "value", "relation"].map(|key| entry(it, key)));
         let constraint = |parts: [Option<&str>; 3]| {
             let [name, value, relation] = parts.map(Option::unwrap_or_default);
-            let bound = || {
+            // Attributes are whole numbers, so a bound with a fraction equals the next whole one on its side.
+            let bound = |to_whole: fn(f64) -> f64| {
+                let rounded = || {
+                    Some(rounded(to_whole(value.parse().ok().filter(|it: &f64| it.is_finite())?)))
+                };
                 value
                     .parse::<i64>()
-                    .map_err(|_| self.error(Column::ConstraintValue, "is no number"))
+                    .ok()
+                    .or_else(rounded)
+                    .ok_or_else(|| self.error(Column::ConstraintValue, "is no number"))
             };
             let test = match relation.trim_end_matches(".0") {
                 "" | "0" => Some(Test::Equal(value.to_owned())),
                 "1" => Some(Test::NotEqual(value.to_owned())),
-                "2" => Some(Test::Less(bound()?)),
-                "3" => Some(Test::Greater(bound()?)),
-                "4" => Some(Test::Less(bound()?.saturating_add(1))),
-                "5" => Some(Test::Greater(bound()?.saturating_sub(1))),
+                "2" => Some(Test::Less(bound(f64::ceil)?)),
+                "3" => Some(Test::Greater(bound(f64::floor)?)),
+                "4" => Some(Test::Less(bound(f64::floor)?.saturating_add(1))),
+                "5" => Some(Test::Greater(bound(f64::ceil)?.saturating_sub(1))),
                 "6" => Some(Test::Exists),
                 "7" => None,
                 _ => return Err(self.error(Column::Relation, "is not 0 to 7")),
@@ -350,6 +358,7 @@ impl Rows {
             let name = NAMES[column as usize];
             return Err(records.lacks(name, &format!("; name it with --columns {name}=COLUMN")));
         }
+        records.report_unread(&mut reader.examiner);
         let until_us = reader.options.until_us;
         records.for_each(&mut reader.examiner, |records, examiner| {
             let row = Row { records, columns: &columns };
@@ -362,6 +371,15 @@ impl Rows {
                     let used =
                         row.resources([Column::Usage, Column::UsageCpus, Column::UsageMemory])?;
                     let (start_us, task) = (row.time(Column::Start)?, row.task()?);
+                    if used.cpu.and(used.ram).is_none() {
+                        let detail = || format!("instance {}/{}", task.job, task.index);
+                        examiner.remark(
+                            FindingKind::MissingValue,
+                            INCOMPLETE_USAGE,
+                            &records.place(),
+                            detail,
+                        );
+                    }
                     let used = used.cpu.zip(used.ram).filter(|_| start_us <= until_us);
                     self.usage.extend(
                         used.map(|(cpu, ram)| (start_us / USAGE_WINDOW_US, task, [cpu.0, ram.0])),
@@ -457,6 +475,7 @@ impl Rows {
         let left_out = if time == AFTER_THE_END {
             Some((FindingKind::AfterTheEnd, FindingKind::AfterTheEnd.note()))
         } else if machine == Some(-1) {
+            self.dedicated.insert(task);
             Some((FindingKind::OrphanMachine, "events on dedicated machines, left out"))
         } else if row.id(Column::Alloc)?.is_some() || collection.is_some_and(|it| it.is_in_alloc) {
             Some((

@@ -133,3 +133,22 @@ fn unsorted_rows_give_allocs_parents_dependencies_and_constraints() {
     assert!(cell.jobs[1].constraints.iter().map(|it| it.allows(&machine.attributes)).eq([true; 2]));
     assert_eq!(cell.jobs[2].spread[0].max_per_domain, Some(2));
 }
+
+#[test]
+fn dedicated_machines_take_their_tasks_along_and_empty_usage_is_none() {
+    let events = "time,type,collection_id,instance_index,machine_id,priority,resource_request.cpus,constraint\n\
+        1,0,1,0,,0,0.1,\n2,3,1,0,-1,0,0.1,\n1,0,2,0,,0,0.1,\"[{'name': 'a', 'value': '2.5', 'relation': 2}]\"\n2,3,2,0,7,0,0.1,\n";
+    let usage = "start_time,collection_id,instance_index,average_usage.cpus,average_usage.memory\n2,2,0,,0.1\n";
+    let folder = crate::testing::folder_with(&[
+        ("instance_events.csv", events.as_bytes()),
+        ("instance_usage.csv", usage.as_bytes()),
+    ]);
+    let source = format!("google-2019:{}", folder.path().display());
+    let source = Source::new(&source);
+    let mut reader =
+        Reader::new(&source, STRICT, HistoryOptions { reads_usage: true, ..Default::default() });
+    let rows = read(&mut reader).unwrap();
+    assert!(rows.instances.iter().map(|it| it.task.job).eq([2, 2]) && rows.usage.is_empty());
+    assert!(matches!(rows.constraints[&2][0].1, Some(crate::rules::Test::Less(3))));
+    assert_eq!(reader.examiner.finish().count(crate::FindingKind::MissingValue), 1);
+}

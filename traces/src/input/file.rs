@@ -1,6 +1,6 @@
 //! One input file: its bytes as stored, and its text.
 //!
-//! The text is the same whether the file was packed by gzip, written as UTF-16, or begins with a
+//! The text is the same whether the file was packed, written as UTF-16, or begins with a
 //! byte-order mark. The first bytes tell what a file is, not the name: browsers and proxies unpack
 //! downloads and keep the name.
 
@@ -13,7 +13,8 @@ use std::sync::Arc;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::read::{GzDecoder, MultiGzDecoder};
 
-use super::{foreign, label, unreadable, watch};
+use super::packing::Packing;
+use super::{foreign, label, unreadable, watch, workbook};
 use crate::error::{TraceError, one_line};
 
 /// First bytes of a gzip file (RFC 1952 §2.3.1).
@@ -97,21 +98,23 @@ impl InputFile {
         &self.bytes
     }
 
+    /// Says which part of the file is its text, if it has several.
+    pub(crate) fn choice(&self) -> Option<String> {
+        workbook::choice(&self.bytes)
+    }
+
     /// Returns the text, as far as it can be unpacked.
     ///
     /// # Errors
     /// If the file has a format that this crate does not read.
     pub(crate) fn text(&self) -> Result<Text<'_>, TraceError> {
-        self.refuse_foreign(&self.bytes)?;
         let (bytes, broken_off) = self.unpacked();
-        if let Cow::Owned(bytes) = &bytes {
-            self.refuse_foreign(bytes)?;
-            if bytes.starts_with(&GZIP_MAGIC) {
-                return Err(self.is("packed twice: unpack it once (`gzip -d`)"));
-            }
+        self.refuse_foreign(&bytes)?;
+        if bytes.starts_with(&GZIP_MAGIC) {
+            return Err(self.is("packed twice: unpack it once (`gzip -d`)"));
         }
         if let Some(error) = &broken_off {
-            if error.kind() == io::ErrorKind::FileTooLarge {
+            if matches!(error.kind(), io::ErrorKind::FileTooLarge | io::ErrorKind::Unsupported) {
                 return Err(self.is(&error.to_string()));
             }
             if error.kind() == io::ErrorKind::OutOfMemory {
@@ -152,14 +155,19 @@ impl InputFile {
     }
 
     fn is(&self, what: &str) -> TraceError {
-        TraceError::Unreadable { file: self.label.to_string(), problem: format!("this is {what}") }
+        TraceError::Unreadable {
+            file: self.label.to_string(),
+            problem: one_line(&format!("this is {what}")),
+        }
     }
 
-    /// Returns the bytes of a Parquet file, even from inside gzip; `None` if it is none.
+    /// Returns the bytes of a Parquet file, even if it is packed; `None` if it is none.
     pub(crate) fn parquet(&self) -> Result<Option<Vec<u8>>, TraceError> {
         let mut start = [0; 4];
-        let is_inside =
-            MultiGzDecoder::new(&*self.bytes).read_exact(&mut start).is_ok() && &start == b"PAR1";
+        let packing = Packing::of(&self.bytes).filter(|_| !workbook::is_one(&self.bytes));
+        let is_read =
+            packing.is_some_and(|it| it.read(&self.bytes, |it| it.read_exact(&mut start)).is_ok());
+        let is_inside = is_read && &start == b"PAR1";
         match (is_inside || self.bytes.starts_with(b"PAR1")).then(|| self.unpacked()) {
             Some((_, Some(error))) => Err(self.is(&format!("damaged: {error}"))),
             unpacked => Ok(unpacked.map(|(bytes, _)| bytes.into_owned())),
@@ -175,36 +183,36 @@ impl InputFile {
         (length as u64 == PIECE_BYTES && is_plain()).then_some((piece, rest))
     }
 
-    /// Unpacks gzip. A long text is measured first, so that too long a one takes no memory.
-    fn unpack(&self, text: &mut Vec<u8>) -> io::Result<()> {
-        let unpacker = || MultiGzDecoder::new(&*self.bytes);
-        let mut first = unpacker();
-        first.by_ref().take(UNMEASURED_BYTES_MAX).read_to_end(text)?;
-        if (text.len() as u64) < UNMEASURED_BYTES_MAX {
-            return Ok(());
-        }
-        let mut counted = unpacker().take(BYTES_MAX);
-        // The second reading meets the same damage.
-        let _ = io::copy(&mut counted, &mut io::sink());
-        if counted.limit() == 0 {
-            return Err(too_long(BYTES_MAX));
-        }
-        text.try_reserve_exact(
-            usize::try_from(BYTES_MAX - counted.limit()).unwrap_or_default() + 1 - text.len(),
-        )?;
-        first.read_to_end(text).map(drop)
+    /// Unpacks the file. A long text is measured first, so that too long a one takes no memory.
+    fn unpack(&self, packing: Packing, text: &mut Vec<u8>) -> io::Result<()> {
+        packing.read(&self.bytes, |first| {
+            first.take(UNMEASURED_BYTES_MAX).read_to_end(text)?;
+            if (text.len() as u64) < UNMEASURED_BYTES_MAX {
+                return Ok(());
+            }
+            let length = packing.read(&self.bytes, |second| {
+                let mut counted = second.take(BYTES_MAX);
+                // The first reading meets the same damage.
+                let _ = io::copy(&mut counted, &mut io::sink());
+                Ok(BYTES_MAX - counted.limit())
+            })?;
+            if length == BYTES_MAX {
+                return Err(too_long(BYTES_MAX));
+            }
+            text.try_reserve_exact(usize::try_from(length).unwrap_or_default() + 1 - text.len())?;
+            first.read_to_end(text).map(drop)
+        })
     }
 
-    /// Returns the bytes, unpacked as far as possible if gzip packed them, and the error that
-    /// stopped the unpacking.
+    /// Returns the bytes, unpacked as far as possible, and the error that stopped the unpacking.
     fn unpacked(&self) -> (Cow<'_, [u8]>, Option<io::Error>) {
         let mut text = Vec::new();
         let end = if self.bytes.is_empty() && self.label.to_ascii_lowercase().ends_with(".gz") {
             // `MultiGzDecoder` accepts an empty file as one without members. But every gzip file
             // has at least a header, so this file was cut off, and `GzDecoder` says so.
             read_to_end(GzDecoder::new(&*self.bytes), BYTES_MAX, &mut text)
-        } else if self.bytes.starts_with(&GZIP_MAGIC) {
-            self.unpack(&mut text)
+        } else if let Some(packing) = Packing::of(&self.bytes) {
+            self.unpack(packing, &mut text)
         } else {
             return (Cow::Borrowed(&self.bytes), None);
         };

@@ -9,7 +9,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use super::watch::{self, Aspect};
-use super::{InputFile, Place, foreign, label, unreadable};
+use super::{InputFile, Place, foreign, label, unpacked, unreadable};
 use crate::doctor::Examiner;
 use crate::error::TraceError;
 use crate::finding::FindingKind;
@@ -104,8 +104,10 @@ pub(super) fn entries(folder: &Path) -> Result<Vec<(String, PathBuf)>, TraceErro
 pub(crate) fn find_table(folder: &Path, table: &str) -> Result<Option<PathBuf>, TraceError> {
     let is_it = |name: &str| {
         let name = name.to_lowercase();
-        let ending = name.trim_end_matches(".gz").strip_prefix(table);
-        ending.is_some_and(|it| [".csv", ".tsv", ".json", ".jsonl", ".parquet"].contains(&it))
+        let ending = unpacked(&name).strip_prefix(table);
+        ending.is_some_and(|it| {
+            [".csv", ".tsv", ".json", ".jsonl", ".parquet", ".xlsx"].contains(&it)
+        })
     };
     Ok(listed(folder)?.into_iter().find(|(name, _)| is_it(name)).map(|(_, path)| path))
 }
@@ -136,14 +138,6 @@ fn remove_packed_copies(
         }
     }
     Ok(())
-}
-
-/// Removes the ending `.gz`, in any letter case, from a name.
-fn unpacked(name: &str) -> &str {
-    match name.len().checked_sub(3).filter(|at| name.is_char_boundary(*at)) {
-        Some(at) if name[at..].eq_ignore_ascii_case(".gz") => &name[..at],
-        _ => name,
-    }
 }
 
 /// Returns what a file is, if it has a known format that is not read.
@@ -184,7 +178,7 @@ mod tests {
             ("a.yml", b""),
             ("c.Json.GZ", b""),
             ("d.yaml.txt", b""),
-            ("e.yaml.xz", b"\xfd7zXZ\0"),
+            ("e.yaml.bz2", b"BZh"),
             (".hidden.yaml", b""),
             ("._a.yml", b"\0\x05\x16\x07"),
             ("below/f.yaml", b""),
@@ -192,14 +186,14 @@ mod tests {
         ];
         let (found, doctor) = names(files, Reach::Recursive);
         assert_eq!(found, ["a.yml", "b.YAML", "below/f.yaml", "c.Json.GZ"]);
-        let xz = "e.yaml.xz (an xz archive: unpack it first (`xz -d`))";
-        assert_eq!(doctor.unread_files, ["d.yaml.txt", xz]);
+        let bzip2 = "e.yaml.bz2 (a bzip2 archive: unpack it first (`bzip2 -d`))";
+        assert_eq!(doctor.unread_files, ["d.yaml.txt", bzip2]);
         assert_eq!(doctor.count(FindingKind::UnreadFile), 2);
         let (found, doctor) = names(files, Reach::TopLevel);
         assert_eq!(found, ["a.yml", "b.YAML", "c.Json.GZ"]);
         assert_eq!(
             doctor.unread_files,
-            ["below (a folder; its files are not read)", "d.yaml.txt", xz]
+            ["below (a folder; its files are not read)", "d.yaml.txt", bzip2]
         );
     }
 

@@ -7,7 +7,9 @@ mod file;
 mod foreign;
 mod hash;
 mod listing;
+mod packing;
 pub(crate) mod watch;
+mod workbook;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use crate::error::{TraceError, one_line};
 pub(crate) use file::{InputFile, PIECE_BYTES, Text};
 pub(crate) use hash::InputHash;
 pub(crate) use listing::{Reach, documents, files_in, find_table, listed};
+pub(crate) use packing::unpacked;
 
 /// A line of a file. The default is no line of any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

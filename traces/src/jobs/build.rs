@@ -13,10 +13,10 @@ use crate::format::{Parents, Reader};
 use crate::history::{Arrival, History};
 use crate::submissions::{Run, Submission, Submissions, job_of_alike};
 
-const DAY_US: u64 = 86_400_000_000;
+pub(super) const DAY_US: u64 = 86_400_000_000;
 
 /// Times from this on are dates: it is in 1985, and no trace lasts fifteen years.
-const DATE_US_MIN: u64 = 500_000_000_000_000;
+pub(super) const DATE_US_MIN: u64 = 500_000_000_000_000;
 
 /// What the machines have.
 #[derive(Clone, Copy)]
@@ -55,6 +55,13 @@ pub(crate) fn build(
             "the machines state no memory, so it does not constrain placement".into(),
         );
     }
+    let wants_gpus = jobs.rows.iter().any(|job| job.milli_gpu > 0);
+    if has.gpu && !wants_gpus {
+        examiner.tell(
+            &jobs.file,
+            format!("the machines have GPUs, but no job asks for one; {}", jobs.gpu_advice),
+        );
+    }
     let origin_us = set_clock(&jobs, examiner);
     let rooms = rooms(&machines, &jobs, examiner);
     let dependencies = dependencies(&jobs, examiner)?;
@@ -64,11 +71,9 @@ pub(crate) fn build(
     // A job comes no earlier than those that it follows.
     let mut earliest_us: Vec<u64> =
         jobs.rows.iter().map(|job| job.submit.unwrap_or_default() - origin_us).collect();
-    let mut is_changed = reader.options.follows_parents && reader.options.until_us < u64::MAX;
-    while std::mem::take(&mut is_changed) {
-        for (&at, before) in &dependencies {
-            let latest_us = before.iter().map(|&it| earliest_us[it]).max().unwrap_or(0);
-            is_changed |= latest_us > earliest_us[at];
+    if reader.options.follows_parents {
+        for at in crate::timeline::in_order(&dependencies) {
+            let latest_us = dependencies[&at].iter().map(|&it| earliest_us[it]).max().unwrap_or(0);
             earliest_us[at] = earliest_us[at].max(latest_us);
         }
     }
@@ -78,15 +83,27 @@ pub(crate) fn build(
     let (mut task_count, mut has_gangs) = (0, false);
     let mut kept: Vec<usize> = Vec::with_capacity(jobs.rows.len());
     for (at, job) in jobs.rows.iter().enumerate() {
-        let mut remark = |kind, rows| {
-            examiner.remark(kind, rows, &jobs.place(job), || format!("job {}", job.name));
-        };
+        let mut remark = |kind, rows| jobs.remark(examiner, kind, rows, job);
         let Some(room) = &rooms[job.partition as usize] else {
             remark(FindingKind::OrphanConstraint, "jobs of partitions without machines, left out");
             continue;
         };
         if !submissions.is_in_time(earliest_us[at]) {
             continue;
+        }
+        // They would take nothing, and count as jobs that did not wait.
+        if !has.cpu && wants_gpus && job.milli_gpu == 0 {
+            remark(
+                FindingKind::MissingCapacity,
+                "jobs without GPUs, left out because the machines state no CPUs",
+            );
+            continue;
+        }
+        if job.milli_gpu % 1000 != 0 && (job.milli_gpu > 1000 || job.nodes > 1) {
+            remark(
+                FindingKind::ClippedValue,
+                "jobs with a fraction beyond one GPU, rounded up to whole GPUs",
+            );
         }
         if job.milli_cpu.is_none() && has.cpu {
             remark(
@@ -104,7 +121,7 @@ pub(crate) fn build(
         if count + more > u64::from(job.nodes) {
             remark(FindingKind::SplitJob, "jobs that are larger than a node, and span nodes");
         }
-        has_gangs |= is_gang(job, count + more);
+        has_gangs |= is_gang(job, count + more) || job.is_component;
         task_count = (count + more).saturating_mul(job.tasks.into()).saturating_add(task_count);
         submissions.check_room(task_count).map_err(|it| jobs.place(job).field("tasks", it))?;
         kept.push(at);
@@ -121,7 +138,13 @@ pub(crate) fn build(
     // Tasks with other rules or another priority are another job of the cell, with the same id.
     let rules = |at: usize| {
         let job = &jobs.rows[at];
-        (leaders[at], job.partition, job.per_machine, job.priority, job.milli_gpu > 0)
+        (
+            leaders[at],
+            job.partition,
+            job.per_machine,
+            job.priority,
+            job.milli_gpu > 0 && !job.is_component,
+        )
     };
     if jobs.services.all.len() > 1 {
         kept.sort_by_key(|&at| rules(at));
@@ -156,7 +179,7 @@ pub(crate) fn build(
                     ));
                 }
             }
-            is_one |= is_gang(job, parts[0].0 + parts[1].0) && rows.len() == 1;
+            is_one |= is_gang(job, parts[0].0 + parts[1].0) && rows.len() == 1 || job.is_component;
             submissions.add_tasks(
                 tasks.len() - before,
                 job.priority,
@@ -169,7 +192,7 @@ pub(crate) fn build(
             user: UserId(first.user),
             priority: first.priority,
             constraints: room(first).constraints.clone(),
-            different_machines: first.nodes > 1,
+            different_machines: first.nodes > 1 && !first.is_component,
             spread: max_per_domain.map_or(Vec::new(), |_| {
                 vec![Spread { domain: DomainKind::Machine, max_per_domain }]
             }),

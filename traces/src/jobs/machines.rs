@@ -1,7 +1,6 @@
 //! The machines for a table of jobs: from `--cluster`, or from a table of their own.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use cell::GPU_DEVICE_COUNT_MAX;
 use cell::queue::PARTITION_PREFIX;
@@ -10,13 +9,19 @@ use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
 use super::mapping::{Field, Mapping, is_known};
 use super::read::{Preset, choices};
 use super::units::Kind;
+use crate::doctor::FindingKind;
 use crate::error::TraceError;
 use crate::format::Reader;
+use crate::input::InputFile;
 use crate::records::{Layout, Records, items};
 use crate::source::Source;
 
 /// Most machines. Our own limit, so that a slip of the pen does not fill the memory.
 pub(crate) const COUNT_MAX: u64 = 1_000_000;
+
+/// The value of `--cluster` that takes the machines from the jobs, and the words of an error that proposes it.
+pub(crate) const INFER: &str = "infer";
+pub(crate) const PROPOSAL: &str = "take these with --cluster infer";
 
 const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
     Field { name, kind, usual }
@@ -123,6 +128,15 @@ fn gpu_count(count: u64) -> Result<u32, String> {
     count.ok_or_else(|| format!("is more than {GPU_DEVICE_COUNT_MAX} GPUs in one machine"))
 }
 
+/// Divides a node that has more GPUs than a machine may, as one with MIG instances does, into the fewest equal machines.
+/// Returns their number and their size. If the GPUs do not divide, the rest is lost.
+pub(super) fn divided(node: Capacity) -> (u64, Capacity) {
+    let count = node.gpu_count.div_ceil(u32::try_from(GPU_DEVICE_COUNT_MAX).unwrap_or(1)).max(1);
+    let (gpu_count, count) = (node.gpu_count / count, u64::from(count));
+    let (cpu, ram) = (MilliCpu(node.cpu.0 / count), Bytes(node.ram.0 / count));
+    (count, Capacity { cpu, ram, disk: node.disk.map(|it| Bytes(it.0 / count)), gpu_count })
+}
+
 /// Adds machines that are alike, and names them by their numbers.
 pub(crate) fn add_alike(
     machines: &mut Vec<Machine>,
@@ -144,6 +158,9 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
     let mut groups: Vec<(u64, Machine)> = Vec::new();
     for option in &source.reading.cluster {
         let wrong = |problem: &str| source.error(format!("--cluster {option}: {problem}"));
+        if option == INFER {
+            return Err(wrong("that is for a table of jobs, and goes with no other machines"));
+        }
         let form = || wrong("write COUNT:cpu=C,ram=R,gpu=G, with disk= and partition= if you like");
         for (at, mut part) in option.split(',').enumerate() {
             if let Some((count, rest)) = part.split_once(':') {
@@ -183,24 +200,24 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
 }
 
 /// Reads a table with a row for each machine, or for each kind with its number.
-pub(super) fn read(
+pub(crate) fn read(
     reader: &mut Reader<'_>,
-    path: &Path,
+    file: &InputFile,
     preset: &Preset,
 ) -> Result<Vec<Machine>, TraceError> {
-    let file = reader.read(path)?;
     let (user, own) = (choices(reader)?, preset.choices());
     let is_known = |name: &str| is_known(FIELDS, &user, name);
-    let mut records = Records::open(&file, &Layout { is_known: &is_known, without_header: &[] })?;
+    let mut records = Records::open(file, &Layout { is_known: &is_known, without_header: &[] })?;
     let mapping = Mapping::find(FIELDS, &mut records, (&user, &own), None)?;
     let has_size = [CPU, GPU, GRES].into_iter().any(|field| mapping.has(field));
     if !has_size && (preset.gpus_of_a_node == 0 || !mapping.has(COUNT)) {
         return Err(records.lacks("cpu", "; name it with --columns machine.cpu=COLUMN"));
     }
     reader.examiner.tell(&file.label, format!("columns {}", mapping.written(&records)));
+    records.report_unread(&mut reader.examiner);
     let mut machines: Vec<Machine> = Vec::new();
-    let mut position_of: BTreeMap<String, usize> = BTreeMap::new();
-    records.for_each(&mut reader.examiner, |records, _| {
+    let mut position_of: BTreeMap<String, std::ops::Range<usize>> = BTreeMap::new();
+    records.for_each(&mut reader.examiner, |records, examiner| {
         let amount = |field| mapping.amount(records, field);
         let wrong = |field, problem: String| mapping.error(records, field, &problem);
         let stated = |field| match amount(field)? {
@@ -209,8 +226,8 @@ pub(super) fn read(
         };
         let gpus = match (amount(GPU)?, mapping.text(records, GRES)) {
             (Some(milli), _) if milli % 1000 != 0 => Err("is not a whole number".to_owned()),
-            (Some(milli), _) => gpu_count(milli / 1000),
-            (None, Some(gres)) => gpu_count(gpus_in(&gres)),
+            (Some(milli), _) => gpus_of_a_node(milli / 1000),
+            (None, Some(gres)) => gpus_of_a_node(gpus_in(&gres)),
             (None, None) => Ok(if has_size { 0 } else { preset.gpus_of_a_node }),
         };
         let mut machine = Machine {
@@ -228,24 +245,43 @@ pub(super) fn read(
         // `sinfo` marks the default partition with a star.
         let partitions = mapping.text(records, PARTITION).unwrap_or_default();
         items(&partitions).for_each(|it| join_partition(&mut machine, it.trim_end_matches('*')));
-        let count = amount(COUNT)?.unwrap_or(1);
-        if count != 1 || machine.name.is_empty() {
-            return add_alike(&mut machines, count, &machine).map_err(|it| wrong(COUNT, it));
-        }
-        match position_of.get(&machine.name).map(|&at| &mut machines[at]) {
+        let (count, gpus) = (amount(COUNT)?.unwrap_or(1), machine.capacity.gpu_count);
+        let (parts, capacity) = divided(machine.capacity);
+        machine.capacity = capacity;
+        let is_named = count == 1 && !machine.name.is_empty();
+        if let Some(known) = position_of.get(&machine.name).filter(|_| is_named) {
             // `sinfo` lists a node once for each of its partitions.
-            Some(known) if mapping.has(PARTITION) && known.capacity == machine.capacity => {
-                known.attributes.append(&mut machine.attributes);
+            let known = &mut machines[known.clone()];
+            if !mapping.has(PARTITION) || known[0].capacity != machine.capacity {
+                return Err(wrong(NAME, "is there twice".to_owned()));
             }
-            Some(_) => return Err(wrong(NAME, "is there twice".to_owned())),
-            None => {
-                position_of.insert(machine.name.clone(), machines.len());
-                machines.push(machine);
-            }
+            known.iter_mut().for_each(|it| it.attributes.extend(machine.attributes.clone()));
+            return Ok(());
         }
+        if parts > 1 {
+            let rows = "nodes with more GPUs than a machine may have, divided into equal machines";
+            let detail =
+                || format!("{gpus} GPUs become {parts} times {}", machine.capacity.gpu_count);
+            examiner.remark(FindingKind::ClippedValue, rows, &records.place(), detail);
+        }
+        let (first, name) = (machines.len(), machine.name.clone());
+        match is_named && parts == 1 {
+            true => machines.push(machine),
+            false => add_alike(&mut machines, count.saturating_mul(parts), &machine)
+                .map_err(|it| wrong(COUNT, it))?,
+        }
+        position_of.extend(is_named.then_some((name, first..machines.len())));
         Ok(())
     })?;
     Ok(machines)
+}
+
+/// Checks the GPUs of a node in a table. Our own limit is 16 devices in 16 instances each.
+fn gpus_of_a_node(count: u64) -> Result<u32, String> {
+    u32::try_from(count)
+        .ok()
+        .filter(|&it| it <= 256)
+        .ok_or_else(|| "is more than 256 GPUs in one node".to_owned())
 }
 
 /// Counts the GPUs in Slurm's generic resources, such as `gpu:a100:4(S:0-1),gpu:t4:1`.

@@ -12,6 +12,10 @@ use crate::source::Source;
 /// Times and amounts stay below this, so that floats hold them exactly and sums do not overflow.
 const AMOUNT_MAX: f64 = (1_u64 << 53) as f64;
 
+/// A spreadsheet's day numbers: their unit, and their value at the beginning of 1970, in microseconds.
+const SERIAL: (&str, f64) = ("serial", 8.64e10);
+const SERIAL_1970_US: f64 = 25_569.0 * SERIAL.1;
+
 /// Ends the error about a date that needs its order.
 pub(super) const NEEDS_ORDER: &str = "for day first, or :mdy for month first";
 
@@ -161,6 +165,7 @@ impl Mapping {
             Some("mdy") if field.kind == Kind::Instant => {
                 mapped.order = Some(DateOrder::MonthFirst)
             }
+            Some("serial") if field.kind == Kind::Instant => mapped.unit = Some(SERIAL),
             Some(unit) => {
                 let known = field.kind.unit_names();
                 let problem = format!("{} is no unit of `{}`: {known}", quoted(unit), field.name);
@@ -183,6 +188,17 @@ impl Mapping {
         self.mapped[field].is_some()
     }
 
+    /// Whether a field has a column, and nothing states its unit.
+    pub(crate) fn lacks_unit(&self, field: usize) -> bool {
+        self.mapped[field].as_ref().is_some_and(|it| it.from.is_ok() && it.unit.is_none())
+    }
+
+    /// Whether a field has a column that has no value in this row.
+    #[inline]
+    pub(crate) fn is_empty(&self, records: &Records<'_>, field: usize) -> bool {
+        self.has(field) && self.value(records, field).stated() == Value::Missing
+    }
+
     /// Returns the mapping in the form of `--columns`.
     pub(crate) fn written(&self, records: &Records<'_>) -> String {
         let mapped = self.fields.iter().zip(&self.mapped).filter_map(|(field, mapped)| {
@@ -203,7 +219,7 @@ impl Mapping {
         }
     }
 
-    fn column_name<'a>(&'a self, records: &'a Records<'_>, field: usize) -> &'a str {
+    pub(crate) fn column_name<'a>(&'a self, records: &'a Records<'_>, field: usize) -> &'a str {
         match self.mapped[field].as_ref().map(|it| &it.from) {
             Some(Ok(column)) => &records.rows.names()[*column],
             Some(Err(_)) | None => self.fields[field].name,
@@ -214,7 +230,11 @@ impl Mapping {
     pub(crate) fn error(&self, records: &Records<'_>, field: usize, problem: &str) -> TraceError {
         let problem = match self.value(records, field) {
             Value::Missing => problem.to_owned(),
-            value @ (Value::Text(_) | Value::Int(_) | Value::Float(_) | Value::Instant(_)) => {
+            value @ (Value::Text(_)
+            | Value::Int(_)
+            | Value::Float(_)
+            | Value::Instant(_)
+            | Value::Duration(_)) => {
                 format!("{} {problem}", value.quoted())
             }
         };
@@ -259,9 +279,10 @@ impl Mapping {
         let whole = match value {
             Value::Int(number) => u32::try_from(number).ok(),
             Value::Text(text) => text.parse().ok(),
-            Value::Missing | Value::Float(_) | Value::Instant(_) => None,
+            Value::Missing | Value::Float(_) | Value::Instant(_) | Value::Duration(_) => None,
         };
-        let size = mapped.unit.map(|it| it.1).or(usual).filter(|&size| size >= 1.0);
+        let size =
+            mapped.unit.map(|it| it.1).or(usual).filter(|&size| (1.0..SERIAL.1).contains(&size));
         match whole.zip(size).map(|(whole, size)| f64::from(whole) * size) {
             Some(amount) if amount < AMOUNT_MAX => Ok(Some(rounded(amount).unsigned_abs())),
             Some(_) | None => self.any_amount(records, field, mapped, value),
@@ -283,10 +304,12 @@ impl Mapping {
         };
         let is_date = matches!(value, Value::Text(text) if text.as_bytes().get(7) == Some(&b'-') && *kind == Kind::Instant);
         let amount = match (if is_date { None } else { records.as_number(value) }, value, kind) {
+            (_, Value::Duration(seconds), Kind::Instant | Kind::Duration) => seconds * 1e6,
             (Some(_), Value::Text(text), Kind::Instant) if text.contains("E+") => {
                 return wrong("was rounded by a spreadsheet: format the column as a number");
             }
             (Some(number), ..) => match (mapped.unit, kind) {
+                (Some(("serial", size)), _) if number != 0.0 => number * size - SERIAL_1970_US,
                 (Some((_, size)), _) => number * size,
                 (None, Kind::Bytes) if number != 0.0 => {
                     return ask("has no unit", "GiB, or B, KiB, MiB, MB, GB");

@@ -3,21 +3,21 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::HashMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cell::{Band, Priority};
 
-use super::machines;
 use super::mapping::{Choice, Field, Mapping, NEEDS_ORDER, is_known};
 use super::units::{DateOrder, Kind};
+use super::{machines, plausibility};
 use crate::ReadOptions;
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::Reader;
 use crate::history::ActEnd;
-use crate::input::{InputFile, Place};
-use crate::records::{Layout, Records, items, plain};
+use crate::input::{InputFile, Place, Reach, files_in, label};
+use crate::records::{Layout, Records, Rows, items, plain};
 use crate::submissions::Run;
 
 const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
@@ -59,10 +59,12 @@ pub(crate) const FIELDS: &[Field] = &[
     field("priority", Kind::Text, "priority"),
     field("requested", Kind::Duration, "requestedtime timelimit walltime estimate requested"),
     field("partition", Kind::Text, "partition vc virtualcluster"),
-    field("after", Kind::Text, "after dependencies dependson dependency deps"),
-    field("state", Kind::Text, "state status finalstate"),
+    field("after", Kind::Text, "after dependencies dependson dependency deps parents"),
+    field("state", Kind::Text, "state status finalstate jobstate"),
     field("service", Kind::Text, "service"),
     field("per-machine", Kind::Count, "maxpermachine"),
+    field("eligible", Kind::Instant, "eligible eligibletime timeeligible"),
+    field("hosts", Kind::Text, "nodelist hostlist"),
 ];
 const ID: usize = 0;
 const SUBMIT: usize = 1;
@@ -84,6 +86,18 @@ const AFTER: usize = 16;
 const STATE: usize = 17;
 const SERVICE: usize = 18;
 const PER_MACHINE: usize = 19;
+const ELIGIBLE: usize = 20;
+const HOSTS: usize = 21;
+
+/// Fields that have a default, each with what is said about the rows that leave it empty.
+const DEFAULTS: [(usize, &str); 6] = [
+    (RAM, "jobs with an empty field of memory, taken to ask for none"),
+    (GPU, "jobs with an empty field of GPUs, taken to ask for none"),
+    (DISK, "jobs with an empty field of disk, taken to ask for none"),
+    (TASKS, "jobs with an empty number of tasks, taken to have one"),
+    (NODES, "jobs with an empty number of nodes, taken to have one"),
+    (PRIORITY, "jobs with an empty priority, taken to have the default"),
+];
 
 /// Beginnings of the states of a job that did not finish.
 const FAILED: [&str; 10] =
@@ -92,6 +106,8 @@ const FAILED: [&str; 10] =
 /// A job as its row states it. Times are in microseconds.
 #[derive(Clone, Debug)]
 pub(crate) struct JobRow {
+    /// Position in [`Jobs::files`].
+    pub(crate) file: u32,
     pub(crate) line: u64,
     pub(crate) name: String,
     /// Numbers in the [`Names`] of [`Jobs`].
@@ -99,6 +115,11 @@ pub(crate) struct JobRow {
     pub(crate) partition: u32,
     /// Rows of one service are tasks of one job.
     pub(crate) service: u32,
+    /// Whether the rows of its service start together.
+    pub(crate) is_component: bool,
+    /// The machines that it ran on, as a host list of Slurm's.
+    pub(crate) hosts: u32,
+    /// When it entered the queue, which may be later than its submission.
     pub(crate) submit: Option<u64>,
     pub(crate) start: Option<u64>,
     pub(crate) end: Option<u64>,
@@ -126,11 +147,14 @@ impl JobRow {
     /// Returns a job of one task in the production band, which nobody preempts.
     pub(crate) fn new(line: u64, name: String) -> Self {
         Self {
+            file: 0,
             line,
             name,
             user: 0,
             partition: 0,
             service: 0,
+            is_component: false,
+            hosts: 0,
             submit: None,
             start: None,
             end: None,
@@ -184,11 +208,16 @@ impl Names {
 /// The jobs of a table.
 #[derive(Debug)]
 pub(crate) struct Jobs {
+    /// The file, or the folder of the files.
     pub(crate) file: Arc<str>,
+    files: Vec<Arc<str>>,
     pub(crate) rows: Vec<JobRow>,
     pub(crate) users: Names,
     pub(crate) partitions: Names,
     pub(crate) services: Names,
+    pub(crate) hosts: Names,
+    /// Why no job may have a GPU, and what helps.
+    pub(crate) gpu_advice: &'static str,
     /// Whether a job that is larger than a node spans nodes.
     pub(crate) spans: bool,
 }
@@ -218,13 +247,21 @@ impl<'a> Extra<'a> {
         self.records.error(self.columns[at].unwrap_or_default(), format!("{value} {problem}"))
     }
 
+    /// Counts a job that is not taken as its row has it. `rows` says in the plural which these are.
+    pub(crate) fn remark(&mut self, kind: FindingKind, rows: &'static str, job: &JobRow) {
+        self.examiner.remark(kind, rows, &self.records.place(), || format!("job {}", job.name));
+    }
+
     /// Counts a row that is left out. `rows` says in the plural which these are.
     pub(crate) fn leave_out(&mut self, rows: &'static str, job: &JobRow) -> bool {
-        let place = self.records.place();
-        self.examiner.remark(FindingKind::SkippedRow, rows, &place, || format!("job {}", job.name));
+        self.remark(FindingKind::SkippedRow, rows, job);
         false
     }
 }
+
+/// Opens a file that has a format's own layout; `None` if it is an ordinary table.
+pub(crate) type OwnRows =
+    for<'a> fn(&'a InputFile) -> Result<Option<Box<dyn Rows + 'a>>, TraceError>;
 
 /// What a named format adds to the reader.
 #[derive(Clone, Copy)]
@@ -241,6 +278,14 @@ pub(crate) struct Preset {
     pub(crate) band: Band,
     /// GPUs of a machine whose table states none.
     pub(crate) gpus_of_a_node: u32,
+    pub(crate) rows: OwnRows,
+    /// Texts that stand for numbers.
+    pub(crate) stand_ins: &'static [(&'static str, f64)],
+    /// Changes the jobs after all rows were read.
+    pub(crate) finish: fn(&mut Jobs, &mut Examiner),
+    /// What helps if a table has no times, in the place of `--columns`.
+    pub(crate) time_advice: Option<&'static str>,
+    pub(crate) gpu_advice: &'static str,
 }
 
 impl Preset {
@@ -253,6 +298,11 @@ impl Preset {
         spans: true,
         band: Band::Production,
         gpus_of_a_node: 0,
+        rows: |_| Ok(None),
+        stand_ins: &[],
+        finish: |_, _| {},
+        time_advice: None,
+        gpu_advice: "if an unread column has them, add --columns gpu=COLUMN",
     };
 
     pub(super) fn choices(&self) -> Vec<Choice<'static>> {
@@ -270,24 +320,71 @@ fn needs_order(error: &TraceError) -> bool {
     matches!(error, TraceError::Field { problem, .. } if problem.ends_with(NEEDS_ORDER))
 }
 
+/// Lists the files of a table that is a folder. Spark and Arrow begin the names of their own files with `_`.
+pub(crate) fn table_files(
+    folder: &Path,
+    examiner: &mut Examiner,
+) -> Result<Vec<PathBuf>, TraceError> {
+    let is_data = |name: &str| {
+        !name.starts_with('_') && !name.starts_with("readme") && !name.ends_with(".md")
+    };
+    Ok(files_in(folder, Reach::Recursive, is_data, examiner)?.into_iter().map(|it| it.1).collect())
+}
+
 impl Jobs {
     pub(crate) fn new(file: Arc<str>, spans: bool) -> Self {
         let names = |none: &str| Names { all: vec![none.to_owned()], numbers: HashMap::new() };
-        let (users, partitions, services) = (names("unknown"), names(""), names(""));
-        Self { file, rows: Vec::new(), users, partitions, services, spans }
+        Self {
+            files: vec![file.clone()],
+            file,
+            rows: Vec::new(),
+            users: names("unknown"),
+            partitions: names(""),
+            services: names(""),
+            hosts: names(""),
+            gpu_advice: Preset::PLAIN.gpu_advice,
+            spans,
+        }
     }
 
     pub(crate) fn place(&self, job: &JobRow) -> Place {
-        Place { file: self.file.clone(), line: job.line }
+        Place { file: self.files[job.file as usize].clone(), line: job.line }
     }
 
+    /// Counts a job of a kind that `rows` describes in the plural.
+    pub(crate) fn remark(
+        &self,
+        examiner: &mut Examiner,
+        kind: FindingKind,
+        rows: &'static str,
+        job: &JobRow,
+    ) {
+        examiner.remark(kind, rows, &self.place(job), || format!("job {}", job.name));
+    }
+
+    /// Reads a file, or all files in and below a folder as one table.
     pub(crate) fn read(
         reader: &mut Reader<'_>,
         path: &Path,
         preset: &Preset,
     ) -> Result<Self, TraceError> {
-        let file = reader.read(path)?;
-        Self::of(reader, &file, preset)
+        if !path.is_dir() {
+            let file = reader.read(path)?;
+            return Self::of(reader, &file, preset);
+        }
+        let (paths, name) = (table_files(path, &mut reader.examiner)?, label(path));
+        let is_keyed = |it: &PathBuf| {
+            it.strip_prefix(path)
+                .is_ok_and(|it| it.parent().is_some_and(|it| label(it).contains('=')))
+        };
+        if paths.iter().any(is_keyed) {
+            reader
+                .examiner
+                .tell(&name, "the values in the names of its folders are not read".into());
+        }
+        let files: Vec<InputFile> =
+            paths.iter().map(|it| reader.read(it)).collect::<Result<_, _>>()?;
+        Self::of_files(reader, name.into(), &files, preset)
     }
 
     pub(crate) fn of(
@@ -295,9 +392,30 @@ impl Jobs {
         file: &InputFile,
         preset: &Preset,
     ) -> Result<Self, TraceError> {
+        Self::of_files(reader, file.label.clone(), std::slice::from_ref(file), preset)
+    }
+
+    fn of_files(
+        reader: &mut Reader<'_>,
+        name: Arc<str>,
+        files: &[InputFile],
+        preset: &Preset,
+    ) -> Result<Self, TraceError> {
         let user = choices(reader)?;
         let attempt = |order, mut examiner: Examiner| {
-            (Self::of_file(file, preset, (&user, order), &mut examiner), examiner)
+            let mut jobs =
+                Self { gpu_advice: preset.gpu_advice, ..Self::new(name.clone(), preset.spans) };
+            jobs.files = files.iter().map(|it| it.label.clone()).collect();
+            let mut columns = plausibility::Columns::default();
+            for (file, number) in files.iter().zip(0..) {
+                match jobs.add_file((file, number), preset, (&user, order), &mut examiner) {
+                    Ok(own) => columns = own,
+                    Err(error) => return (Err(error), examiner),
+                }
+            }
+            (preset.finish)(&mut jobs, &mut examiner);
+            plausibility::check(&mut jobs, &columns, &mut examiner);
+            (Ok(jobs), examiner)
         };
         let (mut jobs, mut examiner) = attempt(None, reader.examiner.fresh());
         if jobs.as_ref().is_err_and(needs_order) {
@@ -320,12 +438,13 @@ impl Jobs {
         jobs
     }
 
-    fn of_file(
-        file: &InputFile,
+    fn add_file(
+        &mut self,
+        (file, file_number): (&InputFile, u32),
         preset: &Preset,
         (user, order): (&[Choice<'_>], Option<DateOrder>),
         examiner: &mut Examiner,
-    ) -> Result<Self, TraceError> {
+    ) -> Result<plausibility::Columns, TraceError> {
         let own = preset.choices();
         let is_known = |name: &str| {
             is_known(FIELDS, user, name)
@@ -337,7 +456,11 @@ impl Jobs {
                     .any(|it| plain(it) == plain(name))
         };
         let layout = Layout { is_known: &is_known, without_header: preset.without_header };
-        let mut records = Records::open(file, &layout)?;
+        let mut records = match (preset.rows)(file)? {
+            Some(rows) => Records::of(file, rows),
+            None => Records::open(file, &layout)?,
+        };
+        records.stand_ins = preset.stand_ins;
         // One order holds for all dates of a table.
         let stated = user.iter().find_map(|it| match it.unit? {
             "dmy" => Some(DateOrder::DayFirst),
@@ -347,21 +470,36 @@ impl Jobs {
         let mapping = Mapping::find(FIELDS, &mut records, (user, &own), stated.or(order))?;
         let has = |field| mapping.has(field);
         if !has(SUBMIT) && !has(START) {
-            return Err(records.lacks("submit", "; name it with --columns submit=COLUMN"));
+            return Err(records.lacks(
+                "submit",
+                preset.time_advice.unwrap_or("; name it with --columns submit=COLUMN"),
+            ));
         }
         if preset.needs_times && !has(DURATION) && !(has(START) && has(END)) {
             let advice = "; name it with --columns duration=COLUMN, or start and end";
-            return Err(records.lacks("duration", advice));
+            return Err(records.lacks("duration", preset.time_advice.unwrap_or(advice)));
         }
         let extra: Vec<Option<usize>> =
             preset.extra.iter().map(|name| records.column(name)).collect::<Result<_, _>>()?;
-        examiner.tell(&file.label, format!("columns {}", mapping.written(&records)));
-        let mut jobs = Self::new(file.label.clone(), preset.spans);
+        examiner.tell_once(&file.label, format!("columns {}", mapping.written(&records)));
+        records.report_unread(examiner);
+        let named = |field, is_wanted: bool| {
+            is_wanted.then(|| mapping.column_name(&records, field).to_owned())
+        };
+        let columns = plausibility::Columns {
+            has_ids: has(ID),
+            bare_submit: [SUBMIT, START]
+                .into_iter()
+                .find(|&it| has(it))
+                .and_then(|it| Some((FIELDS[it].name, named(it, mapping.lacks_unit(it))?))),
+            requested: named(REQUESTED, has(REQUESTED)),
+        };
+        let jobs = self;
         // Too large a reservation costs nothing until it is used.
         let _ = jobs
             .rows
             .try_reserve(usize::try_from(records.rows.stated_count().unwrap_or(0)).unwrap_or(0));
-        let (mut count, mut ambiguous) = (0, None);
+        let (mut count, mut ambiguous) = (jobs.rows.len() as u64, None);
         let chosen = [CPU, RAM, GPU, NODES, DURATION]
             .map(|at| user.iter().any(|it| it.field == FIELDS[at].name));
         records.for_each(examiner, |records, examiner| {
@@ -374,8 +512,10 @@ impl Jobs {
                 }
                 job => job?,
             };
-            let JobRow { milli_cpu, ram, milli_gpu, nodes, duration, .. } = job;
+            job.file = file_number;
             let mut extra = Extra { records, columns: &extra, examiner };
+            plausibility::forget_zero_dates(&mut job, &mut extra);
+            let JobRow { milli_cpu, ram, milli_gpu, nodes, duration, .. } = job;
             if !(preset.adjust)(&mut job, &mut extra)? {
                 return Ok(());
             }
@@ -391,6 +531,26 @@ impl Jobs {
                 let field = if has(SUBMIT) { SUBMIT } else { START };
                 return Err(mapping.error(records, field, "is empty"));
             }
+            // A scheduler does not see a job before it is eligible, whatever its priority.
+            let eligible = mapping
+                .amount(records, ELIGIBLE)?
+                .map(|it| job.start.map_or(it, |start| start.min(it)));
+            if eligible > job.submit && job.run() != Run::Never {
+                job.submit = eligible;
+                extra.remark(
+                    FindingKind::RecordedArrival,
+                    "jobs that were not eligible at once, and arrive when they were",
+                    &job,
+                );
+            }
+            if has(DURATION) && job.duration == duration {
+                plausibility::compare_duration(&job, &mut extra);
+            }
+            for (field, rows) in DEFAULTS {
+                if mapping.is_empty(records, field) {
+                    extra.remark(FindingKind::ImputedValue, rows, &job);
+                }
+            }
             if let (None, Some(start), Some(end)) = (job.duration, job.start, job.end) {
                 let wrong = || mapping.error(records, END, "is before the start");
                 job.duration = Some(end.checked_sub(start).ok_or_else(wrong)?);
@@ -402,7 +562,7 @@ impl Jobs {
             jobs.rows.push(job);
             Ok(())
         })?;
-        ambiguous.map_or(Ok(jobs), Err)
+        ambiguous.map_or(Ok(columns), Err)
     }
 
     fn row(
@@ -450,6 +610,7 @@ impl Jobs {
                 .partitions
                 .number(text(PARTITION).as_deref().and_then(|it| items(it).next())),
             service: self.services.number(text(SERVICE).as_deref()),
+            hosts: self.hosts.number(text(HOSTS).as_deref()),
             submit: amount(SUBMIT)?,
             start,
             end: amount(END)?,

@@ -1,5 +1,5 @@
 use crate::history::{History, What};
-use crate::testing::{LENIENT, STRICT, history_of};
+use crate::testing::{LENIENT, STRICT, history_of, notes};
 
 const CLUSTER: &str = "--cluster 2:cpu=8,ram=64Gi,gpu=4";
 
@@ -199,5 +199,98 @@ fn a_service_stays_independent_beside_a_gang() {
         read(&format!("{CLUSTER} --columns per-machine=1"), table)
             .unwrap_err()
             .contains("gang=false")
+    );
+}
+
+#[test]
+fn what_is_not_read_or_hardly_meant_is_said() {
+    let day = |n: u64| format!("{},86400\n", n * 86_400);
+    let lead_in = format!("submit,duration\n0,900000\n{}", (10..15).map(day).collect::<String>());
+    for (table, said) in [
+        ("submit,duration,gpus_given\n0,5,1\n", "unread columns: gpus_given"),
+        ("submit,duration,gpus_given\n0,5,1\n", "no job asks for one"),
+        ("submit,duration,gpu\n0,5,2.5\n", "1 jobs with a fraction beyond one GPU"),
+        ("submit,duration,gpu\n0,5,1\n0,5,\n", "1 jobs with an empty field of GPUs"),
+        (
+            "submit,duration,time_limit\n0,3600,120\n0,3600,90\n",
+            "--columns requested=time_limit:min",
+        ),
+        (
+            "submit,start,end,duration\n0,50,60,60\n",
+            "has 60 s instead of 10 s, so it includes the wait",
+        ),
+        ("id,submit,duration\na,0,5\nb,0,5\na,0,5\n", "1 rows with the same id"),
+        ("created,duration\n45729.33,5\n45730.5,5\n", "--columns submit=created:serial"),
+        ("submit;duration;ram_gib\n0;5;1.024\n", "may mark thousands"),
+        (&lead_in, "--warm-up 250h"),
+    ] {
+        let notes = notes(&read(CLUSTER, table).unwrap());
+        assert!(notes.contains(said), "{said}:\n{notes}");
+    }
+    let sound =
+        read(CLUSTER, "id,submit,start,end,duration,cpu,gpu,time_limit\na,0,5,65,60,1,0.5,60\n")
+            .unwrap();
+    assert_eq!(sound.doctor.findings.len(), 2, "the format and the columns:\n{}", notes(&sound));
+}
+
+#[test]
+fn a_spreadsheets_days_and_thousands_have_their_values() {
+    let table = "submit;duration;cpu;ram_gib\n45729,375;1.200;0,5;16\n45730;60;1;1\n";
+    let history = read(&format!("{CLUSTER} --columns submit=submit:serial"), table).unwrap();
+    assert_eq!(tasks(&history), [[32_400, 1200, 500, 16, 0], [86_400, 60, 1000, 1, 0]]);
+    assert!(notes(&history).contains("begins at 2025-03-13"));
+}
+
+#[test]
+fn a_zero_among_dates_is_no_time() {
+    let table = "submit,start,end\n1740819600,1740819600,1740819660\n1740819600,0,1740819660\n\
+        0,1740819600,1740819630\n0,0,0\n";
+    let history = read(CLUSTER, table).unwrap();
+    assert!(history.lives.iter().map(|it| it.has_run).eq([true, false, true]));
+    assert_eq!(tasks(&history)[2][..2], [32_400, 30]);
+}
+
+#[test]
+fn a_later_header_decides_the_order_or_is_refused_even_by_a_lenient_reader() {
+    let history =
+        read(CLUSTER, "submit,duration,cpu\n0,5,1\nCPU,Submit,Duration\n2,1,6\n").unwrap();
+    assert_eq!(tasks(&history), [[0, 5, 1000, 0, 0], [1, 6, 2000, 0, 0]]);
+    let other = [("j", "submit,duration,cpu\n0,5,1\nduration,submit,gpu\n6,1,2\n")];
+    let error = history_of(&format!("jobs:DIR/j {CLUSTER}"), &other, LENIENT).unwrap_err();
+    assert!(error.contains("line 3 is a header with other columns"), "{error}");
+}
+
+#[test]
+fn the_files_of_a_folder_are_one_table() {
+    let mut files = vec![
+        ("t/1.csv", "submit,duration\n0,5\n"),
+        ("t/2.csv", "duration,submit\n6,1\n"),
+        ("t/_SUCCESS", ""),
+    ];
+    let history = history_of(&format!("DIR/t {CLUSTER}"), &files, STRICT).unwrap();
+    assert_eq!(tasks(&history), [[0, 5, 1000, 0, 0], [1, 6, 1000, 0, 0]]);
+    files.push(("t/3.csv", "submit,duration,tasks\n0,5,4000000000\n"));
+    let error = history_of(&format!("DIR/t {CLUSTER}"), &files, STRICT).unwrap_err();
+    assert!(error.starts_with("t/3.csv:2: field `tasks`"), "{error}");
+}
+
+#[test]
+fn without_names_of_nodes_the_peak_gives_the_cluster() {
+    let table = "submit,duration,cpu,gpu\n0,9,32,16\n1,9,4,1\n20,9,24,4\n";
+    assert!(
+        notes(&read("--cluster infer", table).unwrap()).contains("may be larger: 3:cpu=24,gpu=8")
+    );
+}
+
+#[test]
+fn a_chain_ends_at_the_same_time_in_any_order_of_rows() {
+    let row = |n: u64| {
+        format!("{n},0,1,{}\n", n.checked_sub(1).map_or(String::new(), |it| it.to_string()))
+    };
+    let end =
+        |rows: String| read(CLUSTER, &format!("id,submit,duration,after\n{rows}")).unwrap().end_us;
+    assert_eq!(
+        [end((0..50).map(row).collect()), end((0..50).rev().map(row).collect())],
+        [50_000_000; 2]
     );
 }

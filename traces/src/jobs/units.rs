@@ -65,7 +65,7 @@ impl Kind {
     }
 
     pub(crate) fn unit_names(self) -> String {
-        let dates = ["dmy", "mdy"].into_iter().filter(|_| self == Self::Instant);
+        let dates = ["dmy", "mdy", "serial"].into_iter().filter(|_| self == Self::Instant);
         let names = self.units().iter().map(|(names, _)| shown(names[0]));
         let names: Vec<String> = names.chain(dates.map(str::to_owned)).collect();
         if names.is_empty() { "none".to_owned() } else { names.join(", ") }

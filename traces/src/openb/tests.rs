@@ -27,7 +27,7 @@ fn nodes_are_machines_and_pods_jobs_of_one_task() {
     let trace =
         load_pod("p1,6000,12288,1,460,V100M16|T4|T4,Burstable,Pending,5,9,", STRICT).unwrap();
     assert_eq!(trace.workload, Workload::All);
-    assert_eq!(trace.doctor.findings, []);
+    assert!(!trace.doctor.findings.iter().any(crate::Finding::is_count));
     let [plain, with_gpus] = &trace.cell.machines[..] else { panic!("two nodes") };
     assert!(plain.attributes.is_empty());
     assert_eq!(with_gpus.attributes[GPU_MODEL], "T4");
@@ -60,7 +60,7 @@ fn odd_gpu_requests_are_repaired_and_counted() {
         let request = trace.cell.jobs[1].tasks[0].limit.gpu;
         assert_eq!(request, GpuRequest { count, milli_each: MilliGpu(milli) }, "{gpu}");
         assert_eq!(trace.doctor.count(kind), 1, "{gpu}");
-        assert_eq!(trace.doctor.findings.len(), 1, "{gpu}");
+        assert_eq!(trace.doctor.findings.iter().filter(|it| it.is_count()).count(), 1, "{gpu}");
     };
     check("0,500,", 0, 0, FindingKind::ClippedValue);
     check("0,0,T4", 0, 0, FindingKind::ClippedValue);
@@ -168,7 +168,8 @@ fn a_row_of_totals_is_reported() {
     assert_eq!(trace.cell.machines.len(), 3);
     let said = trace.doctor.lines(|_| true);
     let expected = "n.csv:4: node Total: if this is the sum of the rows above, leave it out";
-    assert!(said.len() == 1 && said[0].ends_with(expected), "{said:?}");
+    assert!(said.len() == 2 && said[1].ends_with(expected), "{said:?}");
+    assert!(said[0].contains("unread columns: pod_phase, creation_time"), "{said:?}");
 }
 
 #[test]
@@ -248,7 +249,7 @@ fn openb_has_the_numbers_of_its_readme() {
     assert_eq!(of_priority(200), 4647 + 7);
     assert_eq!(of_priority(100), 3398);
     assert_eq!(of_priority(116), 100);
-    assert_eq!(trace.doctor.findings, []);
+    assert!(!trace.doctor.findings.iter().any(crate::Finding::is_count));
     // 5764 of the 8152 pods have no GPU type; 33 % of the 7064 pods with GPUs have one.
     let constrained = lists("gpuspec33").cell;
     let count = constrained.jobs.iter().filter(|job| !job.constraints.is_empty()).count();

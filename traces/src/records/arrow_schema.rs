@@ -34,6 +34,20 @@ impl<'a> Table<'a> {
         let offset = entry(4 + 2 * index).filter(|&it| it > 0 && Some(4 + 2 * index) < entry(0))?;
         Some(self.1 + offset)
     }
+
+    /// Returns the name of an Arrow field.
+    fn name(self) -> Option<std::borrow::Cow<'a, str>> {
+        let name = self.at(self.field(0)?)?;
+        Some(String::from_utf8_lossy(name.0.get(name.1 + 4..)?.get(..name.number(name.1)?)?))
+    }
+
+    /// Returns the unit of an Arrow field in seconds, if it is a duration.
+    fn unit(self) -> Option<f64> {
+        (self.bytes(self.field(2)?)? == [DURATION]).then_some(())?;
+        let kind = self.at(self.field(3)?)?;
+        let [unit] = kind.field(0).map_or(Some([1]), |at| kind.bytes(at))?;
+        Some(1e-3_f64.powi(unit.into()))
+    }
 }
 
 /// Returns the names of the durations, each with its unit in seconds.
@@ -42,14 +56,19 @@ pub(super) fn durations(encoded: &str) -> Option<Vec<(String, f64)>> {
     // A marker and the length come first.
     let message = Table(bytes.get(8..)?, 0).at(0)?;
     let schema = message.at(message.field(2)?)?;
-    let fields = schema.at(schema.field(1)?)?;
-    let duration = |index: usize| {
-        let field = fields.at(fields.1 + 4 + 4 * index)?;
-        (field.bytes(field.field(2)?)? == [DURATION]).then_some(())?;
-        let (name, kind) = (field.at(field.field(0)?)?, field.at(field.field(3)?)?);
-        let name = name.0.get(name.1 + 4..)?.get(..name.number(name.1)?)?;
-        let [unit] = kind.field(0).map_or(Some([1]), |at| kind.bytes(at))?;
-        Some((String::from_utf8_lossy(name).into_owned(), 1e-3_f64.powi(unit.into())))
-    };
-    Some((0..fields.number(fields.1)?.min(bytes.len())).filter_map(duration).collect())
+    // Fields may share their children, so a damaged schema could be endless.
+    let (mut found, mut left) = (Vec::new(), bytes.len());
+    let mut lists = vec![(String::new(), schema.at(schema.field(1)?)?)];
+    while let Some((prefix, fields)) = lists.pop() {
+        for index in 0..fields.number(fields.1)? {
+            left = left.checked_sub(1 + prefix.len() / 64)?;
+            let field = fields.at(fields.1 + 4 + 4 * index)?;
+            let Some(name) = field.name() else { continue };
+            let name = format!("{prefix}{name}");
+            let children = field.field(5).and_then(|at| field.at(at));
+            lists.extend(children.map(|it| (format!("{name}."), it)));
+            found.extend(field.unit().map(|unit| (name, unit)));
+        }
+    }
+    Some(found)
 }

@@ -10,6 +10,7 @@ mod json;
 mod parquet;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 pub(crate) use self::json::parse as parse_json;
 use crate::doctor::Examiner;
@@ -29,6 +30,8 @@ pub(crate) enum Value<'a> {
     /// Microseconds since 1970.
     #[cfg_attr(not(feature = "parquet"), expect(dead_code, reason = "only Parquet has the type"))]
     Instant(i64),
+    /// Seconds, whatever the name of the column says.
+    Duration(f64),
 }
 
 impl<'a> Value<'a> {
@@ -39,7 +42,9 @@ impl<'a> Value<'a> {
             Self::Missing => None,
             Self::Text(text) => Some(Cow::Borrowed(text)),
             Self::Int(number) | Self::Instant(number) => Some(number.to_string().into()),
-            Self::Float(number) => (!number.is_nan()).then(|| number.to_string().into()),
+            Self::Float(number) | Self::Duration(number) => {
+                (!number.is_nan()).then(|| number.to_string().into())
+            }
         }
     }
 
@@ -49,9 +54,12 @@ impl<'a> Value<'a> {
         match self {
             Self::Text(text) if is_missing(text.as_bytes()) => Self::Missing,
             Self::Float(number) if number.is_nan() => Self::Missing,
-            Self::Missing | Self::Text(_) | Self::Int(_) | Self::Float(_) | Self::Instant(_) => {
-                self
-            }
+            Self::Missing
+            | Self::Text(_)
+            | Self::Int(_)
+            | Self::Float(_)
+            | Self::Instant(_)
+            | Self::Duration(_) => self,
         }
     }
 
@@ -107,6 +115,10 @@ const ROW_COUNT_MAX: u64 = crate::submissions::TASK_COUNT_MAX;
 pub(crate) struct Records<'a> {
     pub(crate) file: &'a InputFile,
     pub(crate) rows: Box<dyn Rows + 'a>,
+    /// Texts that stand for numbers in this format.
+    pub(crate) stand_ins: &'static [(&'static str, f64)],
+    /// The columns that somebody has asked for.
+    wanted: BTreeSet<usize>,
 }
 
 impl<'a> Records<'a> {
@@ -132,7 +144,17 @@ impl<'a> Records<'a> {
         if let Some(count) = rows.stated_count().filter(|&count| count > ROW_COUNT_MAX) {
             return Err(unreadable(format!("it has {count} rows, more than {ROW_COUNT_MAX}")));
         }
-        Ok(Self { file, rows })
+        Ok(Self::of(file, rows))
+    }
+
+    pub(crate) fn of(file: &'a InputFile, rows: Box<dyn Rows + 'a>) -> Self {
+        Self { file, rows, stand_ins: &[], wanted: BTreeSet::new() }
+    }
+
+    /// Names the columns that nobody has asked for.
+    pub(crate) fn report_unread(&self, examiner: &mut Examiner) {
+        let unread = self.rows.names().iter().enumerate().filter(|it| !self.wanted.contains(&it.0));
+        examiner.tell_unread(&self.file.label, unread.map(|it| it.1.as_str()));
     }
 
     /// Finds a column for reading. Letter case and signs matter only if they tell two columns apart.
@@ -150,6 +172,7 @@ impl<'a> Records<'a> {
             [] => Ok(None),
             [column] => {
                 self.rows.want(column);
+                self.wanted.insert(column);
                 Ok(Some(column))
             }
             [..] => Err(self.place().field(name, "this column is there twice")),
@@ -183,9 +206,12 @@ impl<'a> Records<'a> {
     pub(crate) fn as_number(&self, value: Value<'_>) -> Option<f64> {
         let number = match value {
             Value::Missing | Value::Instant(_) => None,
-            Value::Text(text) => self.rows.number(text),
+            Value::Text(text) => self
+                .rows
+                .number(text)
+                .or_else(|| self.stand_ins.iter().find(|it| it.0 == text).map(|it| it.1)),
             Value::Int(number) => Some(number as f64),
-            Value::Float(number) => Some(number),
+            Value::Float(number) | Value::Duration(number) => Some(number),
         };
         number.filter(|number| number.is_finite())
     }
@@ -210,7 +236,7 @@ impl<'a> Records<'a> {
             // A spreadsheet that writes an id with an exponent has rounded it.
             Value::Text(text) if text.contains(['e', 'E']) => None,
             Value::Text(text) if let Ok(number) = text.parse() => Some(number),
-            Value::Text(_) | Value::Float(_) | Value::Instant(_) => {
+            Value::Text(_) | Value::Float(_) | Value::Instant(_) | Value::Duration(_) => {
                 self.as_number(value).filter(|it| it.fract() == 0.0).map(rounded)
             }
         };

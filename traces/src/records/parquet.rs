@@ -1,5 +1,6 @@
 //! Parquet files, decoded column by column in batches of rows.
 
+use std::fmt::{Display, Write as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
@@ -126,31 +127,65 @@ impl Column {
             (_, ConvertedType::DATE) => Some(86_400_000_000_000),
             _ => None,
         };
-        let unit = self.unit;
-        let int = |number: i64| match ns_each {
-            None if let Some(unit) = unit => Value::Float(number as f64 * unit),
-            Some(1) => Value::Instant(number / 1000),
-            Some(ns) => Value::Instant(number.saturating_mul(ns / 1000)),
-            None if is_decimal => decimal(number as f64),
-            None => Value::Int(number),
+        // Libraries take `00:10:00` in a csv file for a time of day.
+        let unit = self.unit.or(match (about.logical_type_ref(), about.converted_type()) {
+            (Some(LogicalType::Time(time)), _) if time.unit == TimeUnit::NANOS => Some(1e-9),
+            (_, ConvertedType::TIME_MICROS) => Some(1e-6),
+            (_, ConvertedType::TIME_MILLIS) => Some(1e-3),
+            _ => None,
+        });
+        let text = |text: &dyn Display, texts: &mut String| {
+            let from = texts.len();
+            let _ = write!(texts, "{text}");
+            Field::Text(from, texts.len())
+        };
+        // A whole number may be an id, which has to keep all its digits.
+        let exact = |number: i128, texts: &mut String| match i64::try_from(number) {
+            _ if is_decimal && about.type_scale() != 0 => Field::Plain(decimal(number as f64)),
+            Ok(number) => Field::Plain(Value::Int(number)),
+            Err(_) => text(&number, texts),
+        };
+        let int = |number: i64, texts: &mut String| match (ns_each, about.converted_type()) {
+            (None, _) if let Some(unit) = unit => {
+                Field::Plain(Value::Duration(number as f64 * unit))
+            }
+            (Some(1), _) => Field::Plain(Value::Instant(number / 1000)),
+            (Some(ns), _) => Field::Plain(Value::Instant(number.saturating_mul(ns / 1000))),
+            (None, ConvertedType::UINT_32) => exact((number & 0xffff_ffff).into(), texts),
+            (None, ConvertedType::UINT_64) => exact(number.cast_unsigned().into(), texts),
+            (None, _) => exact(number.into(), texts),
         };
         let of_bytes = |bytes: &[u8], texts: &mut String| {
-            if let (ConvertedType::INTERVAL, (&[[0, 0, 0, 0], days, ms], _)) =
+            if let (ConvertedType::INTERVAL, (&[months, days, ms], _)) =
                 (about.converted_type(), bytes.as_chunks())
             {
-                let [days, ms] = [days, ms].map(|it| f64::from(u32::from_le_bytes(it)));
-                return Field::Plain(Value::Float(days * 86_400.0 + ms / 1e3));
+                let [months, days, ms] =
+                    [months, days, ms].map(|it| f64::from(u32::from_le_bytes(it)));
+                // A month has 30 days in DuckDB and PostgreSQL, which write such intervals.
+                return Field::Plain(Value::Duration((months * 30.0 + days) * 86_400.0 + ms / 1e3));
             }
-            if is_decimal {
-                let sign = -f64::from(bytes.first().is_some_and(|byte| *byte >= 0x80));
-                let digits = bytes.iter().fold(sign, |sum, byte| sum * 256.0 + f64::from(*byte));
-                return Field::Plain(decimal(digits));
+            match (about.logical_type_ref(), bytes) {
+                _ if is_decimal => {
+                    let sign = -i128::from(bytes.first().is_some_and(|byte| *byte >= 0x80));
+                    let add = |sum: i128, byte: &u8| {
+                        sum.saturating_mul(256).saturating_add((*byte).into())
+                    };
+                    exact(bytes.iter().fold(sign, add), texts)
+                }
+                (Some(LogicalType::Float16), &[low, high]) => {
+                    Field::Plain(Value::Float(half_precision(u16::from_le_bytes([low, high]))))
+                }
+                (Some(LogicalType::Uuid), _) if let Ok(bytes) = bytes.try_into() => {
+                    let mut digits = format!("{:032x}", u128::from_be_bytes(bytes));
+                    [20, 16, 12, 8].into_iter().for_each(|at| digits.insert(at, '-'));
+                    text(&digits, texts)
+                }
+                // Escaping keeps different bytes different.
+                _ => match str::from_utf8(bytes) {
+                    Ok(own) => text(&own, texts),
+                    Err(_) => text(&bytes.escape_ascii(), texts),
+                },
             }
-            let from = texts.len();
-            texts.push_str(
-                &str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Into::into),
-            );
-            Field::Text(from, texts.len())
         };
         let (plain, of) = (Field::Plain, (about, count));
         match &mut reader {
@@ -158,9 +193,9 @@ impl Column {
                 self.decode(it, of, |flag, _| plain(Value::Int(i64::from(*flag))))
             }
             ColumnReader::Int32ColumnReader(it) => {
-                self.decode(it, of, |number, _| plain(int(i64::from(*number))))
+                self.decode(it, of, |number, texts| int(i64::from(*number), texts))
             }
-            ColumnReader::Int64ColumnReader(it) => self.decode(it, of, |it, _| plain(int(*it))),
+            ColumnReader::Int64ColumnReader(it) => self.decode(it, of, |it, texts| int(*it, texts)),
             ColumnReader::Int96ColumnReader(it) => {
                 self.decode(it, of, |time, _| plain(Value::Instant(time.to_micros())))
             }
@@ -219,6 +254,18 @@ impl Column {
         }
         Ok(())
     }
+}
+
+/// Decodes a binary16 of IEEE 754.
+fn half_precision(bits: u16) -> f64 {
+    let (exponent, fraction) = (i32::from(bits >> 10 & 0x1f), f64::from(bits & 0x3ff) / 1024.0);
+    let size = match exponent {
+        0 => libm::scalbn(fraction, -14),
+        31 if fraction == 0.0 => f64::INFINITY,
+        31 => f64::NAN,
+        _ => libm::scalbn(1.0 + fraction, exponent - 15),
+    };
+    if bits >> 15 == 0 { size } else { -size }
 }
 
 impl Rows for Parquet<'_> {

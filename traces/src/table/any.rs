@@ -1,14 +1,16 @@
 //! A csv file whose columns are not known in advance.
 
 use std::borrow::Cow;
+use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
 
+use super::notation::{Notation, Signs};
 use super::record::Record;
 use super::{HEADER_LINE_MAX, value};
-use crate::doctor::{Examiner, FindingKind};
+use crate::doctor::{Examiner, FindingKind, Tally};
 use crate::error::{TraceError, quoted};
 use crate::input::{InputFile, Place, Text};
-use crate::records::{Layout, Rows, Value};
+use crate::records::{Layout, Rows, Value, plain};
 
 /// Separators in the order in which they are tried. Slurm's is `|`.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -27,8 +29,13 @@ pub(crate) struct AnyTable<'a> {
     last_line: u64,
     record: Record,
     names: Vec<String>,
-    header: Option<Range<usize>>,
+    has_header: bool,
+    /// The position of each column under the last header, which may have another order than the first.
+    positions: Vec<usize>,
     passed_over: Vec<(FindingKind, u64, String)>,
+    notation: OnceCell<Notation>,
+    /// Numbers with marks of thousands, and those of which that is unknown.
+    signs: RefCell<[Tally; 2]>,
 }
 
 impl<'a> AnyTable<'a> {
@@ -51,10 +58,14 @@ impl<'a> AnyTable<'a> {
             last_line: 0,
             record: Record::new(b','),
             names: Vec::new(),
-            header: None,
+            has_header: false,
+            positions: Vec::new(),
             passed_over: Vec::new(),
+            notation: OnceCell::new(),
+            signs: RefCell::default(),
         };
         table.find_header(layout);
+        table.positions = (0..table.names.len()).collect();
         table
     }
 
@@ -103,7 +114,49 @@ impl<'a> AnyTable<'a> {
             self.names.pop();
         }
         (self.next, self.line, self.last_line) = (header.end + 1, number, number);
-        self.header = Some(header);
+        self.has_header = true;
+    }
+
+    /// Takes the row for a header if most of its fields are names of columns, as where tables were joined. Returns whether
+    /// it is one.
+    fn take_header(&mut self) -> Result<bool, TraceError> {
+        let fields = || self.record.fields(&self.text).filter(|it| !it.is_empty());
+        let is_number =
+            |field: &[u8]| field.iter().all(|it| it.is_ascii_digit() || b".:- ".contains(it));
+        let is_same =
+            || fields().eq(self.names.iter().map(String::as_bytes).filter(|it| !it.is_empty()));
+        if !self.has_header || (fields().any(is_number) && !is_same()) {
+            return Ok(false);
+        }
+        let own: Vec<String> =
+            self.record.fields(&self.text).map(|it| plain(&String::from_utf8_lossy(it))).collect();
+        let mut is_taken = vec![false; own.len()];
+        let position = |name: &String| {
+            let name = plain(name);
+            let at = (0..own.len()).find(|&at| !is_taken[at] && own[at] == name)?;
+            is_taken[at] = true;
+            Some(at)
+        };
+        let positions: Vec<Option<usize>> = self.names.iter().map(position).collect();
+        let named = positions.iter().flatten().filter(|&&at| !own[at].is_empty());
+        if named.count() * 2 <= fields().count() {
+            return Ok(false);
+        }
+        let positions = positions.into_iter().collect::<Option<Vec<usize>>>();
+        let is_whole = |it: &Vec<usize>| {
+            it.iter().all(|&at| at < self.names.len())
+                && own[it.len()..].iter().all(String::is_empty)
+        };
+        self.positions = positions.filter(is_whole).ok_or_else(|| TraceError::Unreadable {
+            file: self.file.label.to_string(),
+            problem: format!(
+                "line {} is a header with other columns than the first: save its rows as a file of their own, and name \
+                 the folder of both",
+                self.line
+            ),
+        })?;
+        self.passed_over.push((FindingKind::RepeatedHeader, self.line, "the header".into()));
+        Ok(true)
     }
 
     /// Returns the next line that is not blank. The last line of a damaged file may be incomplete.
@@ -146,7 +199,8 @@ impl Rows for AnyTable<'_> {
     }
 
     fn advance(&mut self) -> Option<Result<(), TraceError>> {
-        let file = || self.file.label.to_string();
+        let label = &self.file.label;
+        let file = || label.to_string();
         loop {
             let Some(line) = self.next_line() else {
                 let problem = format!("damaged, or ends early: {}", self.broken_off.take()?);
@@ -154,24 +208,19 @@ impl Rows for AnyTable<'_> {
                 return Some(Err(TraceError::BrokenOff { file: file(), line, problem }));
             };
             self.line = self.last_line;
-            if self.header.clone().is_some_and(|it| self.text[it] == self.text[line.clone()]) {
-                self.passed_over.push((
-                    FindingKind::RepeatedHeader,
-                    self.line,
-                    "the header".into(),
-                ));
-                continue;
-            }
             let problem = if self.split(&line) {
                 let (count, width) = (self.record.len(), self.names.len());
                 let is_blank = |at| self.record.field(&self.text, at).is_some_and(<[u8]>::is_empty);
                 if (0..count).all(is_blank) {
                     continue;
                 }
-                if count >= width && (width..count).all(is_blank) {
-                    return Some(Ok(()));
+                let is_whole = count >= width && (width..count).all(is_blank);
+                match self.take_header() {
+                    Ok(true) => continue,
+                    Ok(false) if is_whole => return Some(Ok(())),
+                    Ok(false) => format!("the row has {count} fields instead of {width}"),
+                    Err(error) => return Some(Err(error)),
                 }
-                format!("the row has {count} fields instead of {width}")
             } else {
                 "a quote opens and is not closed".to_owned()
             };
@@ -180,7 +229,7 @@ impl Rows for AnyTable<'_> {
     }
 
     fn get(&self, column: usize) -> Value<'_> {
-        match self.record.field(&self.text, column) {
+        match self.record.field(&self.text, self.positions[column]) {
             None | Some([]) => Value::Missing,
             Some(bytes) => Value::Text(str::from_utf8(bytes).unwrap_or_default()),
         }
@@ -192,6 +241,17 @@ impl Rows for AnyTable<'_> {
 
     fn number(&self, text: &str) -> Option<f64> {
         let delimiter = self.record.delimiter();
+        if b";\t".contains(&delimiter) && text.contains([',', '.']) {
+            let count = |at: usize| self.signs.borrow_mut()[at].add(self.line, || quoted(text));
+            match self.notation.get_or_init(|| Notation::of(&self.text, delimiter)).signs(text) {
+                Some(Signs::Thousands(number)) => {
+                    count(0);
+                    return Some(number);
+                }
+                Some(Signs::Unknown) => count(1),
+                None => {}
+            }
+        }
         let plain = text.parse().ok().or_else(|| value::with_point(text, delimiter).parse().ok());
         plain.or_else(|| value::whole::<i64>(text, delimiter).map(|whole| whole as f64))
     }
@@ -199,6 +259,13 @@ impl Rows for AnyTable<'_> {
     fn report(&mut self, examiner: &mut Examiner) {
         for (kind, line, said) in self.passed_over.drain(..) {
             examiner.note(kind, &Place { file: self.file.label.clone(), line }, || said);
+        }
+        let notes = [
+            "numbers whose sign marks thousands, because the table's fractions have the other one",
+            "numbers whose sign may mark thousands, read as fractions",
+        ];
+        for (note, tally) in notes.into_iter().zip(self.signs.take()) {
+            examiner.remark_all(FindingKind::UnlikelyAmount, note, &self.file.label, tally);
         }
     }
 }

@@ -2,6 +2,38 @@
 
 use super::record::Record;
 
+/// What publishers and users call the columns of tables that are published without a header.
+const OTHER_NAMES: &[(&str, &str)] = &[
+    ("time", "timestamp ts"),
+    ("job_id", "job"),
+    ("task_index", "task taskid taskindexwithinthejob"),
+    ("machine_id", "machine"),
+    ("event_type", "event type"),
+    ("event", "eventtype type"),
+    ("detail", "eventdetail"),
+    ("user", "username"),
+    ("platform_id", "platform"),
+    ("cpu_request", "cpu cpus resourcerequestforcpucores"),
+    ("memory_request", "memory mem ram resourcerequestforram"),
+    ("disk_request", "disk diskspacerequest resourcerequestforlocaldiskspace"),
+    (
+        "different_machines",
+        "differentmachinesrestriction differentmachineconstraint differentmachinesconstraint",
+    ),
+    ("cpu_capacity", "cpu cpus capacitycpu"),
+    ("memory_capacity", "memory mem ram capacitymemory"),
+    ("cpu_rate", "cpu meancpuusagerate cpuusage"),
+    ("canonical_memory_usage", "memory memoryusage"),
+    ("cpus", "cpu capacitycpu numberofcpus"),
+    ("memory", "mem capacitymemory normalizedmemory"),
+    ("disk", "capacitydisk normalizeddiskspace"),
+    ("create_time", "createtimestamp taskcreatetime starttime"),
+    ("end_time", "modifytimestamp taskendtime"),
+    ("number_of_instances", "instancenum instances"),
+    ("cpu_per_instance", "plancpu cpu"),
+    ("memory_per_instance", "planmem memory mem"),
+];
+
 /// Positions of the wanted columns in a line that may be a header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Header {
@@ -35,6 +67,22 @@ impl Header {
         let positions = names.iter().enumerate().map(position_of).collect();
         let width = fields.iter().rposition(|field| !field.is_empty()).map_or(0, |last| last + 1);
         Self { positions, repeated, width }
+    }
+
+    /// Does the same as [`Header::read`], and also finds columns by [their other names](OTHER_NAMES).
+    pub(super) fn read_any(names: &[&str], record: &Record, text: &[u8]) -> Self {
+        let mut header = Self::read(names, record, text);
+        for (column, name) in names.iter().enumerate() {
+            let others =
+                OTHER_NAMES.iter().filter(|it| it.0 == *name).flat_map(|it| it.1.split(' '));
+            let is_it = |(at, field): &(usize, &[u8])| {
+                !header.positions.contains(&Some(*at))
+                    && others.clone().any(|it| is_alike(field, it))
+            };
+            let found = record.fields(text).enumerate().find(is_it).map(|it| it.0);
+            header.positions[column] = header.positions[column].or(found);
+        }
+        header
     }
 
     /// Returns how many of the first `count` wanted columns exist.

@@ -10,6 +10,7 @@
 
 mod any;
 mod header;
+mod notation;
 mod record;
 mod value;
 
@@ -35,7 +36,7 @@ pub(crate) enum Header {
     /// Above the rows. The columns may be in any order and among others.
     FirstLine,
     /// Nowhere: the file has the wanted columns, in their order. If it has a header nevertheless, that
-    /// decides the order if it has their names, and is skipped otherwise.
+    /// decides the order if it has their names. Otherwise it is skipped, or refused if it shows another order.
     None,
 }
 
@@ -68,6 +69,8 @@ pub(crate) struct Table<'a> {
     ended: bool,
     /// Skipped lines: the kind of finding, the line's number, and its text.
     passed_over: Vec<(FindingKind, u64, String)>,
+    /// Names in the header that nobody wants.
+    unread: Vec<String>,
 }
 
 impl<'a> Table<'a> {
@@ -141,6 +144,7 @@ impl<'a> Table<'a> {
             place: Place { file: file.label.clone(), line: 0 },
             ended: false,
             passed_over: Vec::new(),
+            unread: Vec::new(),
         };
         match header {
             Header::FirstLine => table.find_header()?,
@@ -203,6 +207,11 @@ impl<'a> Table<'a> {
     fn take_header(&mut self, header: header::Header) -> Result<(), TraceError> {
         if let Some(column) = header.repeated {
             return Err(self.last_place().field(self.names[column], "this column is there twice"));
+        }
+        for (at, name) in self.record.fields(&self.text).map(String::from_utf8_lossy).enumerate() {
+            if !header.positions.contains(&Some(at)) && !self.unread.iter().any(|it| *it == name) {
+                self.unread.push(name.into_owned());
+            }
         }
         (self.positions, self.width) = (header.positions, header.width);
         Ok(())
@@ -278,15 +287,22 @@ impl<'a> Table<'a> {
             }
             // Many rows begin with the time 0, and matching names is slow.
             Header::None if field(0) == b"0" => header::names_columns(&self.record, &self.text),
+            Header::None if !header::names_columns(&self.record, &self.text) => false,
             Header::None => {
-                // A header that has all the names decides their order.
-                let header = header::Header::read(self.names, &self.record, &self.text);
-                let is_complete =
-                    header.found(self.required) == self.required && header.repeated.is_none();
-                if is_complete {
+                let header = header::Header::read_any(self.names, &self.record, &self.text);
+                let is_moved =
+                    |(at, found): (usize, &Option<usize>)| found.is_some_and(|it| it != at);
+                if header.found(self.required) == self.required && header.repeated.is_none() {
                     (self.positions, self.width) = (header.positions, header.width);
+                } else if header.positions.iter().enumerate().any(is_moved) {
+                    let (file, line, names) =
+                        (self.file.label.to_string(), self.line, self.names.join(","));
+                    let problem = format!(
+                        "the header in line {line} has another order than {names}, and not all of these"
+                    );
+                    return Err(TraceError::Unreadable { file, problem });
                 }
-                is_complete || header::names_columns(&self.record, &self.text)
+                true
             }
         };
         if is_header {
@@ -372,8 +388,9 @@ impl<'a> Table<'a> {
         Place { file: self.file.label.clone(), line: self.line.max(1) }
     }
 
-    /// Reports the skipped lines to the doctor.
+    /// Reports the skipped lines and columns to the doctor.
     pub(crate) fn report(self, examiner: &mut Examiner) {
+        examiner.tell_unread(&self.file.label, self.unread.iter().map(String::as_str));
         for (kind, line, said) in self.passed_over {
             let place = Place { file: self.file.label.clone(), line };
             examiner.note(kind, &place, || said);
@@ -625,6 +642,18 @@ mod tests {
             check(text, Header::None, &["2:1,3", "4:4,-"]);
         }
         check("1;2;3\n", Header::None, &["1:1,3"]);
+    }
+
+    #[test]
+    fn a_header_in_another_order_decides_by_other_names_too_or_is_refused() {
+        let file = InputFile::embedded("f.csv", b"Event Type,timestamp\n1,2\n");
+        let mut table = Table::open(&file, Header::None, &["time", "event_type"], 2).unwrap();
+        assert_eq!(table.next_row().unwrap().unwrap().required(0), Ok("2"));
+        let rows = read("b,a,x\n1,2,3\n", Header::None).unwrap();
+        assert_eq!(
+            rows[0],
+            "f.csv: the header in line 1 has another order than a,b,c, and not all of these"
+        );
     }
 
     #[test]

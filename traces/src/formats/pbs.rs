@@ -1,0 +1,252 @@
+//! The accounting log of PBS Professional, OpenPBS and Torque. A record of the type `E` is a job that has ended.
+//!
+//! Source: "Accounting" in the reference guide of PBS Professional; "Accounting records" in Torque's manual.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::doctor::{Examiner, FindingKind, Tally};
+use crate::error::{TraceError, quoted};
+use crate::format::Format;
+use crate::input::{InputFile, Text};
+use crate::jobs::{self, Preset};
+use crate::records::{Rows, Value};
+
+pub(super) const FORMAT: Format = Format::of_jobs(
+    [
+        "pbs",
+        "pbs:[NODES,]JOBS",
+        "the accounting log of PBS or Torque: a file, or the folder of all days",
+    ],
+    |it| it.start.lines().find(|it| !it.trim().is_empty()).and_then(record).is_some(),
+    |reader| jobs::history(reader, &PRESET),
+);
+
+pub(crate) const PRESET: Preset = Preset {
+    columns: &[
+        "submit=ctime",
+        "eligible=etime",
+        "partition=queue",
+        "nodes=nodect",
+        "ram=mem:B",
+        "hosts=exec_host",
+        "state=Exit_status",
+    ],
+    rows: |file| Ok(Some(Box::new(Log::open(file)?))),
+    gpu_advice: "they are read from ngpus, gpus and gpu in Resource_List",
+    ..Preset::PLAIN
+};
+
+/// The columns that the records become. Amounts are for the whole job.
+const COLUMNS: [&str; 14] = [
+    "id",
+    "user",
+    "queue",
+    "ctime",
+    "etime",
+    "start",
+    "end",
+    "walltime",
+    "Exit_status",
+    "exec_host",
+    "nodect",
+    "ncpus",
+    "ngpus",
+    "mem",
+];
+
+/// The keys of `Resource_List` that are read.
+const RESOURCES: &str = "walltime nodes select nodect ncpus procs ngpus gpus gpu mem pmem";
+
+/// Most unread keys that are kept for the report.
+const UNREAD_COUNT_MAX: usize = 1000;
+
+/// Splits a line into type, id and pairs, if it begins with a date such as `03/03/2025 08:00:00`.
+fn record(line: &str) -> Option<[&str; 3]> {
+    let [date, kind, id, pairs] = line.splitn(4, ';').collect::<Vec<_>>()[..] else { return None };
+    let is_date = date.len() >= 19 && date.matches('/').count() == 2;
+    let is_kind = kind.len() == 1 && kind.bytes().all(|it| it.is_ascii_alphabetic());
+    (is_date
+        && is_kind
+        && (pairs.trim().is_empty() || pairs.contains([':', '=']) || !pairs.contains(';')))
+    .then_some([kind, id, pairs])
+}
+
+/// Parses a size, whose units are powers of 1024 of bytes, or of words of eight bytes.
+fn bytes(text: &str) -> Option<u64> {
+    let text = text.to_ascii_lowercase();
+    let (number, unit) =
+        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
+    let (prefix, each) =
+        unit.strip_suffix('w').map_or((unit.trim_end_matches('b'), 1), |it| (it, 8));
+    let power = ["", "k", "m", "g", "t", "p"].iter().position(|it| *it == prefix)?;
+    number.parse::<u64>().ok()?.checked_mul(each << (10 * power))
+}
+
+/// What a request such as `4:ppn=8:gpus=1+n7` or `2:ncpus=8:mem=8gb` adds up to.
+#[derive(Default)]
+struct Request {
+    nodes: u64,
+    cpus: u64,
+    gpus: u64,
+    bytes: u64,
+    has_cpus: bool,
+}
+
+impl Request {
+    fn parse(text: &str) -> Option<Self> {
+        let mut all = Self::default();
+        for chunk in text.split('#').next()?.split('+') {
+            let count = chunk.split(':').next()?.parse::<u32>().map_or(1, u64::from);
+            let mut each = [1, 0, 0];
+            for (key, value) in chunk.split(':').filter_map(|it| it.split_once('=')) {
+                match key {
+                    "ppn" | "ncpus" => (each[0], all.has_cpus) = (value.parse().ok()?, true),
+                    "gpus" | "gpu" | "ngpus" => each[1] = value.parse().ok()?,
+                    "mem" => each[2] = bytes(value)?,
+                    _ => {}
+                }
+            }
+            for (sum, each) in [
+                (&mut all.nodes, 1),
+                (&mut all.cpus, each[0]),
+                (&mut all.gpus, each[1]),
+                (&mut all.bytes, each[2]),
+            ] {
+                *sum = sum.checked_add(count.checked_mul(each)?)?;
+            }
+        }
+        Some(all)
+    }
+}
+
+struct Log<'a> {
+    file: &'a InputFile,
+    text: Text<'a>,
+    next: usize,
+    line: u64,
+    names: Vec<String>,
+    row: Vec<String>,
+    unread: BTreeSet<String>,
+    other_records: Tally,
+}
+
+impl<'a> Log<'a> {
+    fn open(file: &'a InputFile) -> Result<Self, TraceError> {
+        let names = COLUMNS.map(str::to_owned).into();
+        let (row, unread, other_records) = Default::default();
+        Ok(Self { file, text: file.text()?, next: 0, line: 0, names, row, unread, other_records })
+    }
+}
+
+/// Makes the row of a job. The error is the key whose value cannot be read.
+fn row<'a>(id: &str, pairs: &BTreeMap<&'a str, &'a str>) -> Result<Vec<String>, (String, &'a str)> {
+    let own = |key: &str| pairs.get(key).copied().unwrap_or_default().to_owned();
+    let listed = |keys: &[&str]| {
+        keys.iter().find_map(|key| pairs.get_key_value(&*format!("Resource_List.{key}")))
+    };
+    let read = |keys: &[&str], parse: fn(&str) -> Option<u64>| {
+        listed(keys).map(|(key, value)| parse(value).ok_or(((*key).to_owned(), *value))).transpose()
+    };
+    let number = |text: &str| text.parse().ok();
+    let request = listed(&["select", "nodes", "nodect"])
+        .map(|(key, value)| Request::parse(value).ok_or(((*key).to_owned(), *value)))
+        .transpose()?
+        .unwrap_or_default();
+    // Torque's `ncpus` is a default that a request for nodes overrides.
+    let stated = read(&["ncpus", "procs"], number)?.filter(|_| !request.has_cpus);
+    let cpus = stated.unwrap_or(request.cpus).max(1);
+    let gpus = read(&["ngpus", "gpus", "gpu"], number)?.unwrap_or(request.gpus);
+    let each = read(&["pmem"], bytes)?.map(|it| it.saturating_mul(cpus));
+    let ram = read(&["mem"], bytes)?.or(each).unwrap_or(request.bytes);
+    // Several chunks may share a node.
+    let hosts = pairs.get("exec_host").into_iter().flat_map(|it| it.split('+'));
+    let hosts = Vec::from_iter(BTreeSet::from_iter(hosts.filter_map(|it| it.split('/').next())));
+    let nodes = if hosts.is_empty() { request.nodes.max(1) } else { hosts.len() as u64 };
+    let state =
+        if pairs.get("Exit_status").is_none_or(|it| *it == "0") { "finished" } else { "failed" };
+    let walltime = listed(&["walltime"]).map_or("", |it| *it.1);
+    let texts = [id.to_owned()].into_iter().chain(COLUMNS[1..7].iter().map(|key| own(key)));
+    let texts = texts.chain([walltime.to_owned(), state.to_owned(), hosts.join(",")]);
+    Ok(texts.chain([nodes, cpus, gpus, ram].map(|it| it.to_string())).collect())
+}
+
+impl Rows for Log<'_> {
+    fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    fn advance(&mut self) -> Option<Result<(), TraceError>> {
+        loop {
+            let rest = self.text.bytes.get(self.next..).unwrap_or_default();
+            let end = memchr::memchr(b'\n', rest);
+            self.line += 1;
+            let (file, line) = (self.file.label.to_string(), self.line);
+            if let Some(problem) = self.text.broken_off.take_if(|_| end.is_none()) {
+                self.next = usize::MAX;
+                return Some(Err(TraceError::BrokenOff {
+                    file,
+                    line,
+                    problem: format!("damaged, or ends early: {problem}"),
+                }));
+            }
+            let bytes = Some(&rest[..end.unwrap_or(rest.len())]).filter(|_| !rest.is_empty())?;
+            self.next += bytes.len() + 1;
+            let text: Cow<'_, str> = String::from_utf8_lossy(bytes.trim_ascii());
+            match record(&text) {
+                None if text.is_empty() => {}
+                None => {
+                    let problem =
+                        "this is no record of the form DATE;TYPE;ID;KEY=VALUE …".to_owned();
+                    return Some(Err(TraceError::Row { file, line, problem }));
+                }
+                // The subjobs of an array have records of their own.
+                Some([kind, id, _]) if kind != "E" || id.contains("[]") => {
+                    self.other_records.add(line, || format!("{kind} of {id}"))
+                }
+                Some([_, id, pairs]) => {
+                    let pairs: BTreeMap<&str, &str> =
+                        pairs.split_whitespace().filter_map(|it| it.split_once('=')).collect();
+                    for key in pairs
+                        .keys()
+                        .filter(|key| !COLUMNS.contains(key) && !self.unread.contains(**key))
+                        .collect::<Vec<_>>()
+                    {
+                        let is_read = key
+                            .strip_prefix("Resource_List.")
+                            .is_some_and(|key| RESOURCES.split(' ').any(|it| it == key));
+                        if !is_read && self.unread.len() < UNREAD_COUNT_MAX {
+                            self.unread.insert((*key).to_owned());
+                        }
+                    }
+                    let wrong = |(field, value)| TraceError::Field {
+                        file,
+                        line,
+                        field,
+                        problem: format!("{} is not as PBS writes it", quoted(value)),
+                    };
+                    return Some(row(id, &pairs).map(|row| self.row = row).map_err(wrong));
+                }
+            }
+        }
+    }
+
+    fn get(&self, column: usize) -> Value<'_> {
+        Some(&*self.row[column]).filter(|it| !it.is_empty()).map_or(Value::Missing, Value::Text)
+    }
+
+    fn line(&self) -> u64 {
+        self.line.max(1)
+    }
+
+    fn report(&mut self, examiner: &mut Examiner) {
+        examiner.tell_unread(&self.file.label, self.unread.iter().map(String::as_str));
+        let note = "records that are not the end of a job, left out, and with them jobs that had not ended";
+        examiner.remark_all(
+            FindingKind::PartOfRun,
+            note,
+            &self.file.label,
+            std::mem::take(&mut self.other_records),
+        );
+    }
+}

@@ -1,0 +1,216 @@
+//! The smallest cluster that a table of jobs shows: `--cluster infer`.
+//!
+//! If the jobs name their nodes, each node gets the most CPUs and GPUs that were in use on it at once, and the partitions of
+//! its jobs. Otherwise all nodes are as large as the largest part of a job, and as many as the peak needs. Nodes that stayed
+//! idle are not seen. Memory is left out: jobs rarely fill it, so its peak would constrain what the real nodes did not.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::{Capacity, Machine, MilliCpu};
+
+use super::machines::{COUNT_MAX, add_alike, divided, join_partition};
+use super::read::{JobRow, Jobs};
+use crate::submissions::{Run, TASK_COUNT_MAX};
+
+/// GPUs of a node, where nothing else tells: those of the usual servers.
+const GPUS_OF_A_NODE: u64 = 8;
+
+/// Most sizes of machine in a message.
+const SIZE_COUNT_MAX: usize = 6;
+
+/// Milli-CPU and milli-GPU.
+type Amounts = [u64; 2];
+
+pub(super) struct Inferred {
+    pub(super) machines: Vec<Machine>,
+    /// What they were inferred from.
+    pub(super) by: &'static str,
+}
+
+/// Uses of some machines over time.
+#[derive(Default)]
+struct Uses(Vec<(u64, bool, Amounts)>);
+
+impl Uses {
+    fn add(&mut self, job: &JobRow, amounts: Amounts) {
+        let from = job.start.or(job.submit).unwrap_or_default();
+        let length = job.duration.unwrap_or(if job.run() == Run::Endless { u64::MAX } else { 0 });
+        self.0
+            .extend([(from, true, amounts), (from.saturating_add(length.max(1)), false, amounts)]);
+    }
+
+    fn peak(mut self) -> Amounts {
+        // What ends at a time leaves before anything begins then.
+        self.0.sort_unstable();
+        let (mut now, mut peak) = ([0_u64; 2], [0; 2]);
+        for (_, begins, amounts) in self.0 {
+            let step = if begins { u64::saturating_add } else { u64::saturating_sub };
+            now = [0, 1].map(|at| step(now[at], amounts[at]));
+            peak = [0, 1].map(|at| peak[at].max(now[at]));
+        }
+        peak
+    }
+}
+
+/// Returns what a whole job takes. Without CPUs and GPUs, that is a core on each node.
+fn amounts(job: &JobRow) -> Amounts {
+    let cpu = job.milli_cpu.unwrap_or(if job.milli_gpu > 0 {
+        job.milli_gpu
+    } else {
+        1000 * u64::from(job.nodes)
+    });
+    [cpu, job.milli_gpu].map(|it| it.saturating_mul(job.tasks.into()))
+}
+
+fn capacity([cpu, gpu]: Amounts) -> Capacity {
+    let gpu_count = u32::try_from(gpu.div_ceil(1000)).unwrap_or(u32::MAX);
+    Capacity {
+        cpu: MilliCpu(cpu.div_ceil(1000).max(1).saturating_mul(1000)),
+        gpu_count,
+        ..Capacity::default()
+    }
+}
+
+impl Inferred {
+    /// The error completes a sentence about the table.
+    pub(super) fn of(jobs: &Jobs) -> Result<Self, String> {
+        let ran: Vec<&JobRow> = jobs.rows.iter().filter(|it| it.run() != Run::Never).collect();
+        if ran.is_empty() {
+            return Err("has no job that ran".to_owned());
+        }
+        if ran.iter().filter(|it| it.hosts > 0).count() * 10 >= ran.len() * 9 {
+            return Ok(Self {
+                machines: named(jobs, &ran)?,
+                by: "the peak of each node that its jobs name",
+            });
+        }
+        let (mut uses, mut size, mut count) = (Uses::default(), [1000, 0], 1);
+        for job in ran {
+            let all = amounts(job);
+            let least = u64::from(job.nodes.max(job.tasks));
+            let parts = if job.nodes > 1 {
+                least
+            } else {
+                least.max(all[1].div_ceil(1000 * GPUS_OF_A_NODE))
+            };
+            size = [0, 1].map(|at| size[at].max(all[at].div_ceil(parts).next_multiple_of(1000)));
+            count = count.max(job.nodes.into());
+            uses.add(job, all);
+        }
+        let needed =
+            uses.peak().into_iter().zip(size).map(|(peak, size)| peak.div_ceil(size.max(1)));
+        let (parts, capacity) = divided(capacity(size));
+        let mut machines = Vec::new();
+        let count = needed.fold(count, u64::max).saturating_mul(parts);
+        add_alike(&mut machines, count, &Machine { capacity, ..Machine::default() })?;
+        Ok(Self { machines, by: "its largest job and its peak, since it names no nodes" })
+    }
+
+    /// Returns the commonest sizes as `--cluster` takes them, and the number of the other machines.
+    pub(super) fn written(&self) -> String {
+        let mut counts: BTreeMap<&Capacity, usize> = BTreeMap::new();
+        self.machines.iter().for_each(|it| *counts.entry(&it.capacity).or_default() += 1);
+        let mut sizes = Vec::from_iter(counts);
+        sizes.sort_by_key(|it| std::cmp::Reverse(it.1));
+        let (named, others) = sizes.split_at(sizes.len().min(SIZE_COUNT_MAX));
+        let group = |(size, count): &(&Capacity, usize)| match size.gpu_count {
+            0 => format!("{count}:cpu={}", size.cpu.0.div_ceil(1000)),
+            gpus => format!("{count}:cpu={},gpu={gpus}", size.cpu.0.div_ceil(1000)),
+        };
+        let written = named.iter().map(group).collect::<Vec<_>>().join(",");
+        match others.iter().map(|it| it.1).sum::<usize>() {
+            0 => written,
+            more => format!("{written} and {more} other nodes"),
+        }
+    }
+}
+
+fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
+    let mut nodes: BTreeMap<String, (Uses, BTreeSet<u32>)> = BTreeMap::new();
+    let mut use_count = 0;
+    for job in ran.iter().filter(|it| it.hosts > 0) {
+        let list = &jobs.hosts.all[job.hosts as usize];
+        let hosts =
+            expand(list).ok_or_else(|| format!("has no list of nodes in line {}", job.line))?;
+        let share = amounts(job).map(|it| it / hosts.len() as u64);
+        use_count += hosts.len() as u64;
+        for host in hosts {
+            let (uses, partitions) = nodes.entry(host).or_default();
+            uses.add(job, share);
+            partitions.insert(job.partition);
+        }
+        if use_count > TASK_COUNT_MAX || nodes.len() as u64 > COUNT_MAX {
+            return Err("names too many nodes".to_owned());
+        }
+    }
+    let mut machines = Vec::new();
+    for (name, (uses, partitions)) in nodes {
+        let (parts, capacity) = divided(capacity(uses.peak()));
+        let mut machine = Machine { name, capacity, ..Machine::default() };
+        for partition in
+            partitions.into_iter().filter(|&it| it > 0 && jobs.partitions.all.len() > 2)
+        {
+            join_partition(&mut machine, &jobs.partitions.all[partition as usize]);
+        }
+        match parts {
+            1 => machines.push(machine),
+            _ => add_alike(&mut machines, parts, &machine)?,
+        }
+    }
+    Ok(machines)
+}
+
+/// Expands a host list such as `n[01-03,7],gpu[1-2]-ib`; `None` if it is none, or too long. Source: scontrol(1).
+fn expand(list: &str) -> Option<Vec<String>> {
+    let (mut all, mut names) = (Vec::new(), vec![String::new()]);
+    let mut rest = list;
+    loop {
+        let (text, after) = rest.split_at(rest.find(['[', ',']).unwrap_or(rest.len()));
+        // The host name of POSIX has at most 255 bytes.
+        (names[0].len() + text.len() <= 255).then_some(())?;
+        names.iter_mut().for_each(|it| it.push_str(text.trim()));
+        if let Some(inside) = after.strip_prefix('[') {
+            let (ranges, after) = inside.split_once(']')?;
+            let mut longer = Vec::new();
+            for range in ranges.split(',') {
+                let (first, last) = range.split_once('-').unwrap_or((range, range));
+                let (width, numbers) =
+                    (first.len().min(20), first.parse::<u32>().ok()?..=last.parse().ok()?);
+                for (number, name) in
+                    numbers.flat_map(|it| names.iter().map(move |name| (it, name)))
+                {
+                    (((all.len() + longer.len()) as u64) < COUNT_MAX).then_some(())?;
+                    longer.push(format!("{name}{number:0width$}"));
+                }
+            }
+            (names, rest) = (Some(longer).filter(|it| !it.is_empty())?, after);
+            continue;
+        }
+        all.extend(
+            std::mem::replace(&mut names, vec![String::new()])
+                .into_iter()
+                .filter(|it| !it.is_empty()),
+        );
+        let Some(after) = after.strip_prefix(',') else {
+            return Some(all).filter(|it| !it.is_empty());
+        };
+        rest = after;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_list_keeps_its_leading_zeros() {
+        let expanded = |list| expand(list).map(|it| it.join(" "));
+        assert_eq!(
+            expanded("n[08-10,7],a,r[1-2]x[0]-ib").unwrap(),
+            "n08 n09 n10 n7 a r1x0-ib r2x0-ib"
+        );
+        for wrong in ["", "n[1-", "n[3-1]", "n[a]", "n[0-4000000000]"] {
+            assert_eq!(expanded(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! What a table of jobs says but hardly means. Each check tells the user; only a zero among dates is changed.
+
+use super::build::{DATE_US_MIN, DAY_US};
+use super::read::{Extra, JobRow, Jobs};
+use crate::doctor::{Examiner, FindingKind};
+use crate::submissions::Run;
+
+const SECOND_US: u64 = 1_000_000;
+const HOUR_US: u64 = 3600 * SECOND_US;
+
+/// What the checks have to know of the columns.
+#[derive(Debug, Default)]
+pub(super) struct Columns {
+    pub(super) has_ids: bool,
+    /// The field and the column of the arrivals, if nothing states their unit.
+    pub(super) bare_submit: Option<(&'static str, String)>,
+    pub(super) requested: Option<String>,
+}
+
+const ZERO_DATES: &str = "jobs with a time of 0 among dates, taken as no time";
+
+/// Whether a time is 0, also as a local time.
+fn is_zero(time: Option<u64>) -> bool {
+    time.is_some_and(|it| it < DAY_US)
+}
+
+/// Takes a start or an end of 0 beside a date for one that has not come, as databases store it.
+pub(super) fn forget_zero_dates(job: &mut JobRow, extra: &mut Extra<'_>) {
+    let has_date = job.submit.max(job.start).max(job.end) >= Some(DATE_US_MIN);
+    if !has_date || !(is_zero(job.start) || is_zero(job.end)) {
+        return;
+    }
+    extra.remark(FindingKind::MissingValue, ZERO_DATES, job);
+    if is_zero(job.start) {
+        (job.start, job.duration, job.otherwise) = (None, None, Run::Never);
+    }
+    job.end = job.end.filter(|_| !is_zero(job.end));
+}
+
+/// Counts a job whose run time is not its end minus its start. Each of the three may be rounded to seconds.
+pub(super) fn compare_duration(job: &JobRow, extra: &mut Extra<'_>) {
+    let (Some(duration), Some(start), Some(end)) = (job.duration, job.start, job.end) else {
+        return;
+    };
+    if (start + duration).abs_diff(end) <= SECOND_US {
+        return;
+    }
+    let detail = || {
+        let has_wait = job.submit.is_some_and(|it| (it + duration).abs_diff(end) <= SECOND_US);
+        let cause = if has_wait {
+            ", so it includes the wait; --columns duration=- leaves it out"
+        } else {
+            ""
+        };
+        let between = (i128::from(end) - i128::from(start)) / i128::from(SECOND_US);
+        format!("job {} has {} s instead of {between} s{cause}", job.name, duration / SECOND_US)
+    };
+    let rows = "jobs whose duration is not end minus start, taken to run for their duration";
+    extra.examiner.remark(FindingKind::UnlikelyAmount, rows, &extra.records.place(), detail);
+}
+
+/// Checks a whole table.
+pub(super) fn check(jobs: &mut Jobs, columns: &Columns, examiner: &mut Examiner) {
+    forget_zero_arrivals(jobs, examiner);
+    if columns.has_ids {
+        count_repeated_rows(jobs, examiner);
+    }
+    let warnings = [
+        columns.bare_submit.as_ref().and_then(|it| day_numbers(&jobs.rows, it)),
+        columns.requested.as_ref().and_then(|it| overrun_limits(&jobs.rows, it)),
+        lead_in(&jobs.rows),
+    ];
+    warnings.into_iter().flatten().for_each(|it| examiner.tell(&jobs.file, it));
+}
+
+/// Lets a job that was submitted at 0 among dates arrive at its start, or leaves it out.
+fn forget_zero_arrivals(jobs: &mut Jobs, examiner: &mut Examiner) {
+    let is_date = |time: Option<u64>| time >= Some(DATE_US_MIN);
+    let is_dated = |job: &JobRow| is_date(job.submit.max(job.start));
+    if !jobs.rows.iter().any(is_dated)
+        || !jobs.rows.iter().all(|it| is_dated(it) || is_zero(it.submit))
+    {
+        return;
+    }
+    for job in jobs.rows.iter().filter(|it| is_zero(it.submit)) {
+        let rows = if is_dated(job) {
+            ZERO_DATES
+        } else {
+            "jobs whose only time is 0 among dates, left out"
+        };
+        jobs.remark(examiner, FindingKind::MissingValue, rows, job);
+    }
+    jobs.rows.retain(is_dated);
+    jobs.rows.iter_mut().filter(|it| is_zero(it.submit)).for_each(|it| it.submit = it.start);
+}
+
+fn count_repeated_rows(jobs: &Jobs, examiner: &mut Examiner) {
+    // Never iterated.
+    let mut seen = foldhash::HashSet::default();
+    for job in &jobs.rows {
+        if !seen.insert((&*job.name, job.submit, job.start)) {
+            let rows = "rows with the same id, submission and start as an earlier one, which occur twice in the replay too";
+            jobs.remark(examiner, FindingKind::RepeatedObject, rows, job);
+        }
+    }
+}
+
+/// Warns of arrivals that, as seconds, are all within an hour, and as a spreadsheet's days are from 1982 to 2064.
+fn day_numbers(rows: &[JobRow], (field, column): &(&str, String)) -> Option<String> {
+    let times = || rows.iter().filter_map(|it| it.submit);
+    let (first, last) = (times().min()?, times().max()?);
+    (first >= 30_000 * SECOND_US && last <= 60_000 * SECOND_US && last - first <= HOUR_US).then(|| {
+        format!(
+            "the times of `{column}` are read as seconds, but look like a spreadsheet's day numbers; for those, add \
+             --columns {field}={column}:serial"
+        )
+    })
+}
+
+/// Warns if four of five jobs that finished ran a tenth longer than their limits.
+fn overrun_limits(rows: &[JobRow], column: &str) -> Option<String> {
+    let pairs =
+        || rows.iter().filter(|it| !it.has_failed).filter_map(|it| it.duration.zip(it.requested));
+    let beyond = |factor: u64| {
+        pairs().filter(|&(ran, limit)| ran - ran / 11 > limit.saturating_mul(factor)).count()
+    };
+    let (all, count) = (pairs().count(), beyond(1));
+    let unit = if beyond(60) * 5 <= all { "min" } else { "h" };
+    (count > 0 && count * 5 >= all * 4).then(|| {
+        format!(
+            "{count} of {all} finished jobs ran longer than their `{column}`, at which a queue discipline ends them; if its \
+             unit is wrong, add --columns requested={column}:{unit}"
+        )
+    })
+}
+
+/// Warns of a long time with few arrivals before the first job ends. A query for a period also gives the old jobs that
+/// still ran in it, but not those that had ended.
+fn lead_in(rows: &[JobRow]) -> Option<String> {
+    let ran = || rows.iter().filter(|it| it.run() != Run::Never);
+    let window =
+        ran().filter_map(|it| it.end.or(Some(it.start.or(it.submit)? + it.duration?))).min()?;
+    let times = || ran().filter_map(|it| it.submit);
+    let (lead_us, rest_us) =
+        (window.checked_sub(times().min()?)?, times().max()?.checked_sub(window)?);
+    let early_count = times().filter(|&it| it < window).count();
+    let late_count = times().count() - early_count;
+    let is_thin = 4.0 * early_count as f64 * (rest_us as f64) < late_count as f64 * lead_us as f64;
+    (late_count >= 4 && lead_us >= HOUR_US && lead_us * 4 >= rest_us && is_thin).then(|| {
+        let hours = lead_us / HOUR_US;
+        format!(
+            "no job ends in the first {hours} h, and only {early_count} arrive: the table may lack the jobs that ended \
+             before its period; --warm-up {hours}h leaves that time out of the metrics"
+        )
+    })
+}
