@@ -41,7 +41,8 @@ pub fn verify(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bo
 
 fn verify_compare(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
     let manifest = Manifest::read(folder)?;
-    let (plan, trace) = plan_again(&manifest)?;
+    let (plan, mut trace) = plan_again(&manifest)?;
+    drop_newer_notes(&mut trace.doctor, folder);
     note_commit(&manifest);
     let outputs = with_progress("trials and packings", |progress| {
         run_again(plan, &trace, threads, Watch::progress(progress))
@@ -81,7 +82,8 @@ fn run_again(
 fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
     let manifest: Manifest<GpuFlags> = Manifest::read(folder)?;
     let plan = GpuPlan::new(manifest.flags.clone()).context("flags of the manifest")?;
-    let trace = gpu::load(&plan.flags)?;
+    let mut trace = gpu::load(&plan.flags)?;
+    drop_newer_notes(&mut trace.doctor, folder);
     check_trace(&manifest, &trace.sha256)?;
     note_commit(&manifest);
     let run = with_progress("inflations", |progress| gpu::run(&plan, &trace, threads, progress))?;
@@ -92,7 +94,8 @@ fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bo
 fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
     let manifest: Manifest<ReplayDesign> = Manifest::read(folder)?;
     let plan = ReplayPlan::of_design(manifest.flags.clone()).context("flags of the manifest")?;
-    let work = plan.shared().read()?;
+    let mut work = plan.shared().read()?;
+    drop_newer_notes(&mut work.recording.doctor, folder);
     check_trace(&manifest, &work.recording.sha256)?;
     note_commit(&manifest);
     if !manifest.colours_by_name {
@@ -121,6 +124,17 @@ fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result
     let (_, mut outputs) = replay::output::all(&run, &ReplayResults::of(&run, &work.recording));
     outputs.extend(explored);
     judge(folder, &manifest, &outputs)
+}
+
+/// Drops the reader's notes that a report does not have. The version that wrote it may have said less about the same trace.
+fn drop_newer_notes(doctor: &mut traces::Doctor, folder: &Path) {
+    let stored = std::fs::read(folder.join(output::RESULTS_JSON)).unwrap_or_default();
+    let stored: Value = serde_json::from_slice(&stored).unwrap_or_default();
+    let Some(notes) = stored["trace"]["doctor"].as_array() else { return };
+    doctor.findings.retain(|it| {
+        let note = crate::trace_facts::Finding::of(it).note;
+        notes.iter().any(|stored| stored["note"] == note)
+    });
 }
 
 fn note_commit<F>(manifest: &Manifest<F>) {

@@ -118,3 +118,19 @@ fn files_of_a_version_with_fewer_metrics_are_verified() {
     }
     assert!(site.run("verify out").contains("all the same"));
 }
+
+#[test]
+fn a_report_from_before_the_reader_named_unread_columns_is_verified() {
+    let site = Site::new("");
+    site.write("jobs.csv", "submit,duration,cpu,colour\n0,60,1,red\n1,60,1,blue\n");
+    site.run("replay --trace jobs.csv --cluster 1:cpu=1 --seeds 1 --out out");
+    let (name, note) = ("out/results.json", "unread columns: colour");
+    let stored = site.read(name);
+    let at = stored.find(note).unwrap();
+    let (from, to) =
+        (stored[..at].rfind("},").unwrap() + 1, at + stored[at..].find('}').unwrap() + 1);
+    site.write(name, &[&stored[..from], &stored[to..]].concat());
+    let [old, new] = [&stored, &site.read(name)].map(|it| sha256(it.as_bytes()));
+    site.write("out/manifest.json", &site.read("out/manifest.json").replace(&old, &new));
+    assert!(site.run("verify out").contains("the same"));
+}
