@@ -2,13 +2,16 @@
 
 import os
 import subprocess
-from datetime import datetime, timedelta
+import uuid
+from datetime import datetime, time, timedelta
+from decimal import Decimal
 from pathlib import Path
 
 import duckdb
 import pandas as pd
 import polars as pl
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import fauxmaster as fm
@@ -46,6 +49,46 @@ def test_files_are_read_as_pandas_polars_and_duckdb_save_them(tmp_path):
     decimal.write_parquet(str(tmp_path / "decimal.parquet"))
     for path in tmp_path.iterdir():
         assert waits(path) == [0, 7140], path
+
+
+@pytest.mark.parametrize(
+    ("column", "values"),
+    [
+        ("duration", pa.array([time(0, 10)], pa.time32("ms"))),
+        ("duration", pa.array([time(0, 10)], pa.time64("us"))),
+        ("duration", pa.array([time(0, 10)], pa.time64("ns"))),
+        ("duration_ms", pa.array([timedelta(minutes=10)], pa.duration("ms"))),
+        ("run", pa.array([{"time": timedelta(minutes=10)}], pa.struct([("time", pa.duration("ms"))]))),
+        ("duration", pa.array([600.0]).cast(pa.float16())),
+        ("duration_ns", pa.array([600 * 10**9], pa.uint64())),
+    ],
+)
+def test_a_typed_duration_has_its_own_unit(column, values):
+    table = pa.table({"submit": [0], column: values, "ram_bytes": pa.array([3 << 30], pa.uint32())})
+    jobs = fm.replay(table, cluster="1:cpu=1,ram=4Gi").jobs
+    assert jobs["execution_time"].to_pylist() == [600]
+
+
+@pytest.mark.parametrize(
+    ("ids", "kind"),
+    [
+        ([2**63 + 1, 2**63 + 2], pa.uint64()),
+        ([Decimal(2**70 + 1), Decimal(2**70 + 2)], pa.decimal128(30)),
+        ([uuid.UUID(int=2**127 + 254), uuid.UUID(int=2**127 + 255)], pa.uuid()),
+    ],
+)
+def test_ids_keep_their_digits_in_a_folder_of_parts(ids, kind, tmp_path):
+    for number, own in enumerate(ids):
+        value = own.bytes if isinstance(own, uuid.UUID) else own
+        part = pa.table({"id": pa.array([value], kind), "submit": [number], "duration": [1]})
+        pq.write_table(part, tmp_path / f"part-{number}.parquet", compression="brotli")
+    assert fm.replay(tmp_path, cluster="1:cpu=1").jobs["job_id"].to_pylist() == [str(it) for it in ids]
+
+
+def test_a_column_of_mixed_types_is_text():
+    frame = pd.DataFrame({"submit": [0, 1], "duration": [60, "2m"], "remark": [1, "two"]})
+    assert fm.replay(frame, cluster="1:cpu=2").jobs["execution_time"].to_pylist() == [60, 120]
+    assert frame["remark"].tolist() == [1, "two"]
 
 
 def test_a_table_of_machines_and_a_window():

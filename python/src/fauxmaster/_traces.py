@@ -43,11 +43,22 @@ def _folder() -> tempfile.TemporaryDirectory[str]:
     return tempfile.TemporaryDirectory(prefix="fauxmaster-")
 
 
+def _unmixed(frame: Any) -> Any:
+    """Return a frame of pandas whose columns of mixed types are text, as a CSV file would have them."""
+    for name in frame.columns[frame.dtypes == "object"]:
+        try:
+            pa.array(frame[name], from_pandas=True)
+        except (pa.ArrowInvalid, pa.ArrowTypeError):
+            frame = frame.copy(deep=False)
+            frame[name] = frame[name].map(str, na_action="ignore")
+    return frame
+
+
 def _saved(table: Any) -> str:
     if hasattr(table, "to_arrow"):
         table = table.to_arrow()
     elif type(table).__module__.partition(".")[0] == "pandas":
-        table = pa.Table.from_pandas(table)
+        table = pa.Table.from_pandas(_unmixed(table))
     elif hasattr(table, "__arrow_c_stream__"):
         table = pa.table(table)
     if not isinstance(table, pa.Table):
