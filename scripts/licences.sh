@@ -27,12 +27,14 @@ while IFS='|' read -r crate licence; do
     folder=$name-${crate##* v}
     mapfile -t texts < <(texts_of "$folder")
     # Some crates leave their text to another crate of the same project: tonic-prost to tonic, mimalloc to
-    # libmimalloc-sys.
+    # libmimalloc-sys, alloc-stdlib to alloc-no-stdlib.
     if ((${#texts[@]} == 0)) && [[ $licence != *Apache-2.0* ]]; then
         mapfile -t texts < <(texts_of "${name%%-*}-${crate##* v}")
         # Only now, because beside another text `COPYING` is often the GPL of a dual licence.
         ((${#texts[@]} > 0)) || mapfile -t texts < <(find "$sources"/*/"$folder" -maxdepth 1 -name COPYING)
         ((${#texts[@]} > 0)) || mapfile -t texts < <(texts_of "lib$name-sys-${crate##* v}")
+        ((${#texts[@]} > 0)) || [[ $name != alloc-stdlib ]] ||
+            mapfile -t texts < <(texts_of "$(sed -n 's/^alloc-no-stdlib v\([^|]*\)|.*/alloc-no-stdlib-\1/p' <<<"$crates" | tail -1)")
         ((${#texts[@]} > 0)) || {
             echo "licences: $crate ($licence) has no text of its licence in $sources" >&2
             exit 1
