@@ -40,14 +40,10 @@ fn hold(seeds: std::ops::Range<u64>) {
     assert!(empty.is_empty(), "never struck: {empty:?}");
 }
 
+/// A hundred seeds strike the rarest cells of the matrix only about twice, so any change of the workload could empty one.
 #[test]
-fn invariants_hold_for_seeds_1_to_100_and_they_meet_everything() {
-    hold(1..101);
-}
-
-#[test]
-fn invariants_hold_for_seeds_101_to_200_and_they_meet_everything() {
-    hold(101..201);
+fn invariants_hold_for_200_seeds_and_they_meet_everything() {
+    hold(1..201);
 }
 
 #[test]
