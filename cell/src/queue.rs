@@ -1,10 +1,12 @@
 //! Settings of the batch queue and users' past usage, which a replay and a live cell share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::UserId;
 use crate::constraint::{Constraint, Predicate};
 use crate::job::Job;
 use crate::spec::{SpecError, check_name};
@@ -45,12 +47,77 @@ pub enum Rack {
 pub struct QueueSettings {
     /// Name of the discipline; `None`: only gangs queue, by first fit.
     pub discipline: Option<String>,
-    /// Weights of users, 1..=1000000. Others have 1.
+    /// Weights of users and accounts, 1..=1000000. Others have 1.
     pub weights: BTreeMap<String, u32>,
     /// Time in which past usage halves.
     pub half_life_ms: u64,
     /// Attained service at which a job leaves each queue of Tiresias, ascending, in milliseconds of a GPU or a core.
     pub thresholds_ms: Vec<u64>,
+    /// The settings of the discipline `slurm`. They are not stored, so a live cell has the defaults.
+    #[serde(skip)]
+    pub slurm: Arc<SlurmSettings>,
+    /// The accounts of a trace in the order of their numbers, from 1. A live cell has none.
+    #[serde(skip)]
+    pub accounts: Arc<[Account]>,
+}
+
+/// A group of users whose past usage Fair Tree ranks as a whole.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Account {
+    /// The name, which may have a [weight](QueueSettings::weight).
+    pub name: String,
+    /// The users with jobs in it.
+    pub users: BTreeSet<UserId>,
+}
+
+/// Slurm's multifactor priority and backfilling. The defaults are those of slurm.conf(5).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SlurmSettings {
+    /// `PriorityWeightAge`.
+    pub age_weight: u32,
+    /// `PriorityWeightFairshare`.
+    pub fair_share_weight: u32,
+    /// `PriorityWeightJobSize`.
+    pub size_weight: u32,
+    /// `PriorityMaxAge`, above 0.
+    pub age_ms_max: u64,
+    /// `PriorityDecayHalfLife`, between a second and a year.
+    pub half_life_ms: u64,
+    /// `PriorityFavorSmall`.
+    pub favours_small: bool,
+    /// `PriorityFlags=SMALL_RELATIVE_TO_TIME`.
+    pub is_size_relative: bool,
+    /// `bf_interval`, above 0; `None` without backfilling.
+    pub backfill_every_ms: Option<u64>,
+    /// `bf_window`.
+    pub window_ms: u64,
+    /// `bf_max_job_test`.
+    pub depth: u32,
+    /// `bf_max_job_user`.
+    pub depth_of_a_user: u32,
+    /// `bf_max_job_start`.
+    pub start_count_max: u32,
+}
+
+impl Default for SlurmSettings {
+    fn default() -> Self {
+        Self {
+            age_weight: 0,
+            fair_share_weight: 0,
+            size_weight: 0,
+            age_ms_max: 7 * DAY_MS,
+            half_life_ms: 7 * DAY_MS,
+            favours_small: false,
+            is_size_relative: false,
+            backfill_every_ms: Some(30_000),
+            window_ms: DAY_MS,
+            depth: 500,
+            depth_of_a_user: u32::MAX,
+            start_count_max: u32::MAX,
+        }
+    }
 }
 
 impl Default for QueueSettings {
@@ -62,6 +129,8 @@ impl Default for QueueSettings {
             half_life_ms: 7 * DAY_MS,
             // As in the simulator of Lucid (ASPLOS '23).
             thresholds_ms: vec![18_000_000],
+            slurm: Arc::default(),
+            accounts: Arc::default(),
         }
     }
 }

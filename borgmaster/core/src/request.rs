@@ -4,7 +4,7 @@
 use cell::live::{Capability, Done, Op, Rejected, Request, Settings, State, Timestamp};
 use cell::spec::SpecError;
 use scheduler::mix;
-use scheduler::queue::discipline_of;
+use scheduler::queue::{QueueSettings, discipline_of};
 
 use crate::schedule::check_schedule;
 use crate::{Core, Output, Token};
@@ -26,15 +26,26 @@ pub fn check_settings(settings: &Settings) -> Result<(), SpecError> {
 
 /// Policies that older replicas lack, each with the first version of the rules under which all have it.
 const NEWER_POLICIES: [(&str, u32); 2] = [("shape-fit", 4), ("alphaevolve", 4)];
+const NEWER_DISCIPLINES: [(&str, u32); 1] = [("slurm", 4)];
+
+const NOT_SHARED: &str = "some replicas of the master run a version that does not know this yet";
 
 /// Checks that every replica has a newly chosen policy: one that lacks it would lead with the default one.
 fn check_policy_is_shared(state: &State, policy: &str) -> Result<(), SpecError> {
     let is_too_new = NEWER_POLICIES.iter().any(|it| it.0 == policy && it.1 > state.rules());
     if is_too_new && policy != state.settings().policy {
-        let problem = "some replicas of the master run a version that does not know this yet";
-        return Err(SpecError::new("settings.policy", problem));
+        return Err(SpecError::new("settings.policy", NOT_SHARED));
     }
     Ok(())
+}
+
+/// Checks the same for a discipline, and that there is one of its name.
+fn check_discipline(state: &State, settings: &QueueSettings) -> Result<(), SpecError> {
+    let name = discipline_of(settings).map_err(|it| SpecError::new("queue", it))?.name;
+    match NEWER_DISCIPLINES.iter().any(|it| it.0 == name && it.1 > state.rules()) {
+        true => Err(SpecError::new("queue", NOT_SHARED)),
+        false => Ok(()),
+    }
 }
 
 /// Session, sequence number and user of a request. The numbers alone would not do: another user can guess them, and
@@ -71,7 +82,7 @@ impl Core {
                 .and_then(|()| check_policy_is_shared(&self.state, &settings.policy));
         }
         if let Op::ConfigureQueue(settings) = &op {
-            checked = discipline_of(settings).map(drop).map_err(|it| SpecError::new("queue", it));
+            checked = check_discipline(&self.state, settings);
         }
         if let Op::Submit { spec, .. } | Op::Update { spec } = &op {
             checked = check_schedule(spec, now);

@@ -275,7 +275,9 @@ fn reclaimed_room_goes_to_the_same_tasks_and_is_taken_from_the_same() {
 
 #[test]
 fn disciplines_start_the_same_jobs() {
-    for (seed, discipline) in (0..30).zip(DISCIPLINES.iter().cycle()) {
+    // The cycles of Slurm's backfilling follow the clock, which the two do not share.
+    let disciplines = DISCIPLINES.iter().filter(|it| it.name != "slurm");
+    for (seed, discipline) in (0..30).zip(disciplines.cycle()) {
         // Its order is its own memory, from which a victim is absent during its grace period.
         if discipline.name == "tiresias-nsdi" {
             continue;

@@ -32,7 +32,7 @@ pub(super) type Turn = (u64, u64, TaskId, Queued);
 /// A priority, and the number of a partition.
 pub(super) type LevelKey = (Reverse<Priority>, usize);
 
-type ClassKey = (Option<u64>, UserId, Arc<Shape>);
+type ClassKey = (Option<u64>, UserId, u32, Arc<Shape>);
 
 /// One queue.
 #[derive(Debug, Default)]
@@ -76,12 +76,21 @@ struct Run {
     charged: Room,
     priority: Priority,
     user: UserId,
+    account: u32,
 }
 
+/// What a user holds, and has held.
 #[derive(Debug, Default)]
 pub(super) struct Account {
     pub held: Room,
     pub past: PastUsage,
+}
+
+impl Account {
+    fn until(&self, now_ms: u64, half_life_ms: u64) -> PastUsage {
+        let held = [self.held[0], self.held[1], self.held[3]].map(i64::unsigned_abs);
+        self.past.until(now_ms, held, half_life_ms)
+    }
 }
 
 /// The batch queue of a [`Session`](crate::Session). It borrows no cell, and so can outlive the session.
@@ -99,6 +108,8 @@ pub struct JobQueue {
     pub(super) levels: BTreeMap<LevelKey, Level>,
     pub(super) partitions: Vec<Option<(String, Constraint)>>,
     pub(super) accounts: BTreeMap<UserId, Account>,
+    /// The same for each user in each [account](Ticket::account), which Slurm calls an association.
+    associations: BTreeMap<(u32, UserId), Account>,
     pub(super) calendar: Calendar,
     /// What every task needs, if all are alike. Then the calendar counts slots in one pool instead of room on machines.
     pub(super) slot: Option<Room>,
@@ -140,6 +151,7 @@ impl JobQueue {
             levels: BTreeMap::new(),
             partitions: Vec::new(),
             accounts: BTreeMap::new(),
+            associations: BTreeMap::new(),
             calendar: Calendar::default(),
             slot: None,
             lowest: None,
@@ -371,11 +383,17 @@ impl JobQueue {
     }
 
     pub(super) fn usage(&self, user: UserId) -> PastUsage {
-        let Some(Account { held, past }) = self.accounts.get(&user) else {
-            return PastUsage::none_at(self.now_ms);
+        self.usage_in(0, user)
+    }
+
+    /// Returns a user's past usage in an account, or with 0 in all.
+    pub(super) fn usage_in(&self, account: u32, user: UserId) -> PastUsage {
+        let found = match account {
+            0 => self.accounts.get(&user),
+            _ => self.associations.get(&(account, user)),
         };
-        let held = [held[0], held[1], held[3]].map(i64::unsigned_abs);
-        past.until(self.now_ms, held, self.settings.half_life_ms)
+        let now_ms = self.now_ms;
+        found.map_or(PastUsage::none_at(now_ms), |it| it.until(now_ms, self.settings.half_life_ms))
     }
 
     /// Iterates over the running tasks of a task's gang with the time of their start, or the task alone.
@@ -437,7 +455,8 @@ impl JobQueue {
     /// Puts a job into its queue, or takes it out.
     pub(super) fn set_waiting(&mut self, id: Queued, waits: bool) {
         let Entry { ticket, level, user, shape, turn, .. } = self.entry(id);
-        let (key, level, turn) = ((ticket.left_ms, *user, Arc::clone(shape)), *level, *turn);
+        let (key, level, turn) =
+            ((ticket.left_ms, *user, ticket.account, Arc::clone(shape)), *level, *turn);
         let Level { classes, heads, .. } = self.levels.entry(level).or_default();
         let mut class = match classes.entry(key) {
             std::collections::btree_map::Entry::Occupied(class) => class,
@@ -458,8 +477,9 @@ impl JobQueue {
     fn begin_run(&mut self, snapshot: &Snapshot<'_>, task: TaskId, since_ms: u64) {
         let row = snapshot.placement(task).expect("the task has a place").row;
         let cell::Job { priority, user, .. } = *snapshot.cell.job(task.job);
-        let run = Run { since_ms, row, charged: snapshot.charged(task), priority, user };
         let member = self.members.get_mut(&task).expect("the task is in the queue");
+        let (charged, account) = (snapshot.charged(task), member.ticket.account);
+        let run = Run { since_ms, row, charged, priority, user, account };
         member.run = Some(Box::new(run));
         let left_ms = member.ticket.left_ms;
         self.count(&run, left_ms, 1);
@@ -473,9 +493,12 @@ impl JobQueue {
     }
 
     fn count(&mut self, run: &Run, left_ms: Option<u64>, sign: i64) {
-        let past = self.usage(run.user);
-        let account = self.accounts.entry(run.user).or_default();
-        *account = Account { held: plus(account.held, times(run.charged, sign)), past };
+        let key = (run.account, run.user);
+        let association = (run.account > 0).then(|| self.associations.entry(key).or_default());
+        for account in association.into_iter().chain([self.accounts.entry(run.user).or_default()]) {
+            let past = account.until(self.now_ms, self.settings.half_life_ms);
+            *account = Account { held: plus(account.held, times(run.charged, sign)), past };
+        }
         if let Some(left_ms) = left_ms {
             let room = times(self.slot.map_or(run.charged, |_| [1, 0, 0, 0, 0, 0]), sign);
             let at_ms = run.since_ms.saturating_add(left_ms.max(1));
@@ -582,7 +605,7 @@ impl JobQueue {
             ticket.left_ms = ticket.left_ms.zip(member.ticket.left_ms).map(|(a, b)| a.max(b));
         }
         let job = snapshot.cell.job(first.job);
-        let own = partition_of(job);
+        let own = partition_of(job).filter(|_| discipline.is_by_partition());
         let known = self
             .partitions
             .iter()

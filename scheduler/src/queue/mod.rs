@@ -26,6 +26,7 @@ mod jobs;
 mod reserve;
 mod round;
 mod sjf;
+mod slurm;
 mod srtf;
 mod start;
 mod ticket;
@@ -49,6 +50,11 @@ pub trait Discipline: Debug + Send + Sync {
     /// Returns what orders a waiting job before its submission does; the least comes first.
     fn key(&self, _ticket: &Ticket) -> u64 {
         0
+    }
+
+    /// Whether each partition has a queue of its own.
+    fn is_by_partition(&self) -> bool {
+        true
     }
 
     /// Starts, reserves and preempts in one queue. Is called in each pass in which a job waits there.
@@ -108,6 +114,7 @@ pub const DISCIPLINES: &[Named] = &[
     tiresias::NSDI,
     drf::NAMED,
     fair_share::NAMED,
+    slurm::NAMED,
 ];
 
 /// Returns the discipline of some settings.

@@ -2,10 +2,12 @@
 //!
 //! A task without a time limit never ends in a plan. Tasks that the job could preempt count as gone.
 
+use std::collections::BTreeSet;
+
 use cell::{Job, JobKind};
 
 use super::calendar::Reservation;
-use super::fit::{Room, Rooms, free, holds, least, open_rows, plus, slots};
+use super::fit::{Room, Rooms, capacity, free, holds, least, open_rows, plus, slots};
 use super::jobs::Queued;
 use super::round::{Known, Round};
 
@@ -30,6 +32,21 @@ impl Round<'_, '_, '_> {
         let found = if self.is_possible(job) { self.earliest(job, 0) } else { return None };
         let best = kept.into_iter().chain(found).rev().min_by_key(|it| it.from_ms);
         self.book(job, best)
+    }
+
+    /// Reserves whole machines for a job that has no reservation, unless its first gap is after `latest_ms`. Returns whether
+    /// it did.
+    pub(super) fn reserve_machines(&mut self, job: Queued, latest_ms: u64) -> bool {
+        let Some(mut found) = self.earliest(job, 0).filter(|it| it.from_ms <= latest_ms) else {
+            return false;
+        };
+        if !self.is_one_pool() {
+            let rows = BTreeSet::from_iter(found.rooms.iter().map(|it| it.0));
+            found.rooms =
+                rows.into_iter().map(|row| (row, capacity(self.snapshot(), row))).collect();
+        }
+        self.book(job, Some(found));
+        true
     }
 
     /// Returns the time of a job's reservation.

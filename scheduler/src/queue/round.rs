@@ -185,10 +185,16 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
         self.dominant(user, self.queue.usage(user).amounts())
     }
 
-    fn dominant(&self, user: UserId, amounts: [f64; 3]) -> f64 {
+    /// Returns the capacity of all open machines.
+    pub(super) fn capacity(&self) -> &Room {
         let snapshot = self.snapshot();
-        let sum = || open_rows(snapshot).map(|row| capacity(snapshot, row)).fold([0; 6], plus);
-        let all = self.capacity.get_or_init(sum);
+        self.capacity.get_or_init(|| {
+            open_rows(snapshot).map(|row| capacity(snapshot, row)).fold([0; 6], plus)
+        })
+    }
+
+    fn dominant(&self, user: UserId, amounts: [f64; 3]) -> f64 {
+        let all = self.capacity();
         let shares = amounts.into_iter().zip([all[0], all[1], all[3]]).filter(|it| it.1 > 0);
         let share = shares.map(|(amount, all)| amount / all as f64).fold(0.0, f64::max);
         share / f64::from(self.settings().weight(self.snapshot().cell.user(user)))

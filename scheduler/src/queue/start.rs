@@ -119,6 +119,12 @@ impl<'c> Round<'_, '_, 'c> {
         self.known.free.is_none_or(|free| holds(free, self.queue.entry(id).shape.total))
     }
 
+    /// Does the same as [`Round::may_fit`], and in one pool also asks the reservations.
+    pub(super) fn may_start(&mut self, id: Queued) -> bool {
+        self.sum_free_room();
+        self.may_fit(id) && (!self.is_one_pool() || self.limits(id, None).is_some())
+    }
+
     /// Places all tasks of a job, and returns the victims.
     fn place(
         &mut self,

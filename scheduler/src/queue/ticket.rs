@@ -21,6 +21,8 @@ pub struct Gang {
 pub struct Ticket {
     /// Time or serial number of the submission. Ties go by the order of the cell's tasks.
     pub submitted: u64,
+    /// Time from which its age counts, where a discipline weighs that.
+    pub submitted_ms: u64,
     /// The gang of all tasks of the job, if they form one.
     pub gang: Option<Gang>,
     /// Requested time that is left for the next run; `None`: the task never ends in a plan.
@@ -35,6 +37,8 @@ pub struct Ticket {
     pub is_protected: bool,
     /// The discipline's own note about the job.
     pub mark: Option<u64>,
+    /// The number of the job's [account](cell::queue::QueueSettings::accounts); 0 if there are none.
+    pub account: u32,
 }
 
 impl Ticket {

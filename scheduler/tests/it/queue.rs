@@ -43,6 +43,9 @@ fn job(count: u32, cpu: u32, priority: u16) -> Value {
     json!({ "count": count, "priority": priority, "limit": { "cpu": cpu, "ram": 1 } })
 }
 
+/// Under fair share another user may become the first, and Slurm plans each cycle anew.
+const PROMISE_NOTHING: [&str; 2] = ["fair-share", "slurm"];
+
 struct Bench<'a>(Session<'a, 'a>);
 
 impl<'a> Bench<'a> {
@@ -260,7 +263,7 @@ fn run(
             let promised = &mut found[job as usize].1;
             assert!(
                 reserved_ms.zip(*promised).is_none_or(|(now, before)| now <= before)
-                    || discipline == "fair-share"
+                    || PROMISE_NOTHING.contains(&discipline)
             );
             *promised = reserved_ms.or(*promised);
         }
@@ -285,9 +288,8 @@ proptest! {
             for ((start, promised), job) in run(&machines, &jobs, policy, discipline).into_iter().zip(&jobs) {
                 let slots: u32 = machines.iter().map(|it| (it.0 / job.1).min(it.1 / job.2)).sum();
                 prop_assert_eq!(start.is_some(), slots >= job.0, "{}", discipline);
-                // Under fair share another user may become the first.
                 let is_kept = start.zip(promised).is_none_or(|(start, promised)| start <= promised);
-                prop_assert!(is_kept || discipline == "fair-share", "{}: {:?} after {:?}", discipline, start, promised);
+                prop_assert!(is_kept || PROMISE_NOTHING.contains(&discipline), "{}: {:?} after {:?}", discipline, start, promised);
             }
         }
     }

@@ -90,3 +90,15 @@ fn a_policy_that_older_replicas_lack_needs_rules_4() {
     local.own(Op::Adopt { rules: 4 });
     local.ask(change).unwrap();
 }
+
+#[test]
+fn so_does_such_a_discipline() {
+    let (mut local, mut settings) = (uneven("best-fit"), cell::queue::QueueSettings::default());
+    settings.discipline = Some("slurm".to_owned());
+    let change = Op::ConfigureQueue(settings);
+    local.own(Op::Adopt { rules: 3 });
+    assert!(local.ask(change.clone()).unwrap_err().to_string().contains("some replicas"));
+    local.own(Op::Adopt { rules: 4 });
+    local.ask(change).unwrap();
+    assert!(place(&mut local, "small", "1", 100).is_some());
+}

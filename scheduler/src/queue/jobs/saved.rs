@@ -27,6 +27,8 @@ pub(crate) struct SavedQueue {
     /// The name of each, and the attribute that its machines have.
     partitions: Vec<Option<(String, String)>>,
     accounts: Vec<(u32, PastUsage)>,
+    #[serde(default)]
+    associations: Vec<(u32, u32, PastUsage)>,
     slot: Option<Room>,
     wakes_at_ms: Option<u64>,
     protected: Vec<usize>,
@@ -84,6 +86,11 @@ impl JobQueue {
             levels: self.levels.keys().map(|it| (it.0.0.get(), it.1)).collect(),
             partitions: self.partitions.iter().map(|it| it.clone().map(partition)).collect(),
             accounts: self.accounts.iter().map(|(user, it)| (user.0, it.past)).collect(),
+            associations: self
+                .associations
+                .iter()
+                .map(|(key, it)| (key.0, key.1.0, it.past))
+                .collect(),
             slot: self.slot,
             wakes_at_ms: self.wakes_at_ms,
             protected: self.protected.values().map(|id| id.0).collect(),
@@ -123,6 +130,9 @@ impl JobQueue {
         let level = |id: Queued| Some((self.entries[id.0].as_ref()?.level, id));
         self.protected = saved.protected.into_iter().map(Queued).filter_map(level).collect();
         saved.accounts.into_iter().for_each(|(user, past)| self.set_usage(UserId(user), past));
+        for (account, user, past) in saved.associations {
+            self.associations.entry((account, UserId(user))).or_default().past = past;
+        }
         (self.wakes_at_ms, self.has_new_room, self.news) =
             (saved.wakes_at_ms, saved.has_new_room, saved.news);
     }

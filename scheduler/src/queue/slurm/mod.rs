@@ -1,0 +1,148 @@
+//! Slurm's two schedulers. The main one starts jobs in the order of their priority after each event. One that does
+//! not fit blocks its partition, and those that share nodes with it. Backfilling runs at intervals: it goes down the same order, starts what delays no job before it,
+//! and reserves whole nodes for the others. Its reservations last for that cycle alone.
+//!
+//! Source: Slurm's "Scheduling Configuration Guide", and slurm.conf(5).
+//!
+//! - `priority`: the multifactor priority. `fair_tree`: its factor for past usage.
+
+mod fair_tree;
+mod priority;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use cell::queue::partition_of;
+
+use self::priority::Priority;
+use super::round::Known;
+use super::{Discipline, Named, Queued, Round};
+
+pub(super) const NAMED: Named = Named {
+    name: "slurm",
+    about: "Slurm: multifactor priority with Fair Tree, and backfilling at intervals",
+    reads_times: true,
+    make: |_| Box::new(Slurm::default()),
+};
+
+/// Time between two updates of the priorities: the default of `PriorityCalcPeriod`.
+const UPDATE_EVERY_MS: u64 = 300_000;
+
+#[derive(Debug, Default)]
+struct Slurm {
+    /// The next cycle of backfilling, by priority. There is none while nothing changes.
+    cycles_ms: BTreeMap<u64, u64>,
+    /// Whether two partitions share a machine, as far as that was asked since the machines changed.
+    overlaps: BTreeMap<String, BTreeMap<String, bool>>,
+}
+
+impl Slurm {
+    /// Whether two jobs compete for machines, by their partitions.
+    fn compete(&mut self, round: &Round<'_, '_, '_>, jobs: [Queued; 2]) -> bool {
+        let cell = round.snapshot().cell;
+        let [Some(a), Some(b)] = jobs.map(|it| partition_of(cell.job(round.tasks(it)[0].job)))
+        else {
+            return true;
+        };
+        if let Some(&known) = self.overlaps.get(a.0).and_then(|it| it.get(b.0)) {
+            return known;
+        }
+        let overlap =
+            cell.machines.iter().any(|it| a.1.holds(&it.attributes) && b.1.holds(&it.attributes));
+        self.overlaps.entry(a.0.to_owned()).or_default().insert(b.0.to_owned(), overlap);
+        overlap
+    }
+
+    /// Runs the main scheduler, and returns the first job that does not fit.
+    fn start_in_order(
+        &mut self,
+        round: &mut Round<'_, '_, '_>,
+        priority: &Priority,
+    ) -> Option<Queued> {
+        let mut blocking = Vec::new();
+        while let Some(job) = priority.first(round, |job| {
+            !blocking.iter().any(|&it| it == job || self.compete(round, [it, job]))
+        }) {
+            if !round.start(job) && round.is_possible(job) {
+                blocking.push(job);
+            }
+        }
+        blocking.first().copied()
+    }
+}
+
+impl Discipline for Slurm {
+    fn is_by_partition(&self) -> bool {
+        false
+    }
+
+    fn schedule(&mut self, round: &mut Round<'_, '_, '_>) {
+        let (now_ms, key) = (round.now_ms(), round.key.0.0.get().into());
+        let (due_ms, priority) = (self.cycles_ms.remove(&key), Priority::of(round));
+        let Some(first) = self.start_in_order(round, &priority) else { return };
+        let every_ms = round.settings().slurm.backfill_every_ms;
+        let due_ms = every_ms.and_then(|every_ms| {
+            match due_ms.unwrap_or(now_ms.next_multiple_of(every_ms)) {
+                due_ms if due_ms > now_ms => Some(due_ms),
+                // Only a start lets further jobs into the depth.
+                _ => backfill(round, &priority).then(|| (now_ms + 1).next_multiple_of(every_ms)),
+            }
+        });
+        if let Some(due_ms) = due_ms {
+            self.cycles_ms.insert(key, due_ms);
+            round.wake_at(due_ms);
+        }
+        // Without any event, a job that fits may overtake the first.
+        let heads =
+            Vec::from_iter(round.level().heads.iter().filter(|_| priority.drifts()).map(|it| it.3));
+        if heads.into_iter().any(|job| job != first && round.may_start(job)) {
+            round.wake_at((now_ms + 1).next_multiple_of(UPDATE_EVERY_MS));
+        }
+        // Against lower priorities.
+        if every_ms.is_some() { round.protect(first) } else { round.block() }
+    }
+
+    fn room_appeared(&mut self) {
+        self.overlaps.clear();
+    }
+
+    fn order(&self, round: &Round<'_, '_, '_>) -> Vec<Queued> {
+        Priority::of(round).order(round, [u32::MAX; 2])
+    }
+
+    fn save(&self) -> Vec<u64> {
+        self.cycles_ms.iter().flat_map(|(&key, &at_ms)| [key, at_ms]).collect()
+    }
+
+    fn restore(&mut self, saved: &[u64]) {
+        self.cycles_ms = saved.chunks_exact(2).map(|it| (it[0], it[1])).collect();
+    }
+}
+
+/// Runs one cycle, and returns whether it started a job.
+fn backfill(round: &mut Round<'_, '_, '_>, priority: &Priority) -> bool {
+    let settings = round.settings().slurm.clone();
+    let mut tested =
+        VecDeque::from(priority.order(round, [settings.depth, settings.depth_of_a_user]));
+    let latest_ms = round.now_ms().saturating_add(settings.window_ms);
+    let (mut start_count, mut reserved, mut without_gap) = (0, Vec::new(), BTreeSet::new());
+    while start_count < settings.start_count_max {
+        // A reservation matters only before a job that may start.
+        while tested.pop_back_if(|job| !round.may_start(*job)).is_some() {}
+        let Some(job) = tested.pop_front() else { break };
+        let entry = round.queue.entry(job);
+        let class = (entry.ticket.left_ms, entry.shape.clone());
+        if without_gap.contains(&class) {
+            continue;
+        }
+        if round.start(job) {
+            start_count += 1;
+        } else if round.is_possible(job) && round.reserve_machines(job, latest_ms) {
+            reserved.push(job);
+        } else {
+            without_gap.insert(class);
+        }
+    }
+    reserved.into_iter().for_each(|job| _ = round.queue.release(job));
+    round.known = Known::default();
+    start_count > 0
+}
