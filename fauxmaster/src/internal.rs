@@ -2,10 +2,11 @@
 
 use scheduler::{Policy, UnknownPolicy};
 
+pub use crate::focus::{AGAINST_RECORD, Focus, Measure};
 use crate::kube::config::policy_by_name;
-use crate::measure::Setup;
+use crate::measure::{Input, Setup};
 pub use crate::ordered::Ordered;
-pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table};
+pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};
 
 /// Does the same as [`policy_by_name`], for the released errors that hold an [`UnknownPolicy`].
 ///
@@ -19,4 +20,10 @@ pub fn find_policy(name: &str) -> Result<Policy, UnknownPolicy> {
 #[must_use]
 pub fn run_of(setup: &Setup) -> Option<&Run> {
     setup.replay()
+}
+
+/// Returns the names of the metrics that suit a trace, beside [`main_metrics`](crate::measure::main_metrics).
+#[must_use]
+pub fn metrics_for(input: &Input, resamples: bool) -> Vec<String> {
+    input.history().map_or(Vec::new(), |it| Focus::names_for(it, resamples))
 }

@@ -60,6 +60,7 @@ mod bound;
 mod compact;
 #[doc(hidden)]
 mod compat;
+mod focus;
 mod inflate;
 mod ordered;
 mod pack;

@@ -52,7 +52,7 @@ pub fn shown(row: &Row<'_>) -> String {
     format!("{}{}", if row.is_lower_bound { "≥ " } else { "" }, amount(row.value, row.metric.unit))
 }
 
-/// Formats all metrics for the cell and each band, and those of jobs by size.
+/// Formats all metrics for the cell and each band, and those of jobs by size and by width.
 #[must_use]
 pub fn tables(report: &Report) -> String {
     let rows = report.metrics.rows();
@@ -71,6 +71,7 @@ pub fn tables(report: &Report) -> String {
     let tables = [
         of("metric (≥: censored)", &["all", "band"]),
         of("by tasks of the job", &["size"]),
+        of("by processors or GPUs", &["width"]),
         of("by class of job", &["class"]),
     ];
     tables.into_iter().flatten().collect::<Vec<_>>().join("\n")

@@ -7,7 +7,7 @@ use traces::Reading;
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableArgs {
-    /// Machines for a trace that has none, such as 135:cpu=48,ram=376Gi,gpu=8, also with disk= and partition=; may be
+    /// Machines for a trace that has none, such as 135:cpu=48,ram=376Gi,gpu=8, also with disk=, partition= and feature=; may be
     /// repeated. `infer` takes the smallest cluster that a table of jobs shows.
     #[arg(long, value_name = "COUNT:SIZE")]
     pub cluster: Vec<String>,
@@ -15,12 +15,16 @@ pub struct TableArgs {
     /// holds for all rows, and FIELD=- leaves a field out.
     #[arg(long, value_name = "FIELD=COLUMN[:UNIT],…")]
     pub columns: Vec<String>,
+    /// The slurm.conf of a log's cluster: the settings of --queue slurm, and its nodes with their features.
+    #[arg(long, value_name = "FILE")]
+    pub slurm_conf: Option<String>,
 }
 
 impl TableArgs {
     fn reading(&self) -> Reading {
         let mut reading = Reading::default();
         (reading.cluster, reading.columns) = (self.cluster.clone(), self.columns.clone());
+        reading.slurm_conf.clone_from(&self.slurm_conf);
         reading
     }
 

@@ -185,6 +185,31 @@ impl Work {
         (begin_us, until_us.filter(|_| self.synthetic.is_none()).unwrap_or(end_us))
     }
 
+    /// Checks that the trace has a schedule of its own. Whether a log has starts is known only once it is read.
+    pub(crate) fn check_recorded(&self) -> anyhow::Result<()> {
+        let History { source, .. } = &self.recording;
+        ensure!(
+            self.recording.has_recorded_schedule() || !traces::traits(source).is_job_log,
+            "{source}: the recorded schedule is unknown: that takes the submission and the start of the jobs, and no --from"
+        );
+        Ok(())
+    }
+
+    /// Lets replays follow the trace's own schedule. That of a log goes on to its last end if it `drains`.
+    ///
+    /// # Errors
+    /// If a log has no starts.
+    pub fn follow_record(&mut self, drains: bool) -> anyhow::Result<()> {
+        self.check_recorded()?;
+        self.scenario.is_recorded = true;
+        self.scenario.drains = drains && !self.recording.log.starts.is_empty();
+        if let count @ 1.. = self.recording.decide_by_starts() {
+            self.warnings
+                .push(format!("{count} of the jobs have no recorded start, and start at once"));
+        }
+        Ok(())
+    }
+
     /// Lets replays end at a time, which may be after the last row.
     pub(crate) fn run_until(&mut self, until_us: u64) {
         if self.synthetic.is_none() && !self.scenario.is_recorded {
@@ -260,7 +285,10 @@ impl Work {
             report.warnings.push(format!("averages over time include {:.2} h after the end of the trace, in which nothing arrives", tail_s / 3600.0));
         }
         // A search ends at the edge of overload, and a batch queue is there to absorb it.
-        let queues = self.recording.gangs || self.scenario.queueing.settings.discipline.is_some();
+        let is_of_a_log = self.scenario.is_recorded && !self.recording.log.starts.is_empty();
+        let queues = is_of_a_log
+            || self.recording.gangs
+            || self.scenario.queueing.settings.discipline.is_some();
         let load = report.offered_load.filter(|_| self.scenario.probe.is_none() && !queues);
         report.warnings.extend(load.and_then(|it| it.warning(&report)));
         report.warnings.extend(self.warnings.iter().cloned());

@@ -9,7 +9,7 @@ use traces::history::HistoryOptions;
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
-const FORMATS: [(&str, [&str; 2]); 23] = [
+const FORMATS: [(&str, [&str; 2]); 24] = [
     ("google-2011-t0:DIR", ["cell_t0_machines.csv", "cell_t0_tasks.csv"]),
     ("google-2011:DIR", ["machine_events/part-0.csv", "task_events/part-0.csv"]),
     ("openb:DIR/nodes.csv,DIR/pods.csv", ["nodes.csv", "pods.csv"]),
@@ -33,6 +33,7 @@ const FORMATS: [(&str, [&str; 2]); 23] = [
     ("jobs:DIR --cluster infer", ["first", "second"]),
     ("pbs:DIR/log --cluster infer", ["log", "unused"]),
     ("azure-2019:DIR/machines,DIR/vms", ["machines", "vms"]),
+    ("sacct:DIR/jobs --slurm-conf DIR/slurm.conf", ["slurm.conf", "jobs"]),
 ];
 
 fn check<T>(read: Result<T, TraceError>) {

@@ -116,3 +116,13 @@ def test_a_trace_is_parsed_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     inode = entry.stat().st_ino
     fm.load("part:20:google-2011-t0")
     assert [path.stat().st_ino for path in tmp_path.iterdir()] == [inode]
+
+
+def test_a_table_with_starts_is_its_own_record(tmp_path: Path) -> None:
+    times = {"submit": [0, 1, 2], "start": [0, 1000, 1100], "end": [1000, 1100, 1200]}
+    table = pd.DataFrame({**times, "cpu": [2, 4, 2]})
+    conf = tmp_path / "slurm.conf"
+    conf.write_text("NodeName=n CPUs=4\nSchedulerParameters=bf_interval=7\n")
+    assert fm.replay(table, "recorded", cluster="1:cpu=4").report["metrics"]["wait_s"]["mean"] == 699
+    replayed = fm.replay(table, queue="slurm", slurm_conf=str(conf))
+    assert sorted(replayed.jobs["waiting_time"].to_pylist()) == [0, 5, 999]

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use cell::Cell;
+use cell::{Cell, Machine};
 use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
@@ -25,6 +25,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) examiner: Examiner,
     pub(crate) hash: InputHash,
     pub(crate) parents: Parents,
+    /// The nodes of `--slurm-conf`, until a reader takes them.
+    pub(crate) slurm_nodes: Vec<Machine>,
 }
 
 /// How a history depends on [`HistoryOptions::follows_parents`]. Parts of a trace follow no parents, and this tells
@@ -42,7 +44,7 @@ pub(crate) enum Parents {
 impl<'a> Reader<'a> {
     pub(crate) fn new(source: &'a Source<'a>, read: ReadOptions, options: HistoryOptions) -> Self {
         let (examiner, hash) = (Examiner::new(read), InputHash::default());
-        Self { source, options, examiner, hash, parents: Parents::AsAsked }
+        Self { source, options, examiner, hash, parents: Parents::AsAsked, slurm_nodes: Vec::new() }
     }
 
     /// Reads a file, and hashes it.
@@ -102,6 +104,11 @@ impl Format {
         Self { history, recognises, takes, is_job_table: true, ..Self::new(name, syntax, about) }
     }
 
+    /// Whether it is a list of jobs that a batch system may have written.
+    pub(crate) fn is_log(&self) -> bool {
+        self.is_job_table || self.name == "swf"
+    }
+
     /// Returns all formats.
     #[must_use]
     pub const fn all() -> &'static [Self] {
@@ -130,6 +137,9 @@ impl Format {
         }
         if !reading.columns.is_empty() && !format.takes[1] {
             return Err(source.error("its columns are fixed, so --columns does not apply"));
+        }
+        if reading.slurm_conf.is_some() && !format.is_log() {
+            return Err(source.error("--slurm-conf is for a table of jobs or an SWF log"));
         }
         if reading.tables && format.name != "google-2011" {
             return Err(source.error("--tables is for a folder that `replay --events` wrote"));

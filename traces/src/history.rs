@@ -16,6 +16,7 @@ use cell::{Cell, JobId, MachineId, TaskId};
 use serde::{Deserialize, Serialize};
 
 use crate::Doctor;
+pub use crate::batch_log::{BatchLog, Start};
 use crate::google_2011::{Kinship, TaskKey, Usage};
 
 /// Number of a task in a history: its position in [`Cell::tasks`].
@@ -78,6 +79,8 @@ pub struct History {
     pub decisions: Arc<[Decision]>,
     /// Run times that users asked for, by the trace's job ids.
     pub requested_us: Arc<BTreeMap<u64, u64>>,
+    /// What the log of a batch system tells beside that.
+    pub log: BatchLog,
     /// For jobs that follow others, the ids of these. The tasks of such a job arrive once all tasks of the others have
     /// ended, however they did. A job without tasks that run counts as ended.
     pub dependencies: BTreeMap<u64, Vec<u64>>,

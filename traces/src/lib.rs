@@ -12,6 +12,7 @@
 //!
 //! - `format`, `formats`: the list of formats, and those that are presets of `jobs`.
 //! - `jobs`: any table of jobs. `records` reads its rows from CSV, JSON or Parquet.
+//! - `batch_log`: recorded starts and accounts of such jobs. `slurm_conf`: their scheduler's settings and nodes.
 //! - `google_2011`, `google_2019`, `openb`, `swf`, `alibaba_2017`, `cell_folder`, `manifests`: other readers.
 //! - `scaled`, `part`: traces that are made of others. `timeline` cuts windows and moments out of a history.
 //! - `generated`: seeded workloads with the statistics of published traces.
@@ -25,6 +26,7 @@
 //! - `other_traces`: recognises tables that were taken for `openb`, to name them in errors.
 
 mod alibaba_2017;
+mod batch_log;
 mod cache;
 mod cell_folder;
 mod doctor;
@@ -49,6 +51,7 @@ mod records;
 mod rules;
 pub mod sample;
 mod scaled;
+mod slurm_conf;
 mod source;
 mod streamed;
 mod submissions;
@@ -345,7 +348,7 @@ fn read_history(
     if named.reading.from.is_some() {
         check_within("--from", from_us, &history).map_err(wrong)?;
         history.begin_at(from_us);
-        history.decisions = Default::default();
+        (history.decisions, history.log.starts) = Default::default();
     }
     length_us.into_iter().for_each(|us| history.end_at(from_us.saturating_add(us)));
     tell_format(&mut history.doctor, given, source);
@@ -385,7 +388,10 @@ fn whole_history(
     })?;
     let parse = || {
         let mut reader = Reader::new(source, options, of);
-        let history = read(&mut reader)?;
+        let slurm = slurm_conf::read(&mut reader)?;
+        let mut history = read(&mut reader)?;
+        slurm_conf::tell_unused_nodes(&mut reader);
+        history.log.slurm = slurm.map(Into::into);
         let (doctor, sha256) = (reader.examiner.finish(), reader.hash.finish());
         Ok(ParsedHistory {
             history: History { doctor, sha256, ..history },
@@ -416,6 +422,8 @@ pub struct Traits {
     pub is_google_2011: bool,
     /// Whether it is a list of jobs that begins with an empty cell.
     pub is_job_table: bool,
+    /// Whether it is such a list or an SWF log, which may have [recorded starts](history::BatchLog).
+    pub is_job_log: bool,
     /// Whether its history has the decisions of its own scheduler.
     pub has_decisions: bool,
     /// Whether it is the events of a replay, with the workload beside them.
@@ -435,6 +443,7 @@ pub fn traits(source: &str) -> Traits {
         return Traits {
             is_google_2011,
             is_job_table,
+            is_job_log: is_job_table,
             has_decisions: false,
             has_workload_file: true,
         };
@@ -443,6 +452,7 @@ pub fn traits(source: &str) -> Traits {
     Traits {
         is_google_2011,
         is_job_table: Format::of(&named).is_ok_and(|it| it.is_job_table),
+        is_job_log: Format::of(&named).is_ok_and(Format::is_log),
         has_decisions: (is_google_2011 || named.format == "google-2019")
             && named.reading.from.is_none(),
         has_workload_file: false,

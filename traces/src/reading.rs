@@ -15,6 +15,8 @@ pub struct Reading {
     pub cluster: Vec<String>,
     /// Columns of a table by the fields that they hold.
     pub columns: Vec<String>,
+    /// The file with the settings and the nodes of a Slurm cluster.
+    pub slurm_conf: Option<String>,
     /// Beginning of the window.
     pub from: Option<String>,
     /// Length of the window: `--for`.
@@ -27,8 +29,8 @@ pub struct Reading {
     pub(crate) pools: bool,
 }
 
-const OPTIONS: [&str; 6] =
-    [" --cluster ", " --columns ", " --from ", " --for ", " --at ", " --tables"];
+const OPTIONS: [&str; 7] =
+    [" --cluster ", " --columns ", " --slurm-conf ", " --from ", " --for ", " --at ", " --tables"];
 
 impl Reading {
     /// Splits a source into the trace's own name and its options.
@@ -41,6 +43,7 @@ impl Reading {
             match option.trim() {
                 "--cluster" => reading.cluster.insert(0, value),
                 "--columns" => reading.columns.insert(0, value),
+                "--slurm-conf" => _ = reading.slurm_conf.get_or_insert(value),
                 "--from" => _ = reading.from.get_or_insert(value),
                 "--for" => _ = reading.length.get_or_insert(value),
                 "--at" => _ = reading.at.get_or_insert(value),
@@ -55,13 +58,20 @@ impl Reading {
     /// Returns a source with these options after it.
     #[must_use]
     pub fn join(&self, source: &str) -> String {
-        let Self { cluster, columns, from, length, at, tables, pools: _ } = self;
-        let values = [&cluster[..], columns, from.as_slice(), length.as_slice(), at.as_slice()];
+        let Self { cluster, columns, slurm_conf, from, length, at, tables, pools: _ } = self;
+        let values = [
+            &cluster[..],
+            columns,
+            slurm_conf.as_slice(),
+            from.as_slice(),
+            length.as_slice(),
+            at.as_slice(),
+        ];
         let mut joined = source.to_owned();
         for (option, values) in OPTIONS.iter().zip(values) {
             values.iter().for_each(|value| _ = write!(joined, "{option}{value}"));
         }
-        joined + if *tables { OPTIONS[5] } else { "" }
+        joined + if *tables { OPTIONS[6] } else { "" }
     }
 
     /// Returns a value of `--from` or `--at` on the clock of a trace that begins at `begin_us`; `None` if it is no time.

@@ -28,6 +28,10 @@ const TASK_BYTES_MIN: usize = 400;
 const SHARED_TASKS_MAX: usize = 8;
 const SHARED_LISTS_MAX: usize = 1 << 16;
 
+/// What readers say about [`Run::Never`].
+pub(crate) const NEVER_STARTED: &str =
+    "jobs that never started, held back unless --never-ran offers them";
+
 /// Behaviour of a job's tasks when they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Run {
@@ -303,6 +307,7 @@ impl Submissions {
             nodes: Default::default(),
             decisions: Default::default(),
             requested_us: Default::default(),
+            log: Default::default(),
             dependencies: Default::default(),
             holds_never_ran: false,
             generator: None,

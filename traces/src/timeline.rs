@@ -154,6 +154,11 @@ impl History {
         absent
     }
 
+    /// Returns when each task arrives if nobody waits; `u64::MAX` if it never does.
+    pub(crate) fn arrivals_us(&self) -> Vec<u64> {
+        Timeline::of(self).arrives_us
+    }
+
     /// Returns when the last finite task ends if nobody waits.
     pub(crate) fn last_end_us(&self) -> u64 {
         Timeline::of(self).ends_us.into_iter().filter(|&us| us < 1 << 53).max().unwrap_or(0)

@@ -20,7 +20,9 @@ use crate::error::TraceError;
 use crate::events::{Kinship, TaskKey, Usage};
 use crate::format::Reader;
 use crate::google_2011::{Scale, tables_hash};
-use crate::history::{Act, ActEnd, Arrival, Family, History, Life, Outside, TaskNumber, What};
+use crate::history::{
+    Act, ActEnd, Arrival, BatchLog, Family, History, Life, Outside, TaskNumber, What,
+};
 use crate::input::watch::{self, Aspect};
 use crate::input::{self, InputFile};
 use crate::rules::Rules;
@@ -119,6 +121,8 @@ struct Stored {
     dependencies: BTreeMap<u64, Vec<u64>>,
     requested_us: BTreeMap<u64, u64>,
     usage: Option<Vec<StoredUsage>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    log: Option<BatchLog>,
 }
 
 /// Job id, index, arrival, range of acts, repeated acts, whether the task ran, family.
@@ -262,6 +266,7 @@ impl Stored {
             kinship: kinship.filter(|it| it.1.is_some() || it.2.is_some()).collect(),
             dependencies: history.dependencies.clone(),
             requested_us: (*history.requested_us).clone(),
+            log: Some(history.log.clone()).filter(|it| *it != BatchLog::default()),
             usage: history.usage.as_ref().map(|it| {
                 it.parts().map(|(at, key, used)| (at, key.job, key.index, used)).collect()
             }),
@@ -368,6 +373,7 @@ impl Stored {
             it.into_iter().map(|(at, job, index, used)| (at, TaskKey { job, index }, used))
         });
         Some(History {
+            log: Some(self.log.unwrap_or_default()).filter(BatchLog::is_sound)?,
             source: source.to_owned(),
             first_numbers: History::count(&cell),
             cell,

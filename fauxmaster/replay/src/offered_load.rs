@@ -190,6 +190,7 @@ pub fn of_job_log(
 /// end its distance from the last one.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "times below 2^53")]
 pub fn scale_arrivals(history: &mut History, factor: f64) {
+    history.log.starts = Default::default();
     let begin_us = history.begin_us;
     let scaled = |us: u64| begin_us + ((us - begin_us) as f64 * factor).round() as u64;
     let (mut arrived_us, mut last_us) = (vec![None; history.lives.len()], begin_us);
@@ -229,6 +230,7 @@ pub(crate) fn machine_order(history: &History, seed: u64) -> Vec<Vec<usize>> {
 /// Gives the cell `count` machines: the first ones of a random order, which is repeated for clones.
 /// A removed machine takes its pinned tasks with it. A clone has none, and fails with its original.
 pub fn resize_cell(history: &mut History, count: usize, seed: u64) {
+    history.log.starts = Default::default();
     let order = machine_order(history, seed);
     let mut machines = Vec::new();
     let mut copies: Vec<Vec<MachineId>> = vec![Vec::new(); history.cell.machines.len()];

@@ -86,6 +86,7 @@ type When<'a> = &'a dyn Fn(u64, u64) -> u64;
 
 /// Lets each group of jobs arrive as often as `times` says.
 fn arrive(history: &mut History, when: When<'_>, wanted: &dyn Fn(TaskNumber) -> u64) {
+    history.log.starts = Default::default();
     let group_of = groups(history);
     // Tasks that are there at the beginning stay as they are.
     let mut is_fixed = vec![false; history.lives.len()];
@@ -190,6 +191,18 @@ fn add_copy(
             (time_us, when(salt, time_us))
         });
         let time_us = to_us + (time_us - from_us);
+        // A job that the end of its log cut off would otherwise run to its time limit.
+        let is_cut = |it: TaskNumber| {
+            let life = &history.lives[it as usize];
+            life.acts.is_empty()
+                && life.has_run
+                && history.requested_us.contains_key(&original_job(life.key.job))
+        };
+        let time_us = if matches!(what, What::Kill(it) if is_cut(it)) {
+            time_us.min(end_us)
+        } else {
+            time_us
+        };
         if time_us <= end_us {
             history.outside.push(Outside { time_us, what });
         }

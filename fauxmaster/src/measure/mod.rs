@@ -90,6 +90,13 @@ enum Read {
 }
 
 impl Input {
+    pub(crate) fn history(&self) -> Option<&traces::history::History> {
+        match &self.0 {
+            Read::History(work) => Some(&work.recording),
+            Read::Moment(_) => None,
+        }
+    }
+
     /// Returns the SHA-256 of the files that were read.
     #[must_use]
     pub fn sha256(&self) -> &str {
@@ -240,7 +247,7 @@ impl Setup {
                 let options = run.options(custom)?;
                 if run.is_recorded() {
                     ensure!(!self.resamples, "--resample cannot change the --recorded schedule");
-                    return Ok(());
+                    return work.check_recorded();
                 }
                 run.check_for(work, &[options])
             }

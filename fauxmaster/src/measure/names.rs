@@ -1,7 +1,7 @@
 //! The names of what a run measures: a key, and after dots a statistic, a cause or a group, as in
 //! `wait_s.p99.batch`.
 
-use replay::metrics::{METRICS, SIZES, Unit};
+use replay::metrics::{METRICS, SIZES, Unit, WIDTHS};
 
 use super::Command;
 
@@ -35,6 +35,9 @@ pub enum Form {
 
 /// Key, label, unit and form, and the words that may follow the key.
 type Entry = (&'static str, &'static str, Unit, Form, &'static [&'static [&'static str]]);
+
+/// Beginning of the name of a class by width, which would otherwise be one by size.
+pub(super) const WIDTH: &str = "width-";
 
 const BANDS: &[&str] = &["monitoring", "production", "batch", "free"];
 const PROD: &[&str] = &["prod", "non-prod"];
@@ -117,7 +120,7 @@ pub fn quantity(command: Command, name: &str) -> Result<Quantity, String> {
             "cpu" | "ram" | "gpu" => word.to_uppercase(),
             "1" => "1 task".to_owned(),
             size if SIZES.contains(&size) => format!("{size} tasks"),
-            word => word.to_owned(),
+            word => word.replace(WIDTH, "width "),
         });
         let label = [key_label.to_owned()].into_iter().chain(words).collect::<Vec<_>>().join(", ");
         Quantity { label, key_label, unit, form }
@@ -130,7 +133,10 @@ pub fn quantity(command: Command, name: &str) -> Result<Quantity, String> {
     }
     if let Some(metric) = shared.clone().find(|metric| metric.key == key) {
         let (statistics, groups) = metric.parts();
-        let is_group = |word: &&str| groups.contains(word);
+        let widths =
+            WIDTHS.iter().filter(|_| !statistics.is_empty()).map(|it| format!("{WIDTH}{it}"));
+        let groups: Vec<String> = groups.into_iter().map(str::to_owned).chain(widths).collect();
+        let is_group = |word: &&str| groups.iter().any(|it| it == word);
         let fits = match words.split_first().filter(|_| !statistics.is_empty()) {
             Some((statistic, rest)) => {
                 statistics.contains(statistic) && rest.len() < 2 && rest.iter().all(is_group)

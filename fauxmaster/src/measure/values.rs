@@ -90,7 +90,9 @@ const fn side(is_prod: bool) -> &'static str {
 pub(super) fn of_replay(report: &Report) -> Measured {
     let mut all = Measured { warnings: report.warnings.clone(), ..Measured::default() };
     for row in report.metrics.rows().into_iter().filter(|row| row.by != "user") {
-        let parts = [row.metric.key, row.statistic, row.group];
+        let group =
+            format!("{}{}", if row.by == "width" { super::names::WIDTH } else { "" }, row.group);
+        let parts = [row.metric.key, row.statistic, &group];
         let name: Vec<&str> =
             parts.into_iter().filter(|it| !["value", "all"].contains(it)).collect();
         all.numbers.push(Number {
@@ -100,7 +102,8 @@ pub(super) fn of_replay(report: &Report) -> Measured {
         });
     }
     // Stored studies have the report's own two numbers before these metrics.
-    let is_late = |it: &Number| ["cpu_shortages", "migrations"].contains(&&*it.name);
+    let is_late =
+        |it: &Number| ["cpu_shortages", "migrations", "recorded_wait_s"].contains(&&*it.name);
     let late =
         all.numbers.split_off(all.numbers.iter().position(is_late).unwrap_or(all.numbers.len()));
     report.offered_load.into_iter().for_each(|load| all.add("offered_load", load.value));

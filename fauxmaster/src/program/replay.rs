@@ -12,14 +12,15 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use replay::records::{JobRecord, TaskRecord};
 use replay::{NeverRan, Options, Paused, Point, Report, Watch};
+use serde::Serialize;
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
+use traces::ReadOptions;
 use traces::events::Happened;
 use traces::history::History;
 use traces::recorded::Recorded;
 use traces::sample::Sample;
-use traces::{Doctor, ReadOptions};
 
 use super::NAME;
 use super::outputs::{OutputArgs, Outputs};
@@ -94,7 +95,9 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let mut checkpoint = args.checkpoint.clone().map(Checkpoint::at);
     let run = resolve(args, checkpoint.as_ref())?;
     let (work, replay_options, real) = prepare(args, &run)?;
-    tell(args, &work.recording.source, &work.recording.doctor);
+    for line in notes(&work.recording).into_iter().filter(|_| !args.quiet) {
+        complain(NAME, &anyhow::Error::msg(line));
+    }
     if let Some(usage) = &work.recording.usage {
         let table =
             if traces::is_google_2011(&run.trace) { "the table `task_usage`" } else { "the trace" };
@@ -160,9 +163,12 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             .try_for_each(Checkpoint::remove)?;
     }
     let changes = run.changes();
+    let notes = notes(&work.recording);
     let text = match args.json {
-        _ if args.config.recorded => of_recorded(&run, &report, args.json)?,
-        true => json(&report)?,
+        _ if args.config.recorded && work.recording.log.starts.is_empty() => {
+            of_recorded(&run, Noted { report: &report, notes }, args.json)?
+        }
+        true => json(&Noted { report: &report, notes })?,
         false if changes.is_empty() => of_replay(&report),
         false => format!("changed by{changes}\n{}", of_replay(&report)),
     };
@@ -184,13 +190,17 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     Ok(if is_interrupted { ExitCode::from(INTERRUPTED) } else { ExitCode::SUCCESS })
 }
 
-/// Reports on stderr what is odd about the trace.
-fn tell(args: &Arguments, trace: &str, doctor: &Doctor) {
-    if !args.quiet && !traces::is_bundled(trace) {
-        for line in doctor.lines(|_| true) {
-            complain(NAME, &anyhow::Error::msg(line));
-        }
-    }
+/// A report with what the reader says about its trace.
+#[derive(Serialize)]
+struct Noted<'a> {
+    #[serde(flatten)]
+    report: &'a Report,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
+}
+
+fn notes(history: &History) -> Vec<String> {
+    history.doctor.lines(|_| !traces::is_bundled(&history.source))
 }
 
 /// Returns a progress bar, which shows only on a terminal.
@@ -289,8 +299,8 @@ impl Watch for Onlooker<'_> {
 
 /// Formats the recorded cell. Its hourly samples count every row of the tables, also those of tasks that
 /// a replay holds back.
-fn of_recorded(run: &Run, report: &Report, is_json: bool) -> anyhow::Result<String> {
-    let mut all = serde_json::to_value(report)?;
+fn of_recorded(run: &Run, noted: Noted<'_>, is_json: bool) -> anyhow::Result<String> {
+    let (report, mut all) = (noted.report, serde_json::to_value(noted)?);
     let mut samples = report.samples.iter().map(|point| point.sample.clone()).collect();
     if traces::has_rows(&run.trace) && run.sample_every.micros() == Options::SAMPLE_EVERY_US {
         samples = hourly_samples(run)?;

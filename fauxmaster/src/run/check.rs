@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use replay::{Autoscaling, Away, Options};
-use scheduler::queue::discipline_of;
 use scheduler::{Examine, UsageRatio};
 
 use super::choices::{AfterEvictionName, CommitName};
@@ -29,15 +28,16 @@ const WITH_RECORDED: [&str; 10] = [
     "no-index",
 ];
 
-/// Checks that a trace has the decisions of its own scheduler.
+/// Checks that a trace has the decisions of its own scheduler, or is a log that may have them.
 ///
 /// # Errors
 /// If it has not.
 pub fn check_recorded(trace: &str) -> anyhow::Result<()> {
+    let traits = traces::traits(trace);
     ensure!(
-        traces::traits(trace).has_decisions,
-        "{trace}: the recorded schedule is known only for google-2011-4h, google-2011:DIR and parts of them, and for \
-         google-2019:DIR, from their beginning"
+        traits.has_decisions || traits.is_job_log,
+        "{trace}: the recorded schedule is known only for google-2011-4h, google-2011:DIR and parts of them, for \
+         google-2019:DIR, and for logs of jobs with their starts, from their beginning"
     );
     Ok(())
 }
@@ -45,7 +45,12 @@ pub fn check_recorded(trace: &str) -> anyhow::Result<()> {
 impl Run {
     /// Refuses options that exclude each other, or that would have no effect under these policies.
     pub(crate) fn check(&self, policies: &[String]) -> anyhow::Result<()> {
-        self.check_queue()?;
+        self.queueing()?;
+        self.check_read_by(std::slice::from_ref(&self.queue))?;
+        ensure!(
+            self.preemption_cost.0.is_zero() || self.after_eviction == AfterEvictionName::Continue,
+            "--preemption-cost needs --after-eviction continue"
+        );
         policies.iter().try_for_each(|name| exclude(&self.features(name)))?;
         self.check_accounting()?;
         self.check_schedulers()?;
@@ -70,30 +75,6 @@ impl Run {
         if self.is_recorded() && policies.len() == 1 {
             self.check_unchanged()?;
         }
-        Ok(())
-    }
-
-    fn check_queue(&self) -> anyhow::Result<()> {
-        let named = discipline_of(&self.queueing()?.settings).map_err(anyhow::Error::msg)?;
-        for (option, is_given, readers) in [
-            ("weights", !self.weights.is_empty(), &["drf", "fair-share"][..]),
-            ("half-life", self.half_life != DEFAULT.half_life, &["fair-share"]),
-            ("thresholds", self.thresholds != DEFAULT.thresholds, &["tiresias", "tiresias-nsdi"]),
-        ] {
-            ensure!(
-                !is_given || readers.contains(&named.name),
-                "--{option} needs --queue {}",
-                readers.join(" or ")
-            );
-        }
-        ensure!(
-            !self.oracle || named.reads_times,
-            "--oracle needs a --queue that plans by run times"
-        );
-        ensure!(
-            self.preemption_cost.0.is_zero() || self.after_eviction == AfterEvictionName::Continue,
-            "--preemption-cost needs --after-eviction continue"
-        );
         Ok(())
     }
 
@@ -140,7 +121,11 @@ impl Run {
         check_recorded(&self.trace)?;
         let plain = RunConfig { trace: self.trace.clone(), ..RunConfig::default() };
         let differences = self.differences(&plain.unchecked(&[self.policy_name().to_owned()]));
-        match differences.iter().find(|(name, _)| !WITH_RECORDED.contains(&name.as_str())) {
+        let is_log = traces::traits(&self.trace).is_job_log;
+        let is_honoured = |name: &str| {
+            WITH_RECORDED.contains(&name) || is_log && ["drain", "per-processor"].contains(&name)
+        };
+        match differences.iter().find(|(name, _)| !is_honoured(name)) {
             Some((name, _)) => bail!("--{name} cannot change the --recorded schedule"),
             None => Ok(()),
         }
@@ -203,9 +188,20 @@ impl Run {
             "--gang-rack needs a trace with gangs, whose machines name their racks"
         );
         let weights = self.queueing()?.settings.weights;
-        if let Some(user) = weights.keys().find(|user| !history.cell.users.contains(user)) {
-            bail!("--weights: the trace has no user {user:?}");
+        let accounts = if self.queue == "slurm" { &*history.log.accounts } else { &[] };
+        if let Some(name) =
+            weights.keys().find(|it| !history.cell.users.contains(it) && !accounts.contains(it))
+        {
+            bail!(
+                "--weights: the trace has no user {}{name:?}",
+                if accounts.is_empty() { "" } else { "or account " }
+            );
         }
+        let fair_share_weight = history.log.slurm.as_ref().map_or(0, |it| it.fair_share_weight);
+        ensure!(
+            self.queue != "slurm" || weights.is_empty() || fair_share_weight > 0,
+            "--weights has no effect under --queue slurm without a --slurm-conf that has PriorityWeightFairshare"
+        );
         let is_cut = !work.is_generated() && history.end_us >= self.until_us();
         ensure!(
             !(is_cut && self.drain && traces::is_google_2011(&history.source)),

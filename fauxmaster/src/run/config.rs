@@ -3,11 +3,9 @@
 
 use std::sync::LazyLock;
 
-use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, Command, FromArgMatches, ValueEnum};
 use replay::Autoscaling;
 use scheduler::Ordering;
-use scheduler::queue::DISCIPLINES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -15,6 +13,7 @@ use super::choices::{
     AfterEvictionName, ChildrenName, CommitName, ConflictsName, InitialState, NeverRanName, Preset,
     RackName, ReclaimName,
 };
+use super::queues;
 use super::values::{
     AwayArg, BandRatioArg, DecisionTimeArg, FactorArg, SchedulersArg, ShareArg, TimeArg, steps,
 };
@@ -128,7 +127,7 @@ pub struct RunConfig {
     /// Running time that each preemption adds to a task, such as 40s.
     #[arg(long, value_name = "TIME", default_value = "0s")]
     pub preemption_cost: TimeArg,
-    /// Weights of users under drf and fair-share; others have 1.
+    /// Weights of users under drf and fair-share, and shares of users and accounts under slurm; others have 1.
     #[arg(long, value_name = "USER=N", value_delimiter = ',')]
     pub weights: Vec<String>,
     /// Time in which past usage halves under fair-share.
@@ -218,12 +217,6 @@ pub struct RunConfig {
     /// Compare all scores to find the best, instead of using an index.
     #[arg(long)]
     pub no_index: bool,
-}
-
-/// The values of `--queue`: the orders, and the disciplines but the first, which is what `fifo` means for gangs.
-pub(crate) fn queues() -> PossibleValuesParser {
-    let disciplines = DISCIPLINES[1..].iter().map(|it| PossibleValue::new(it.name).help(it.about));
-    PossibleValuesParser::new(orders().chain(disciplines))
 }
 
 static PARSER: LazyLock<Command> =

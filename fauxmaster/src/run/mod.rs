@@ -10,7 +10,7 @@
 //!
 //! Only values count, never whether the user wrote them, so writing a default changes nothing.
 //!
-//! - `config`: the options. `choices` and `values`: their types.
+//! - `config`: the options. `choices` and `values`: their types. `queues`: those of disciplines.
 //! - `resolve`: the defaults. `exclusions`: features that do not combine. `check`: all other refusals.
 //! - `settings` and `workload`: what the options mean to the engine and to the trace.
 
@@ -18,6 +18,7 @@ mod check;
 pub(crate) mod choices;
 mod config;
 mod exclusions;
+mod queues;
 mod resolve;
 mod settings;
 pub(crate) mod values;
@@ -33,9 +34,9 @@ use serde_json::Value;
 pub use self::check::check_recorded;
 use self::choices::CommitName;
 pub use self::config::RunConfig;
-pub(crate) use self::config::queues;
 pub(crate) use self::exclusions::exclude_order;
 pub use self::exclusions::{Feature, exclude, exclusion_table};
+pub use self::queues::queues;
 pub use self::resolve::is_of_google;
 use self::values::TimeArg;
 use crate::args::AccountingName;

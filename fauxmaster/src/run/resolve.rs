@@ -49,6 +49,11 @@ pub fn is_of_google(whole: &str) -> bool {
     traces::is_google_2011(from.as_deref().unwrap_or(whole))
 }
 
+/// Whether a policy takes a job log off its pool.
+fn chooses_nodes(policy: &str) -> bool {
+    ![POLICY, Scenario::RECORDED].contains(&policy)
+}
+
 impl RunConfig {
     /// Fills in all defaults, and checks what can be checked without the policy and the trace. Resolving the result again
     /// changes nothing.
@@ -65,10 +70,20 @@ impl RunConfig {
     ///
     /// # Errors
     /// As [`RunConfig::resolve`].
-    pub fn resolve_for(mut self, policies: &[String]) -> anyhow::Result<Run> {
+    pub fn resolve_for(self, policies: &[String]) -> anyhow::Result<Run> {
+        let queue = self.queue.clone();
+        self.resolve_among(policies, &[queue])
+    }
+
+    /// Does the same for each of these policies under each of these values of `--queue`.
+    ///
+    /// # Errors
+    /// As [`RunConfig::resolve`].
+    pub fn resolve_among(mut self, policies: &[String], queues: &[String]) -> anyhow::Result<Run> {
         self.name_trace(policies.iter().any(|it| it == Scenario::RECORDED))?;
         let run = self.unchecked(policies);
-        run.check(policies)?;
+        run.check_read_by(queues)?;
+        queues.iter().try_for_each(|name| run.with_queue(name).check(policies))?;
         Ok(run)
     }
 
@@ -109,7 +124,7 @@ impl RunConfig {
             self.commit.take_if(|it| *it == CommitName::Incremental);
         }
         self.cells.take_if(|count| *count == 1);
-        let is_needed = self.needs_processors() || policies.iter().any(|it| it != POLICY);
+        let is_needed = self.needs_processors() || policies.iter().any(|it| chooses_nodes(it));
         self.per_processor = self.is_swf() && (self.per_processor || is_needed);
         Run(self)
     }
@@ -151,7 +166,7 @@ impl RunConfig {
 
     /// Whether a resolved option is about the single processors or nodes of a job log.
     fn needs_processors(&self) -> bool {
-        self.policy_name() != POLICY
+        chooses_nodes(self.policy_name())
             || self.sample.is_some()
             || self.spread
             || self.accounting != Some(AccountingName::Limits)

@@ -75,7 +75,7 @@ impl Run {
             }
             return Ok(options);
         }
-        work.scenario.is_recorded = true;
+        work.follow_record(self.drain)?;
         self.until.into_iter().for_each(|until| work.run_until(until.micros()));
         // A recording of any length can be described.
         if self.warm_up_time() == WARM_UP && self.check_window(work, work.window_us()).is_err() {

@@ -28,7 +28,7 @@ fn times(site: &Site, options: &str, column: &str) -> BTreeMap<String, Option<f6
     by_job(&site.rows("out.csv"), "job_id", column)
 }
 
-fn list(site: &Site, options: &str, column: &str) -> Vec<f64> {
+pub(crate) fn list(site: &Site, options: &str, column: &str) -> Vec<f64> {
     times(site, options, column).into_values().map(|it| it.unwrap_or(-1.0)).collect()
 }
 
@@ -49,7 +49,7 @@ fn assert_same(
 }
 
 /// Makes a table of jobs on machines, each given as the lines of a CSV file with spaces between.
-fn table(machines: &str, jobs: &str) -> Site {
+pub(crate) fn table(machines: &str, jobs: &str) -> Site {
     let site = Site::new("jobs:@/machines.csv,@/jobs.csv");
     site.write("machines.csv", machines.split(' '));
     site.write("jobs.csv", jobs.split(' '));

@@ -180,7 +180,7 @@ fn assert_round_trip(folder: &Path, trace: &str, options: &str) -> Value {
     let [first, second] = lines.map(|line| {
         let mut report = json(folder, &format!("replay {line} {options} --tasks tasks.csv"));
         report["trace"] = fs::read_to_string(folder.join("tasks.csv")).unwrap().into();
-        report.as_object_mut().unwrap().retain(|key, _| !key.contains("sha256"));
+        report.as_object_mut().unwrap().retain(|key, _| !key.contains("sha256") && key != "notes");
         report
     });
     for (key, value) in first.as_object().unwrap() {

@@ -101,7 +101,7 @@ def replay(
     `options` are those of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`, `drain`,
     `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
     `never_ran`, `children`, `back_off`, `reclaim`, `load`, `cells`, `machines_fail`, `pass_every`,
-    `master_away`, `per_processor`, `warm_up` and `sample_every`;
+    `master_away`, `queue`, `slurm_conf`, `per_processor`, `warm_up` and `sample_every`;
     also `scale` and `auto_limits`, whose baseline is a second replay by the same function or object.
 
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.

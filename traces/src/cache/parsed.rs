@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::events::{Kinship, Usage};
 use crate::format::Parents;
-use crate::history::{Act, Decision, Family, History, Life, Outside, TaskNumber};
+use crate::history::{Act, BatchLog, Decision, Family, History, Life, Outside, TaskNumber};
 use crate::{Doctor, Example, FileRows, Finding, FindingKind, Trace, Workload};
 
 #[derive(Serialize, Deserialize)]
@@ -55,6 +55,7 @@ struct StoredHistory {
     nodes: Arc<[Machine]>,
     decisions: Arc<[Decision]>,
     requested_us: Arc<BTreeMap<u64, u64>>,
+    log: BatchLog,
     dependencies: BTreeMap<u64, Vec<u64>>,
     holds_never_ran: bool,
     generator: Option<String>,

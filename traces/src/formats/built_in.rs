@@ -32,7 +32,7 @@ pub(super) const GOOGLE_2011: Format = Format {
         if let Some(history) = workload_file::history(reader)? {
             return Ok(history);
         }
-        let Reader { source, options, examiner, hash, parents } = reader;
+        let Reader { source, options, examiner, hash, parents, .. } = reader;
         let tables = Tables::of(source, examiner)?;
         let (history, of_children) =
             google_2011::history(source.given, &tables, *options, examiner, hash)?;
@@ -60,7 +60,7 @@ pub(super) const OPENB: Format = Format {
     snapshot: Some(|Reader { source, examiner, hash, .. }| {
         Ok((openb::read(&source.lists()?, examiner, hash)?, Workload::All))
     }),
-    history: Some(|Reader { source, options, examiner, hash, parents }| {
+    history: Some(|Reader { source, options, examiner, hash, parents, .. }| {
         *parents = Parents::None;
         openb::history(source.given, &source.lists()?, *options, examiner, hash)
     }),
@@ -130,7 +130,7 @@ pub(super) const SWF: Format = Format {
 };
 
 pub(super) const ALIBABA_2017: Format = Format {
-    history: Some(|Reader { source, options, examiner, hash, parents }| {
+    history: Some(|Reader { source, options, examiner, hash, parents, .. }| {
         *parents = Parents::None;
         alibaba_2017::history(source.given, &source.folder()?, *options, examiner, hash)
     }),

@@ -38,9 +38,10 @@ pub(crate) const PRESET: Preset = Preset {
 };
 
 /// The columns that the records become. Amounts are for the whole job.
-const COLUMNS: [&str; 14] = [
+const COLUMNS: [&str; 15] = [
     "id",
     "user",
+    "account",
     "queue",
     "ctime",
     "etime",
@@ -83,6 +84,19 @@ fn bytes(text: &str) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(each << (10 * power))
 }
 
+/// Counts the processors in an `exec_host` such as `a/0*4+b/0-3,7+c/1`.
+fn slot_count(hosts: &str) -> Option<u64> {
+    let slots = hosts.split('+').filter_map(|it| it.split_once('/')).flat_map(|it| it.1.split(','));
+    let count = |slot: &str| match (slot.split_once('*'), slot.split_once('-')) {
+        (Some((_, count)), _) => count.parse().ok(),
+        (_, Some((first, last))) => {
+            last.parse::<u32>().ok()?.checked_sub(first.parse().ok()?)?.checked_add(1)
+        }
+        _ => Some(1),
+    };
+    slots.map(|it| count(it).map(u64::from)).sum()
+}
+
 /// What a request such as `4:ppn=8:gpus=1+n7` or `2:ncpus=8:mem=8gb` adds up to.
 #[derive(Default)]
 struct Request {
@@ -123,6 +137,7 @@ impl Request {
 struct Log<'a> {
     file: &'a InputFile,
     text: Text<'a>,
+    line_end: u8,
     next: usize,
     line: u64,
     names: Vec<String>,
@@ -135,7 +150,9 @@ impl<'a> Log<'a> {
     fn open(file: &'a InputFile) -> Result<Self, TraceError> {
         let names = COLUMNS.map(str::to_owned).into();
         let (row, unread, other_records) = Default::default();
-        Ok(Self { file, text: file.text()?, next: 0, line: 0, names, row, unread, other_records })
+        let text = file.text()?;
+        let line_end = if text.bytes.contains(&b'\n') { b'\n' } else { b'\r' };
+        Ok(Self { file, text, line_end, next: 0, line: 0, names, row, unread, other_records })
     }
 }
 
@@ -155,7 +172,8 @@ fn row<'a>(id: &str, pairs: &BTreeMap<&'a str, &'a str>) -> Result<Vec<String>, 
         .unwrap_or_default();
     // Torque's `ncpus` is a default that a request for nodes overrides.
     let stated = read(&["ncpus", "procs"], number)?.filter(|_| !request.has_cpus);
-    let cpus = stated.unwrap_or(request.cpus).max(1);
+    let given = pairs.get("exec_host").and_then(|it| slot_count(it)).filter(|_| !request.has_cpus);
+    let cpus = stated.unwrap_or(request.cpus.max(given.unwrap_or(0))).max(1);
     let gpus = read(&["ngpus", "gpus", "gpu"], number)?.unwrap_or(request.gpus);
     let each = read(&["pmem"], bytes)?.map(|it| it.saturating_mul(cpus));
     let ram = read(&["mem"], bytes)?.or(each).unwrap_or(request.bytes);
@@ -166,7 +184,7 @@ fn row<'a>(id: &str, pairs: &BTreeMap<&'a str, &'a str>) -> Result<Vec<String>, 
     let state =
         if pairs.get("Exit_status").is_none_or(|it| *it == "0") { "finished" } else { "failed" };
     let walltime = listed(&["walltime"]).map_or("", |it| *it.1);
-    let texts = [id.to_owned()].into_iter().chain(COLUMNS[1..7].iter().map(|key| own(key)));
+    let texts = [id.to_owned()].into_iter().chain(COLUMNS[1..8].iter().map(|key| own(key)));
     let texts = texts.chain([walltime.to_owned(), state.to_owned(), hosts.join(",")]);
     Ok(texts.chain([nodes, cpus, gpus, ram].map(|it| it.to_string())).collect())
 }
@@ -179,7 +197,7 @@ impl Rows for Log<'_> {
     fn advance(&mut self) -> Option<Result<(), TraceError>> {
         loop {
             let rest = self.text.bytes.get(self.next..).unwrap_or_default();
-            let end = memchr::memchr(b'\n', rest);
+            let end = memchr::memchr(self.line_end, rest);
             self.line += 1;
             let (file, line) = (self.file.label.to_string(), self.line);
             if let Some(problem) = self.text.broken_off.take_if(|_| end.is_none()) {
@@ -248,5 +266,30 @@ impl Rows for Log<'_> {
             &self.file.label,
             std::mem::take(&mut self.other_records),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_line_end_divides_records() {
+        for end in ["\n", "\r\n", "\r"] {
+            let record = |id| format!("01/01/2024 01:00:00;E;{id};ctime=5 start=5 end=9{end}");
+            let log = record(1) + &record(2);
+            let history = crate::testing::history_of(
+                "pbs:DIR/l --cluster infer",
+                &[("l", &log)],
+                crate::testing::STRICT,
+            );
+            assert_eq!(history.unwrap().lives.len(), 2, "{end:?}");
+        }
+    }
+
+    #[test]
+    fn slots_are_counted_in_every_notation() {
+        assert_eq!(slot_count("a/0*4+b/0-3,7+c/1"), Some(10));
+        assert_eq!(slot_count("a/3-1"), None);
     }
 }

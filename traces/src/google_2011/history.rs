@@ -467,6 +467,7 @@ impl Builder {
         self.decisions.sort_by_key(|it| it.time_us);
         let history = History {
             decisions: self.decisions.into(),
+            log: Default::default(),
             requested_us: Default::default(),
             dependencies: Default::default(),
             holds_never_ran: false,

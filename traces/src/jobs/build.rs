@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, HashMap};
 
 use cell::{Band, DomainKind, Job, Machine, MilliCpu, Spread, Task, UserId};
 
-use super::machines::{Partitions, Room};
+use super::machines::Room;
 use super::read::{JobRow, Jobs, priority_of};
+use super::rooms::Rooms;
 use super::span::{self, Parts};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::{Parents, Reader};
-use crate::history::{Arrival, History};
-use crate::submissions::{Run, Submission, Submissions, job_of_alike};
+use crate::history::{Arrival, BatchLog, History, Start};
+use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
 
 pub(super) const DAY_US: u64 = 86_400_000_000;
 
@@ -63,7 +64,7 @@ pub(crate) fn build(
         );
     }
     let origin_us = set_clock(&jobs, examiner);
-    let rooms = rooms(&machines, &jobs, examiner);
+    let rooms = Rooms::of(&mut machines, &mut jobs, examiner);
     let dependencies = dependencies(&jobs, examiner)?;
     if dependencies.is_empty() {
         reader.parents = Parents::None;
@@ -84,7 +85,7 @@ pub(crate) fn build(
     let mut kept: Vec<usize> = Vec::with_capacity(jobs.rows.len());
     for (at, job) in jobs.rows.iter().enumerate() {
         let mut remark = |kind, rows| jobs.remark(examiner, kind, rows, job);
-        let Some(room) = &rooms[job.partition as usize] else {
+        let Some(room) = rooms.get(job) else {
             remark(FindingKind::OrphanConstraint, "jobs of partitions without machines, left out");
             continue;
         };
@@ -110,6 +111,9 @@ pub(crate) fn build(
                 FindingKind::ImputedValue,
                 "jobs without CPUs, taken to need a core or one for each GPU",
             );
+        }
+        if job.run() == Run::Never {
+            remark(FindingKind::MissingValue, NEVER_STARTED);
         }
         if job.run() == Run::Unmeasured {
             remark(
@@ -140,7 +144,7 @@ pub(crate) fn build(
         let job = &jobs.rows[at];
         (
             leaders[at],
-            job.partition,
+            (job.partition, job.features),
             job.per_machine,
             job.priority,
             job.milli_gpu > 0 && !job.is_component,
@@ -150,6 +154,9 @@ pub(crate) fn build(
         kept.sort_by_key(|&at| rules(at));
     }
     drop(earliest_us);
+    let none = BTreeMap::new();
+    let obeyed = if reader.options.follows_parents { &dependencies } else { &none };
+    let log = log(&jobs, (&kept, &leaders), obeyed, origin_us, examiner);
     let groups: Vec<&[usize]> =
         kept.chunk_by(|&a, &b| leaders[a] == leaders[b] && rules(a) == rules(b)).collect();
     let plain =
@@ -163,7 +170,7 @@ pub(crate) fn build(
         };
         let first = &jobs.rows[rows[0]];
         requested_us.extend(first.requested.map(|us| (number, us)));
-        let room = |job: &JobRow| rooms[job.partition as usize].as_ref().expect("it was kept");
+        let room = |job: &JobRow| rooms.get(job).expect("it was kept");
         let (mut tasks, mut is_one) = (Vec::new(), !has_gangs);
         for job in rows.iter().map(|&at| &jobs.rows[at]) {
             let (before, parts) = (tasks.len(), parts(job, room(job), has, jobs.spans));
@@ -219,6 +226,7 @@ pub(crate) fn build(
     });
     let mut history = History {
         gangs: has_gangs,
+        log,
         requested_us: BTreeMap::from_iter(requested_us).into(),
         dependencies: dependencies.collect(),
         ..submissions.finish(reader.source.given)?
@@ -280,22 +288,39 @@ fn set_clock(jobs: &Jobs, examiner: &mut Examiner) -> u64 {
     origin_us
 }
 
-/// Returns the room of each partition, by its number.
-fn rooms(machines: &[Machine], jobs: &Jobs, examiner: &mut Examiner) -> Vec<Option<Room>> {
-    let partitions = Partitions::of(machines);
-    let names = &jobs.partitions.all;
-    if !partitions.is_one_pool() {
-        return names.iter().map(|name| partitions.room(name)).collect();
+/// Returns the recorded starts and the accounts of the rows that are kept.
+fn log(
+    jobs: &Jobs,
+    (kept, leaders): (&[usize], &[usize]),
+    before: &BTreeMap<usize, Vec<usize>>,
+    origin_us: u64,
+    examiner: &mut Examiner,
+) -> BatchLog {
+    let (mut log, id) = (BatchLog::default(), |at: usize| leaders[at] as u64 + 1);
+    if jobs.accounts.all.len() > 1 {
+        log.accounts = jobs.accounts.all.clone().into();
+        log.account_of =
+            BTreeMap::from_iter(kept.iter().map(|&at| (id(at), jobs.rows[at].account))).into();
     }
-    if names.len() > 2 {
-        let said = format!(
-            "the machines name no partitions, so all {} share them; `partition={}` in --cluster keeps one apart",
-            names.len() - 1,
-            names[1]
-        );
-        examiner.tell(&jobs.file, said);
+    // The rows of a service start one by one.
+    if !jobs.has_waits || jobs.rows.iter().any(|it| it.service > 0 && !it.is_component) {
+        return log;
     }
-    vec![partitions.room(""); names.len()]
+    let ran = || {
+        kept.iter().copied().filter(|&at| jobs.rows[at].run() != Run::Never && leaders[at] == at)
+    };
+    let start = |at: usize| {
+        let job = &jobs.rows[at];
+        let others = before.get(&at).into_iter().flatten().map(|&it| &jobs.rows[it]);
+        let ends_us =
+            others.filter_map(|it| it.end.or(it.start.zip(it.duration).map(|it| it.0 + it.1)));
+        let (submit_us, start_us) = (job.submit?, job.start.filter(|&it| Some(it) >= job.submit)?);
+        let waited_us = start_us.saturating_sub(ends_us.fold(submit_us, u64::max));
+        Some(Start { job: id(at), at_us: start_us - origin_us, waited_us })
+    };
+    let said = log.set_starts(ran().filter_map(start).collect(), ran().count());
+    said.into_iter().for_each(|it| examiner.tell(&jobs.file, it));
+    log
 }
 
 /// Returns for each row that follows others the positions of these.

@@ -1,14 +1,15 @@
 //! The smallest cluster that a table of jobs shows: `--cluster infer`.
 //!
-//! If the jobs name their nodes, each node gets the most CPUs and GPUs that were in use on it at once, and the partitions of
-//! its jobs. Otherwise all nodes are as large as the largest part of a job, and as many as the peak needs. Nodes that stayed
+//! If the jobs name their nodes, each node gets the most CPUs and GPUs that were in use on it at once, and the partitions and
+//! features of its jobs. Otherwise all nodes are as large as the largest part of a job, and as many as the peak needs. Nodes that stayed
 //! idle are not seen. Memory is left out: jobs rarely fill it, so its peak would constrain what the real nodes did not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Capacity, Machine, MilliCpu};
 
-use super::machines::{COUNT_MAX, add_alike, divided, join_partition};
+use super::features;
+use super::machines::{COUNT_MAX, add_alike, add_node, divided, join_partition};
 use super::read::{JobRow, Jobs};
 use crate::submissions::{Run, TASK_COUNT_MAX};
 
@@ -25,6 +26,8 @@ pub(super) struct Inferred {
     pub(super) machines: Vec<Machine>,
     /// What they were inferred from.
     pub(super) by: &'static str,
+    /// Whether that is a recorded schedule, which needed at least these. Otherwise it is one in which nobody waits.
+    pub(super) is_least: bool,
 }
 
 /// Uses of some machines over time.
@@ -78,10 +81,12 @@ impl Inferred {
         if ran.is_empty() {
             return Err("has no job that ran".to_owned());
         }
+        let is_least = ran.iter().any(|it| it.start.is_some());
         if ran.iter().filter(|it| it.hosts > 0).count() * 10 >= ran.len() * 9 {
             return Ok(Self {
                 machines: named(jobs, &ran)?,
                 by: "the peak of each node that its jobs name",
+                is_least,
             });
         }
         let (mut uses, mut size, mut count) = (Uses::default(), [1000, 0], 1);
@@ -103,7 +108,7 @@ impl Inferred {
         let mut machines = Vec::new();
         let count = needed.fold(count, u64::max).saturating_mul(parts);
         add_alike(&mut machines, count, &Machine { capacity, ..Machine::default() })?;
-        Ok(Self { machines, by: "its largest job and its peak, since it names no nodes" })
+        Ok(Self { machines, by: "its largest job and its peak, since it names no nodes", is_least })
     }
 
     /// Returns the commonest sizes as `--cluster` takes them, and the number of the other machines.
@@ -126,7 +131,7 @@ impl Inferred {
 }
 
 fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
-    let mut nodes: BTreeMap<String, (Uses, BTreeSet<u32>)> = BTreeMap::new();
+    let mut nodes: BTreeMap<String, (Uses, BTreeSet<[u32; 2]>)> = BTreeMap::new();
     let mut use_count = 0;
     for job in ran.iter().filter(|it| it.hosts > 0) {
         let list = &jobs.hosts.all[job.hosts as usize];
@@ -135,33 +140,30 @@ fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
         let share = amounts(job).map(|it| it / hosts.len() as u64);
         use_count += hosts.len() as u64;
         for host in hosts {
-            let (uses, partitions) = nodes.entry(host).or_default();
+            let (uses, kinds) = nodes.entry(host).or_default();
             uses.add(job, share);
-            partitions.insert(job.partition);
+            kinds.insert([job.partition, job.features]);
         }
         if use_count > TASK_COUNT_MAX || nodes.len() as u64 > COUNT_MAX {
             return Err("names too many nodes".to_owned());
         }
     }
     let mut machines = Vec::new();
-    for (name, (uses, partitions)) in nodes {
-        let (parts, capacity) = divided(capacity(uses.peak()));
-        let mut machine = Machine { name, capacity, ..Machine::default() };
-        for partition in
-            partitions.into_iter().filter(|&it| it > 0 && jobs.partitions.all.len() > 2)
-        {
-            join_partition(&mut machine, &jobs.partitions.all[partition as usize]);
+    for (name, (uses, kinds)) in nodes {
+        let mut machine = Machine { name, capacity: capacity(uses.peak()), ..Machine::default() };
+        for [partition, wanted] in kinds.into_iter().map(|it| it.map(|it| it as usize)) {
+            if partition > 0 && jobs.partitions.all.len() > 2 {
+                join_partition(&mut machine, &jobs.partitions.all[partition]);
+            }
+            features::add(&mut machine, &jobs.features.all[wanted]);
         }
-        match parts {
-            1 => machines.push(machine),
-            _ => add_alike(&mut machines, parts, &machine)?,
-        }
+        add_node(&mut machines, machine)?;
     }
     Ok(machines)
 }
 
 /// Expands a host list such as `n[01-03,7],gpu[1-2]-ib`; `None` if it is none, or too long. Source: scontrol(1).
-fn expand(list: &str) -> Option<Vec<String>> {
+pub(crate) fn expand(list: &str) -> Option<Vec<String>> {
     let (mut all, mut names) = (Vec::new(), vec![String::new()]);
     let mut rest = list;
     loop {

@@ -6,6 +6,7 @@ use cell::GPU_DEVICE_COUNT_MAX;
 use cell::queue::PARTITION_PREFIX;
 use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
 
+use super::features;
 use super::mapping::{Field, Mapping, is_known};
 use super::read::{Preset, choices};
 use super::units::Kind;
@@ -45,6 +46,7 @@ pub(super) const FIELDS: &[Field] = &[
     field("machine.partition", Kind::Text, "partition partitions vc virtualcluster"),
     field("machine.rack", Kind::Text, "rack"),
     field("machine.gres", Kind::Text, "gres"),
+    field("machine.features", Kind::Text, "features feature availfeatures availablefeatures"),
 ];
 const NAME: usize = 0;
 const CPU: usize = 1;
@@ -55,6 +57,7 @@ const COUNT: usize = 5;
 const PARTITION: usize = 6;
 const RACK: usize = 7;
 const GRES: usize = 8;
+const FEATURES: usize = 9;
 
 pub(crate) fn join_partition(machine: &mut Machine, partition: &str) {
     machine.attributes.insert(format!("{PARTITION_PREFIX}{partition}"), "true".to_owned());
@@ -92,15 +95,31 @@ impl<'a> Partitions<'a> {
         self.members.keys().all(|name| name.is_empty())
     }
 
+    /// Returns two of these partitions that have a machine in common.
+    pub(super) fn sharing(&self, names: &[String]) -> Option<[&'a str; 2]> {
+        let used = self.members.iter().filter(|it| names.iter().any(|name| name == it.0));
+        let mut first_of = BTreeMap::new();
+        let mut members = used.flat_map(|(&name, all)| all.iter().map(move |it| (name, &it.name)));
+        members.find_map(|(name, machine)| {
+            Some([*first_of.entry(machine).or_insert(name), name]).filter(|it| it[0] != name)
+        })
+    }
+
     /// Returns the room of a partition; `None` if it has no machines. One that no machine names has the machines
     /// without a partition, and a job without one has all.
     pub(crate) fn room(&self, partition: &str) -> Option<Room> {
+        self.room_with(partition, None)
+    }
+
+    /// Does the same for those of its machines that meet a constraint.
+    pub(super) fn room_with(&self, partition: &str, more: Option<Constraint>) -> Option<Room> {
         let rule = |name: &str, predicate| Constraint {
             attribute: format!("{PARTITION_PREFIX}{name}"),
             predicate,
             strength: Strength::Hard,
         };
-        let (constraints, machines) = match self.members.get(partition) {
+        let (mut constraints, mut machines): (_, Vec<&Machine>) = match self.members.get(partition)
+        {
             _ if partition.is_empty() => {
                 let all = self.members.values().flatten().map(|it| (&it.name, *it));
                 (Vec::new(), all.collect::<BTreeMap<_, _>>().into_values().collect())
@@ -112,6 +131,11 @@ impl<'a> Partitions<'a> {
                 (rules.collect(), self.members.get("")?.clone())
             }
         };
+        if let Some(more) = more {
+            machines.retain(|it| more.holds(&it.attributes));
+            machines.first()?;
+            constraints.push(more);
+        }
         let mut sizes: BTreeMap<&Capacity, u64> = BTreeMap::new();
         machines.iter().for_each(|machine| *sizes.entry(&machine.capacity).or_default() += 1);
         let sizes = sizes.into_iter().map(|(size, count)| (size.clone(), count)).collect();
@@ -153,6 +177,17 @@ pub(crate) fn add_alike(
     Ok(())
 }
 
+/// Adds a node under its name, or the machines that it is [`divided`] into.
+pub(super) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result<(), String> {
+    let parts;
+    (parts, node.capacity) = divided(node.capacity);
+    if parts > 1 {
+        return add_alike(machines, parts, &node);
+    }
+    machines.push(node);
+    Ok(())
+}
+
 /// Returns the machines of `--cluster`; `None` if it is not given.
 pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, TraceError> {
     let mut groups: Vec<(u64, Machine)> = Vec::new();
@@ -161,7 +196,9 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
         if option == INFER {
             return Err(wrong("that is for a table of jobs, and goes with no other machines"));
         }
-        let form = || wrong("write COUNT:cpu=C,ram=R,gpu=G, with disk= and partition= if you like");
+        let form = || {
+            wrong("write COUNT:cpu=C,ram=R,gpu=G, with disk=, partition= and feature= if you like")
+        };
         for (at, mut part) in option.split(',').enumerate() {
             if let Some((count, rest)) = part.split_once(':') {
                 let count =
@@ -187,6 +224,7 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
                     size.gpu_count = count.map_err(|it| wrong(&format!("{value} {it}")))?;
                 }
                 "partition" => join_partition(machine, value.trim()),
+                "feature" => features::add(machine, value.trim()),
                 _ => return Err(form()),
             }
         }
@@ -245,6 +283,8 @@ pub(crate) fn read(
         // `sinfo` marks the default partition with a star.
         let partitions = mapping.text(records, PARTITION).unwrap_or_default();
         items(&partitions).for_each(|it| join_partition(&mut machine, it.trim_end_matches('*')));
+        let listed = mapping.text(records, FEATURES).unwrap_or_default();
+        items(&listed).for_each(|it| features::add(&mut machine, it));
         let (count, gpus) = (amount(COUNT)?.unwrap_or(1), machine.capacity.gpu_count);
         let (parts, capacity) = divided(machine.capacity);
         machine.capacity = capacity;
@@ -277,7 +317,7 @@ pub(crate) fn read(
 }
 
 /// Checks the GPUs of a node in a table. Our own limit is 16 devices in 16 instances each.
-fn gpus_of_a_node(count: u64) -> Result<u32, String> {
+pub(crate) fn gpus_of_a_node(count: u64) -> Result<u32, String> {
     u32::try_from(count)
         .ok()
         .filter(|&it| it <= 256)
@@ -285,7 +325,7 @@ fn gpus_of_a_node(count: u64) -> Result<u32, String> {
 }
 
 /// Counts the GPUs in Slurm's generic resources, such as `gpu:a100:4(S:0-1),gpu:t4:1`.
-fn gpus_in(gres: &str) -> u64 {
+pub(crate) fn gpus_in(gres: &str) -> u64 {
     let gpus = gres.split(',').filter_map(|it| it.trim().strip_prefix("gpu:")?.split('(').next());
     gpus.filter_map(|it| it.rsplit(':').next()?.parse::<u32>().ok()).map(u64::from).sum()
 }

@@ -6,20 +6,24 @@
 //! - `units`, `mapping`: find the columns, and read their values.
 //! - `read`: the rows as [`JobRow`]s. `plausibility` warns of what they hardly mean.
 //! - `machines`: the machines. `infer` finds them from the jobs.
+//! - `rooms`: which of them a job may use, by its partition and its `features`.
 //! - `build`: makes tasks of the jobs, and the history.
 //! - `span`: divides a job among nodes.
 
 mod build;
-mod infer;
+pub(crate) mod features;
+pub(crate) mod infer;
 pub(crate) mod machines;
 pub(crate) mod mapping;
 mod plausibility;
 pub(crate) mod read;
+mod rooms;
 mod span;
 #[cfg(test)]
 mod tests;
 pub(crate) mod units;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use cell::Machine;
@@ -39,8 +43,38 @@ pub(crate) fn history(reader: &mut Reader<'_>, preset: &Preset) -> Result<Histor
     build(reader, machines, jobs)
 }
 
-/// Reads the machines from their table, or else from `--cluster`.
+/// Reads the machines from their table, from `--cluster`, or else from `--slurm-conf`, which otherwise adds its features.
 pub(crate) fn machines_of(
+    reader: &mut Reader<'_>,
+    table: Option<&Path>,
+    jobs: &Jobs,
+    preset: &Preset,
+) -> Result<Vec<Machine>, TraceError> {
+    let (source, nodes) = (reader.source, std::mem::take(&mut reader.slurm_nodes));
+    let Some(conf) = source.reading.slurm_conf.as_ref().filter(|_| !nodes.is_empty()) else {
+        return stated(reader, table, jobs, preset);
+    };
+    if table.is_none() && source.reading.cluster.is_empty() {
+        let (mut all, count) = (Vec::new(), nodes.len());
+        nodes
+            .into_iter()
+            .try_for_each(|it| machines::add_node(&mut all, it))
+            .map_err(|it| source.error(it))?;
+        reader.examiner.tell(conf, format!("its {count} nodes are read as {} machines", all.len()));
+        return Ok(all);
+    }
+    let mut all = stated(reader, table, jobs, preset)?;
+    let by_name: BTreeMap<&str, &Machine> = nodes.iter().map(|it| (&*it.name, it)).collect();
+    let known = all.iter_mut().filter_map(|it| Some((*by_name.get(&*it.name)?, it)));
+    let count = known.map(|(node, machine)| features::copy(node, machine)).count();
+    let said = format!(
+        "of its nodes only the features are read, for the {count} machines that have their names"
+    );
+    reader.examiner.tell(conf, said);
+    Ok(all)
+}
+
+fn stated(
     reader: &mut Reader<'_>,
     table: Option<&Path>,
     jobs: &Jobs,
@@ -56,10 +90,14 @@ pub(crate) fn machines_of(
         let inferred = Inferred::of(jobs)
             .map_err(|it| source.error(format!("--cluster infer: the table {it}")))?;
         let (written, by) = (inferred.written(), inferred.by);
-        reader.examiner.tell(
-            &jobs.file,
-            format!("the cluster is inferred from {by}, and may be larger: {written}"),
-        );
+        let doubt = if inferred.is_least {
+            "may be larger"
+        } else {
+            "is so large that hardly a job waits, for lack of starts"
+        };
+        reader
+            .examiner
+            .tell(&jobs.file, format!("the cluster is inferred from {by}, and {doubt}: {written}"));
         return Ok(inferred.machines);
     }
     match (table, machines::of_cluster(source)?) {
@@ -70,6 +108,11 @@ pub(crate) fn machines_of(
  }
         (None, Some(machines)) => Ok(machines),
         (None, None) => Err(match Inferred::of(jobs) {
+            Ok(inferred) if !inferred.is_least => source.error(format!(
+                "it has no machines: state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8; hardly a job would wait on {}: {}",
+                inferred.written(),
+                machines::PROPOSAL
+            )),
             Ok(inferred) => source.error(format!(
                 "it has no machines; by {}, there were at least {}: {}, or state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8",
                 inferred.by,

@@ -65,6 +65,8 @@ pub(crate) const FIELDS: &[Field] = &[
     field("per-machine", Kind::Count, "maxpermachine"),
     field("eligible", Kind::Instant, "eligible eligibletime timeeligible"),
     field("hosts", Kind::Text, "nodelist hostlist"),
+    field("account", Kind::Text, "account"),
+    field("features", Kind::Text, "features constraints"),
 ];
 const ID: usize = 0;
 const SUBMIT: usize = 1;
@@ -88,6 +90,8 @@ const SERVICE: usize = 18;
 const PER_MACHINE: usize = 19;
 const ELIGIBLE: usize = 20;
 const HOSTS: usize = 21;
+const ACCOUNT: usize = 22;
+const FEATURES: usize = 23;
 
 /// Fields that have a default, each with what is said about the rows that leave it empty.
 const DEFAULTS: [(usize, &str); 6] = [
@@ -112,7 +116,10 @@ pub(crate) struct JobRow {
     pub(crate) name: String,
     /// Numbers in the [`Names`] of [`Jobs`].
     pub(crate) user: u32,
+    pub(crate) account: u32,
     pub(crate) partition: u32,
+    /// What it asks of its nodes, as Slurm's `--constraint` has it.
+    pub(crate) features: u32,
     /// Rows of one service are tasks of one job.
     pub(crate) service: u32,
     /// Whether the rows of its service start together.
@@ -151,7 +158,9 @@ impl JobRow {
             line,
             name,
             user: 0,
+            account: 0,
             partition: 0,
+            features: 0,
             service: 0,
             is_component: false,
             hosts: 0,
@@ -213,9 +222,14 @@ pub(crate) struct Jobs {
     files: Vec<Arc<str>>,
     pub(crate) rows: Vec<JobRow>,
     pub(crate) users: Names,
+    pub(crate) accounts: Names,
     pub(crate) partitions: Names,
+    pub(crate) features: Names,
     pub(crate) services: Names,
     pub(crate) hosts: Names,
+    /// Whether the table tells submissions from starts.
+    pub(crate) has_waits: bool,
+    pub(crate) has_ids: bool,
     /// Why no job may have a GPU, and what helps.
     pub(crate) gpu_advice: &'static str,
     /// Whether a job that is larger than a node spans nodes.
@@ -339,7 +353,11 @@ impl Jobs {
             file,
             rows: Vec::new(),
             users: names("unknown"),
+            accounts: names("unknown"),
             partitions: names(""),
+            features: names(""),
+            has_waits: false,
+            has_ids: false,
             services: names(""),
             hosts: names(""),
             gpu_advice: Preset::PLAIN.gpu_advice,
@@ -495,6 +513,8 @@ impl Jobs {
             requested: named(REQUESTED, has(REQUESTED)),
         };
         let jobs = self;
+        jobs.has_ids = has(ID);
+        jobs.has_waits = has(SUBMIT) && has(START) && (jobs.has_waits || file_number == 0);
         // Too large a reservation costs nothing until it is used.
         let _ = jobs
             .rows
@@ -545,6 +565,13 @@ impl Jobs {
             }
             if has(DURATION) && job.duration == duration {
                 plausibility::compare_duration(&job, &mut extra);
+            }
+            if mapping.text(records, PARTITION).is_some_and(|it| items(&it).nth(1).is_some()) {
+                extra.remark(
+                    FindingKind::ClippedValue,
+                    "jobs of several partitions, which get the first",
+                    &job,
+                );
             }
             for (field, rows) in DEFAULTS {
                 if mapping.is_empty(records, field) {
@@ -609,6 +636,8 @@ impl Jobs {
             partition: self
                 .partitions
                 .number(text(PARTITION).as_deref().and_then(|it| items(it).next())),
+            account: self.accounts.number(mapping.name(records, ACCOUNT).as_deref()),
+            features: self.features.number(text(FEATURES).as_deref()),
             service: self.services.number(text(SERVICE).as_deref()),
             hosts: self.hosts.number(text(HOSTS).as_deref()),
             submit: amount(SUBMIT)?,

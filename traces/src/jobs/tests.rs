@@ -278,7 +278,8 @@ fn the_files_of_a_folder_are_one_table() {
 fn without_names_of_nodes_the_peak_gives_the_cluster() {
     let table = "submit,duration,cpu,gpu\n0,9,32,16\n1,9,4,1\n20,9,24,4\n";
     assert!(
-        notes(&read("--cluster infer", table).unwrap()).contains("may be larger: 3:cpu=24,gpu=8")
+        notes(&read("--cluster infer", table).unwrap())
+            .contains("for lack of starts: 3:cpu=24,gpu=8")
     );
 }
 

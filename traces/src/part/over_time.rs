@@ -3,7 +3,7 @@
 use cell::{Cell, Job};
 
 use super::Part;
-use crate::history::{Decision, DecisionKind, History, Life, Outside, TaskNumber, What};
+use crate::history::{BatchLog, Decision, DecisionKind, History, Life, Outside, TaskNumber, What};
 
 /// Draws the part with these machines. All versions of a task stay together.
 ///
@@ -65,6 +65,7 @@ pub(crate) fn draw(history: History, machine_count: usize, seed: u64) -> History
     };
     History {
         decisions: history.decisions.iter().filter_map(decided).collect(),
+        log: BatchLog { starts: Default::default(), ..history.log },
         first_numbers: History::count(&cell),
         cell,
         lives,

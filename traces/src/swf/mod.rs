@@ -3,7 +3,7 @@
 //! In: a log, one job a line with 18 fields, and the size of the computer in the comments above. Out:
 //! a [`History`] of machines, and of jobs with a task for each
 //! processor. A job gets all its processors at once or none, for as long as it ran. How long it
-//! waited for them was a decision of the recorded scheduler, and is not used. As a
+//! waited for them was a decision of the recorded scheduler, which no policy sees. As a
 //! [pool](crate::pooled_history), it has one machine, and one task for each job.
 //!
 //! All jobs have one priority, that of production: nobody shares or takes away a processor.
@@ -36,10 +36,10 @@ use self::header::Size;
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::Reader;
-use crate::history::{ActEnd, Arrival, History, TaskNumber};
+use crate::history::{ActEnd, Arrival, History, Start, TaskNumber};
 use crate::input::{InputFile, Place, Text};
 use crate::jobs::machines::{self, Partitions, Room};
-use crate::submissions::{Run, Submission, Submissions, job_of_alike};
+use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
 use crate::table::{Header, Row, Table};
 
 const COLUMNS: &[&str] = &[
@@ -141,6 +141,8 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         users: HashMap::new(),
         jobs: HashMap::new(),
         requested_us: BTreeMap::new(),
+        starts: Vec::new(),
+        ran_count: 0,
     };
     // All tasks are counted before any is made.
     let mut task_count = 0;
@@ -167,7 +169,9 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         }
     }
     machines.into_iter().for_each(|machine| log.submissions.add_machine(machine, 0));
-    let history = log.submissions.finish(source.given)?;
+    let mut history = log.submissions.finish(source.given)?;
+    let said = history.log.set_starts(log.starts, log.ran_count);
+    said.into_iter().for_each(|it| reader.examiner.tell(&file.label, it));
     Ok(History {
         gangs: true,
         nodes: nodes.into(),
@@ -344,6 +348,8 @@ struct Log {
     pools: bool,
     follows_parents: bool,
     requested_us: BTreeMap<u64, u64>,
+    starts: Vec<Start>,
+    ran_count: usize,
     processor_count: u64,
     users: HashMap<String, UserId>,
     /// The first task of each job, and how long it runs, if that is known.
@@ -378,6 +384,15 @@ impl Log {
         let waited_us = line.waited_us.unwrap_or_default();
         let ran_us = line.ran_us.unwrap_or_default();
         self.requested_us.extend(line.requested_us.map(|us| (number.into(), us)));
+        if run == Run::Never {
+            examiner.remark(FindingKind::MissingValue, NEVER_STARTED, &line.place, || {
+                format!("job {number}")
+            });
+        } else {
+            let start = Start { job: number.into(), at_us: submitted_us + waited_us, waited_us };
+            self.starts.extend(line.waited_us.map(|_| start));
+            self.ran_count += 1;
+        }
         let user = self.user(line.user);
         let ram = asked.ram_of_a_task(line.memory, task_count);
         let unstated = Unstated { cpu: false, ram: ram.is_none() };

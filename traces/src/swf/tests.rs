@@ -89,7 +89,7 @@ fn a_job_that_was_cancelled_while_it_waited_never_ran() {
     assert_eq!(has_run, [false, false, true]);
     let kill = |task| Outside { time_us: 9 * SECOND, what: What::Kill(task) };
     assert_eq!(history.outside[3..], [kill(0), kill(1)]);
-    assert_eq!(finding(&history), None);
+    assert_eq!(finding(&history), Some((FindingKind::MissingValue, 1)));
 }
 
 #[test]

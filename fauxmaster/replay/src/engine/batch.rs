@@ -1,5 +1,6 @@
 //! The batch queue of a replay: which tasks wait there, what it is told about them, and their time limits.
 
+use cell::queue::Account;
 use scheduler::Session;
 use scheduler::queue::{Gang, JobQueue, Named, Ticket, discipline_of};
 use traces::history::{History, TaskNumber};
@@ -21,11 +22,29 @@ pub(super) fn set_up<'a>(
     } else if !has_discipline(options, scenario) {
         return;
     }
-    let mut queue = JobQueue::new((named(scenario).make)(settings), settings.clone());
+    let mut settings = settings.clone();
+    if named(scenario).name == "slurm" {
+        settings.slurm = history.log.slurm.clone().unwrap_or_default();
+        settings.half_life_ms = settings.slurm.half_life_ms;
+        settings.accounts = accounts(history).into();
+    }
+    let mut queue = JobQueue::new((named(scenario).make)(&settings), settings);
     if rack.is_none() && has_discipline(options, scenario) {
         queue.pool_if_alike(session.snapshot());
     }
     session.set_job_queue(queue);
+}
+
+/// Returns the accounts of a log, each with its users.
+fn accounts(history: &History) -> Vec<Account> {
+    let mut all = vec![Account::default(); history.log.accounts.len()];
+    all.iter_mut().zip(&*history.log.accounts).for_each(|(it, name)| it.name.clone_from(name));
+    for ((_, job, _), life) in history.cell.tasks().zip(&history.lives) {
+        if let Some(&at) = history.log.account_of.get(&original_job(life.key.job)) {
+            all[at as usize].users.insert(job.user);
+        }
+    }
+    all
 }
 
 /// Whether a discipline is chosen, or a hook is one.
@@ -70,7 +89,11 @@ impl Engine<'_, '_> {
         }
         let queueing = &self.scenario.queueing;
         let mut ticket = Ticket::default();
-        ticket.submitted = task.arrived_us;
+        (ticket.submitted, ticket.submitted_ms) = (task.arrived_us, task.arrived_us / 1000);
+        if self.discipline.name == "slurm" {
+            let account = self.history.log.account_of.get(&original_job(life.key.job));
+            ticket.account = account.map_or(0, |at| at + 1);
+        }
         ticket.ran_ms = task.progress.ran_in_all_us / 1000;
         ticket.restarts = self.options.after_eviction == AfterEviction::Restart;
         ticket.preemption_ms = queueing.preemption_us / 1000;

@@ -57,6 +57,7 @@ impl Engine<'_, '_> {
         let idle_us = self.now_us - *self.drain.idle_since_us.get_or_insert(self.now_us);
         let has_queue = self.record.tallies.0.iter().any(|tally| tally.waiting.count > 0);
         let (scheduler_at, idle_us_max) = match self.session.unadmitted_count() {
+            _ if self.scenario.is_recorded => (scheduler_at, u64::MAX),
             0 => (scheduler_at, IDLE_US_MAX),
             _ => (scheduler_at.min(self.next_tick()), UNADMITTED_US_MAX),
         };
@@ -99,9 +100,12 @@ impl Engine<'_, '_> {
         let source = Source {
             all: &record.collectors,
             cell: &history.cell,
+            log: &history.log,
+            is_gpu_cluster: history.is_gpu_cluster(),
             options,
             scenario,
             window_us: self.now_us.saturating_sub(self.warm_us()),
+            end_us: self.now_us,
             knows_jobs: self.keeps_ledger,
             knows_machines: self.keeps_ledger && self.knows_machines,
             has_time_limits: super::batch::has_discipline(options, scenario),

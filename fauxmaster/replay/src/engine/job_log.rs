@@ -67,6 +67,10 @@ impl JobLog {
             completion_us: since(self.last_us),
             ideal_us: since(self.ideal_end_us),
             submitted: (self.submitted_us, key),
+            width: Some(
+                [self.requested.milli_cpu, self.requested.milli_gpu]
+                    .map(|it| u16::try_from(it.div_ceil(1000)).unwrap_or(u16::MAX)),
+            ),
         }
     }
 

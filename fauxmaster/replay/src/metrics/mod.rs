@@ -19,7 +19,8 @@ use cell::Band;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use self::collectors::METRICS;
-pub use self::collectors::jobs::SIZES;
+use self::collectors::jobs::Observe;
+pub use self::collectors::jobs::{SIZES, WIDTHS};
 pub use self::packing::Packing;
 pub(crate) use self::source::{HOUR_US, Source};
 pub use self::summary::Summary;
@@ -47,7 +48,7 @@ enum Scope {
     Cell,
     Bands,
     Classes,
-    Jobs,
+    Jobs(Observe),
 }
 
 impl Metric {
@@ -60,7 +61,7 @@ impl Metric {
             Scope::Cell => (Vec::new(), Vec::new()),
             Scope::Bands => (Vec::new(), bands),
             Scope::Classes => (Vec::new(), vec!["batch", "service"]),
-            Scope::Jobs => (
+            Scope::Jobs(_) => (
                 Summary::default().statistics().map(|it| it.0).into(),
                 [bands, SIZES.into()].concat(),
             ),
@@ -127,7 +128,18 @@ pub enum Value {
 
 /// The values of [`METRICS`], in their order.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Metrics(Vec<Option<Value>>);
+pub struct Metrics(Vec<Option<Whole>>);
+
+/// A value, with the groups for which the released [`Value`] has no field.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(bound(deserialize = "'de: 'static"))]
+struct Whole {
+    #[serde(flatten)]
+    value: Value,
+    /// Of a distribution over jobs, by [`WIDTHS`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    by_width: Option<BTreeMap<&'static str, Summary>>,
+}
 
 /// One number of [`Metrics`]: a row of a long table.
 #[derive(Clone, Copy, Debug)]
@@ -137,9 +149,9 @@ pub struct Row<'a> {
     pub metric: &'static Metric,
     /// `mean`, `median`, `p99` or `max` of a distribution; else `value`.
     pub statistic: &'static str,
-    /// `all`, `band`, `class`, `size` or `user`.
+    /// `all`, `band`, `class`, `size`, `width` or `user`.
     pub by: &'static str,
-    /// The band, class, size or user; else `all`.
+    /// The band, class, size, width or user; else `all`.
     pub group: &'a str,
     /// The number.
     pub value: f64,
@@ -166,10 +178,18 @@ impl Row<'_> {
 
 impl Metrics {
     pub(crate) fn of(source: &Source<'_>) -> Self {
-        Self(METRICS.iter().map(|metric| Some((metric.compute)(source))).collect())
+        let whole = |metric: &Metric| {
+            let (value, mut by_width) = ((metric.compute)(source), None);
+            if let (Scope::Jobs(observe), Value::Jobs { all, .. }) = (metric.scope, &value) {
+                let groups = source.all.jobs.by_width(observe, all, source.is_gpu_cluster);
+                by_width = Some(groups.into_iter().collect());
+            }
+            Some(Whole { value, by_width })
+        };
+        Self(METRICS.iter().map(whole).collect())
     }
 
-    fn iter(&self) -> impl Iterator<Item = (&'static Metric, &Value)> {
+    fn iter(&self) -> impl Iterator<Item = (&'static Metric, &Whole)> {
         METRICS.iter().zip(&self.0).filter_map(|(metric, value)| Some((metric, value.as_ref()?)))
     }
 
@@ -182,10 +202,16 @@ impl Metrics {
             .for_each(|(metric, it)| drop(it.take_if(|_| !is_kept(metric.key))));
     }
 
+    /// Does the same with the groups by width.
+    #[doc(hidden)]
+    pub fn drop_widths(&mut self) {
+        self.0.iter_mut().flatten().for_each(|it| it.by_width = None);
+    }
+
     /// Returns the number of the whole cell, or the mean over all jobs.
     #[must_use]
     pub fn value(&self, key: &str) -> Option<f64> {
-        match self.iter().find(|(metric, _)| metric.key == key)?.1 {
+        match &self.iter().find(|(metric, _)| metric.key == key)?.1.value {
             Value::Cell { value, .. }
             | Value::Bands { value, .. }
             | Value::Classes { value, .. } => *value,
@@ -197,7 +223,7 @@ impl Metrics {
     #[must_use]
     pub fn rows(&self) -> Vec<Row<'_>> {
         let mut rows = Vec::new();
-        for (metric, value) in self.iter() {
+        for (metric, Whole { value, by_width }) in self.iter() {
             let mut add = |statistic, by, group, value: Option<f64>, is_lower_bound| {
                 rows.extend(value.map(|value| Row {
                     metric,
@@ -225,12 +251,16 @@ impl Metrics {
                     }
                 }
                 Value::Jobs { all, by_band, by_size, by_user } => {
-                    let mut by_size: Vec<_> = by_size.iter().collect();
-                    by_size.sort_by_key(|(size, _)| (size.find(['-', '+']), **size));
+                    let sizes =
+                        SIZES.into_iter().filter_map(|it| Some(("size", it, by_size.get(it)?)));
+                    let widths = WIDTHS
+                        .into_iter()
+                        .filter_map(|it| Some(("width", it, by_width.as_ref()?.get(it)?)));
                     let groups = [("all", "all", all)]
                         .into_iter()
                         .chain(by_band.iter().rev().map(|(band, it)| ("band", band.name(), it)))
-                        .chain(by_size.into_iter().map(|(size, it)| ("size", *size, it)))
+                        .chain(sizes)
+                        .chain(widths)
                         .chain(by_user.iter().map(|(user, it)| ("user", user.as_str(), it)));
                     for (by, group, summary) in groups {
                         for (name, value) in summary.statistics() {
@@ -252,7 +282,7 @@ impl Serialize for Metrics {
 
 impl<'de: 'static> Deserialize<'de> for Metrics {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut all = BTreeMap::<String, Value>::deserialize(deserializer)?;
+        let mut all = BTreeMap::<String, Whole>::deserialize(deserializer)?;
         Ok(Self(METRICS.iter().map(|metric| all.remove(metric.key)).collect()))
     }
 }

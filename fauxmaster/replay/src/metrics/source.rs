@@ -1,6 +1,7 @@
 //! What a collector computes its metrics from at the end, and the ways to group them by band.
 
 use cell::{Band, Cell};
+use traces::history::BatchLog;
 
 use super::Value;
 use super::collectors::Collectors;
@@ -13,10 +14,13 @@ pub(crate) const HOUR_US: f64 = 3.6e9;
 pub(crate) struct Source<'a> {
     pub all: &'a Collectors,
     pub cell: &'a Cell,
+    pub log: &'a BatchLog,
+    pub is_gpu_cluster: bool,
     pub options: &'a Options,
     pub scenario: &'a Scenario,
     /// The time after the warm-up.
     pub window_us: u64,
+    pub end_us: u64,
     /// Whether jobs were followed from the beginning, and whether the machines of tasks are known too.
     pub knows_jobs: bool,
     pub knows_machines: bool,

@@ -83,7 +83,14 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
         !name.ends_with(replay::Options::OPTIMISED) || place_of(name).is_some(),
         "{name}: the optimizer improves the passes of replays; for a packing, use the program `optimizer`"
     );
-    let Some((path, scheduler_name)) = place_of(name) else { return Ok(Policy::by_name(name)?) };
+    let Some((path, scheduler_name)) = place_of(name) else {
+        let policy = Policy::by_name(name);
+        anyhow::ensure!(
+            policy.is_ok() || scheduler::queue::DISCIPLINES.iter().all(|it| it.name != name),
+            "{name} is a queue discipline, and no placement policy: write --queue {name}"
+        );
+        return Ok(policy?);
+    };
     let prefix = name.split(':').next().unwrap_or_default();
     let release = prefix.strip_prefix("kube-").map_or(Some(Release::default()), Release::parse);
     let Some(release) = release.filter(|it| it.is_modelled()) else {

@@ -122,7 +122,11 @@ impl Dump<'_> {
             }
             let line = self.next..self.next + end.unwrap_or(rest.len());
             self.next = line.end + 1;
-            if !self.text[line.clone()].trim().is_empty() {
+            let text = self.text[line.clone()].trim();
+            // A spreadsheet leaves rows of bars alone. A shorter one may be part of free text.
+            let is_empty_row =
+                text.len() + 1 >= self.layout.names.len() && text.bytes().all(|it| it == b'|');
+            if !text.is_empty() && !is_empty_row {
                 return Some(line);
             }
         }

@@ -90,7 +90,7 @@ fn adjust(job: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
     let column = if extra.text(ALLOCATED).is_some() { ALLOCATED } else { REQUESTED };
     let resources = extra.text(column).unwrap_or_default();
     let wrong = |at| extra.error(at, "is not as Slurm writes it");
-    let mut typed_gpus = 0;
+    let (mut typed_gpus, mut has_others) = (0, false);
     for (name, value) in resources.split(',').filter_map(|it| it.split_once('=')) {
         let converted = || dump::converted_count(value)?.try_into().ok();
         let count = || value.parse::<u32>().ok().or_else(converted).ok_or_else(|| wrong(column));
@@ -104,9 +104,11 @@ fn adjust(job: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
             }
             "gres/gpu" => job.milli_gpu = u64::from(count()?) * 1000,
             _ if name.starts_with("gres/gpu:") => typed_gpus += u64::from(count()?) * 1000,
-            _ => {}
+            _ => has_others |= name.starts_with("gres/") || name.starts_with("license/"),
         }
     }
+    // The name of a MIG profile ends in its memory, as `1g.5gb` does.
+    let has_slices = resources.contains("g.") && resources.contains("gb=");
     job.milli_gpu = job.milli_gpu.max(typed_gpus);
     // Before 20.11, what was allocated is for the whole job, and what was requested for each node.
     for (at, node_count) in [(ALLOCATED_GRES, 1), (REQUESTED_GRES, job.nodes)] {
@@ -135,12 +137,17 @@ fn adjust(job: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
     if job.ram.is_some_and(|bytes| bytes >= 1 << 53) {
         return Err(wrong(if extra.has(MEMORY) { MEMORY } else { column }));
     }
-    if is_unallocated {
-        extra.remark(
-            FindingKind::MissingValue,
-            "jobs without memory in AllocTRES, whose ReqMem constrains nothing",
-            job,
-        );
+    for (is_so, rows) in [
+        (is_unallocated, "jobs without memory in AllocTRES, whose ReqMem constrains nothing"),
+        (
+            has_others,
+            "jobs with licences or generic resources other than GPUs, which constrain nothing",
+        ),
+        (has_slices, "jobs with MIG instances, each of which counts as a GPU"),
+    ] {
+        if is_so {
+            extra.remark(FindingKind::MissingValue, rows, job);
+        }
     }
     Ok(true)
 }
@@ -154,10 +161,10 @@ fn adjust_times(job: &mut JobRow, extra: &mut Extra<'_>) {
     if has_no_nodes || has_nothing || job.otherwise == Run::Never || state.starts_with("PENDING") {
         (job.start, job.duration, job.otherwise) = (None, None, Run::Never);
     } else if ["RUNNING", "SUSPENDED"].iter().any(|it| state.starts_with(it)) {
-        (job.end, job.duration, job.otherwise) = (None, None, Run::Endless);
+        (job.end, job.otherwise) = (None, Run::Endless);
         extra.remark(
             FindingKind::MissingValue,
-            "jobs that still ran when the dump was made, taken to run on",
+            "jobs that still ran when the dump was made, and are cut off at that time",
             job,
         );
     } else if let (None, Some(start), Some(end)) = (job.duration, job.start, job.end)
@@ -196,8 +203,25 @@ fn gpus_in(gres: &str, node_count: u32) -> Option<u64> {
 }
 
 fn finish(jobs: &mut Jobs, examiner: &mut Examiner) {
+    if !jobs.has_ids {
+        let said = "without JobID, steps cannot be told from jobs, and count as jobs unless sacct ran with --allocations";
+        examiner.tell(&jobs.file, said.to_owned());
+    }
     drop_repeated(jobs, examiner);
+    censor_running(jobs);
     join_components(jobs, examiner);
+}
+
+/// Kills the jobs that still ran at the last time that the dump tells of. Nobody knows how long they went on, and up to their
+/// time limits they would keep others waiting for days after the last arrival.
+fn censor_running(jobs: &mut Jobs) {
+    let last = |job: &JobRow| {
+        job.end.or(job.start.map(|it| it + job.duration.unwrap_or(0))).max(job.submit)
+    };
+    let dumped_us = jobs.rows.iter().filter_map(last).max();
+    for job in jobs.rows.iter_mut().filter(|it| it.otherwise == Run::Endless) {
+        (job.end, job.duration) = (dumped_us, None);
+    }
 }
 
 /// Keeps one row of each run. `sacct` lists all jobs that lived in its period, so joined dumps overlap; the row that has
@@ -239,9 +263,13 @@ fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
     for ((id, _), rows) in runs.into_iter().filter(|it| it.1.len() > 1) {
         let first = jobs.rows[rows[0]].clone();
         let is_apart = rows.iter().any(|&at| jobs.rows[at].partition != first.partition);
+        let has_one_wish = rows.iter().all(|&at| jobs.rows[at].features == first.features);
         let note = match is_apart {
             true => {
                 "heterogeneous jobs in several partitions, read as gangs that may use all machines"
+            }
+            false if !has_one_wish => {
+                "heterogeneous jobs with several sets of features, read as gangs without any"
             }
             false => "heterogeneous jobs, whose components are read as one gang",
         };
@@ -253,6 +281,8 @@ fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
             let job = &mut jobs.rows[at];
             (job.service, job.is_component, job.submit) = (service, true, submit);
             job.partition = if is_apart { 0 } else { job.partition };
+            // One gang has one set of rules.
+            job.features = if has_one_wish { job.features } else { 0 };
         }
     }
 }

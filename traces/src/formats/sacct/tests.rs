@@ -41,7 +41,7 @@ fn a_dump_is_the_same_in_every_layout() {
         8                       2025-03-03T08:00:00 2025-03-03T08:00:00 2025-03-03T09:00:00  COMPLETED          2\n";
     for text in [
         aligned,
-        "JobIDRaw|Submit|Start|End|AllocTRES|\n7|HOUR|cpu=4|\n7.0|HOUR|cpu=4|\n8|HOUR|cpu=2|\n",
+        "JobIDRaw|Submit|Start|End|AllocTRES|\n7|HOUR|cpu=4|\n7.0|HOUR|cpu=4|\n8|HOUR|cpu=2|\n|||||\n",
         "7|ann|HOUR|COMPLETED|4\n8|b|b|HOUR|FAILED|2\n",
         "7|HOUR|01:00:00|COMPLETED|1|cpu=4,node=1\n8|HOUR|01:00:00|FAILED|1|cpu=2,node=1\n",
         "JobID|JobName|User|Submit|Start|End|NCPUS\n7|\"sort|uniq|ann|HOUR|4\n8|3.5\"|bob|HOUR|2\n",
@@ -81,6 +81,25 @@ fn a_job_runs_for_its_elapsed_time_or_on_if_it_has_not_ended() {
     let history = read("1:cpu=8", text).unwrap();
     assert_eq!(jobs(&history), [("1", [1, 0, 1200]), ("2", [1, 0, u64::MAX]), ("3", [1, 0, 1200])]);
     assert!(notes(&history).contains("job 1 has 1200 s instead of 4800 s"));
+    let last = history.outside.iter().rfind(|it| matches!(it.what, What::Kill(_)));
+    assert_eq!(last.map(|it| it.what), Some(What::Kill(1)));
+}
+
+#[test]
+fn what_is_not_replayed_of_a_job_is_counted() {
+    let text = "Submit|Start|End|Partition|AllocTRES\nHOUR|a,b|cpu=1,gres/gpu:1g.5gb=2,license/x=1\n\
+        2025-03-03T08:00:00|Unknown|Unknown|a|\n2025-03-03T08:00:00|2025-03-03T07:00:00|2025-03-03T09:00:00|a|cpu=1\n";
+    let history = read("1:cpu=8,gpu=2", text).unwrap();
+    for said in [
+        "1 jobs with licences",
+        "1 jobs with MIG instances",
+        "1 jobs of several partitions",
+        "1 jobs that never started",
+        "1 of the 2 jobs that ran have no start at or after their submission, so the recorded schedule is not shown",
+        "without JobID",
+    ] {
+        assert!(notes(&history).contains(said), "{said}: {}", notes(&history));
+    }
 }
 
 #[test]

@@ -32,10 +32,8 @@ impl Collector for Jobs {
             unit: Unit::Seconds,
             negligible: 2.0,
             definition: "first start of any of its tasks − submission",
-            scope: Scope::Jobs,
-            compute: |of| {
-                of.all.jobs.distribution(of.cell, |job| (seconds(job.wait_us), !job.has_started))
-            },
+            scope: Scope::Jobs(WAIT),
+            compute: |of| of.all.jobs.distribution(of.cell, WAIT),
         },
         Metric {
             key: "completion_time_s",
@@ -43,12 +41,8 @@ impl Collector for Jobs {
             unit: Unit::Seconds,
             negligible: 10.0,
             definition: "end of its last task − submission",
-            scope: Scope::Jobs,
-            compute: |of| {
-                of.all
-                    .jobs
-                    .distribution(of.cell, |job| (seconds(job.completion_us), !job.is_complete))
-            },
+            scope: Scope::Jobs(COMPLETION),
+            compute: |of| of.all.jobs.distribution(of.cell, COMPLETION),
         },
         Metric {
             key: "bounded_slowdown",
@@ -57,10 +51,8 @@ impl Collector for Jobs {
             negligible: 0.05,
             definition: "max(1, completion time / max(T, 10 s)), where T is the completion time if no \
             task waited or lost work",
-            scope: Scope::Jobs,
-            compute: |of| {
-                of.all.jobs.distribution(of.cell, |job| (job.slowdown(), !job.is_complete))
-            },
+            scope: Scope::Jobs(SLOWDOWN),
+            compute: |of| of.all.jobs.distribution(of.cell, SLOWDOWN),
         },
         Metric {
             key: "censored_jobs",
@@ -141,8 +133,15 @@ fn size_class(task_count: u32) -> usize {
     if task_count <= 1 { 0 } else { (task_count.ilog10() as usize + 1).min(4) }
 }
 
+/// Classes of jobs by their processors, or by their GPUs in a GPU cluster, rounded up.
+pub const WIDTHS: [&str; 6] = ["0", "1", "2-9", "10-99", "100-999", "1000+"];
+
 /// Returns a job's value, and whether it is censored.
-type Observe = fn(&Outcome) -> (f64, bool);
+pub(crate) type Observe = fn(&Outcome) -> (f64, bool);
+
+const WAIT: Observe = |job| (seconds(job.wait_us), !job.has_started);
+const COMPLETION: Observe = |job| (seconds(job.completion_us), !job.is_complete);
+const SLOWDOWN: Observe = |job| (job.slowdown(), !job.is_complete);
 
 /// What the metrics need of a closed job.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -160,6 +159,9 @@ pub(crate) struct Outcome {
     /// The submission, and the trace's id for ties.
     #[serde(default)]
     pub submitted: (u64, u64),
+    /// Processors and GPUs, which older checkpoints lack.
+    #[serde(default)]
+    pub width: Option<[u16; 2]>,
 }
 
 /// Number of jobs in a Gantt chart: as many rows as a column of a paper shows.
@@ -182,6 +184,23 @@ impl Jobs {
             by_user: by_user.map(|(at, it)| (names[at].to_owned(), it)).collect(),
             all,
         }
+    }
+
+    /// Summarises the jobs of each of the [`WIDTHS`] that has any.
+    pub(crate) fn by_width(
+        &self,
+        observe: Observe,
+        all: &Summary,
+        is_by_gpus: bool,
+    ) -> Vec<(&'static str, Summary)> {
+        if self.outcomes.iter().any(|job| job.width.is_none()) {
+            return Vec::new();
+        }
+        let class = |job: &Outcome| match job.width.unwrap_or_default()[usize::from(is_by_gpus)] {
+            0 => 0,
+            width => 1 + size_class(width.into()),
+        };
+        self.grouped(observe, &class, Some(all)).map(|(at, it)| (WIDTHS[at], it)).collect()
     }
 
     /// Summarises the jobs of each key that has any, in ascending order. `all` spares sorting them again if they are one

@@ -12,6 +12,7 @@ pub(crate) mod fewest;
 pub(crate) mod jobs;
 pub(crate) mod migrations;
 pub(crate) mod packing;
+pub(crate) mod record;
 pub(crate) mod schedulers;
 pub(crate) mod shortages;
 pub(crate) mod spread;
@@ -72,6 +73,7 @@ collectors! {
     migrations: migrations::Migrations,
     efficiency: efficiency::Windows,
     fewest: fewest::Fewest,
+    record: record::Record,
 }
 
 /// All metrics, in the order of tables.

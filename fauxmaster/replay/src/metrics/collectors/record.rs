@@ -1,0 +1,103 @@
+//! The waits of a replay against those that its log has recorded.
+//!
+//! Source: Spearman (1904) for the rank correlation.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Clock, Collector, Event, Metric, Scope, Source, Unit, Value, cell};
+use crate::records::seconds;
+
+/// It has no state: [`Jobs`](super::jobs::Jobs) has the waits.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Record {}
+
+impl Collector for Record {
+    const METRICS: &[Metric] = &[
+        Metric {
+            key: "recorded_wait_s",
+            label: "recorded job wait, mean",
+            unit: Unit::Seconds,
+            negligible: 2.0,
+            definition: "in a log that has starts, with its own arrivals: the mean of start − submission there",
+            scope: Scope::Cell,
+            compute: |of| {
+                let (count, [_, recorded], _) = sums(of);
+                cell((count > 0).then(|| recorded / count as f64))
+            },
+        },
+        Metric {
+            key: "wait_over_recorded",
+            label: "mean wait over the recorded one",
+            unit: Unit::Number,
+            negligible: 0.05,
+            definition: "mean job wait / that, for the jobs that have both",
+            scope: Scope::Cell,
+            compute: |of| {
+                let (_, [replayed, recorded], lower_bound) = sums(of);
+                Value::Cell { value: (recorded > 0.0).then(|| replayed / recorded), lower_bound }
+            },
+        },
+        Metric {
+            key: "wait_rank_correlation",
+            label: "rank correlation with recorded waits",
+            unit: Unit::Number,
+            negligible: 0.05,
+            definition: "Spearman's ρ of these jobs' waits: 1 if the same jobs wait longest, 0 if the record says nothing about the replay",
+            scope: Scope::Cell,
+            compute: |of| cell(rank_correlation(&pairs(of).map(|it| it.0).collect::<Vec<_>>())),
+        },
+    ];
+
+    fn hear(&mut self, _: &Event<'_>, _: Clock) {}
+}
+
+/// Iterates over each job's replayed and recorded wait, with whether the first is censored. A replay that ends at a time cuts
+/// both off there.
+fn pairs<'a>(of: &'a Source<'_>) -> impl Iterator<Item = ([u64; 2], bool)> + 'a {
+    of.all.jobs.outcomes.iter().filter_map(|job| {
+        let start = of.log.start_of(job.submitted.1)?;
+        let unseen_us = if of.scenario.drains { 0 } else { start.at_us.saturating_sub(of.end_us) };
+        Some((
+            [job.wait_us, start.waited_us.saturating_sub(unseen_us)],
+            !job.has_started && unseen_us == 0,
+        ))
+    })
+}
+
+fn sums(of: &Source<'_>) -> (usize, [f64; 2], bool) {
+    pairs(of).fold((0, [0.0; 2], false), |(count, sums, any), (waits, is_censored)| {
+        (count + 1, [0, 1].map(|at| sums[at] + seconds(waits[at])), any || is_censored)
+    })
+}
+
+/// Returns `None` if all values of one side are equal. Ties share their mean rank.
+fn rank_correlation(pairs: &[[u64; 2]]) -> Option<f64> {
+    let [a, b] = [0, 1].map(|side| {
+        let mut order: Vec<(u64, usize)> = pairs.iter().map(|it| it[side]).zip(0..).collect();
+        order.sort_unstable();
+        let (mut centred, mut before) = (vec![0.0; pairs.len()], 0);
+        for tied in order.chunk_by(|a, b| a.0 == b.0) {
+            let rank = (2 * before + tied.len()) as f64 - pairs.len() as f64;
+            tied.iter().for_each(|it| centred[it.1] = rank);
+            before += tied.len();
+        }
+        centred
+    });
+    let dot = |x: &[f64], y: &[f64]| x.iter().zip(y).map(|(x, y)| x * y).sum::<f64>();
+    let norm = (dot(&a, &a) * dot(&b, &b)).sqrt();
+    (norm > 0.0).then(|| dot(&a, &b) / norm)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ties_share_their_rank() {
+        assert_eq!(rank_correlation(&[[1, 90], [5, 40], [900, 2]]), Some(-1.0));
+        // The ranks are 1.5, 1.5, 3, 4 and 1, 3, 2, 4.
+        let tied = rank_correlation(&[[0, 1], [0, 30], [7, 20], [9, 40]]).unwrap();
+        assert!((tied - 3.0 / 22.5_f64.sqrt()).abs() < 1e-12, "{tied}");
+        assert_eq!(rank_correlation(&[[0, 1], [0, 2]]), None);
+    }
+}

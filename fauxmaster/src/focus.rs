@@ -1,0 +1,82 @@
+//! What a replay of a workload is judged by.
+
+use traces::history::History;
+
+/// A kind of workload.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Focus {
+    /// A cell of services and batch work, where placement decides what waits.
+    #[default]
+    Placement,
+    /// The log of a batch system.
+    Jobs,
+    /// A [GPU cluster](History::is_gpu_cluster).
+    Gpus,
+}
+
+/// A metric by its key and its statistic.
+pub type Measure = [&'static str; 2];
+
+/// What is shown beside the main metrics if a log has starts.
+pub const AGAINST_RECORD: [Measure; 2] =
+    [["wait_over_recorded", "value"], ["wait_rank_correlation", "value"]];
+
+impl Focus {
+    /// Returns the kind of a history.
+    #[must_use]
+    pub fn of(history: &History) -> Self {
+        if history.is_gpu_cluster() {
+            Self::Gpus
+        } else if traces::traits(&history.source).is_job_log {
+            Self::Jobs
+        } else {
+            Self::Placement
+        }
+    }
+
+    /// Returns the metrics that are shown first.
+    #[must_use]
+    pub const fn main(self) -> [Measure; 4] {
+        match self {
+            Self::Placement => [
+                ["cpu_waiting", "value"],
+                ["stranded_cpu", "value"],
+                ["preemptions", "value"],
+                ["spread", "value"],
+            ],
+            Self::Jobs => [
+                ["wait_s", "mean"],
+                ["wait_s", "p99"],
+                ["bounded_slowdown", "mean"],
+                ["fairness", "value"],
+            ],
+            Self::Gpus => [
+                ["completion_time_s", "mean"],
+                ["wait_s", "mean"],
+                ["gpu_waiting", "value"],
+                ["gpu_allocation", "value"],
+            ],
+        }
+    }
+
+    /// Returns the metric of a verdict, and the one that takes its place where many jobs are censored. Less is better in
+    /// both.
+    #[must_use]
+    pub const fn decisive(self) -> [Measure; 2] {
+        match self {
+            Self::Placement => [["cpu_waiting", "value"]; 2],
+            Self::Jobs => [["wait_s", "mean"], ["cpu_waiting", "value"]],
+            Self::Gpus => [["completion_time_s", "mean"], ["gpu_waiting", "value"]],
+        }
+    }
+
+    /// Returns the names of the metrics that a study of a history shows beside the usual ones.
+    pub(crate) fn names_for(history: &History, resamples: bool) -> Vec<String> {
+        let own = Some(Self::of(history)).filter(|&it| it != Self::Placement).map(Self::main);
+        let record = (!history.log.starts.is_empty() && !resamples).then_some(AGAINST_RECORD);
+        let all = own.into_iter().flatten().chain(
+            record.into_iter().flat_map(|it| [["recorded_wait_s", "value"]].into_iter().chain(it)),
+        );
+        all.map(|it| it.join(".").trim_end_matches(".value").to_owned()).collect()
+    }
+}

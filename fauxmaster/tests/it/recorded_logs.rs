@@ -1,0 +1,85 @@
+//! The recorded starts of job logs, and the widths of their jobs.
+
+use serde_json::json;
+use test_support::outside_trace;
+
+use crate::disciplines::{list, table};
+use crate::tables::{Site, assert_near};
+
+/// Returns the same three jobs as a table and as SWF. They waited for 0 s, two days and 480 s, and could all have started at once.
+fn logs(processors: u32) -> [Site; 2] {
+    let jobs = [(0, 0), (10, 172_800), (20, 480)];
+    let rows = jobs.map(|(at, waited)| format!("{at},{},100,12", at + waited));
+    let swf = Site::new("swf:@/log.swf");
+    let lines = (1..).zip(jobs).map(|(id, (at, waited)): (u32, _)| {
+        format!("{id} {at} {waited} 100 12 -1 -1 12 500 -1 1 1 -1 -1 -1 -1 -1 -1")
+    });
+    swf.write("log.swf", [format!("; MaxProcs: {processors}")].into_iter().chain(lines));
+    [
+        table(
+            &format!("cpu {processors}"),
+            &format!("submit,start,duration,cpu {}", rows.join(" ")),
+        ),
+        swf,
+    ]
+}
+
+#[test]
+fn the_recorded_schedule_has_the_starts_of_the_log() {
+    for site in logs(36) {
+        site.replay("--recorded --drain --jobs out.csv");
+        assert_eq!(site.column("out.csv", "waiting_time"), "0.0 172800.0 480.0");
+        let wait = &site.replay("--recorded")["metrics"]["wait_s"];
+        assert_eq!(
+            (&wait["mean"], &wait["by_width"]["10-99"]["count"]),
+            (&json!(57_760.0), &json!(3))
+        );
+    }
+    let without = table("cpu 4", "submit,duration 0,5").run("replay --recorded --trace");
+    assert!(String::from_utf8_lossy(&without.stderr).contains("the recorded schedule is unknown"));
+}
+
+#[test]
+fn a_replay_is_held_against_the_record_while_the_arrivals_are_its_own() {
+    for site in logs(12) {
+        assert_eq!(list(&site, "--queue fcfs", "waiting_time"), [0.0, 90.0, 180.0]);
+        let metrics = &site.replay("--queue fcfs --drain")["metrics"];
+        assert_near(&metrics["wait_over_recorded"]["value"], 90.0 / 57_760.0, 1e-9);
+        assert_near(&metrics["wait_rank_correlation"]["value"], 0.5, 1e-9);
+        let doubled = site.replay("--queue fcfs --drain --load 2");
+        assert!(doubled["metrics"]["wait_over_recorded"]["value"].is_null());
+    }
+}
+
+#[test]
+fn the_record_is_as_itself_with_dependencies_and_when_it_is_cut_off() {
+    let site = table(
+        "cpu 4",
+        "id,submit,start,end,cpu,after 1,0,0,1000,4, 2,0,1100,2000,4,1 3,5,2000,2100,4,",
+    );
+    for options in ["", "--children open", "--until 1500s"] {
+        let metrics = &site.replay(&format!("--recorded {options}"))["metrics"];
+        assert_eq!(
+            metrics["wait_over_recorded"],
+            json!({ "value": 1.0, "lower_bound": false }),
+            "{options}"
+        );
+    }
+}
+
+#[test]
+fn width_is_gpus_in_a_gpu_cluster_and_json_has_the_notes() {
+    let report = table("cpu,gpu 64,8", "submit,duration,cpu,gpu,colour 0,5,40,0,red 0,5,20,4,red")
+        .replay("");
+    let widths = report["metrics"]["wait_s"]["by_width"].as_object().unwrap();
+    assert!(widths.keys().eq(["0", "2-9"]));
+    assert!(report["notes"].to_string().contains("unread columns: colour"));
+}
+
+#[test]
+fn a_dump_alone_gives_the_waits_of_its_cluster() {
+    let Some(folder) = outside_trace("slurm-sacct") else { return };
+    let site = Site::new(folder.join("phillips.txt.gz").to_str().unwrap());
+    let metrics = &site.replay("--cluster infer --queue easy")["metrics"];
+    assert_near(&metrics["wait_over_recorded"]["value"], 1.0, 0.1);
+}

@@ -1,0 +1,114 @@
+//! What the log of a batch system tells beside the workload.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cell::queue::SlurmSettings;
+use serde::{Deserialize, Serialize};
+
+use crate::history::{Decision, DecisionKind, History};
+
+/// The recorded schedule, the accounts and the scheduler's settings. Jobs are named by their ids in the history.
+///
+/// The workload of `--events` stores it, so a new field needs a default.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BatchLog {
+    /// When jobs started, by ascending id. Whatever changes the load empties it.
+    pub starts: Arc<[Start]>,
+    /// The names of the accounts; empty if the log has none.
+    pub accounts: Arc<[String]>,
+    /// The position there of each job's account.
+    pub account_of: Arc<BTreeMap<u64, u32>>,
+    /// The settings of `--slurm-conf`.
+    pub slurm: Option<Arc<SlurmSettings>>,
+}
+
+/// The recorded start of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Start {
+    /// The job's id.
+    pub job: u64,
+    /// The time on the trace's clock.
+    pub at_us: u64,
+    /// The time since it entered the queue.
+    pub waited_us: u64,
+}
+
+impl BatchLog {
+    /// Returns the recorded start of a job.
+    #[must_use]
+    pub fn start_of(&self, job: u64) -> Option<&Start> {
+        self.starts.binary_search_by_key(&job, |it| it.job).ok().map(|at| &self.starts[at])
+    }
+
+    /// Whether a stored one is as a reader makes it.
+    pub(crate) fn is_sound(&self) -> bool {
+        let is_in_range = |it: &Arc<SlurmSettings>| {
+            let times = [it.age_ms_max, it.half_life_ms, it.window_ms];
+            times.into_iter().chain(it.backfill_every_ms).all(|ms| (1..1 << 60).contains(&ms))
+        };
+        self.starts.is_sorted_by_key(|it| it.job)
+            && self.starts.iter().all(|it| it.at_us.max(it.waited_us) < 1 << 56)
+            && self.account_of.values().all(|&at| (at as usize) < self.accounts.len())
+            && self.slurm.iter().all(is_in_range)
+    }
+
+    /// Takes the starts of a log with so many jobs that ran, unless it lacks those of more than a tenth. Our choice.
+    /// Returns what to tell the user if it has some and lacks others.
+    pub(crate) fn set_starts(
+        &mut self,
+        mut starts: Vec<Start>,
+        ran_count: usize,
+    ) -> Option<String> {
+        let (count, is_enough) = (starts.len(), starts.len() * 10 >= ran_count * 9);
+        if is_enough {
+            starts.sort_unstable_by_key(|it| it.job);
+            self.starts = starts.into();
+        }
+        let so = if is_enough {
+            "so they are not compared with the record"
+        } else {
+            "so the recorded schedule is not shown"
+        };
+        (1..ran_count).contains(&count).then(|| format!("{} of the {ran_count} jobs that ran have no start at or after their submission, {so}", ran_count - count))
+    }
+}
+
+impl History {
+    /// Whether it has the schedule of its own scheduler, as decisions or as starts.
+    #[must_use]
+    pub fn has_recorded_schedule(&self) -> bool {
+        !self.decisions.is_empty() || !self.log.starts.is_empty()
+    }
+
+    /// Makes a decision for each task of the recorded starts, which takes too much memory to do for every replay. Returns
+    /// the number of jobs that ran and have no start: they start when they arrive.
+    pub fn decide_by_starts(&mut self) -> usize {
+        if self.log.starts.is_empty() {
+            return 0;
+        }
+        let arrivals_us = self.arrivals_us();
+        let (mut decisions, mut unknown) = (Vec::new(), Vec::new());
+        for (task, life) in (0..).zip(&self.lives).filter(|it| it.1.has_run) {
+            let start = self.log.start_of(life.key.job);
+            unknown.extend(start.is_none().then_some(life.key.job));
+            let time_us = start.map_or(arrivals_us[task as usize], |it| it.at_us);
+            decisions.push(Decision { time_us, task, kind: DecisionKind::Place(None) });
+        }
+        decisions.retain(|it| it.time_us < u64::MAX);
+        decisions.sort_by_key(|it| it.time_us);
+        self.decisions = decisions.into();
+        unknown.dedup();
+        unknown.len()
+    }
+
+    /// Whether at least half of the machines have GPUs, and some task asks for one.
+    #[must_use]
+    pub fn is_gpu_cluster(&self) -> bool {
+        let machines = &self.cell.machines;
+        machines.iter().filter(|it| it.capacity.gpu_count > 0).count() * 2 >= machines.len()
+            && self.cell.tasks().any(|(.., task)| task.limit.gpu.count > 0)
+    }
+}
