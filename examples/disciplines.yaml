@@ -23,7 +23,7 @@ figures:
   - name: waits-by-width
     kind: bars
     x: queue
-    metric: { 1 processor: wait_s.mean.1, 2 to 9: wait_s.mean.2-9, 10 to 99: wait_s.mean.10-99, 100 to 999: wait_s.mean.100-999 }
+    metric: { 1 processor: wait_s.mean.width-1, 2 to 9: wait_s.mean.width-2-9, 10 to 99: wait_s.mean.width-10-99, 100 to 999: wait_s.mean.width-100-999 }
     y-label: mean wait, s
     caption: Mean wait by the width of the job.
   - name: slowdowns

@@ -113,7 +113,14 @@ impl From<ReplaySettings> for ReplayDesign {
             queue: queue.map(|it| it.get_name().to_owned()).unwrap_or_default(),
             ..(&flags.replay).into()
         });
-        Self { policies: flags.policies, seeds: flags.seeds, explore, config }
+        Self {
+            policies: flags.policies,
+            seeds: flags.seeds,
+            explore,
+            config,
+            queues: Vec::new(),
+            follows_workload: true,
+        }
     }
 }
 

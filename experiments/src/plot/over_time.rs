@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 
 use cell::Band;
+use fauxmaster::internal::Focus;
+use replay::metrics::{Unit, WIDTHS};
 use replay::{Point as Moment, Report};
 
 use super::{Charts, Figure, Palette};
 use crate::chart::{Axis, Chart, Mark, Panel, Series};
-use crate::replay::effects::PRIMARY;
 use crate::replay::results::ReplayResults;
+use crate::replay::verdict::{decisive, row_of};
 use crate::svg::Colour;
 
 /// Bands whose waits are shown. Monitoring's tasks are tied to their machines.
@@ -62,6 +64,7 @@ impl ReplayFigure {
 }
 
 const BY_LOAD: &str = "replay-load.svg";
+const BY_WIDTH: &str = "replay-widths.svg";
 const STRANDED: &str = "replay-stranded.svg";
 const FRAGMENTATION: &str = "replay-fragmentation.svg";
 
@@ -70,8 +73,9 @@ pub(crate) fn captions() -> BTreeMap<&'static str, &'static str> {
     let more = [
         (
             BY_LOAD,
-            "Share of the CPU demand that waits, with the recorded arrivals. “recorded” is the real scheduler at the trace’s own load.",
+            "The metric of the verdict at each load, with the recorded arrivals. “recorded” is the real scheduler at the trace’s own load.",
         ),
+        (BY_WIDTH, "Mean wait by the width of the job, which shows whom a queue favours."),
         (STRANDED, "CPU that is free on machines where another resource is scarcer."),
         (
             FRAGMENTATION,
@@ -120,6 +124,11 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
         let steps = series(Mark::Steps, &|_, row| waits(row, band, window_s));
         Panel::new(band.name(), x, Axis::percent("submissions placed, %"), steps)
     });
+    let focus = results.highest().focus;
+    let is_shown = |it: &Panel| focus == Focus::Placement || !it.series.is_empty();
+    let waits = Vec::from_iter(
+        waits.iter().filter(|&it| is_shown(it) || !waits.iter().any(is_shown)).cloned(),
+    );
     let mut all = vec![
         (
             ReplayFigure::Waiting.file_name(),
@@ -141,24 +150,58 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
             over_time("fragmentation, %", |it| Some(it.packing?.fragmentation * 100.0)),
         ),
     ];
-    if results.loads.len() > 1 {
+    if focus != Focus::Placement {
+        let wait = |row: &Report, width: &str| {
+            row.metrics
+                .rows()
+                .into_iter()
+                .find(|it| it.id() == ["wait_s", "mean", "width", width])
+                .map(|it| it.value)
+        };
+        let widths = Vec::from_iter(WIDTHS.into_iter().filter(|it| wait(rows[0], it).is_some()));
+        let longest_s = rows
+            .iter()
+            .flat_map(|row| widths.iter().filter_map(|it| wait(row, it)))
+            .fold(0.0, f64::max);
+        let (unit, unit_s) = time_unit(longest_s);
+        let bars = series(Mark::Bars, &|_, row| {
+            (0..)
+                .zip(&widths)
+                .filter_map(|(at, it)| Some((f64::from(at), wait(row, it)? / unit_s)))
+                .collect()
+        });
+        let label = if focus == Focus::Gpus { "GPUs of the job" } else { "processors of the job" };
+        let x = Axis::of(label, widths.iter().map(|it| it.replace('-', " to ")));
+        all.push((BY_WIDTH, Chart::single(x, Axis::linear(format!("mean wait, {unit}")), bars)));
+    }
+    let measure = decisive(focus, &results.loads);
+    if let Some(first) = row_of(rows[0], measure).filter(|_| results.loads.len() > 1) {
+        let (unit, factor) = match (first.metric.unit, time_unit(first.value)) {
+            (Unit::Share, _) => ("%", 100.0),
+            (_, (unit, unit_s)) => (unit, 1.0 / unit_s),
+        };
         let lines = series(Mark::Line, &|index, _| {
             let points = results.loads.iter().filter_map(|load| {
-                let waiting = results.shown(load)[index].metrics.value(PRIMARY)?;
-                Some((load.offered_load * 100.0, waiting * 100.0))
+                Some((
+                    load.offered_load * 100.0,
+                    row_of(results.shown(load)[index], measure)?.value * factor,
+                ))
             });
             points.collect()
         });
-        all.push((
-            BY_LOAD,
-            Chart::single(
-                Axis::linear("offered load, %"),
-                Axis::linear("CPU demand waiting, %"),
-                lines,
-            ),
-        ));
+        let y = Axis::linear(format!("{}, {unit}", first.label()));
+        all.push((BY_LOAD, Chart::single(Axis::linear("offered load, %"), y, lines)));
     }
     Charts(all.into_iter().map(|(name, chart)| (name.to_owned(), chart)).collect())
+}
+
+/// Returns the unit for times up to this one, and its seconds.
+fn time_unit(seconds: f64) -> (&'static str, f64) {
+    match seconds {
+        ..600.0 => ("s", 1.0),
+        ..18_000.0 => ("min", 60.0),
+        _ => ("h", 3600.0),
+    }
 }
 
 /// Returns the CDF of a band's waits up to the end of the window; nothing if it has none.

@@ -103,10 +103,11 @@ enum Command {
         --out out/gpu"
     )]
     Gpu(GpuCommand),
-    /// Replays the events of a trace under each policy and writes a report: who waits, who is
+    /// Replays the events of a trace under each policy or queue and writes a report: who waits, who is
     /// evicted, and how full the cell is
     #[command(
-        after_help = "Example:\n  experiments replay --policies borg-hybrid,kube-default --out out/replay"
+        after_help = "Examples:\n  experiments replay --policies borg-hybrid,kube-default --out out/replay\n  \
+        experiments replay --trace dump.txt --cluster infer --queue fcfs,easy,fair-share --out out/queues"
     )]
     Replay(Box<ReplayCommand>),
     /// Splits the gap in machines between Borg's rules and Kubernetes' into score, queue order and

@@ -264,6 +264,9 @@ pub(super) fn gpu(
     })
 }
 
+/// So many samples of a row take about 25 MB in `results.json`.
+const SAMPLE_COUNT_LARGE: u64 = 10_000;
+
 /// Replays a trace under each policy and writes a report. Progress and results are printed.
 pub(crate) fn run_replays(
     plan: &ReplayPlan,
@@ -279,6 +282,14 @@ pub(crate) fn run_replays(
         lines.iter().for_each(|line| eprintln!("experiments: {line}"));
     }
     plan.check(&work)?;
+    let (begin_us, end_us) = work.window_us();
+    let sample_count = end_us.saturating_sub(begin_us) / plan.shared().sample_every.micros().max(1);
+    if sample_count > SAMPLE_COUNT_LARGE {
+        let hours = (end_us - begin_us).div_ceil(SAMPLE_COUNT_LARGE / 10 * 3_600_000_000);
+        eprintln!(
+            "experiments: each row gets {sample_count} samples, which makes the files large; --sample-every {hours}h is enough for the figures"
+        );
+    }
     let replays = Replays { plan: plan.clone(), work: &work };
     let run = |runner: &Runner<'_>, bar: &Bar| replays.all(runner, &|it| bar.show(it));
     run_preset(

@@ -192,6 +192,7 @@ pub(crate) fn replay_summary(
         parts.push(conclusion.verdict.clone());
         parts.extend(conclusion.evidence.iter().map(|line| format!("  {line}")));
     }
+    parts.extend(results.highest().verdict.iter().chain(&results.highest().trust).cloned());
     for report in &results.rows {
         parts.extend(report.autoscaling.map(|both| of_autoscaled(&report.policy, &both)));
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use ::replay::offered_load::OfferedLoad;
 use anyhow::Context;
+use fauxmaster::internal::Focus;
 use serde_json::Value;
 use traces::Trace;
 
@@ -115,13 +116,19 @@ fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result
         let has_peak = stored["rows"][0].get("peak_offered_load").is_some();
         for report in reports {
             report.metrics.retain(|key| keys.contains_key(key));
+            if keys.get("wait_s").is_none_or(|it| it.get("by_width").is_none()) {
+                report.metrics.drop_widths();
+            }
             if let (Some(load), false) = (&mut report.offered_load, has_peak) {
                 load.peak = None;
                 report.warnings.retain(|it| !it.starts_with(OfferedLoad::OVERLOAD));
             }
         }
     }
-    let (_, mut outputs) = replay::output::all(&run, &ReplayResults::of(&run, &work.recording));
+    let focus =
+        if manifest.flags.follows_workload { Focus::of(&work.recording) } else { Focus::Placement };
+    let (_, mut outputs) =
+        replay::output::all(&run, &ReplayResults::with_focus(&run, &work.recording, focus));
     outputs.extend(explored);
     judge(folder, &manifest, &outputs)
 }

@@ -1,7 +1,11 @@
-//! What the replay experiment runs: the description of a run, with several policies and loads.
+//! What the replay experiment runs: the description of a run, with several policies, queues and loads.
 
-use anyhow::ensure;
-use fauxmaster::internal::RunConfig;
+use std::ffi::OsStr;
+
+use anyhow::{bail, ensure};
+use clap::builder::{PossibleValue, TypedValueParser};
+use clap::{Arg, Command};
+use fauxmaster::internal::{RunConfig, queues};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
@@ -14,17 +18,14 @@ use serde_json::{Map, Value};
     mut_arg("recorded", |arg| arg.hide(true)),
     mut_arg("fewest_machines", |arg| arg.hide(true)),
     mut_arg("seed", |arg| arg.help("Seed of all random numbers; each resample derives its own from it")),
+    mut_arg("queue", |arg| arg.value_name("NAMES").value_parser(Queues).help("Orders of the queue within a priority, or disciplines of the batch queue; several are compared with the first, such as fcfs,easy,fair-share")),
     mut_arg("sample_every", |arg| arg.default_value("5m"))
 )]
 pub struct ReplayDesign {
     /// Policies to compare; differences are to the first. kube:PATH is a profile of a KubeSchedulerConfiguration file, and
-    /// the optimizer improves NAME+optimizer. For Google's trace, its own scheduler is always shown as `recorded`
-    #[arg(
-        long,
-        value_name = "NAMES",
-        value_delimiter = ',',
-        default_value = "borg-hybrid,kube-default,best-fit"
-    )]
+    /// the optimizer improves NAME+optimizer. A trace's own schedule is always shown as `recorded`. With several queues the
+    /// default is borg-hybrid alone [default: borg-hybrid,kube-default,best-fit]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub policies: Vec<String>,
     /// Number of bootstrap resamples of the arriving jobs, for the confidence intervals
     #[arg(long, value_name = "N", default_value_t = 5)]
@@ -36,6 +37,37 @@ pub struct ReplayDesign {
     /// What all policies share.
     #[command(flatten)]
     pub config: RunConfig,
+    /// The values of `--queue`, if there are several.
+    #[arg(skip)]
+    pub queues: Vec<String>,
+    /// Whether the report follows the kind of its workload, and shows the recorded starts of a log. Earlier ones did not.
+    #[arg(skip = true)]
+    pub follows_workload: bool,
+}
+
+const POLICIES: [&str; 3] = ["borg-hybrid", "kube-default", "best-fit"];
+
+/// Parses values of `--queue` with commas between them.
+#[derive(Clone, Copy, Debug)]
+struct Queues;
+
+impl TypedValueParser for Queues {
+    type Value = String;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        value: &OsStr,
+    ) -> Result<String, clap::Error> {
+        let text = value.to_string_lossy();
+        let names = text.split(',').map(|it| queues().parse_ref(command, arg, it.as_ref()));
+        Ok(names.collect::<Result<Vec<_>, _>>()?.join(","))
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(Vec::from_iter(queues().possible_values()?).into_iter()))
+    }
 }
 
 impl ReplayDesign {
@@ -51,8 +83,18 @@ impl ReplayDesign {
         );
         // The page has a map of the machines.
         self.config.per_processor |= self.explore;
-        let run = self.config.resolve_for(&self.policies)?;
-        Ok(Self { config: RunConfig { policy: None, ..RunConfig::clone(&run) }, ..self })
+        let mut queues: Vec<String> = self.config.queue.split(',').map(str::to_owned).collect();
+        if let Some(at) = (0..queues.len()).find(|&at| queues[..at].contains(&queues[at])) {
+            bail!("--queue names {} twice", queues[at]);
+        }
+        if self.policies.is_empty() {
+            let count = if queues.len() > 1 { 1 } else { POLICIES.len() };
+            self.policies = POLICIES[..count].iter().map(|&it| it.to_owned()).collect();
+        }
+        self.config.queue.clone_from(&queues[0]);
+        let run = self.config.resolve_among(&self.policies, &queues)?;
+        queues.truncate(if queues.len() > 1 { queues.len() } else { 0 });
+        Ok(Self { config: RunConfig { policy: None, ..RunConfig::clone(&run) }, queues, ..self })
     }
 
     /// Returns the options of a command that gives the same results, without `--`, each with its value unless it is a flag.
@@ -63,7 +105,12 @@ impl ReplayDesign {
             ("seeds", self.seeds.to_string()),
             ("sample-every", self.config.sample_every.to_string()),
         ];
-        let shared = self.config.arguments().into_iter().filter(|it| it.0 != "sample-every");
+        let queue =
+            if self.queues.is_empty() { self.config.queue.clone() } else { self.queues.join(",") };
+        let shared = RunConfig { queue, ..self.config.clone() }
+            .arguments()
+            .into_iter()
+            .filter(|it| it.0 != "sample-every");
         let own = own.map(|(name, value)| (name.to_owned(), Some(value)));
         shared.chain(own).chain(self.explore.then(|| ("explore".to_owned(), None))).collect()
     }
@@ -82,6 +129,10 @@ impl Serialize for ReplayDesign {
         all.insert("policies".to_owned(), self.policies.clone().into());
         all.insert("seeds".to_owned(), self.seeds.into());
         all.insert("explore".to_owned(), self.explore.into());
+        all.extend(
+            (!self.queues.is_empty()).then(|| ("queues".to_owned(), self.queues.clone().into())),
+        );
+        all.extend(self.follows_workload.then(|| ("follows_workload".to_owned(), true.into())));
         all.serialize(serializer)
     }
 }
@@ -95,6 +146,8 @@ impl<'de> Deserialize<'de> for ReplayDesign {
         // Before this option, no comparison read a job log as a pool.
         all.entry("per_processor").or_insert(true.into());
         let explore = all.remove("explore") == Some(true.into());
+        let follows_workload = all.remove("follows_workload") == Some(true.into());
+        let queues = all.remove("queues").unwrap_or(Value::Array(Vec::new()));
         let mut take = |name| all.remove(name).ok_or(D::Error::missing_field(name));
         let (policies, seeds) = (take("policies")?, take("seeds")?);
         let read = || {
@@ -102,6 +155,8 @@ impl<'de> Deserialize<'de> for ReplayDesign {
                 policies: Deserialize::deserialize(policies)?,
                 seeds: Deserialize::deserialize(seeds)?,
                 explore,
+                queues: Deserialize::deserialize(queues)?,
+                follows_workload,
                 config: Deserialize::deserialize(Value::Object(all))?,
             })
         };

@@ -8,8 +8,8 @@ use serde::Serialize;
 use super::ReplayRow;
 use super::results::LoadResults;
 
-/// The metric that the conclusion is about, and those that it also reports.
-pub(crate) const PRIMARY: &str = "cpu_waiting";
+/// The metric that a conclusion on placement is about, and those that it also reports.
+const PRIMARY: &str = "cpu_waiting";
 const SECONDARY: [[&str; 3]; 8] = [
     [PRIMARY, "value", "production"],
     ["initial_task_hours_waited", "value", "all"],
@@ -22,10 +22,10 @@ const SECONDARY: [[&str; 3]; 8] = [
 ];
 
 /// The policy that serves as the control.
-const CONTROL: &str = "random-fit";
+pub(super) const CONTROL: &str = "random-fit";
 
 /// The smallest relative difference of times and counts that matters. Our choice.
-const RELATIVE_MIN: f64 = 0.05;
+pub(super) const RELATIVE_MIN: f64 = 0.05;
 
 /// A policy against the first one, in one number.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -50,9 +50,15 @@ pub struct Effect {
     /// negligible.
     pub matters: bool,
     #[serde(skip)]
-    label: String,
+    pub(super) label: String,
     #[serde(skip)]
     unit: Unit,
+    /// Whether the difference is not negligible.
+    #[serde(skip)]
+    pub(super) is_large: bool,
+    /// The number of resamples in which the difference has the same sign, and of all.
+    #[serde(skip)]
+    pub(super) agreeing: [usize; 2],
 }
 
 /// Returns the confidence interval of paired differences, the first of which is that of the trace's
@@ -97,6 +103,11 @@ pub(crate) fn effects(first: &ReplayRow, other: &ReplayRow, is_generated: bool) 
             matters: is_large && !is_bound && interval.is_some_and(|it| !it.spans_zero()),
             label: row.label(),
             unit: row.metric.unit,
+            is_large,
+            agreeing: [
+                differences[1..].iter().filter(|&it| it * difference > 0.0).count(),
+                differences.len() - 1,
+            ],
         })
     };
     ours[0].iter().filter_map(effect).collect()
@@ -122,7 +133,7 @@ impl Effect {
         format!("{}{points}{}", signed(self.difference), interval.unwrap_or_default())
     }
 
-    fn against(&self) -> String {
+    pub(super) fn against(&self) -> String {
         let [first, own] = self.values.map(|value| amount(value, self.unit));
         format!("{own} against {first}, {}", self.shown())
     }

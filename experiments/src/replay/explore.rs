@@ -193,17 +193,21 @@ fn reason(policy: &Policy, snapshot: &Snapshot<'_>, task: TaskId) -> String {
 /// Replays the recorded arrivals at the highest load again, and makes the page.
 pub(super) fn page(plan: &ReplayPlan, work: &Work) -> anyhow::Result<String> {
     let load = plan.run.offered_load.last().copied();
-    let (work, options) = plan.prepare(work, load, 0)?;
-    let (begin_us, end_us) = work.window_us();
-    let runs = options.par_iter().map(|options| {
-        let sample_every_us = ((end_us - begin_us) / SAMPLE_COUNT_MAX).max(1).next_multiple_of(options.sample_every_us);
+    let prepared = plan.prepare(work, load, 0)?;
+    let (rows, (begin_us, end_us)) = (super::rows_of(&prepared), prepared[0].0.window_us());
+    let runs = rows.par_iter().map(|&(name, work, options)| {
+        let sample_every_us = ((end_us - begin_us) / SAMPLE_COUNT_MAX)
+            .max(1)
+            .next_multiple_of(options.sample_every_us);
         let (texts, machines, samples, preemptions) = Default::default();
-        let mut recorder = Recorder { policy: &options.policy, texts, machines, samples, preemptions };
+        let mut recorder =
+            Recorder { policy: &options.policy, texts, machines, samples, preemptions };
         work.replay(&Options { sample_every_us, ..options.clone() }, &mut recorder, false, None)?;
         let mut texts: Vec<&String> = recorder.texts.0.keys().collect();
         texts.sort_by_key(|&it| recorder.texts.0[it]);
         let Recorder { machines, samples, .. } = &recorder;
-        Ok(json!({ "policy": options.name(), "texts": texts, "machines": machines, "samples": samples }).to_string())
+        Ok(json!({ "policy": name, "texts": texts, "machines": machines, "samples": samples })
+            .to_string())
     });
     // Without `<`, no name can end the element that holds the data.
     let data = runs.collect::<anyhow::Result<Vec<_>>>()?.join(",").replace('<', "\\u003c");
@@ -215,7 +219,7 @@ pub(super) fn page(plan: &ReplayPlan, work: &Work) -> anyhow::Result<String> {
         "data": data,
         "trace": short_source(&work.recording.source),
         "load": load.map(|it| it.0.value()),
-        "policies": options.iter().map(Options::name).collect::<Vec<_>>(),
+        "policies": rows.iter().map(|it| it.0).collect::<Vec<_>>(),
     });
     let page = render(EXPLORE_HTML, include_str!("../../templates/explore.html"), &context);
     Ok(page.expect("the template fits its context"))

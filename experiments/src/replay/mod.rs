@@ -1,4 +1,4 @@
-//! The replay experiment: the same hours of a cell under several policies.
+//! The replay experiment: the same hours of a cell under several policies or queues.
 //!
 //! In: a [`ReplayDesign`] and the events of the trace that it names. Out: a [`ReplayRun`], from which
 //! [`results`], figures ([`crate::plot::over_time`]) and [`page`] are made. The result is the same
@@ -16,6 +16,7 @@ pub mod output;
 pub mod page;
 pub mod results;
 pub(crate) mod table;
+pub(crate) mod verdict;
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -72,10 +73,14 @@ pub struct ReplayPlan {
     /// Flags as the user gave them.
     pub flags: ReplayFlags,
     design: ReplayDesign,
-    /// The run of the first policy, and the options of each.
+    /// The run of the first policy, with the options of all queues.
     run: Run,
-    options: Vec<Options>,
+    /// The run under each queue, with the options of each policy.
+    queues: Vec<(Run, Vec<Options>)>,
 }
+
+/// A queue's workload, with the name and the options of each policy's row.
+type Prepared = (Work, Vec<(String, Options)>);
 
 impl ReplayPlan {
     /// Checks the policies of a design that is resolved.
@@ -87,25 +92,29 @@ impl ReplayPlan {
         design.config.offered_load.dedup();
         let run = design.config.clone().unchecked(&design.policies);
         let mut seen = BTreeSet::new();
-        let mut options = Vec::new();
+        let mut queues =
+            Vec::from_iter(design.queues.iter().map(|it| (run.with_queue(it), Vec::new())));
+        queues.extend(design.queues.is_empty().then(|| (run.clone(), Vec::new())));
         for name in &design.policies {
             if name == Scenario::RECORDED {
                 check_recorded(&run.trace)?;
                 continue;
             }
             find_policy(name.strip_suffix(Options::OPTIMISED).unwrap_or(name))?;
-            options.push(run.with_policy(name).options(None)?);
+            for (run, options) in &mut queues {
+                options.push(run.with_policy(name).options(None)?);
+            }
             if !seen.insert(name) {
                 return Err(ReplayError::Twice(name.clone()));
             }
         }
-        if options.is_empty() {
+        if seen.is_empty() {
             return Err(anyhow::anyhow!(
                 "--policies names no policy to compare with the recorded schedule"
             )
             .into());
         }
-        Ok(Self { flags: (&design).into(), design, run, options })
+        Ok(Self { flags: (&design).into(), design, run, queues })
     }
 
     pub(crate) const fn design(&self) -> &ReplayDesign {
@@ -118,48 +127,61 @@ impl ReplayPlan {
     }
 
     /// Replays the trace's own schedule, if it has one, with the trace unchanged.
-    fn recorded(&self, work: &Work) -> Result<Option<Report>, Unbalanced> {
+    fn recorded(&self, work: &Work) -> anyhow::Result<Option<Report>> {
+        let has_starts = self.design.follows_workload && !work.recording.log.starts.is_empty();
+        let is_named = self.design.policies.iter().any(|it| it == Scenario::RECORDED);
+        if !(has_starts || is_named || traces::traits(&self.run.trace).has_decisions) {
+            return Ok(None);
+        }
         let Options { policy, accounting, never_ran, warm_up_us, sample_every_us, .. } =
-            self.options[0].clone();
+            self.queues[0].1[0].clone();
         // Stranded resources and the offered load need an accounting, which the trace lacks.
         let accounting =
             if accounting == Accounting::Recorded { Accounting::Limits } else { accounting };
         let options =
             Options { never_ran, warm_up_us, sample_every_us, ..Options::new(policy, accounting) };
-        let replay = || {
-            let mut work = work.clone();
-            work.scenario.is_recorded = true;
-            work.replay(&options, &mut (), false, None)
-        };
-        traces::traits(&self.run.trace).has_decisions.then(replay).transpose()
+        let mut work = work.clone();
+        work.follow_record(self.run.drain)?;
+        Ok(Some(work.replay(&options, &mut (), false, None)?))
     }
 
-    /// Returns the workload of a resample at an offered load, and the options of each policy for it.
+    /// Returns the workload of a resample at an offered load, for each queue.
     fn prepare(
         &self,
         work: &Work,
         load: Option<FactorArg>,
         draw: u64,
-    ) -> anyhow::Result<(Work, Vec<Options>)> {
-        let (seed, mut work) = (self.flags.seed.wrapping_add(draw), work.clone());
-        let options: Vec<Options> =
-            self.options.iter().map(|options| Options { seed, ..options.clone() }).collect();
-        if draw > 0 {
-            work.draw_jobs(seed);
-        }
-        self.at(load).prepare_for(&mut work, &options)?;
-        Ok((work, options))
+    ) -> anyhow::Result<Vec<Prepared>> {
+        let seed = self.flags.seed.wrapping_add(draw);
+        let prepare = |(run, options): &(Run, Vec<Options>)| {
+            let (mut work, count) = (work.clone(), options.len());
+            let options = Vec::from_iter(options.iter().map(|it| Options { seed, ..it.clone() }));
+            if draw > 0 {
+                work.draw_jobs(seed);
+            }
+            self.at(run, load).prepare_for(&mut work, &options)?;
+            let name = |options: &Options| match (self.queues.len(), count) {
+                (1, _) => options.name(),
+                (_, 1) => run.queue.clone(),
+                _ => format!("{}/{}", options.name(), run.queue),
+            };
+            Ok((work, options.into_iter().map(|it| (name(&it), it)).collect()))
+        };
+        self.queues.iter().map(prepare).collect()
     }
 
-    fn at(&self, load: Option<FactorArg>) -> Run {
+    fn at(&self, run: &Run, load: Option<FactorArg>) -> Run {
         let config =
-            RunConfig { offered_load: load.into_iter().collect(), ..RunConfig::clone(&self.run) };
+            RunConfig { offered_load: load.into_iter().collect(), ..RunConfig::clone(run) };
         config.unchecked(&self.design.policies)
     }
 
     /// Refuses what can be refused without a run.
     pub(crate) fn check(&self, work: &Work) -> anyhow::Result<()> {
-        self.at(self.run.offered_load.first().copied()).check_for(work, &self.options)
+        let load = self.run.offered_load.first().copied();
+        self.queues
+            .iter()
+            .try_for_each(|(run, options)| self.at(run, load).check_for(work, options))
     }
 
     /// Returns the seeds as a manifest lists them. Number 0 is the recorded arrivals.
@@ -210,6 +232,12 @@ pub fn run(
         .map_err(|error| error.downcast::<Unbalanced>().map_or_else(Into::into, Into::into))
 }
 
+/// Lists the name, the workload and the options of each row.
+fn rows_of(prepared: &[Prepared]) -> Vec<(&str, &Work, &Options)> {
+    let rows = prepared.iter().map(|(work, rows)| rows.iter().map(move |it| (&*it.0, work, &it.1)));
+    rows.flatten().collect()
+}
+
 /// A plan with its trace.
 pub(crate) struct Replays<W> {
     pub plan: ReplayPlan,
@@ -253,10 +281,15 @@ impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
         let (plan, work) = (&self.plan, self.work.borrow());
         match *part {
             Part::Policies(load, draw) => {
-                let (work, options) =
+                let prepared =
                     plan.prepare(work, plan.run.offered_load.get(load).copied(), draw)?;
-                let reports = options.par_iter().map(|it| work.replay(it, &mut (), false, None));
-                Ok((reports.collect::<Result<_, _>>()?, None))
+                let reports = rows_of(&prepared).into_par_iter().map(|(name, work, options)| {
+                    Ok(Report {
+                        policy: name.to_owned(),
+                        ..work.replay(options, &mut (), false, None)?
+                    })
+                });
+                Ok((reports.collect::<Result<_, Unbalanced>>()?, None))
             }
             Part::Recorded => Ok((plan.recorded(work)?.into_iter().collect(), None)),
             Part::Explore => Ok((Vec::new(), Some(explore::page(plan, work)?))),
@@ -271,7 +304,7 @@ impl<W: Borrow<Work> + Sync> Replays<W> {
         runner: &Runner<'_>,
         progress: &(dyn Fn(Progress<'_>) + Sync),
     ) -> anyhow::Result<(ReplayRun, Option<Output>)> {
-        let ReplayPlan { flags, design, run, options } = &self.plan;
+        let ReplayPlan { flags, design, run, .. } = &self.plan;
         let draws: Vec<u64> = (0..=flags.seeds as u64).collect();
         let workloads = pairs(0..run.offered_load.len().max(1), &draws).into_iter();
         let parts =
@@ -285,11 +318,11 @@ impl<W: Borrow<Work> + Sync> Replays<W> {
         let page = outcomes.pop_if(|_| design.explore).and_then(|it| it.1);
         let recorded = outcomes.pop().and_then(|mut it| it.0.pop());
         let loads = outcomes.chunks(draws.len()).enumerate().map(|(load, by_draw)| {
-            let row = |(index, options): (usize, &Options)| ReplayRow {
-                policy: options.name(),
+            let row = |(index, first): (usize, &Report)| ReplayRow {
+                policy: first.policy.clone(),
                 reports: by_draw.iter().map(|(reports, _)| reports[index].clone()).collect(),
             };
-            let rows: Vec<ReplayRow> = options.iter().enumerate().map(row).collect();
+            let rows: Vec<ReplayRow> = by_draw[0].0.iter().enumerate().map(row).collect();
             (run.offered_load.get(load).map(|load| load.0.value()), rows)
         });
         let loads: Vec<_> = loads.collect();

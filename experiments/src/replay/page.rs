@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use fauxmaster::internal::find_policy;
+use clap::builder::TypedValueParser;
+use fauxmaster::internal::{Focus, find_policy, queues};
 use fauxmaster::metrics::{amount, distinct};
+use replay::Scenario;
 use replay::metrics::METRICS;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -12,7 +14,7 @@ use serde_json::{Value, json};
 use super::autoscaling::AutoscalingView;
 use super::design::ReplayDesign;
 use super::results::{LoadResults, ReplayResults};
-use super::table::{MAIN, tables};
+use super::table::tables;
 #[doc(hidden)]
 pub use crate::compat::page;
 use crate::manifest::Manifest;
@@ -36,11 +38,28 @@ pub(crate) fn page_of(
     let palette = Palette::by_name(rows.iter().map(|row| row.policy.as_str()));
     let colours: BTreeMap<_, _> =
         rows.iter().map(|it| (&it.policy, class(palette.colour(&it.policy)))).collect();
-    let policies = rows.iter().map(|row| {
-        let about = find_policy(&row.policy).map_or(
+    let policies = rows.iter().enumerate().map(|(at, row)| {
+        let names = Vec::from_iter(design.policies.iter().filter(|it| *it != Scenario::RECORDED));
+        let of_policy = find_policy(names[at % names.len()]).map_or(
             "the policy of that name, with each pass improved by the optimizer’s search",
             |policy| policy.about(),
         );
+        let of_queue = design.queues.get(at / names.len()).and_then(|name| {
+            Some(
+                queues()
+                    .possible_values()?
+                    .find(|it| it.get_name() == name)?
+                    .get_help()?
+                    .to_string(),
+            )
+        });
+        let about = match of_queue {
+            Some(of_queue) if names.len() == 1 => {
+                format!("{}; {} places the tasks", of_queue.trim_end_matches('.'), names[0])
+            }
+            Some(of_queue) => format!("{of_policy}; {}", of_queue.trim_end_matches('.')),
+            None => of_policy.to_owned(),
+        };
         json!({ "name": row.policy, "about": about, "colour": colours[&row.policy] })
     });
     let definitions =
@@ -54,6 +73,9 @@ pub(crate) fn page_of(
         "policies": policies.collect::<Vec<_>>(),
         "colours": colours,
         "conclusions": results.conclusions,
+        "is_of_jobs": results.highest().focus != Focus::Placement,
+        "is_by_gpus": results.highest().focus == Focus::Gpus,
+        "heading": results.highest().heading(),
         "warnings": results.warnings(),
         "placed_little": rows.iter().any(|row| row.placed_by_policy < 0.5),
         "loads": results.loads.iter().map(|load| load_view(results, load)).collect::<Vec<_>>(),
@@ -76,7 +98,7 @@ pub(crate) fn page_of(
         .expect("the template fits its context, as every test of this page shows")
 }
 
-/// Returns the tables of an offered load: the main metrics, and all of them by band and job size.
+/// Returns the tables of an offered load: the main metrics, and all of them by band, size and width.
 fn load_view(results: &ReplayResults, load: &LoadResults) -> Value {
     let (reports, rows) = (results.shown(load), load.rows[0].metrics.rows());
     let mut groups =
@@ -85,9 +107,8 @@ fn load_view(results: &ReplayResults, load: &LoadResults) -> Value {
     let groups = groups.into_iter().map(|(by, group)| {
         (by, group, tables(&reports, &load.effects, |row| (row.by, row.group) == (by, group)))
     });
-    let main =
-        tables(&reports, &load.effects, |row| row.by == "all" && MAIN.contains(&row.metric.key));
-    json!({ "name": load.name(), "setting": load.setting(), "main": main, "groups": groups.collect::<Vec<_>>() })
+    let main = tables(&reports, &load.effects, |row| load.is_main(row));
+    json!({ "verdict": load.verdict, "trust": load.trust, "name": load.name(), "setting": load.setting(), "main": main, "groups": groups.collect::<Vec<_>>() })
 }
 
 /// Formats a quantile of waiting times in seconds.

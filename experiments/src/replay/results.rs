@@ -1,14 +1,17 @@
 //! Results of the replay experiment, as `results.json` has them.
 
 use cell::Band;
+use clap::builder::TypedValueParser;
+use fauxmaster::internal::{AGAINST_RECORD, Focus, queues};
 use fauxmaster::metrics::{accounting, distinct};
 use fauxmaster::stats::{Interval, difference_of};
+use replay::metrics::Row;
 use replay::{BandReport, Report, Scenario};
 use serde::Serialize;
 use traces::history::History;
 
 use super::effects::{self, Conclusion, Effect};
-use super::{ReplayRow, ReplayRun};
+use super::{ReplayRow, ReplayRun, verdict};
 use crate::number::rounded;
 use crate::trace_facts::Finding;
 
@@ -52,10 +55,18 @@ pub struct LoadResults {
     pub rows: Vec<Report>,
     /// Each other policy against the first, in every metric.
     pub effects: Vec<Effect>,
+    /// For a job log or a GPU cluster: which row does best, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<String>,
+    /// For a job log: how far its record bears the replay out, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust: Option<String>,
+    #[serde(skip)]
+    pub(crate) focus: Focus,
 }
 
 impl LoadResults {
-    fn of(wanted: Option<f64>, rows: &[ReplayRow], is_generated: bool) -> Self {
+    fn of(wanted: Option<f64>, rows: &[ReplayRow], is_generated: bool, focus: Focus) -> Self {
         let measured = rows[0].reports[0].offered_load.map(|load| rounded(load.value, 3));
         Self {
             offered_load: wanted.or(measured).unwrap_or_default(),
@@ -64,7 +75,39 @@ impl LoadResults {
                 .iter()
                 .flat_map(|row| effects::effects(&rows[0], row, is_generated))
                 .collect(),
+            verdict: None,
+            trust: None,
+            focus,
         }
+    }
+
+    /// Whether the rows are named after their queues.
+    pub(crate) fn is_by_queue(&self) -> bool {
+        let is_queue = |it: &Report| {
+            queues()
+                .possible_values()
+                .into_iter()
+                .flatten()
+                .any(|name| name.get_name() == it.policy)
+        };
+        self.rows.len() > 1 && self.rows.iter().all(is_queue)
+    }
+
+    /// Returns the heading of the column with the names of the rows.
+    pub(crate) fn heading(&self) -> &'static str {
+        if self.is_by_queue() { "queue" } else { "policy" }
+    }
+
+    /// Whether a number is among those that are shown first.
+    pub(crate) fn is_main(&self, row: &Row<'_>) -> bool {
+        let record = AGAINST_RECORD.into_iter().filter(|_| self.focus != Focus::Placement);
+        row.by == "all"
+            && self
+                .focus
+                .main()
+                .into_iter()
+                .chain(record)
+                .any(|it| it == [row.metric.key, row.statistic])
     }
 
     pub(crate) fn name(&self) -> String {
@@ -94,7 +137,11 @@ impl LoadResults {
             of(&|it| load(it).unwrap_or_default()),
             crate::number::counted(self.rows[0].samples[0].sample.machines_up.count, "machine"),
             self.rows[0].start,
-            of(&|it| format!("{}{}", it.queue, if it.oracle { " (oracle)" } else { "" })),
+            match self.is_by_queue() {
+                true => "as named".to_owned(),
+                false =>
+                    of(&|it| format!("{}{}", it.queue, if it.oracle { " (oracle)" } else { "" })),
+            },
             of(&accounting)
         )
     }
@@ -171,6 +218,10 @@ impl ReplayResults {
     /// Derives the results from a run.
     #[must_use]
     pub fn of(run: &ReplayRun, history: &History) -> Self {
+        Self::with_focus(run, history, Focus::of(history))
+    }
+
+    pub(crate) fn with_focus(run: &ReplayRun, history: &History, focus: Focus) -> Self {
         let mut differences = Vec::new();
         if let [first, others @ ..] = run.rows.as_slice() {
             for other in others {
@@ -203,11 +254,22 @@ impl ReplayResults {
                 }
             }
         }
-        let loads: Vec<_> = run
+        let mut loads: Vec<_> = run
             .loads
             .iter()
-            .map(|(load, rows)| LoadResults::of(*load, rows, run.is_generated))
+            .map(|(load, rows)| LoadResults::of(*load, rows, run.is_generated, focus))
             .collect();
+        let conclusions = if focus == Focus::Placement {
+            effects::conclude(&run.rows[0].policy, &loads)
+        } else {
+            let (measure, is_log) =
+                (verdict::decisive(focus, &loads), traces::traits(&history.source).is_job_log);
+            for load in &mut loads {
+                load.verdict = verdict::headline(load, measure);
+                load.trust = is_log.then(|| verdict::trust(load, history, run.recorded.as_ref()));
+            }
+            verdict::conclude(&run.rows[0].policy, focus, &loads)
+        };
         let named = run
             .recorded
             .clone()
@@ -218,7 +280,7 @@ impl ReplayResults {
             draw_count: run.flags.seeds,
             rows: run.rows.iter().map(|row| row.reports[0].clone()).chain(named).collect(),
             differences,
-            conclusions: effects::conclude(&run.rows[0].policy, &loads),
+            conclusions,
             is_generated: run.is_generated,
             recorded: run.recorded.clone(),
             loads,
@@ -238,6 +300,10 @@ impl ReplayResults {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let rows =
             self.loads.iter().flat_map(|load| load.rows.iter().map(move |row| (load.name(), row)));
+        let last = self.highest();
+        let rows = rows.chain(
+            self.recorded.iter().filter(|_| last.trust.is_some()).map(|it| (last.name(), it)),
+        );
         rows.flat_map(|(load, row)| {
             row.warnings.iter().map(move |it| format!("{} at {load}: {it}", row.policy))
         })

@@ -1,5 +1,6 @@
 //! The tables of metrics on the page and in the terminal: a row for each policy.
 
+use fauxmaster::internal::AGAINST_RECORD;
 use fauxmaster::metrics::{distinct, shown};
 use replay::Report;
 use replay::metrics::Row;
@@ -27,23 +28,23 @@ pub(crate) struct Entry {
 /// Number of metrics that fit beside each other.
 const COLUMN_COUNT: usize = 4;
 
-/// The metrics that are shown first.
-pub(crate) const MAIN: [&str; 4] = ["cpu_waiting", "stranded_cpu", "preemptions", "spread"];
-
 /// Makes one table of these metrics at all offered loads.
 pub(crate) fn main(results: &ReplayResults) -> Table {
-    let mut all = Table::new(2, ["offered load", "policy"]);
+    let mut all = Table::new(2, ["offered load", results.highest().heading()]);
     for load in &results.loads {
-        let is_main = |row: &Row<'_>| row.by == "all" && MAIN.contains(&row.metric.key);
-        for MetricTable { columns, rows } in tables(&results.shown(load), &load.effects, is_main) {
-            all.columns = distinct(all.columns.iter().chain(&columns).cloned());
-            all.rows.extend(rows.into_iter().map(|(policy, entries)| {
-                let value = |name| {
-                    columns.iter().position(|it| it == name).map(|at| entries[at].value.clone())
-                };
-                let values = all.columns[2..].iter().map(|name| value(name).unwrap_or_default());
-                [load.name(), policy].into_iter().chain(values).collect()
-            }));
+        let parts = tables(&results.shown(load), &load.effects, |row| load.is_main(row));
+        all.columns =
+            distinct(all.columns.iter().chain(parts.iter().flat_map(|it| &it.columns)).cloned());
+        for (at, report) in results.shown(load).into_iter().enumerate() {
+            let entries = || parts.iter().flat_map(|it| it.columns.iter().zip(&it.rows[at].1));
+            let value = |name| entries().find(|it| it.0 == name).map(|it| it.1.value.clone());
+            let values = all.columns[2..].iter().map(|name| value(name).unwrap_or_default());
+            // The record of a log keeps its own arrivals.
+            let is_apart = at == load.rows.len()
+                && load.trust.is_some()
+                && load.rows[0].metrics.value("recorded_wait_s").is_none();
+            let name = if is_apart { "its own".to_owned() } else { load.name() };
+            all.rows.push([name, report.policy.clone()].into_iter().chain(values).collect());
         }
     }
     all.note = "With the recorded arrivals.".to_owned();
@@ -64,7 +65,10 @@ pub(crate) fn tables(
         let rows = reports.iter().zip(&wanted).map(|(report, rows)| {
             let entry = |label: &String| {
                 let row = rows.iter().find(|row| row.label() == *label);
-                let id = row.map(|row| [row.metric.key, row.statistic, row.group]);
+                // The recorded schedule has no resamples to compare with.
+                let compared =
+                    row.filter(|it| !AGAINST_RECORD.iter().any(|of| of[0] == it.metric.key));
+                let id = compared.map(|row| [row.metric.key, row.statistic, row.group]);
                 let effect = id.and_then(|id| effects.iter().find(|it| it.is(&report.policy, id)));
                 Entry {
                     value: row.map_or("–".to_owned(), shown),

@@ -134,6 +134,13 @@ impl<'h> Lab<'h> {
         reading.get_or_init(read).clone().map_err(anyhow::Error::msg)
     }
 
+    /// Returns the traces of this process's requests, each once.
+    pub(super) fn inputs_of(&self, requests: &[Request]) -> Vec<Arc<Input>> {
+        let setups = requests.iter().map(|it| Arc::clone(&lock(&self.setups)[&it.hash]));
+        let mut seen = BTreeSet::new();
+        setups.filter(|it| seen.insert(it.input_key())).flat_map(|it| self.input(&it)).collect()
+    }
+
     /// Gives all configurations of a study the same model of the machines: no job log is a pool if one cannot be.
     pub(super) fn share_machine_model(&self, run: Run, configurations: &mut [Vec<String>]) {
         // What is wrong with a configuration is told when it is requested.

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
+use fauxmaster::internal::metrics_for;
+use fauxmaster::metrics::distinct;
 use serde::{Deserialize, Serialize};
 
 use super::benchmark::Benchmark;
@@ -49,6 +51,11 @@ pub(super) struct Planned {
     pub design: Design,
     /// One for each configuration.
     pub requests: Vec<Request>,
+    /// The metrics that suit its traces, and what their readers have said.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suited: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// A run.
@@ -171,8 +178,9 @@ impl Planned {
         let (study, known) = (source.study.clone(), Known::of(source.study.run));
         let plan = || {
             let (design, options) = design(&study, is_quick, &known)?;
+            let (requests, suited, notes) = Default::default();
             let mut planned =
-                Self { prefix, text: source.text.clone(), study, design, requests: Vec::new() };
+                Self { prefix, text: source.text.clone(), study, design, requests, suited, notes };
             planned.check()?;
             let written = |settings: &Vec<Setting>| {
                 let each =
@@ -188,6 +196,10 @@ impl Planned {
                         .map_err(|it| blame(it, settings, &planned.design.name(configuration)))?,
                 );
             }
+            let inputs = lab.inputs_of(&planned.requests);
+            planned.notes = distinct(inputs.iter().flat_map(|it| it.notes()));
+            planned.suited =
+                distinct(inputs.iter().flat_map(|it| metrics_for(it, planned.study.resample)));
             Ok(planned)
         };
         plan().map_err(|mistake| source.error(mistake))

@@ -26,6 +26,7 @@ use crate::manifest::{COMMIT, OutputEntry};
 use crate::number::{counted, rounded};
 use crate::output::{MANIFEST, Output, PAGE, RESULTS_CSV, json, sha256};
 use crate::page::{STYLE, colour_variables, quoted, render};
+use crate::replay::verdict::{NOBODY_QUEUED, QUEUED_S_MIN};
 
 const TEMPLATE: &str = include_str!("../../templates/study.html");
 
@@ -209,7 +210,15 @@ impl Files {
             let first = results.records(configuration).next().map(|it| it.header().warnings);
             warnings.extend(first.into_iter().flatten().map(|it| (design.name(configuration), it)));
         }
+        let longest_waits = (0..study.requests.len()).flat_map(|it| results.records(it));
+        let longest_s = longest_waits.filter_map(|it| it.number("wait_s.max")).reduce(f64::max);
+        let is_idle = longest_s.is_some_and(|it| it <= QUEUED_S_MIN);
+        if is_idle {
+            self.text += &format!("warning: {NOBODY_QUEUED}\n");
+        }
         self.views.push(json!({
+            "idle": is_idle.then_some(NOBODY_QUEUED),
+            "notes": study.notes,
             "prefix": prefix,
             "title": study.study.title,
             "about": study.study.about,
@@ -260,6 +269,7 @@ impl Files {
             "style": format!("{}\n{STYLE}", colour_variables()),
             "heading": plan.heading,
             "studies": views,
+            "notes": distinct(plan.studies.iter().flat_map(|it| &it.notes)),
             "manifest": manifest,
             "lines_max": LINES_MAX,
             "has_pdf": HAS_PDF,

@@ -100,6 +100,11 @@ impl Record {
         self.line(2).split(' ').map(|it| it.strip_prefix('>').map_or((it, false), |it| (it, true)))
     }
 
+    /// Returns the value of a metric.
+    pub(super) fn number(&self, name: &str) -> Option<f64> {
+        self.names().split(' ').zip(self.values()).find(|it| it.0 == name)?.1.0.parse().ok()
+    }
+
     /// Returns the same without the metrics of other keys.
     pub(super) fn only(&self, is_kept: impl Fn(&str) -> bool) -> Self {
         let both = self.names().split(' ').zip(self.line(2).split(' '));
@@ -182,9 +187,9 @@ impl Store {
     }
 }
 
-/// Returns the key in the name of a metric.
+/// Returns the key in the name of a metric. Classes by width came later than their metrics, and count as one key.
 pub(super) fn key_of(name: &str) -> &str {
-    name.split('.').next().unwrap_or(name)
+    if name.contains(".width-") { "width" } else { name.split('.').next().unwrap_or(name) }
 }
 
 /// Lists a folder without temporary files; nothing if it is missing.

@@ -73,7 +73,10 @@ pub(super) fn check_names<'n>(
 /// Returns the metrics that are shown unless the study has its own figures and tables.
 pub(super) fn main(study: &Planned) -> Vec<String> {
     match &study.study.metrics[..] {
-        [] => main_metrics(study.study.run.command()).iter().map(|&it| it.to_owned()).collect(),
+        [] => {
+            let usual = main_metrics(study.study.run.command()).iter().map(|&it| it.to_owned());
+            distinct(study.suited.iter().cloned().chain(usual))
+        }
         own => distinct(own.iter().cloned()),
     }
 }

@@ -108,6 +108,7 @@ fn results_from_before_pools_were_shared_are_verified_on_single_processors() {
         (&manifest["flags"]["discipline"], manifest["flags"].get("per_processor")),
         (&"easy".into(), None)
     );
+    manifest["flags"]["follows_workload"] = true.into();
     site.write("page/manifest.json", &manifest.to_string());
     site.run("verify page");
 }

@@ -6,6 +6,7 @@ mod front_ends;
 mod papers;
 mod presets;
 mod program;
+mod queues;
 mod released;
 mod site;
 mod slurm;
