@@ -391,7 +391,8 @@ fn whole_history(
         let slurm = slurm_conf::read(&mut reader)?;
         let mut history = read(&mut reader)?;
         slurm_conf::tell_unused_nodes(&mut reader);
-        history.log.slurm = slurm.map(Into::into);
+        // The workload of `--events` brings the settings that it was written with.
+        history.log.slurm = slurm.map(Into::into).or(history.log.slurm);
         let (doctor, sha256) = (reader.examiner.finish(), reader.hash.finish());
         Ok(ParsedHistory {
             history: History { doctor, sha256, ..history },
