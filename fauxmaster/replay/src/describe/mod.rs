@@ -38,6 +38,7 @@ use self::machines::Machines;
 pub use self::of_work::describe;
 use self::runs::{Runs, Step};
 use self::statistics::ratio;
+pub(crate) use self::statistics::spearman;
 
 const HOUR_US: f64 = 3.6e9;
 const HOUR_S: u64 = 3600;

@@ -53,7 +53,7 @@ pub(super) fn share_of_first(descending: &[u128], count: usize) -> Option<f64> {
 }
 
 /// Returns Spearman's rank correlation, −1 to 1; `None` if one of the two does not vary.
-pub(super) fn spearman(pairs: &[(f64, f64)]) -> Option<f64> {
+pub(crate) fn spearman(pairs: &[(f64, f64)]) -> Option<f64> {
     let first = ranks(pairs.iter().map(|pair| pair.0).collect());
     let second = ranks(pairs.iter().map(|pair| pair.1).collect());
     // Ranks from 1 to n have this mean, with ties too.

@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, Metric, Scope, Source, Unit, Value, cell};
+use crate::describe::spearman;
 use crate::records::seconds;
 
 /// It has no state: [`Jobs`](super::jobs::Jobs) has the waits.
@@ -70,22 +71,8 @@ fn sums(of: &Source<'_>) -> (usize, [f64; 2], bool) {
     })
 }
 
-/// Returns `None` if all values of one side are equal. Ties share their mean rank.
-fn rank_correlation(pairs: &[[u64; 2]]) -> Option<f64> {
-    let [a, b] = [0, 1].map(|side| {
-        let mut order: Vec<(u64, usize)> = pairs.iter().map(|it| it[side]).zip(0..).collect();
-        order.sort_unstable();
-        let (mut centred, mut before) = (vec![0.0; pairs.len()], 0);
-        for tied in order.chunk_by(|a, b| a.0 == b.0) {
-            let rank = (2 * before + tied.len()) as f64 - pairs.len() as f64;
-            tied.iter().for_each(|it| centred[it.1] = rank);
-            before += tied.len();
-        }
-        centred
-    });
-    let dot = |x: &[f64], y: &[f64]| x.iter().zip(y).map(|(x, y)| x * y).sum::<f64>();
-    let norm = (dot(&a, &a) * dot(&b, &b)).sqrt();
-    (norm > 0.0).then(|| dot(&a, &b) / norm)
+fn rank_correlation(waits_us: &[[u64; 2]]) -> Option<f64> {
+    spearman(&Vec::from_iter(waits_us.iter().map(|&[a, b]| (a as f64, b as f64))))
 }
 
 #[cfg(test)]
