@@ -8,7 +8,8 @@ use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
 
 use super::features;
 use super::mapping::{Field, Mapping, is_known};
-use super::read::{Preset, choices};
+use super::preset::Preset;
+use super::read::choices;
 use super::units::Kind;
 use crate::doctor::FindingKind;
 use crate::error::TraceError;

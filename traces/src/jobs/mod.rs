@@ -3,7 +3,7 @@
 //! In: a table of jobs, and a table of machines or `--cluster`. Out: a [`History`]. Named formats are
 //! [`Preset`]s of this reader.
 //!
-//! - `units`, `mapping`: find the columns, and read their values.
+//! - `fields`, `units`, `mapping`: find the columns, and read their values. `preset`: what a named format adds.
 //! - `read`: the rows as [`JobRow`]s. `plausibility` warns of what they hardly mean.
 //! - `machines`: the machines. `infer` finds them from the jobs.
 //! - `rooms`: which of them a job may use, by its partition and its `features`.
@@ -12,10 +12,12 @@
 
 mod build;
 pub(crate) mod features;
+pub(crate) mod fields;
 pub(crate) mod infer;
 pub(crate) mod machines;
 pub(crate) mod mapping;
 mod plausibility;
+mod preset;
 pub(crate) mod read;
 mod rooms;
 mod span;
@@ -30,7 +32,8 @@ use cell::Machine;
 
 pub(crate) use self::build::{build, origin_us};
 use self::infer::Inferred;
-pub(crate) use self::read::{Extra, JobRow, Jobs, Preset};
+pub(crate) use self::preset::{Extra, Preset};
+pub(crate) use self::read::{JobRow, Jobs};
 use crate::error::TraceError;
 use crate::format::Reader;
 use crate::history::History;

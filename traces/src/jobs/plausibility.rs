@@ -1,7 +1,8 @@
 //! What a table of jobs says but hardly means. Each check tells the user; only a zero among dates is changed.
 
 use super::build::{DATE_US_MIN, DAY_US};
-use super::read::{Extra, JobRow, Jobs};
+use super::preset::Extra;
+use super::read::{JobRow, Jobs};
 use crate::doctor::{Examiner, FindingKind};
 use crate::submissions::Run;
 

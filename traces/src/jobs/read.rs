@@ -8,8 +8,14 @@ use std::sync::Arc;
 
 use cell::{Band, Priority};
 
-use super::mapping::{Choice, Field, Mapping, NEEDS_ORDER, is_known};
-use super::units::{DateOrder, Kind};
+use super::fields::{
+    ACCOUNT, AFTER, CPU, DEFAULTS, DISK, DURATION, ELIGIBLE, END, FEATURES, FIELDS, GANG, GPU,
+    HOSTS, ID, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM, REQUESTED, SERVICE, START, STATE,
+    SUBMIT, TASKS, USER,
+};
+use super::mapping::{Choice, Mapping, NEEDS_ORDER, is_known};
+use super::preset::{Extra, Preset};
+use super::units::DateOrder;
 use super::{machines, plausibility};
 use crate::ReadOptions;
 use crate::doctor::{Examiner, FindingKind};
@@ -17,91 +23,8 @@ use crate::error::TraceError;
 use crate::format::Reader;
 use crate::history::ActEnd;
 use crate::input::{InputFile, Place, Reach, files_in, label};
-use crate::records::{Layout, Records, Rows, items, plain};
+use crate::records::{Layout, Records, items, plain};
 use crate::submissions::Run;
-
-const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
-    Field { name, kind, usual }
-}
-
-pub(crate) const FIELDS: &[Field] = &[
-    field("id", Kind::Text, "jobid id job jobname name vmid taskid"),
-    field(
-        "submit",
-        Kind::Instant,
-        "submit submittime submissiontime submittedtime submitted submittedat subtime arrival \
-         arrivaltime created createdat creationtime timestamp",
-    ),
-    field(
-        "duration",
-        Kind::Duration,
-        "duration runtime elapsed elapsedtime elapsedraw executiontime lifetime",
-    ),
-    field("start", Kind::Instant, "start starttime startingtime started startedat"),
-    field("end", Kind::Instant, "end endtime finish finishtime finished finishedat ended"),
-    field(
-        "cpu",
-        Kind::Devices,
-        "cpu cpus cores ncpus numcpus numcpu cpunum cpucount cpucores cpurequest requestedcpu vcpus \
-         alloccpus processors procs requestednumberofresources requestednumberofprocessors",
-    ),
-    field("ram", Kind::Bytes, "ram memory mem memoryrequest requestedmemory reqmem"),
-    field(
-        "gpu",
-        Kind::Devices,
-        "gpu gpus ngpus numgpus numgpu gpunum gpucount gpurequest requestedgpus",
-    ),
-    field("disk", Kind::Bytes, "disk diskrequest"),
-    field("tasks", Kind::Count, "tasks numtasks taskcount instances replicas workers workernum"),
-    field("nodes", Kind::Count, "nodes nnodes numnodes nodenum nodecount"),
-    field("gang", Kind::Text, "gang isgang"),
-    field("user", Kind::Text, "user username userid owner"),
-    field("priority", Kind::Text, "priority"),
-    field("requested", Kind::Duration, "requestedtime timelimit walltime estimate requested"),
-    field("partition", Kind::Text, "partition vc virtualcluster"),
-    field("after", Kind::Text, "after dependencies dependson dependency deps parents"),
-    field("state", Kind::Text, "state status finalstate jobstate"),
-    field("service", Kind::Text, "service"),
-    field("per-machine", Kind::Count, "maxpermachine"),
-    field("eligible", Kind::Instant, "eligible eligibletime timeeligible"),
-    field("hosts", Kind::Text, "nodelist hostlist"),
-    field("account", Kind::Text, "account"),
-    field("features", Kind::Text, "features constraints"),
-];
-const ID: usize = 0;
-const SUBMIT: usize = 1;
-const DURATION: usize = 2;
-const START: usize = 3;
-const END: usize = 4;
-const CPU: usize = 5;
-const RAM: usize = 6;
-const GPU: usize = 7;
-const DISK: usize = 8;
-const TASKS: usize = 9;
-const NODES: usize = 10;
-const GANG: usize = 11;
-const USER: usize = 12;
-const PRIORITY: usize = 13;
-const REQUESTED: usize = 14;
-const PARTITION: usize = 15;
-const AFTER: usize = 16;
-const STATE: usize = 17;
-const SERVICE: usize = 18;
-const PER_MACHINE: usize = 19;
-const ELIGIBLE: usize = 20;
-const HOSTS: usize = 21;
-const ACCOUNT: usize = 22;
-const FEATURES: usize = 23;
-
-/// Fields that have a default, each with what is said about the rows that leave it empty.
-const DEFAULTS: [(usize, &str); 6] = [
-    (RAM, "jobs with an empty field of memory, taken to ask for none"),
-    (GPU, "jobs with an empty field of GPUs, taken to ask for none"),
-    (DISK, "jobs with an empty field of disk, taken to ask for none"),
-    (TASKS, "jobs with an empty number of tasks, taken to have one"),
-    (NODES, "jobs with an empty number of nodes, taken to have one"),
-    (PRIORITY, "jobs with an empty priority, taken to have the default"),
-];
 
 /// Beginnings of the states of a job that did not finish.
 const FAILED: [&str; 10] =
@@ -234,94 +157,6 @@ pub(crate) struct Jobs {
     pub(crate) gpu_advice: &'static str,
     /// Whether a job that is larger than a node spans nodes.
     pub(crate) spans: bool,
-}
-
-/// The further columns that a format reads itself, by their place in [`Preset::extra`].
-pub(crate) struct Extra<'a> {
-    pub(crate) records: &'a Records<'a>,
-    columns: &'a [Option<usize>],
-    pub(crate) examiner: &'a mut Examiner,
-}
-
-impl<'a> Extra<'a> {
-    pub(crate) fn has(&self, at: usize) -> bool {
-        self.columns[at].is_some()
-    }
-
-    pub(crate) fn text(&self, at: usize) -> Option<Cow<'a, str>> {
-        self.records.value(self.columns[at]).text()
-    }
-
-    pub(crate) fn number(&self, at: usize) -> Result<Option<f64>, TraceError> {
-        self.records.number(self.columns[at])
-    }
-
-    pub(crate) fn error(&self, at: usize, problem: &str) -> TraceError {
-        let value = self.records.value(self.columns[at]).quoted();
-        self.records.error(self.columns[at].unwrap_or_default(), format!("{value} {problem}"))
-    }
-
-    /// Counts a job that is not taken as its row has it. `rows` says in the plural which these are.
-    pub(crate) fn remark(&mut self, kind: FindingKind, rows: &'static str, job: &JobRow) {
-        self.examiner.remark(kind, rows, &self.records.place(), || format!("job {}", job.name));
-    }
-
-    /// Counts a row that is left out. `rows` says in the plural which these are.
-    pub(crate) fn leave_out(&mut self, rows: &'static str, job: &JobRow) -> bool {
-        self.remark(FindingKind::SkippedRow, rows, job);
-        false
-    }
-}
-
-/// Opens a file that has a format's own layout; `None` if it is an ordinary table.
-pub(crate) type OwnRows =
-    for<'a> fn(&'a InputFile) -> Result<Option<Box<dyn Rows + 'a>>, TraceError>;
-
-/// What a named format adds to the reader.
-#[derive(Clone, Copy)]
-pub(crate) struct Preset {
-    /// Defaults of `--columns`, each for a table that has its column.
-    pub(crate) columns: &'static [&'static str],
-    pub(crate) without_header: &'static [&'static str],
-    pub(crate) extra: &'static [&'static str],
-    /// Changes a job after its usual fields were read. Returns whether the row is a job.
-    pub(crate) adjust: fn(&mut JobRow, &mut Extra<'_>) -> Result<bool, TraceError>,
-    /// Whether the usual fields have to tell when a job arrives and how long it runs.
-    pub(crate) needs_times: bool,
-    pub(crate) spans: bool,
-    pub(crate) band: Band,
-    /// GPUs of a machine whose table states none.
-    pub(crate) gpus_of_a_node: u32,
-    pub(crate) rows: OwnRows,
-    /// Texts that stand for numbers.
-    pub(crate) stand_ins: &'static [(&'static str, f64)],
-    /// Changes the jobs after all rows were read.
-    pub(crate) finish: fn(&mut Jobs, &mut Examiner),
-    /// What helps if a table has no times, in the place of `--columns`.
-    pub(crate) time_advice: Option<&'static str>,
-    pub(crate) gpu_advice: &'static str,
-}
-
-impl Preset {
-    pub(crate) const PLAIN: Self = Self {
-        columns: &[],
-        without_header: &[],
-        extra: &[],
-        adjust: |_, _| Ok(true),
-        needs_times: true,
-        spans: true,
-        band: Band::Production,
-        gpus_of_a_node: 0,
-        rows: |_| Ok(None),
-        stand_ins: &[],
-        finish: |_, _| {},
-        time_advice: None,
-        gpu_advice: "if an unread column has them, add --columns gpu=COLUMN",
-    };
-
-    pub(super) fn choices(&self) -> Vec<Choice<'static>> {
-        self.columns.iter().filter_map(|text| Choice::parse(text)).collect()
-    }
 }
 
 /// Returns the user's choices for jobs and for machines.
