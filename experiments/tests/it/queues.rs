@@ -103,3 +103,15 @@ fn a_study_shows_the_notes_and_metrics_of_its_log_and_warns_if_nobody_queues() {
         site.run("verify out");
     }
 }
+
+#[test]
+fn the_recorded_schedule_is_a_level_of_a_study() {
+    let study = "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4', sample-every: 100h }\nseeds: 1\n\
+                 vary: { system: { easy: { queue: easy }, recorded: { recorded: true } } }\n";
+    let site = site(study, "cpu");
+    site.run("run study.yaml --out out");
+    let results = site.read("out/results.csv");
+    for row in ["easy,1,wait_s.mean,333", "recorded,1,wait_s.mean,699"] {
+        assert!(results.lines().any(|it| it.trim_end_matches(".0") == row), "{row}: {results}");
+    }
+}
