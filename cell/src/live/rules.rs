@@ -32,7 +32,7 @@
 //!
 //! Version 4:
 //! - There are extended operations and settings, and with them migration.
-//! - The policy may be `shape-fit` or `alphaevolve`.
+//! - The policy may be `shape-fit` or `alphaevolve`, and the queue `slurm`.
 //!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart
