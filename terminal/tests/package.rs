@@ -73,7 +73,7 @@ fn packages_hold_programs_with_pages_completions_units_and_licences() {
     let ask = |option: &str, what: &str| {
         output_of(Command::new("dpkg-deb").arg(option).arg(&package).args(what.split_whitespace()))
     };
-    assert_eq!(ask("--field", "Version").trim(), env!("CARGO_PKG_VERSION"));
+    assert_eq!(ask("--field", "Version").trim(), env!("CARGO_PKG_VERSION").replace('-', "~"));
     assert!(ask("--field", "Depends").contains("libc6 (>= "));
     assert!(ask("--info", "conffiles").contains("/etc/cell-manager/cell.toml"));
     let contents = ask("--contents", "");
