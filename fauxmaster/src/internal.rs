@@ -4,6 +4,7 @@ use scheduler::{Policy, UnknownPolicy};
 
 pub use crate::focus::{AGAINST_RECORD, Focus, Measure};
 use crate::kube::config::policy_by_name;
+pub use crate::measure::names::title;
 use crate::measure::{Input, Setup};
 pub use crate::ordered::Ordered;
 pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};

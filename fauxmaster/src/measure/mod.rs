@@ -6,7 +6,7 @@
 //! - `names`: the names, labels and units of the numbers.
 //! - `values`: the numbers of a report.
 
-mod names;
+pub(crate) mod names;
 mod values;
 
 use std::fs::File;

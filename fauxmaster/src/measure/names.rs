@@ -11,6 +11,10 @@ use super::Command;
 pub struct Quantity {
     /// Its name for people, without the unit.
     pub label: String,
+    /// The same as a paper has it on an axis: `Mean job wait`.
+    pub title: String,
+    /// The least and the most that it can be; a share is at most 1.
+    pub range: [Option<i8>; 2],
     /// The part of the label that follows from the key.
     pub key_label: &'static str,
     /// Its unit.
@@ -90,6 +94,43 @@ const OF_COMPACT: &[Entry] = &[
     ("task_count", "tasks", Unit::Number, Form::Number, &[]),
 ];
 
+/// Shares that pass 100 % in a cell that is overcommitted or overloaded, or that has to grow.
+const UNBOUNDED: [&str; 8] = [
+    "allocation",
+    "compacted_size",
+    "cpu_allocation",
+    "cpu_allocation_over_time",
+    "goodput",
+    "machine_allocation",
+    "memory_allocation",
+    "offered_load",
+];
+
+fn range(key: &str, unit: Unit) -> [Option<i8>; 2] {
+    let is_bounded = key == "fairness" || unit == Unit::Share && !UNBOUNDED.contains(&key);
+    match key {
+        "wait_rank_correlation" => [Some(-1), Some(1)],
+        "bounded_slowdown" => [Some(1), None],
+        _ => [Some(0), is_bounded.then_some(1)],
+    }
+}
+
+/// Returns a metric's label and a statistic as a paper has them on an axis: `Mean job wait`.
+#[must_use]
+pub fn title(label: &str, statistic: &str) -> String {
+    let text = match (statistic, label.rsplit_once(", ")) {
+        ("mean", _) => format!("mean {label}"),
+        ("p50", _) => format!("median {label}"),
+        ("max", _) => format!("maximum {label}"),
+        _ if statistic.starts_with('p') => format!("{}th percentile of {label}", &statistic[1..]),
+        (_, Some((name, "mean"))) => format!("mean {name}"),
+        (_, Some((name, "core-hours"))) => format!("{name} (core-hours)"),
+        _ => label.to_owned(),
+    };
+    let mut characters = text.chars();
+    characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
+}
+
 /// Returns the metrics that are shown unless others are asked for, the most important one first.
 #[must_use]
 pub const fn main_metrics(command: Command) -> &'static [&'static str] {
@@ -115,21 +156,33 @@ pub fn quantity(command: Command, name: &str) -> Result<Quantity, String> {
         Some((&key, words)) => (key, words.to_vec()),
         None => unreachable!("splitting gives at least one part"),
     };
-    let of = |key_label: &'static str, unit, form| {
+    let of = |key_label: &'static str, unit, form, has_statistic: bool| {
         let words = words.iter().map(|word| match *word {
             "cpu" | "ram" | "gpu" => word.to_uppercase(),
             "1" => "1 task".to_owned(),
             size if SIZES.contains(&size) => format!("{size} tasks"),
             word => word.replace(WIDTH, "width "),
         });
-        let label = [key_label.to_owned()].into_iter().chain(words).collect::<Vec<_>>().join(", ");
-        Quantity { label, key_label, unit, form }
+        let words: Vec<String> = words.collect();
+        let joined = |first: String, rest: &[String]| [&[first], rest].concat().join(", ");
+        let title = match (key_label, words.split_first()) {
+            (_, Some((statistic, groups))) if has_statistic => {
+                joined(title(key_label, statistic), groups)
+            }
+            ("allocation", Some((resource, _))) => title(&format!("{resource} allocated"), ""),
+            ("stranded", Some((resource, _))) => format!("Stranded {resource}"),
+            _ => joined(title(key_label, ""), &words),
+        };
+        let (label, range) = (joined(key_label.to_owned(), &words), range(key, unit));
+        Quantity { label, title, range, key_label, unit, form }
     };
     if let Some(&(_, label, unit, form, wanted)) = own.iter().find(|entry| entry.0 == key) {
         let fits =
             words.len() == wanted.len() && words.iter().zip(wanted).all(|(a, b)| b.contains(a));
         let syntax: String = wanted.iter().map(|words| format!(".{}", words.join("|"))).collect();
-        return fits.then(|| of(label, unit, form)).ok_or(format!("{name:?}: write {key}{syntax}"));
+        return fits
+            .then(|| of(label, unit, form, false))
+            .ok_or(format!("{name:?}: write {key}{syntax}"));
     }
     if let Some(metric) = shared.clone().find(|metric| metric.key == key) {
         let (statistics, groups) = metric.parts();
@@ -151,9 +204,28 @@ pub fn quantity(command: Command, name: &str) -> Result<Quantity, String> {
         let groups =
             if groups.is_empty() { String::new() } else { format!("[.{}]", groups.join("|")) };
         return fits
-            .then(|| of(metric.label, metric.unit, Form::Number))
+            .then(|| of(metric.label, metric.unit, Form::Number, !statistics.is_empty()))
             .ok_or(format!("{name:?}: write {key}{statistics}{groups}"));
     }
     let keys: Vec<&str> = shared.map(|it| it.key).chain(own.iter().map(|entry| entry.0)).collect();
     Err(format!("unknown metric {name:?}; known are {}", keys.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn titles_read_as_on_an_axis() {
+        for (command, name, expected) in [
+            (Command::Replay, "wait_s.mean", "Mean job wait"),
+            (Command::Replay, "wait_s.p99.batch", "99th percentile of job wait, batch"),
+            (Command::Replay, "cpu_waiting.production", "CPU demand waiting, production"),
+            (Command::Replay, "lost_work_core_hours", "Lost work (core-hours)"),
+            (Command::Pack, "stranding.cpu", "Stranded CPU"),
+            (Command::Pack, "allocation.disk", "Disk allocated"),
+        ] {
+            assert_eq!(quantity(command, name).unwrap().title, expected);
+        }
+    }
 }
