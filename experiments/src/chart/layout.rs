@@ -7,66 +7,33 @@ use fauxmaster::metrics::distinct;
 
 use super::drawing::{Drawing, Shape, rectangle};
 use super::marks::{self, Frame, Look, SHADES, THIN};
+use super::medium::Medium;
 use super::scale::Scale;
 use super::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::number::counted;
-use crate::svg::{Anchor, Colour, FONT_SIZE, Point, text_width};
+use crate::svg::{Anchor, Colour, Point};
 
 /// Lengths in em: a line of text, the margin of the chart, a key in the legend, the gap between two panels,
 /// and the narrowest panel.
 const LINE: f64 = 1.2;
 const EDGE: f64 = 0.3;
 const KEY: f64 = 2.4;
-const GAP: f64 = 1.3;
+const GAP: f64 = 2.0;
 const PANEL_MIN: f64 = 10.0;
+
+/// Least room between the labels of two ticks, in em. With less, 100 and 0 read as 1000.
+const TICK_GAP: f64 = 0.6;
+
+/// Height of a row of a Gantt chart, in em.
+const SPAN_PITCH: f64 = 0.3;
 
 const COLUMNS_MAX: usize = 4;
 
-/// Where a chart is shown.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Medium {
-    pub width: f64,
-    /// Size of the text.
-    pub em: f64,
-    /// Height of the tallest panel, in em.
-    pub panel_max: f64,
-    /// Returns the width of a text in em.
-    pub measure: fn(&str) -> f64,
-}
+/// Most lines of a vertical axis's label. A longer one makes the panel taller.
+const TURNED_LINES_MAX: f64 = 3.0;
 
-impl Medium {
-    pub(super) const SCREEN: Self = Self {
-        width: 960.0,
-        em: FONT_SIZE,
-        panel_max: 24.0,
-        measure: |text| text_width(text, 1.0),
-    };
-
-    fn width_of(&self, text: &str) -> f64 {
-        (self.measure)(text) * self.em
-    }
-
-    fn widest<'t>(&self, texts: impl IntoIterator<Item = &'t String>) -> f64 {
-        texts.into_iter().map(|text| self.width_of(text)).fold(0.0, f64::max)
-    }
-
-    /// Breaks a text into lines: after spaces and hyphens, and anywhere in a word that is too long.
-    fn wrap(&self, text: &str, width: f64) -> Vec<String> {
-        let mut lines: Vec<String> = Vec::new();
-        for word in text.replace(" %", "\u{a0}%").split_inclusive([' ', '-', '/']) {
-            let is_long = self.width_of(word.trim_end()) > width;
-            for part in word.split_inclusive(|_| is_long) {
-                match lines.last_mut() {
-                    Some(line) if self.width_of(format!("{line}{part}").trim_end()) <= width => {
-                        line.push_str(part)
-                    }
-                    _ => lines.push(part.to_owned()),
-                }
-            }
-        }
-        lines.into_iter().map(|line| line.trim_end().to_owned()).collect()
-    }
-}
+/// A tick's value, and the lines of its label.
+type Tick = (f64, Vec<String>);
 
 /// A chart while it is drawn.
 struct Sheet<'a> {
@@ -103,7 +70,10 @@ pub(super) fn draw(chart: &Chart, medium: &Medium) -> Drawing {
     let note = medium
         .wrap(format!("{}{hidden}", chart.note).trim(), medium.width - 2.0 * EDGE * medium.em);
     y = sheet.lines((EDGE * medium.em, y), &note, Anchor::Start);
-    Drawing { height: (y + EDGE * medium.em).ceil(), ..sheet.drawing }
+    let drawing = Drawing { height: (y + EDGE * medium.em).ceil(), ..sheet.drawing };
+    // So every figure of every test is checked, in every medium.
+    debug_assert_eq!(super::collisions::first(&drawing, medium), None, "in {}", chart.title);
+    drawing
 }
 
 impl Sheet<'_> {
@@ -140,8 +110,7 @@ impl Sheet<'_> {
 
     /// Returns the scale of a panel's horizontal or vertical axis, for all panels that have this axis.
     fn scale(&self, axis: &Axis, is_y: bool) -> Scale {
-        let panels =
-            self.chart.panels.iter().filter(|it| if is_y { it.y == *axis } else { it.x == *axis });
+        let panels = self.chart.panels.iter().filter(|it| it.axis(is_y) == axis);
         let mut values = Vec::new();
         for series in panels.flat_map(|panel| &panel.series) {
             if series.mark == if is_y { Mark::VerticalRule } else { Mark::HorizontalRule } {
@@ -166,29 +135,36 @@ impl Sheet<'_> {
             .collect()
     }
 
-    fn y_ticks(&self, panel: &Panel, height: f64) -> Vec<(f64, Vec<String>)> {
+    fn y_ticks(&self, panel: &Panel, height: f64) -> Vec<Tick> {
         if !panel.y.categories.is_empty() {
             return (0_u32..).map(f64::from).zip(self.category_lines(&panel.y)).collect();
         }
         let most = (2..8).take_while(|&count| count as f64 * 1.7 * self.medium.em <= height).last();
-        let ticks = self.scale(&panel.y, true).ticks(most.unwrap_or(2));
+        let scale = self.scale(&panel.y, true);
+        let mut ticks = scale.ticks(most.unwrap_or(2));
+        let apart = |a: f64, b: f64| (scale.share(a) - scale.share(b)).abs() * height;
+        ticks.dedup_by(|next, last| apart(next.0, last.0) < LINE * self.medium.em);
         ticks.into_iter().map(|(at, label)| (at, vec![label])).collect()
     }
 
     fn height(&self, panel: &Panel, width: f64) -> f64 {
         let em = self.medium.em;
+        let of_label = self.medium.width_of(&panel.y.label) / TURNED_LINES_MAX;
         let is_heat = panel.series.iter().any(|it| matches!(it.mark, Mark::Heat(_)));
         if panel.y.categories.is_empty() {
+            let spans = panel.series.iter().filter(|it| it.mark == Mark::Spans);
+            let row_count = spans.map(|it| it.data.len()).max().unwrap_or(0);
             return (width * if is_heat { 0.9 } else { 0.55 })
-                .clamp(9.5 * em, self.medium.panel_max * em);
+                .clamp(9.5 * em, self.medium.panel_max * em)
+                .max(row_count as f64 * SPAN_PITCH * em)
+                .max(of_label);
         }
         let lines = self.category_lines(&panel.y).iter().map(Vec::len).max().unwrap_or(1);
-        let pitch = (lines as f64 * LINE + 0.6).max(bars(panel).len() as f64 * 1.1).max(2.2);
-        (pitch * panel.y.categories.len() as f64).max(if panel.y.label.is_empty() {
-            0.0
-        } else {
-            8.0
-        }) * em
+        let has_points = panel.series.iter().any(|it| it.mark == Mark::Points);
+        let of_series = side_by_side(panel).len() as f64 * if has_points { 1.8 } else { 1.1 };
+        let pitch = (lines as f64 * LINE + 0.5).max(of_series).max(if is_heat { 2.2 } else { 0.0 });
+        let least = if panel.y.label.is_empty() { 0.0 } else { 8.0 };
+        ((pitch * panel.y.categories.len() as f64).max(least) * em).max(of_label)
     }
 
     /// Returns the width of the vertical axis's label and ticks.
@@ -202,13 +178,15 @@ impl Sheet<'_> {
         let (panels, Medium { width, em, .. }) = (&self.chart.panels, *self.medium);
         let shares_y = panels.windows(2).all(|pair| pair[0].y == pair[1].y);
         let shares_x = panels.windows(2).all(|pair| pair[0].x.label == pair[1].x.label);
+        let texts = panels.iter().flat_map(|it| &it.series).flat_map(|it| &it.texts);
+        let gap = GAP * em + self.medium.widest(texts);
         // The gutter depends on the height, and that on the width: the first guess is refined once.
         let measure = |columns: usize| {
             let of = |each: f64| {
                 let height = panels.iter().map(|it| self.height(it, each)).fold(0.0, f64::max);
                 let gutter = panels.iter().map(|it| self.gutter(it, height)).fold(0.0, f64::max);
                 let gutters = if shares_y { gutter } else { gutter * columns as f64 };
-                ((width - EDGE * em - gutters) / columns as f64 - GAP * em, height, gutter)
+                ((width - EDGE * em - gutters) / columns as f64 - gap, height, gutter)
             };
             of(of(width / columns as f64).0)
         };
@@ -218,10 +196,11 @@ impl Sheet<'_> {
             .unwrap_or(1);
         let columns = panels.len().div_ceil(panels.len().div_ceil(most).max(1)).max(1);
         let (each, height, gutter) = measure(columns);
-        let pitch = each + GAP * em + if shares_y { 0.0 } else { gutter };
+        // Half of the last gap is enough before the edge of the sheet.
+        let each = each + GAP * em / 2.0 / columns as f64;
+        let pitch = each + gap + if shares_y { 0.0 } else { gutter };
         for row in panels.chunks(columns) {
-            let titles: Vec<_> =
-                row.iter().map(|it| self.medium.wrap(&it.title, each + em)).collect();
+            let titles: Vec<_> = row.iter().map(|it| self.medium.wrap(&it.title, each)).collect();
             let tallest = titles.iter().map(Vec::len).max().unwrap_or(0);
             top += (tallest as f64 * LINE + 0.7) * em;
             let (first, mut bottom) = (EDGE * em + gutter, top);
@@ -241,8 +220,11 @@ impl Sheet<'_> {
                     title,
                     Anchor::Middle,
                 );
-                self.y_axis(panel, &frame, (column == 0 || !shares_y).then_some(gutter));
-                let mut below = self.x_ticks(&panel.x, &frame);
+                let own_gutter = (column == 0 || !shares_y).then_some(gutter);
+                self.y_axis(panel, &frame, own_gutter);
+                let overhang = (GAP - TICK_GAP) / 2.0 * em;
+                let ends = [left - own_gutter.unwrap_or(overhang), left + each + overhang];
+                let mut below = self.x_ticks(&panel.x, &frame, ends);
                 if !shares_x {
                     let label = self.medium.wrap(&panel.x.label, each + em);
                     below = self.lines((left + each / 2.0, below), &label, Anchor::Middle);
@@ -293,63 +275,67 @@ impl Sheet<'_> {
         }
     }
 
-    /// Returns as many ticks as fit side by side.
-    fn fitting_ticks(&self, scale: &Scale, width: f64) -> Vec<(f64, String)> {
-        let fits = |ticks: &Vec<(f64, String)>| {
-            ticks.windows(2).all(|pair| {
-                let room = (scale.share(pair[1].0) - scale.share(pair[0].0)) * width;
-                (self.medium.width_of(&pair[0].1) + self.medium.width_of(&pair[1].1)) / 2.0
-                    + 0.7 * self.medium.em
-                    <= room
-            })
+    /// Returns the middle of each tick's label. A label stays between `ends`, and one that would touch the one
+    /// before is left out.
+    fn placed(&self, ticks: &[Tick], at: impl Fn(f64) -> f64, ends: [f64; 2]) -> Vec<Option<f64>> {
+        let mut free_from = ends[0];
+        let place = |(value, lines): &Tick| {
+            let half = self.medium.widest(lines) / 2.0;
+            let x = at(*value).max(ends[0] + half).min(ends[1] - half);
+            let fits = x - half >= free_from - 1e-6;
+            if fits {
+                free_from = x + half + TICK_GAP * self.medium.em;
+            }
+            fits.then_some(x)
         };
-        (2..=8).rev().map(|most| scale.ticks(most)).find(fits).unwrap_or_else(|| scale.ticks(2))
+        ticks.iter().map(place).collect()
     }
 
-    /// Draws the ticks below a panel, and returns their bottom edge.
-    fn x_ticks(&mut self, axis: &Axis, frame: &Frame) -> f64 {
-        let (Frame { left, top, right, bottom, .. }, em) = (*frame, self.medium.em);
-        let mut ticks: Vec<(f64, Vec<String>)> = Vec::new();
-        if axis.categories.is_empty() {
-            ticks.extend(
-                self.fitting_ticks(&frame.x, right - left).into_iter().map(|it| (it.0, vec![it.1])),
-            );
-        } else {
-            let slot = (right - left) / axis.categories.len() as f64;
-            // Among very many categories, only some are named.
-            let step = (1..).find(|&step| step as f64 * slot >= 2.2 * em).unwrap_or(1);
-            let lines = axis
-                .categories
-                .iter()
-                .map(|name| self.medium.wrap(name, step as f64 * slot - 0.2 * em));
-            ticks.extend((0_u32..).map(f64::from).zip(lines).step_by(step));
-        }
-        let mut below = bottom;
-        for (value, lines) in ticks {
-            let x = frame.at(value, 0.0).0;
-            if axis.categories.is_empty() && x > left + 0.1 {
-                self.drawing.stroke(
-                    vec![(x, top), (x, bottom - THIN * em)],
-                    Colour::Grid,
-                    THIN,
-                    &[],
-                );
+    /// Returns as many ticks as fit side by side.
+    fn fitting_ticks(&self, scale: &Scale, at: impl Fn(f64) -> f64, ends: [f64; 2]) -> Vec<Tick> {
+        let ticks =
+            |most| Vec::from_iter(scale.ticks(most).into_iter().map(|it| (it.0, vec![it.1])));
+        let fits = |ticks: &Vec<Tick>| self.placed(ticks, &at, ends).iter().all(Option::is_some);
+        (2..=8).rev().map(ticks).find(fits).unwrap_or_else(|| ticks(2))
+    }
+
+    /// Draws ticks below a line at `y`, and returns their bottom edge.
+    fn ticks(&mut self, ticks: &[Tick], at: impl Fn(f64) -> f64, ends: [f64; 2], y: f64) -> f64 {
+        let (em, mut below) = (self.medium.em, y);
+        for ((value, lines), middle) in ticks.iter().zip(self.placed(ticks, &at, ends)) {
+            let mark = vec![(at(*value), y), (at(*value), y + 0.25 * em)];
+            self.drawing.stroke(mark, Colour::Muted, THIN, &[]);
+            if let Some(x) = middle {
+                below = below.max(self.lines((x, y + 0.4 * em), lines, Anchor::Middle));
             }
-            self.drawing.stroke(
-                vec![(x, bottom), (x, bottom + 0.25 * em)],
-                Colour::Muted,
-                THIN,
-                &[],
-            );
-            let x = x.min(self.medium.width - self.medium.widest(&lines) / 2.0);
-            below = below.max(self.lines((x, bottom + 0.35 * em), &lines, Anchor::Middle));
         }
         below + 0.1 * em
     }
 
+    /// Draws the grid and the ticks below a panel, and returns their bottom edge.
+    fn x_ticks(&mut self, axis: &Axis, frame: &Frame, ends: [f64; 2]) -> f64 {
+        let (Frame { left, top, right, bottom, .. }, em) = (*frame, self.medium.em);
+        let at = |value| frame.at(value, 0.0).0;
+        if axis.categories.is_empty() {
+            let ticks = self.fitting_ticks(&frame.x, at, ends);
+            for x in ticks.iter().map(|it| at(it.0)).filter(|&x| x > left + 0.1) {
+                let line = vec![(x, top), (x, bottom - THIN * em)];
+                self.drawing.stroke(line, Colour::Grid, THIN, &[]);
+            }
+            return self.ticks(&ticks, at, ends, bottom);
+        }
+        let slot = (right - left).max(em) / axis.categories.len() as f64;
+        // Among very many categories, only some are named.
+        let step = (1..).find(|&step| step as f64 * slot >= 2.6 * em).unwrap_or(1);
+        let room = step as f64 * slot - TICK_GAP * em;
+        let lines = axis.categories.iter().map(|name| self.medium.wrap(name, room));
+        let ticks: Vec<Tick> = (0_u32..).map(f64::from).zip(lines).step_by(step).collect();
+        self.ticks(&ticks, at, ends, bottom)
+    }
+
     fn series(&mut self, panel: &Panel, frame: &Frame) {
         let (bars, looks): (_, Vec<Look>) =
-            (bars(panel), panel.series.iter().map(|it| self.look(it)).collect());
+            (side_by_side(panel), panel.series.iter().map(|it| self.look(it)).collect());
         for (series, &look) in panel.series.iter().zip(&looks) {
             marks::band(&mut self.drawing, frame, series, look);
             let is_hidden =
@@ -357,8 +343,8 @@ impl Sheet<'_> {
             self.hidden_count += series.data.iter().filter(is_hidden).count();
         }
         for (series, look) in panel.series.iter().zip(looks) {
-            let slot =
-                (bars.iter().position(|name| **name == series.name).unwrap_or(0), bars.len());
+            let index = bars.iter().position(|name| **name == series.name);
+            let slot = index.map_or((0, 1), |index| (index, bars.len()));
             marks::series(&mut self.drawing, frame, series, look, slot, self.shade);
         }
     }
@@ -376,25 +362,16 @@ impl Sheet<'_> {
             );
             marks::shaded(&mut self.drawing, cell, level);
         }
-        for (value, label) in self.fitting_ticks(&scale, wide) {
-            let x = left + scale.share(value) * wide;
-            self.drawing.stroke(
-                vec![(x, top + 1.2 * em), (x, top + 1.45 * em)],
-                Colour::Muted,
-                THIN,
-                &[],
-            );
-            self.lines((x, top + 1.5 * em), &[label], Anchor::Middle);
-        }
-        self.lines(
-            (width / 2.0, top + (1.5 + LINE) * em),
-            &self.medium.wrap(&axis.label, width - em),
-            Anchor::Middle,
-        )
+        let (at, ends) = (|value| left + scale.share(value) * wide, [0.0, width]);
+        let below = self.ticks(&self.fitting_ticks(&scale, at, ends), at, ends, top + 1.2 * em);
+        self.lines((width / 2.0, below), &self.medium.wrap(&axis.label, width - em), Anchor::Middle)
     }
 }
 
-/// Returns the names of the bars that stand side by side in a category.
-fn bars(panel: &Panel) -> Vec<&String> {
-    distinct(panel.series.iter().filter(|it| it.mark == Mark::Bars).map(|it| &it.name))
+/// Returns the names of the series that share the room of a category: bars, and points in rows.
+fn side_by_side(panel: &Panel) -> Vec<&String> {
+    let shares_room = |it: &&Series| {
+        it.mark == Mark::Bars || it.mark == Mark::Points && !panel.y.categories.is_empty()
+    };
+    distinct(panel.series.iter().filter(shares_room).map(|it| &it.name))
 }

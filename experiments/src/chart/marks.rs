@@ -5,7 +5,7 @@ use std::f64::consts::TAU;
 use super::drawing::{Drawing, rectangle};
 use super::scale::Scale;
 use super::{Datum, Mark, Series};
-use crate::svg::{Colour, Point};
+use crate::svg::{Anchor, Colour, Point};
 
 /// Widths of lines, in em. At 8 pt they are 1.1 and 0.5 pt, above the 0.25 pt that printers need.
 const THICK: f64 = 0.14;
@@ -34,6 +34,9 @@ const MARKERS: [(u8, f64, f64, bool); 7] = [
 
 /// Most points of a line that each get a marker.
 const MARKED_MAX: usize = 14;
+
+/// Least length of a span, in em, so that a job of seconds is seen on an axis of days.
+const SPAN_MIN: f64 = 0.3;
 
 /// Number of shades in a heat map.
 pub(super) const SHADES: u8 = 12;
@@ -99,7 +102,7 @@ pub(super) fn band(to: &mut Drawing, frame: &Frame, series: &Series, look: Look)
     }
 }
 
-/// Draws a series. A bar is the `slot.0`th of `slot.1` in its category; `shade` is the scale of a heat map.
+/// Draws a series. A bar, or a point in a row, is the `slot.0`th of `slot.1` in its category; `shade` is the scale of a heat map.
 pub(super) fn series(
     to: &mut Drawing,
     frame: &Frame,
@@ -124,17 +127,14 @@ pub(super) fn series(
                 .filter(|_| is_marked(series))
                 .for_each(|it| marker(to, frame.at(it.x, it.y), look));
         }
-        Mark::Points => shown.for_each(|datum| point(to, frame, datum, look)),
-        Mark::Bars => shown.for_each(|datum| bar(to, frame, datum, look, slot)),
+        Mark::Points => shown.for_each(|it| point(to, frame, &dodged(frame, it, slot), look)),
+        Mark::Bars => shown.for_each(|it| bar(to, frame, &dodged(frame, it, slot), look, slot.1)),
         Mark::Spans => {
             for (y, [from, until]) in shown.filter_map(|it| Some((it.y, it.x_error?))) {
                 let [(x, top), (end, bottom)] = [frame.at(from, y + 0.4), frame.at(until, y - 0.4)];
-                // A short job stays visible.
-                to.fill(
-                    rectangle((x, top), (end.max(x + THIN), bottom)),
-                    look.colour,
-                    span_opacity(look),
-                );
+                let least = if look.colour == Colour::Muted { 0.0 } else { SPAN_MIN * to.em };
+                let corners = rectangle((x, top), (end.max(x + least), bottom));
+                to.fill(corners, look.colour, span_opacity(look));
             }
         }
         Mark::Heat(thousandths) => {
@@ -156,6 +156,26 @@ pub(super) fn series(
         Mark::HorizontalRule => shown
             .map(|it| frame.at(0.0, it.y).1)
             .for_each(|y| rule(to, vec![(left, y), (right, y)], look)),
+    }
+    for (datum, text) in series.data.iter().zip(&series.texts) {
+        if frame.shows(series.mark, datum) {
+            let ends = [datum.x_error.map(|it| it[1]), (series.mark == Mark::Bars).then_some(0.0)];
+            let end = ends.into_iter().flatten().fold(datum.x, f64::max);
+            let (x, y) = frame.at(end, dodged(frame, datum, slot).y);
+            to.text((x + 0.7 * to.em, y + 0.35 * to.em), text, Anchor::Start);
+        }
+    }
+}
+
+/// Share of a category's room that its bars take.
+const FILLED: f64 = 0.76;
+
+/// Moves a datum to its own part of its category's room.
+fn dodged(frame: &Frame, datum: &Datum, (index, count): (usize, usize)) -> Datum {
+    let offset = ((index as f64 + 0.5) / count as f64 - 0.5) * FILLED;
+    match frame.is_lying {
+        true => Datum { y: datum.y + offset, ..*datum },
+        false => Datum { x: datum.x + offset, ..*datum },
     }
 }
 
@@ -257,19 +277,15 @@ fn whiskers(to: &mut Drawing, frame: &Frame, datum: &Datum, colour: Colour) {
     }
 }
 
-fn bar(to: &mut Drawing, frame: &Frame, datum: &Datum, look: Look, (index, count): (usize, usize)) {
-    let width = 0.76 / count as f64;
-    let (offset, base) = ((index as f64 + 0.5) * width - 0.38, datum.value.unwrap_or(0.0));
-    let (mut datum, half) = (*datum, width / 2.0);
+fn bar(to: &mut Drawing, frame: &Frame, datum: &Datum, look: Look, count: usize) {
+    let (half, base) = (FILLED / count as f64 / 2.0, datum.value.unwrap_or(0.0));
     let (a, b) = if frame.is_lying {
-        datum.y += offset;
         (frame.at(base, datum.y - half), frame.at(datum.x, datum.y + half))
     } else {
-        datum.x += offset;
         (frame.at(datum.x - half, datum.y), frame.at(datum.x + half, base))
     };
     hatched(to, (a.0.min(b.0), a.1.min(b.1)), (a.0.max(b.0), a.1.max(b.1)), look);
-    whiskers(to, frame, &datum, Colour::Ink);
+    whiskers(to, frame, datum, Colour::Ink);
 }
 
 /// Draws a bar: solid, with rising, falling or crossed lines, or open, and then the same more densely.

@@ -5,23 +5,25 @@
 //! colour, so they survive grey print. The same chart always gives the same bytes.
 //!
 //! - `scale`: from values to lengths, with ticks.
-//! - `layout`: legend, panels and labels for one medium; `marks`: the series in a panel.
+//! - `layout`: legend, panels and labels for one `medium`, without `collisions`; `marks`: the series in a panel.
 //! - `drawing`: the shapes that these make, and their SVG; `pdf`: their PDF.
 //! - `data`: the CSV. [`table`]: tables as CSV and LaTeX.
 //!
 //! No plotting library is used: `plotters` writes no PDF without Cairo and has no hatching, and those
 //! that convert their SVG bring some fifty crates. Libraries do write the PDF and subset its font.
 
+mod collisions;
 mod data;
 mod drawing;
 mod layout;
 mod marks;
+mod medium;
 #[cfg(feature = "pdf")]
 mod pdf;
 mod scale;
 pub mod table;
 
-use self::layout::Medium;
+use self::medium::Medium;
 use crate::output::Output;
 use crate::svg::Colour;
 
@@ -30,6 +32,9 @@ pub const HAS_PDF: bool = cfg!(feature = "pdf");
 
 /// Endings of the files of a figure.
 pub(crate) const ENDINGS: [&str; 4] = [".svg", ".csv", ".pdf", "-wide.pdf"];
+
+/// Panels whose largest values differ by more than this factor get their own scales. Our choice.
+const SPREAD_MAX: f64 = 20.0;
 
 /// A figure.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -71,6 +76,8 @@ pub struct Axis {
     pub categories: Vec<String>,
     /// Its ends, if the data does not decide them.
     pub range: [Option<f64>; 2],
+    /// Tells it from an otherwise equal axis, whose scale it then does not share.
+    pub(crate) group: usize,
 }
 
 /// How a series is drawn.
@@ -107,6 +114,8 @@ pub struct Series {
     pub colour: Option<Colour>,
     /// Its values.
     pub data: Vec<Datum>,
+    /// What is written after each bar or point in a row; may be empty.
+    pub(crate) texts: Vec<String>,
 }
 
 /// A point of a series.
@@ -178,6 +187,7 @@ impl Series {
             mark,
             colour: None,
             data: data.into_iter().map(Into::into).collect(),
+            texts: Vec::new(),
         }
     }
 
@@ -199,6 +209,17 @@ impl Panel {
     ) -> Self {
         Self { title: title.into(), x, y, series: series.into_iter().collect() }
     }
+
+    const fn axis(&self, is_y: bool) -> &Axis {
+        if is_y { &self.y } else { &self.x }
+    }
+
+    /// Returns the largest amount along an axis.
+    fn magnitude(&self, is_y: bool) -> f64 {
+        let across = if is_y { Mark::VerticalRule } else { Mark::HorizontalRule };
+        let data = self.series.iter().filter(|it| it.mark != across).flat_map(|it| &it.data);
+        data.map(|it| if is_y { it.y } else { it.x }.abs()).fold(0.0, f64::max)
+    }
 }
 
 impl Chart {
@@ -214,6 +235,24 @@ impl Chart {
         Self::new(format!("{} over {}", y.label, x.label), [Panel::new("", x, y, series)])
     }
 
+    /// Gives panels their own scale along an axis that they share: always with `is_forced`, and else if one
+    /// panel's values would vanish beside another's. Returns whether any has got one.
+    pub(crate) fn part_scales(&mut self, is_y: bool, is_forced: bool) -> bool {
+        let is_parted = |panel: &Panel| {
+            let axis = panel.axis(is_y);
+            let sharing = self.panels.iter().filter(|it| it.axis(is_y) == axis);
+            let sizes: Vec<f64> = sharing.map(|it| it.magnitude(is_y)).collect();
+            let dwarfs = |&large: &f64| sizes.iter().any(|&it| it > 0.0 && large > SPREAD_MAX * it);
+            let is_free = axis.categories.is_empty() && axis.range[1].is_none() && sizes.len() > 1;
+            is_free && (is_forced || !axis.is_log && sizes.iter().any(dwarfs))
+        };
+        let parted: Vec<bool> = self.panels.iter().map(is_parted).collect();
+        for (index, panel) in self.panels.iter_mut().enumerate().filter(|it| parted[it.0]) {
+            if is_y { &mut panel.y } else { &mut panel.x }.group = index + 1;
+        }
+        parted.contains(&true)
+    }
+
     /// Draws the chart for a page, light or dark.
     #[must_use]
     pub fn svg(&self) -> String {
@@ -223,22 +262,33 @@ impl Chart {
     /// Makes `NAME.svg`, `NAME.csv`, and with [`HAS_PDF`] `NAME.pdf` for one column and `NAME-wide.pdf` for two.
     #[must_use]
     pub fn files(&self, name: &str) -> Vec<Output> {
-        let mut files = vec![Output::fixed(format!("{name}.svg"), self.svg().into_bytes())];
-        files.extend(self.files_beside_svg(name));
-        files
+        [vec![self.svg_file(name)], self.files_beside_svg(name)].concat()
     }
 
     pub(crate) fn files_beside_svg(&self, name: &str) -> Vec<Output> {
-        let files = [Output::fixed(format!("{name}.csv"), data::csv(self))].into_iter();
-        #[cfg(feature = "pdf")]
-        let files =
-            files.chain([("", pdf::COLUMN), ("-wide", pdf::TWO_COLUMNS)].map(|(end, medium)| {
-                Output::fixed(
-                    format!("{name}{end}.pdf"),
-                    pdf::write(&layout::draw(self, &medium), &self.title),
-                )
-            }));
-        files.collect()
+        [vec![self.csv_file(name)], self.pdf_files(name)].concat()
+    }
+
+    pub(crate) fn svg_file(&self, name: &str) -> Output {
+        Output::fixed(format!("{name}.svg"), self.svg().into_bytes())
+    }
+
+    pub(crate) fn csv_file(&self, name: &str) -> Output {
+        Output::fixed(format!("{name}.csv"), data::csv(self))
+    }
+
+    #[cfg(feature = "pdf")]
+    pub(crate) fn pdf_files(&self, name: &str) -> Vec<Output> {
+        let file = |(end, medium)| {
+            let bytes = pdf::write(&layout::draw(self, &medium), &self.title);
+            Output::fixed(format!("{name}{end}.pdf"), bytes)
+        };
+        [("", pdf::COLUMN), ("-wide", pdf::TWO_COLUMNS)].map(file).into()
+    }
+
+    #[cfg(not(feature = "pdf"))]
+    pub(crate) const fn pdf_files(&self, _: &str) -> Vec<Output> {
+        Vec::new()
     }
 }
 

@@ -11,7 +11,7 @@ use read_fonts::{FontRef, TableProvider};
 use subsetter::GlyphRemapper;
 
 use super::drawing::{Drawing, Shape};
-use super::layout::Medium;
+use super::medium::Medium;
 use super::table::code_point;
 use crate::number::rounded;
 use crate::svg::{Anchor, Colour, Point};

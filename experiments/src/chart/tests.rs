@@ -56,14 +56,53 @@ fn every_kind() -> Vec<Chart> {
     ]
 }
 
+/// Returns a chart with random kinds, sizes and lengths of labels.
+fn random(seed: u64) -> Chart {
+    let state = std::cell::Cell::new(seed);
+    let below = |count: u32| {
+        state.set(scheduler::mix(state.get().wrapping_add(1)));
+        u32::try_from(state.get() % u64::from(count)).unwrap()
+    };
+    let text = |most: u32| -> String {
+        let words =
+            ["a", "WWW", "100", "kube-most-allocated", "Mean job wait (s)", "x=0.27,y=0.79"];
+        (0..below(most)).map(|_| words[below(6) as usize]).collect::<Vec<_>>().join(" ")
+    };
+    let (kind, count) = (below(4), 1 + below(12));
+    let axis = |has_names: bool| match has_names {
+        true => Axis::of(text(3), (0..count).map(|_| text(4))),
+        false => Axis { is_log: below(4) == 0, ..Axis::linear(text(8)) },
+    };
+    let (x, y) = (axis(kind == 1), axis(kind >= 2));
+    let names: Vec<String> = (0..=below(4)).map(|at| format!("{at} {}", text(5))).collect();
+    let panel = |_| {
+        let scale = 10_f64.powf(f64::from(below(12)) - 4.0);
+        let value = || (f64::from(below(1000)) - 100.0) * scale;
+        let series = names.iter().map(|name| {
+            let data = (0..count).map(f64::from).map(|at| match kind {
+                0 => (value(), value()),
+                1 => (at, value()),
+                _ => (value(), at),
+            });
+            let mark = [Mark::Line, Mark::Bars, Mark::Bars, Mark::Points][kind as usize];
+            let texts = (0..count).filter(|_| kind == 3).map(|_| "+12.5 %".to_owned()).collect();
+            Series { texts, ..Series::new(name, mark, data) }
+        });
+        Panel::new(text(6), x.clone(), y.clone(), series)
+    };
+    let panels: Vec<Panel> = (0..=below(6)).map(panel).collect();
+    let mut chart = Chart { note: text(30), ..Chart::new(format!("seed {seed}"), panels) };
+    chart.part_scales(kind < 2, false);
+    chart
+}
+
 #[test]
-fn everything_is_within_the_sheet_in_every_medium() {
+fn everything_is_within_the_sheet_and_no_label_touches_another_in_any_medium() {
     let media = [Medium::SCREEN].into_iter();
     #[cfg(feature = "pdf")]
     let media = media.chain([pdf::COLUMN, pdf::TWO_COLUMNS]);
-    for (medium, chart) in
-        media.flat_map(|it| every_kind().into_iter().map(move |chart| (it, chart)))
-    {
+    let charts = || every_kind().into_iter().chain((0..300).map(random));
+    for (medium, chart) in media.flat_map(|it| charts().map(move |chart| (it, chart))) {
         let drawing = layout::draw(&chart, &medium);
         let check = |(x, y): (f64, f64), shape: &Shape| {
             let is_within =
@@ -75,15 +114,10 @@ fn everything_is_within_the_sheet_in_every_medium() {
                 Shape::Stroke { paths, .. } | Shape::Fill { paths, .. } => {
                     paths.iter().flatten().for_each(|&it| check(it, shape))
                 }
-                Shape::Text { at: (x, y), text, anchor, is_turned, .. } => {
-                    let width = (medium.measure)(text) * medium.em;
-                    let before = width * f64::from(*anchor as u8) / 2.0;
-                    for along in [-before, width - before] {
-                        check(if *is_turned { (*x, y - along) } else { (x + along, *y) }, shape);
-                    }
-                }
+                Shape::Text { .. } => {}
             }
         }
+        assert_eq!(collisions::first(&drawing, &medium), None, "{}", chart.title);
         assert_well_formed(&chart.svg());
     }
 }
