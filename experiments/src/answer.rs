@@ -162,12 +162,40 @@ fn sentence(
     text
 }
 
-/// Returns an answer as pages and the terminal show it. `results.json` keeps the released wording,
-/// because `verify` compares its bytes.
-pub(crate) fn for_display(answer: &str) -> String {
-    answer
-        .replace(" interval", " confidence interval")
-        .replace("Borg’s placement", "Borg-style placement")
+impl Answer {
+    /// Returns the answer as pages and the terminal show it. Its numbers of machines are 90th percentiles and its
+    /// verdicts are about means, so a verdict begins with the difference of those numbers. `results.json` keeps the
+    /// released wording, because `verify` compares its bytes.
+    pub(crate) fn for_display(&self) -> Self {
+        let (mut shown, mut rest) =
+            (Self { sentence: String::new(), ..self.clone() }, &*self.sentence);
+        for row in &mut shown.rows {
+            let Some(verdict) = &mut row.verdict else { continue };
+            let Some((before, after)) = rest.split_once(&*verdict) else { continue };
+            let (own, borg) = (row.machines_p90, self.rows[0].machines_p90);
+            let difference = match own.abs_diff(borg) {
+                0 => "as many".to_owned(),
+                count => format!(
+                    "{} {}",
+                    number::count(count),
+                    if own > borg { "more" } else { "fewer" }
+                ),
+            };
+            *verdict = match verdict.strip_prefix("on average ") {
+                Some(mean) => {
+                    format!("{difference} (trial by trial on average {}", mean.replace(" (", ", "))
+                }
+                None if verdict.ends_with("in every trial") => verdict.clone(),
+                None => format!("{difference} ({verdict})"),
+            }
+            .replace(" interval", " confidence interval");
+            shown.sentence += &format!("{before}{verdict}");
+            rest = after;
+        }
+        shown.sentence =
+            (shown.sentence + rest).replace("Borg’s placement", "Borg-style placement");
+        shown
+    }
 }
 
 /// Continues a sentence about a row with the verdict against Borg's best.
@@ -238,6 +266,25 @@ mod tests {
         assert!(systems.sentence.contains("right-sized"));
         assert_eq!(limits.rows[0].against_borg, None);
         assert_eq!(limits.rows[1].against_borg, Some(Verdict::SecondNeedsFewer));
+    }
+
+    #[test]
+    fn a_difference_beside_two_numbers_is_their_difference() {
+        for answer in &Results::of(&example::run()).answers {
+            let shown = answer.for_display();
+            for row in &shown.rows[1..] {
+                let difference = row.machines_p90.abs_diff(shown.rows[0].machines_p90);
+                let (verdict, machines) = (row.verdict.as_ref().unwrap(), row.machines_p90);
+                let begins = if difference == 0 {
+                    "as many".to_owned()
+                } else {
+                    number::count(difference) + " "
+                };
+                assert!(verdict.starts_with(&begins), "{verdict}");
+                let (before, _) = shown.sentence.split_once(verdict).unwrap();
+                assert!(before.contains(&number::count(machines)), "{}", shown.sentence);
+            }
+        }
     }
 
     #[test]

@@ -316,9 +316,9 @@ impl Gap {
         });
         Some(Chart::single(
             Axis::linear(
-                "reservation in % of the memory limit; along the curve, of the CPU limit too",
+                "Reservation (% of the memory limit; along the curve, of the CPU limit too)",
             ),
-            Axis::linear("machines needed"),
+            Axis::linear("Machines needed"),
             lines.into_iter().chain(marks),
         ))
     }

@@ -19,6 +19,7 @@ use scheduler::UsageRatio;
 use serde::Serialize;
 
 use crate::agreement::Agreement;
+use crate::answer::Answer;
 use crate::answer::detail;
 use crate::gpu::report::GpuReport;
 use crate::manifest::Manifest;
@@ -64,6 +65,7 @@ pub fn page(
     let context = Context {
         style: format!("{}\n{STYLE}", colour_variables()),
         results,
+        answers: results.answers.iter().map(Answer::for_display).collect(),
         tables,
         figures: svgs,
         sweep_figure: FigureKind::Sweep.file_name(),
@@ -100,7 +102,6 @@ pub(crate) fn render<C: Serialize>(
     environment.set_syntax(syntax);
     environment.set_auto_escape_callback(|_| AutoEscape::Html);
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    environment.add_filter("for_display", crate::answer::for_display);
     environment.add_filter("count", |value: u64| number::count(value));
     environment.add_filter("counted", |value: usize, noun: &str| number::counted(value, noun));
     environment.add_filter("decimal", number::decimal);
@@ -116,6 +117,7 @@ pub(crate) fn render<C: Serialize>(
 struct Context<'a> {
     style: String,
     results: &'a Results,
+    answers: Vec<Answer>,
     tables: Vec<TableView<'a>>,
     /// SVG of each figure, by the name of its file.
     figures: BTreeMap<&'a str, &'a str>,
@@ -418,7 +420,7 @@ mod tests {
     fn the_page_answers_the_question_and_tells_how() {
         let (results, page) = page_of(&example::run());
         for answer in &results.answers {
-            let sentence = crate::svg::escape(&crate::answer::for_display(&answer.sentence));
+            let sentence = crate::svg::escape(&answer.for_display().sentence);
             assert!(page.contains(&sentence), "{sentence}");
         }
         for part in [

@@ -37,7 +37,7 @@ pub fn deterministic(run: &GpuRun, results: &GpuResults, figures: &[Figure]) -> 
 pub(crate) fn all(run: &GpuRun, results: &GpuResults) -> (Vec<Figure>, Vec<Output>) {
     let charts = arrivals::charts(results);
     let figures = charts.figures();
-    let mut table = Table::new(1, ["policy", "GPUs allocated", "lowest", "highest"]);
+    let mut table = Table::new(1, ["Policy", "GPUs allocated", "Lowest", "Highest"]);
     table.rows.extend(results.rows.iter().map(|row| {
         let Over { mean, min, max } = row.at(100).allocated;
         [row.policy.clone()].into_iter().chain([mean, min, max].map(|it| percent(it, 1))).collect()

@@ -59,9 +59,9 @@ impl Measure {
 
     fn axis_name(self) -> &'static str {
         match self {
-            Self::Unallocated => "GPU not allocated, % of capacity",
-            Self::Fragments => "fragments, % of capacity",
-            Self::FragmentRate => "fragments, % of free GPU",
+            Self::Unallocated => "Unallocated GPUs (% of capacity)",
+            Self::Fragments => "Fragments (% of capacity)",
+            Self::FragmentRate => "Fragments (% of free GPUs)",
         }
     }
 
@@ -117,7 +117,7 @@ fn chart(results: &GpuResults, measure: Measure) -> Chart {
     Chart {
         note: "Means. Bands: range of the seeds.".to_owned(),
         ..Chart::single(
-            Axis::linear("GPU asked for by the tasks that have arrived, % of capacity"),
+            Axis::linear("GPU demand that has arrived (% of capacity)"),
             Axis::linear(measure.axis_name()),
             series.chain((measure == Measure::Unallocated).then_some(ideal)),
         )

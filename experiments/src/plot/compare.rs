@@ -24,7 +24,7 @@ pub(super) fn chart(results: &Results, kind: FigureKind) -> Option<Chart> {
 
 /// Returns the machines needed, for a paper.
 pub(crate) fn table(table: &Table) -> TextTable {
-    let mut text = TextTable::new(1, ["policy", "machines", "over best", "over bound"]);
+    let mut text = TextTable::new(1, ["Policy", "Machines", "Over best", "Over bound"]);
     text.rows.extend(table.rows.iter().map(|row| {
         let [best, bound] =
             [row.overhead_over_best, row.gap_to_bound].map(|it| signed_percent(it, 1));
@@ -67,7 +67,7 @@ fn machines(table: &Table, cell_size: usize, palette: &Palette) -> Chart {
         title: format!("Machines needed per policy, {}", rules(table)),
         note: "Bars: from the lower bound to the 90th percentile. Whiskers: range of the trials."
             .to_owned(),
-        ..Chart::single(Axis::linear("machines needed"), names, series)
+        ..Chart::single(Axis::linear("Machines needed"), names, series)
     }
 }
 
@@ -82,8 +82,8 @@ fn utilisation(table: &Table, palette: &Palette) -> Chart {
         });
         Panel::new(
             name,
-            Axis::percent("charged, % of the machine’s capacity"),
-            Axis::percent("machines at or below, %"),
+            Axis::percent("Allocated (% of the machine’s capacity)"),
+            Axis::percent("Machines at or below (%)"),
             series,
         )
     };
@@ -113,10 +113,10 @@ fn free(table: &Table) -> Chart {
             stranded("cpu"),
             stranded("ram")
         );
-        Panel::new(title, Axis::percent("CPU free, %"), Axis::percent("RAM free, %"), series)
+        Panel::new(title, Axis::percent("Free CPU (%)"), Axis::percent("Free RAM (%)"), series)
     });
     Chart {
-        shade: Some(Axis::log("machines in a square of 2 % × 2 %")),
+        shade: Some(Axis::log("Machines in a square of 2 % × 2 %")),
         ..Chart::new(
             format!("Machines by free CPU and free RAM at the cell’s own size, {}", rules(table)),
             panels,
@@ -141,8 +141,8 @@ fn sweep(results: &Results, table: &Table, palette: &Palette) -> Chart {
     Chart {
         note: "90th percentile. Bands: range of the trials.".to_owned(),
         ..Chart::single(
-            Axis::of("reservation over limit: CPU, RAM", ratios),
-            Axis::linear("machines needed"),
+            Axis::of("Reservation over limit (CPU, RAM)", ratios),
+            Axis::linear("Machines needed"),
             series,
         )
     }

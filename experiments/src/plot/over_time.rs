@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use cell::Band;
-use fauxmaster::internal::Focus;
+use fauxmaster::internal::{Focus, title};
 use replay::metrics::{Unit, WIDTHS};
 use replay::{Point as Moment, Report};
 
@@ -113,16 +113,16 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
             [((begin_s + warm_up_s) / 3600.0, 0.0)],
         );
         lines.extend((warm_up_s > 0.0).then(|| rule.coloured(Colour::Muted)));
-        Chart::single(Axis::linear("hours on the trace’s clock"), Axis::linear(label), lines)
+        Chart::single(Axis::linear("Time in the trace (h)"), Axis::linear(label), lines)
     };
     let window_s = (end_s - begin_s).max(10.0);
     let waits = BANDS.map(|band| {
         let x = Axis {
             range: [Some(0.1), Some(window_s)],
-            ..Axis::log("time from submission to placement, s")
+            ..Axis::log("Time from submission to placement (s)")
         };
         let steps = series(Mark::Steps, &|_, row| waits(row, band, window_s));
-        Panel::new(band.name(), x, Axis::percent("submissions placed, %"), steps)
+        Panel::new(band.name(), x, Axis::percent("Submissions placed (%)"), steps)
     });
     let focus = results.highest().focus;
     let is_shown = |it: &Panel| focus == Focus::Placement || !it.series.is_empty();
@@ -132,22 +132,22 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
     let mut all = vec![
         (
             ReplayFigure::Waiting.file_name(),
-            over_time("waiting tasks", |it| Some(it.sample.pending.all() as f64)),
+            over_time("Waiting tasks", |it| Some(it.sample.pending.all() as f64)),
         ),
         (
             ReplayFigure::Allocated.file_name(),
-            over_time("CPU allocated, % of capacity", |it| {
+            over_time("CPU allocated (% of capacity)", |it| {
                 Some(it.sample.requested_over_capacity.cpu * 100.0)
             }),
         ),
         (ReplayFigure::Waits.file_name(), Chart::new("Waiting times", waits)),
         (
             STRANDED,
-            over_time("stranded CPU, % of capacity", |it| Some(it.packing?.stranded_cpu * 100.0)),
+            over_time("Stranded CPU (% of capacity)", |it| Some(it.packing?.stranded_cpu * 100.0)),
         ),
         (
             FRAGMENTATION,
-            over_time("fragmentation, %", |it| Some(it.packing?.fragmentation * 100.0)),
+            over_time("Fragmentation (%)", |it| Some(it.packing?.fragmentation * 100.0)),
         ),
     ];
     if focus != Focus::Placement {
@@ -170,9 +170,12 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
                 .filter_map(|(at, it)| Some((f64::from(at), wait(row, it)? / unit_s)))
                 .collect()
         });
-        let label = if focus == Focus::Gpus { "GPUs of the job" } else { "processors of the job" };
+        let label = if focus == Focus::Gpus { "GPUs of the job" } else { "Processors of the job" };
         let x = Axis::of(label, widths.iter().map(|it| it.replace('-', " to ")));
-        all.push((BY_WIDTH, Chart::single(x, Axis::linear(format!("mean wait, {unit}")), bars)));
+        all.push((
+            BY_WIDTH,
+            Chart::single(x, Axis::linear(format!("Mean job wait ({unit})")), bars),
+        ));
     }
     let measure = decisive(focus, &results.loads);
     if let Some(first) = row_of(rows[0], measure).filter(|_| results.loads.len() > 1) {
@@ -189,10 +192,11 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
             });
             points.collect()
         });
-        let y = Axis::linear(format!("{}, {unit}", first.label()));
-        all.push((BY_LOAD, Chart::single(Axis::linear("offered load, %"), y, lines)));
+        let y = Axis::linear(format!("{} ({unit})", title(first.metric.label, first.statistic)));
+        all.push((BY_LOAD, Chart::single(Axis::linear("Offered load (%)"), y, lines)));
     }
-    Charts(all.into_iter().map(|(name, chart)| (name.to_owned(), chart)).collect())
+    let noted = |chart| Chart { note: results.oracles().unwrap_or_default(), ..chart };
+    Charts(all.into_iter().map(|(name, chart)| (name.to_owned(), noted(chart))).collect())
 }
 
 /// Returns the unit for times up to this one, and its seconds.

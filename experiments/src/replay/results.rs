@@ -221,6 +221,13 @@ impl ReplayResults {
         Self::with_focus(run, history, Focus::of(history))
     }
 
+    /// Names the rows that saw true run times, for a note.
+    pub(crate) fn oracles(&self) -> Option<String> {
+        let rows = self.loads.iter().flat_map(|it| &it.rows).filter(|it| it.oracle);
+        let names = distinct(rows.map(|it| it.policy.as_str()));
+        (!names.is_empty()).then(|| crate::chart::table::oracles_are(&names.join(", ")))
+    }
+
     pub(crate) fn with_focus(run: &ReplayRun, history: &History, focus: Focus) -> Self {
         let mut differences = Vec::new();
         if let [first, others @ ..] = run.rows.as_slice() {

@@ -1,6 +1,6 @@
 //! The tables of metrics on the page and in the terminal: a row for each policy.
 
-use fauxmaster::internal::AGAINST_RECORD;
+use fauxmaster::internal::{AGAINST_RECORD, title};
 use fauxmaster::metrics::{distinct, shown};
 use replay::Report;
 use replay::metrics::Row;
@@ -14,7 +14,8 @@ use crate::chart::table::Table;
 #[derive(Debug, Serialize)]
 pub(crate) struct MetricTable {
     pub columns: Vec<String>,
-    pub rows: Vec<(String, Vec<Entry>)>,
+    /// Each policy with its name in the table.
+    pub rows: Vec<(String, Vec<Entry>, String)>,
 }
 
 /// A value, and its difference to the first policy's.
@@ -30,7 +31,8 @@ const COLUMN_COUNT: usize = 4;
 
 /// Makes one table of these metrics at all offered loads.
 pub(crate) fn main(results: &ReplayResults) -> Table {
-    let mut all = Table::new(2, ["offered load", results.highest().heading()]);
+    let mut all =
+        Table::new(2, ["Offered load".to_owned(), title(results.highest().heading(), "")]);
     for load in &results.loads {
         let parts = tables(&results.shown(load), &load.effects, |row| load.is_main(row));
         all.columns =
@@ -44,11 +46,24 @@ pub(crate) fn main(results: &ReplayResults) -> Table {
                 && load.trust.is_some()
                 && load.rows[0].metrics.value("recorded_wait_s").is_none();
             let name = if is_apart { "its own".to_owned() } else { load.name() };
-            all.rows.push([name, report.policy.clone()].into_iter().chain(values).collect());
+            all.rows.push([name, name_of(report)].into_iter().chain(values).collect());
         }
     }
-    all.note = "With the recorded arrivals.".to_owned();
+    all.note = match (results.is_generated, results.highest().rows.len()) {
+        (false, _) => "With the recorded arrivals.",
+        (true, 1) => "The first replication.",
+        (true, _) => "Means of the replications.",
+    }
+    .to_owned();
     all
+}
+
+fn name_of(report: &Report) -> String {
+    format!("{}{}", report.policy, if report.oracle { " (oracle)" } else { "" })
+}
+
+fn title_of(row: &Row<'_>) -> String {
+    title(row.metric.label, row.statistic)
 }
 
 /// Makes tables of the wanted numbers.
@@ -60,23 +75,32 @@ pub(crate) fn tables(
     let wanted =
         reports.iter().map(|it| it.metrics.rows().into_iter().filter(&is_wanted).collect());
     let wanted: Vec<Vec<Row<'_>>> = wanted.collect();
-    let labels = distinct(wanted.iter().flatten().map(Row::label));
+    let labels = distinct(wanted.iter().flatten().map(title_of));
     let table = |columns: &[String]| {
         let rows = reports.iter().zip(&wanted).map(|(report, rows)| {
             let entry = |label: &String| {
-                let row = rows.iter().find(|row| row.label() == *label);
+                let row = rows.iter().find(|row| title_of(row) == *label);
                 // The recorded schedule has no resamples to compare with.
                 let compared =
                     row.filter(|it| !AGAINST_RECORD.iter().any(|of| of[0] == it.metric.key));
                 let id = compared.map(|row| [row.metric.key, row.statistic, row.group]);
                 let effect = id.and_then(|id| effects.iter().find(|it| it.is(&report.policy, id)));
+                // Of a generated workload, a difference is that of the means, so these stand beside it.
+                let is_first = report.policy == reports[0].policy;
+                let of_first =
+                    id.and_then(|id| effects.iter().find(|it| is_first && it.is(&it.policy, id)));
+                let value = effect.map(|it| it.values[1]).or(of_first.map(|it| it.values[0]));
+                let row = row.cloned().map(|mut row| {
+                    row.value = value.unwrap_or(row.value);
+                    row
+                });
                 Entry {
-                    value: row.map_or("–".to_owned(), shown),
+                    value: row.as_ref().map_or("–".to_owned(), shown),
                     difference: effect.map(Effect::shown),
                     matters: effect.is_some_and(|effect| effect.matters),
                 }
             };
-            (report.policy.clone(), columns.iter().map(entry).collect())
+            (report.policy.clone(), columns.iter().map(entry).collect(), name_of(report))
         });
         MetricTable { columns: columns.to_vec(), rows: rows.collect() }
     };
