@@ -386,10 +386,6 @@ impl Design {
     /// Names a level for people: with its factor, unless it speaks for itself.
     pub(super) fn spoken(&self, factor: usize, level: usize) -> String {
         let Factor { name, levels } = &self.factors[factor];
-        let is_bare = |it: &String| {
-            number(it).is_some()
-                || ["true", "false", "default", "none", "on", "off"].contains(&&**it)
-        };
         if is_bare(&levels[level]) {
             format!("{name} {}", levels[level])
         } else {
@@ -415,6 +411,11 @@ impl Design {
             .map(|(factor, it)| format!("{}={}", it.name, self.level(configuration, factor)));
         levels.collect::<Vec<_>>().join(" ")
     }
+}
+
+/// Whether a level says nothing without its factor.
+pub(super) fn is_bare(level: &str) -> bool {
+    number(level).is_some() || ["true", "false", "default", "none", "on", "off"].contains(&level)
 }
 
 /// Returns a level as a number, a duration in seconds.

@@ -1,12 +1,17 @@
 //! From the layout of a figure and the results to a chart.
+//!
+//! A figure is made twice. Its CSV has the names of levels and whole intervals, and keeps its bytes from version to
+//! version. What is drawn has labels, and intervals within the metric's range.
 
+use fauxmaster::internal::title;
 use fauxmaster::measure::Form;
 use fauxmaster::metrics::distinct;
 
 use super::figure::{Group, Layout, Part};
-use super::file::{Error, Kind, Names, Reference, Statistic};
+use super::file::{Error, Kind, Names, Reference, Scales, Statistic};
+use super::labels::Labels;
 use super::results::{Results, Sample};
-use super::view::{Caveats, Metric, Summary};
+use super::view::{Caveats, Metric, Note, Summary};
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::number::{decimal, signed};
 use crate::plot::Palette;
@@ -18,44 +23,100 @@ const UPRIGHT_MAX: usize = 24;
 /// Most points of a curve over all seeds.
 const POINTS_MAX: usize = 200;
 
+const HOURS: &str = "Time in the trace (h)";
+
+/// The name of a study's marks beside references.
+const OWN: &str = "this study";
+
+/// Room after the last start in a Gantt chart, as a share of the time from the first submission to it.
+const AFTER_LAST_START: f64 = 0.25;
+
+/// A figure with its results.
+#[derive(Debug)]
+pub(super) struct Drawn {
+    /// What its CSV has.
+    pub data: Chart,
+    /// What is shown, with the whole note and with the label of its metric as the title.
+    pub shown: Chart,
+    pub note: Note,
+}
+
 struct Painter<'a> {
     layout: &'a Layout,
     results: &'a Results<'a>,
+    labels: &'a Labels<'a>,
+    /// Whether the chart is for the CSV.
+    is_data: bool,
     caveats: Caveats,
 }
 
 /// Draws a figure; `None` if runs are missing.
-pub(super) fn chart(layout: &Layout, results: &Results<'_>) -> Option<Chart> {
+pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>) -> Option<Drawn> {
     if !layout.summary.is_whole(results, &layout.configurations) {
         return None;
     }
-    let mut painter = Painter { layout, results, caveats: Caveats::default() };
-    let mut panels: Vec<Panel> = layout.panels.iter().map(|part| painter.panel(part)).collect();
+    let painter =
+        |is_data| Painter { layout, results, labels, is_data, caveats: Caveats::default() };
+    let (data, mut painter) = (painter(true).chart(), painter(false));
+    let mut shown = painter.chart();
     // The usual policies have their colours from other pages.
-    let names = distinct(layout.panels.iter().flat_map(|it| &it.series).map(|it| it.name.as_str()));
+    let all = || data.panels.iter().flat_map(|it| &it.series);
+    let names = distinct(all().filter(|it| it.colour.is_none()).map(|it| it.name.as_str()));
     if names.iter().any(|name| Palette::knows(name)) {
         let palette = Palette::by_name(names);
-        let plain =
-            panels.iter_mut().flat_map(|it| &mut it.series).filter(|it| it.colour.is_none());
-        plain.for_each(|series| series.colour = Some(palette.colour(&series.name)));
+        for (series, stored) in shown.panels.iter_mut().flat_map(|it| &mut it.series).zip(all()) {
+            series.colour = series.colour.or(Some(palette.colour(&stored.name)));
+        }
     }
-    let (first, kind) = (&layout.panels[0], layout.figure.kind);
-    let (errors, error) = match (kind, first.metrics[0].quantity.form) {
+    let kind = layout.figure.kind;
+    let (errors, error) = match (kind, layout.panels[0].metrics[0].quantity.form) {
         (Kind::Scatter | Kind::Gantt, _) | (Kind::Cdf, Form::Number) => ("", Error::None),
         (Kind::Heatmap, _) => ("Shades", Error::None),
         (Kind::Lines | Kind::Cdf, _) => ("Bands", layout.summary.error),
-        (Kind::Bars | Kind::Rank, _) => ("Whiskers", layout.summary.error),
+        (Kind::Bars | Kind::Rank | Kind::Strip, _) => ("Whiskers", layout.summary.error),
     };
-    Some(Chart {
-        note: Summary { error, ..layout.summary }.note(
-            results.study,
-            &layout.configurations,
-            errors,
-            painter.caveats,
-        ),
-        shade: (kind == Kind::Heatmap).then(|| painter.axis("shade", painter.label(first))),
-        ..Chart::new(layout.figure.caption.clone().unwrap_or_else(|| painter.label(first)), panels)
-    })
+    let summary = Summary { error, ..layout.summary };
+    let mut text =
+        summary.note((results.study, labels), &layout.configurations, errors, painter.caveats);
+    if kind == Kind::Gantt && end_after_last_start(&mut shown) {
+        text += " Long runs go on beyond the right edge.";
+    }
+    if kind == Kind::Rank {
+        text += " The height of a mark is only its rank on the curve.";
+    }
+    let is_parted = |is_y| {
+        layout.figure.scales != Some(Scales::Shared)
+            && shown.part_scales(is_y, layout.figure.scales.is_some())
+    };
+    if [false, true].map(is_parted).contains(&true) {
+        text += " Each panel has its own scale.";
+    }
+    let texts = shown.panels.iter().flat_map(|it| {
+        let names = it.series.iter().map(|it| &it.name);
+        names.chain(&it.x.categories).chain(&it.y.categories).chain([&it.title])
+    });
+    let oracles = labels.oracles(&layout.configurations, summary.compare, &Vec::from_iter(texts));
+    let note = Note::new(text, oracles);
+    Some(Drawn { data, shown: Chart { note: note.whole(), ..shown }, note })
+}
+
+/// Ends a Gantt chart soon after its last start, so that a long run does not squeeze the others into a line. Returns
+/// whether a run is cut.
+fn end_after_last_start(chart: &mut Chart) -> bool {
+    let spans = chart.panels.iter().flat_map(|it| &it.series).flat_map(|it| &it.data);
+    let [first, last_start, last_end] = spans
+        .filter_map(|it| it.x_error)
+        .fold([f64::INFINITY, 0.0, 0.0], |[first, start, end], [from, until]| {
+            [first.min(from), from.max(start), until.max(end)]
+        });
+    let edge = last_start + AFTER_LAST_START * (last_start - first);
+    // Nothing is cut for less than twice the room.
+    let is_cut = last_start > first && last_end - first > 2.0 * (edge - first);
+    if is_cut {
+        let start = first - 0.02 * (edge - first);
+        chart.panels.iter_mut().for_each(|it| it.x.range = [Some(start), Some(edge)]);
+    }
+    is_cut
 }
 
 /// Returns the points of a CDF through evenly spaced quantiles, in percent.
@@ -79,6 +140,42 @@ fn rank(quantiles: &[f64], value: f64) -> f64 {
 }
 
 impl Painter<'_> {
+    fn chart(&mut self) -> Chart {
+        let layout = self.layout;
+        let panels: Vec<Panel> = layout.panels.iter().map(|part| self.panel(part)).collect();
+        let labels = distinct(layout.panels.iter().map(|part| self.label(part)));
+        Chart {
+            shade: (layout.figure.kind == Kind::Heatmap)
+                .then(|| self.axis("shade", labels[0].clone())),
+            ..Chart::new(labels.join("; "), panels)
+        }
+    }
+
+    /// Returns the name of a series.
+    fn name(&self, part: &Part, group: &Group) -> String {
+        let (design, metric) = (&self.results.study.design, &part.metrics[group.metric]);
+        let level = |&(factor, level): &(usize, usize)| match self.is_data {
+            true => design.spoken(factor, level),
+            false => self.labels.spoken(factor, level),
+        };
+        let has_several = part.metrics.len() > 1 && self.layout.figure.kind != Kind::Scatter;
+        let metric = has_several.then(|| match self.is_data {
+            true => metric.stored_name().to_owned(),
+            false => self.labels.metric(metric),
+        });
+        group.levels.iter().map(level).chain(metric).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns the title of a panel.
+    fn title(&self, part: &Part) -> String {
+        let design = &self.results.study.design;
+        let factor = self.layout.panels_by().and_then(|name| design.factor(name, "").ok());
+        factor.filter(|_| !self.is_data).map_or(part.title.clone(), |factor| {
+            self.labels
+                .spoken(factor, design.configurations[part.series[0].configurations[0]][factor])
+        })
+    }
+
     /// Returns the axis that the file calls `x`, `y` or `shade`, with what the file says about it.
     fn axis(&self, name: &str, label: String) -> Axis {
         let figure = &self.layout.figure;
@@ -97,23 +194,30 @@ impl Painter<'_> {
 
     /// Returns an axis from 0 to 100 %.
     fn shares(&self, of: &str) -> Axis {
-        let axis = self.axis("y", format!("{of} at or below, %"));
+        let axis = self.axis("y", format!("{} at or below (%)", title(of, "")));
         let [low, high] = axis.range;
         Axis { range: [low.or((!axis.is_log).then_some(0.0)), high.or(Some(100.0))], ..axis }
     }
 
     fn label_of(&self, metric: &Metric, label: &str) -> String {
         let compare = self.layout.summary.compare;
-        metric
-            .with_unit(&compare.map_or(label.to_owned(), |_| format!("change in {label}")), compare)
+        // An acronym keeps its capital.
+        let is_word = label.chars().nth(1).is_some_and(|it| !it.is_uppercase());
+        let within = label
+            .chars()
+            .enumerate()
+            .map(|(at, it)| if at == 0 && is_word { it.to_ascii_lowercase() } else { it });
+        let label = compare
+            .map_or(label.to_owned(), |_| format!("Change in {}", String::from_iter(within)));
+        metric.with_unit(&label, compare)
     }
 
     /// Returns the label of the axis of a panel's metrics.
     fn label(&self, part: &Part) -> String {
         let keys = distinct(part.metrics.iter().map(|it| it.quantity.key_label));
         part.label.clone().unwrap_or_else(|| match &part.metrics[..] {
-            [only] => self.label_of(only, &only.label),
-            all => self.label_of(&all[0], &keys.join(", ")),
+            [only] => self.label_of(only, &self.labels.metric(only)),
+            all => self.label_of(&all[0], &title(&keys.join(", "), "")),
         })
     }
 
@@ -124,9 +228,12 @@ impl Painter<'_> {
             self.layout.configurations.iter().map(|&it| design.configurations[it][factor]),
         );
         levels.sort_unstable();
-        let categories =
-            levels.iter().map(|&it| design.factors[factor].levels[it].clone()).collect();
-        (levels, Axis { categories, ..self.axis(name, design.factors[factor].name.clone()) })
+        let category = |&level: &usize| match self.is_data {
+            true => design.factors[factor].levels[level].clone(),
+            false => self.labels.level(factor, level),
+        };
+        let categories = levels.iter().map(category).collect();
+        (levels, Axis { categories, ..self.axis(name, self.labels.factor(factor)) })
     }
 
     /// Returns the place of each level of a factor on its axis, and that axis.
@@ -135,13 +242,9 @@ impl Painter<'_> {
         if let Some(numbers) = self.layout.x_numbers(self.results.study) {
             let is_time =
                 design.factors[factor].levels.iter().all(|it| it.ends_with(['s', 'm', 'h']));
-            return (
-                numbers,
-                self.axis(
-                    name,
-                    format!("{}{}", design.factors[factor].name, if is_time { ", s" } else { "" }),
-                ),
-            );
+            let label = self.labels.factor(factor);
+            let unit = if is_time && !label.ends_with(')') { " (s)" } else { "" };
+            return (numbers, self.axis(name, label + unit));
         }
         let place = |level| levels.iter().position(|&it| it == level).unwrap_or(0) as f64;
         ((0..design.factors[factor].levels.len()).map(place).collect(), axis)
@@ -152,19 +255,26 @@ impl Painter<'_> {
     }
 
     /// Returns the statistic of a sample as y; not a number if there is none.
-    fn datum(&self, x: f64, sample: &Sample) -> Datum {
-        let Summary { statistic, error, .. } = self.layout.summary;
-        Datum {
-            y_error: sample.error(error),
-            ..Datum::at(x, sample.statistic(statistic).unwrap_or(f64::NAN))
-        }
+    /// Without a metric it is the height of a CDF.
+    fn datum(&mut self, x: f64, sample: &Sample, metric: Option<&Metric>) -> Datum {
+        let Summary { statistic, error, compare } = self.layout.summary;
+        let (y, uncut) = (sample.statistic(statistic).unwrap_or(f64::NAN), sample.error(error));
+        let y_error = uncut.map(|ends| match metric {
+            _ if self.is_data => ends,
+            Some(metric) => metric.within_range(ends, y, compare),
+            None => ends.map(|percent| percent.clamp(0.0, 100.0)),
+        });
+        self.caveats.is_cut |= y_error != uncut;
+        Datum { y_error, ..Datum::at(x, y) }
     }
 
     fn panel(&mut self, part: &Part) -> Panel {
         let (layout, label) = (self.layout, self.label(part));
         // A panel's own label tells it from the others, whatever the figure's is.
         let values = |painter: &Self, name| match painter.axis(name, label.clone()) {
-            axis if part.label.is_some() => Axis { label: label.clone(), ..axis },
+            axis if part.label.is_some() || layout.panels_by() == Some("metric") => {
+                Axis { label: label.clone(), ..axis }
+            }
             axis => axis,
         };
         let mut each = |one: fn(&mut Self, &Part, &Group) -> Series| {
@@ -180,25 +290,27 @@ impl Painter<'_> {
             (Kind::Lines | Kind::Bars, Some(factor), _) => {
                 (each(Self::over_factor), self.places("x", factor).1, values(self, "y"))
             }
-            (Kind::Lines | Kind::Bars, None, _) => (
-                each(Self::curve),
-                self.axis("x", "hours on the trace’s clock".to_owned()),
-                values(self, "y"),
-            ),
+            (Kind::Lines | Kind::Bars, None, _) => {
+                (each(Self::curve), self.axis("x", HOURS.to_owned()), values(self, "y"))
+            }
             (Kind::Cdf, _, Form::Distribution(of)) => {
                 (each(Self::curve), values(self, "x"), self.shares(of))
             }
             (Kind::Cdf, ..) => (each(Self::over_seeds), values(self, "x"), self.shares("seeds")),
-            (Kind::Gantt, ..) => (
-                self.spans(part),
-                self.axis("x", "hours on the trace’s clock".to_owned()),
-                values(self, "y"),
-            ),
+            (Kind::Gantt, ..) => {
+                (self.spans(part), self.axis("x", HOURS.to_owned()), values(self, "y"))
+            }
             (Kind::Rank, ..) => (each(Self::mark), values(self, "x"), self.shares("reference")),
+            (Kind::Strip, ..) => {
+                let rows = part.series.iter().map(|it| self.name(part, it)).collect();
+                let y = Axis { categories: rows, ..self.axis("y", String::new()) };
+                (self.strips(part), values(self, "x"), y)
+            }
             (Kind::Scatter, ..) => {
                 let series = each(Self::points);
-                let [x, y] =
-                    [0, 1].map(|at| self.label_of(&part.metrics[at], &part.metrics[at].label));
+                let [x, y] = [0, 1].map(|at| {
+                    self.label_of(&part.metrics[at], &self.labels.metric(&part.metrics[at]))
+                });
                 (series, self.axis("x", x), self.axis("y", part.label.clone().unwrap_or(y)))
             }
         };
@@ -207,12 +319,20 @@ impl Painter<'_> {
         // Marks lie on top of their curves; elsewhere a study's own series come first in the legend.
         let all: Vec<Series> = match layout.figure.kind {
             Kind::Rank => references.chain(series).collect(),
+            Kind::Strip => {
+                series.into_iter().chain(references.filter(|it| it.mark != Mark::Line)).collect()
+            }
             Kind::Lines | Kind::Bars | Kind::Scatter | Kind::Heatmap | Kind::Cdf | Kind::Gantt => {
                 series.into_iter().chain(references).collect()
             }
         };
-        let panel = Panel::new(&part.title, x, y, all);
-        let name_length: usize = panel.x.categories.iter().map(|it| it.chars().count()).sum();
+        let panel = Panel::new(self.title(part), x, y, all);
+        let lengths = || panel.x.categories.iter().map(|it| it.chars().count());
+        // One long name needs as much room as if all were so long.
+        let name_length = match self.is_data {
+            true => lengths().sum(),
+            false => lengths().max().unwrap_or(0) * lengths().count(),
+        };
         if layout.figure.kind == Kind::Bars
             && name_length * layout.panels.len().min(2) > UPRIGHT_MAX
         {
@@ -235,7 +355,8 @@ impl Painter<'_> {
             };
             return Series::new(name, Mark::Line, through(quantiles)).coloured(colour);
         }
-        let is_on_x = at.is_some() || [Kind::Cdf, Kind::Rank].contains(&self.layout.figure.kind);
+        let is_on_x =
+            at.is_some() || [Kind::Cdf, Kind::Rank, Kind::Strip].contains(&self.layout.figure.kind);
         let at = value.or(*at).unwrap_or_default();
         Series::new(
             name,
@@ -249,12 +370,16 @@ impl Painter<'_> {
         let (design, factor) = (&self.results.study.design, self.layout.x.unwrap_or(0));
         let (places, mut data) = (self.places("x", factor).0, Vec::new());
         for &configuration in &group.configurations {
-            let sample = self.sample(configuration, &part.metrics[group.metric]);
-            data.push(self.datum(places[design.configurations[configuration][factor]], &sample));
+            let metric = &part.metrics[group.metric];
+            let (x, sample) = (
+                places[design.configurations[configuration][factor]],
+                self.sample(configuration, metric),
+            );
+            data.push(self.datum(x, &sample, Some(metric)));
         }
         data.sort_by(|a, b| a.x.total_cmp(&b.x));
         Series::new(
-            &group.name,
+            self.name(part, group),
             if self.layout.figure.kind == Kind::Bars { Mark::Bars } else { Mark::Line },
             data,
         )
@@ -286,7 +411,7 @@ impl Painter<'_> {
             });
             data.extend(xs.zip(ys).filter_map(|(x, y)| x.zip(y)));
         }
-        Series::new(&group.name, Mark::Points, data)
+        Series::new(self.name(part, group), Mark::Points, data)
     }
 
     /// Returns the waits and the runs of the first seed's jobs.
@@ -313,37 +438,49 @@ impl Painter<'_> {
             .enumerate()
             .map(|(index, &x)| (x, 100.0 * (index + 1) as f64 / values.len() as f64));
         Series::new(
-            &group.name,
+            self.name(part, group),
             Mark::Steps,
             values.first().map(|&x| (x, 0.0)).into_iter().chain(steps),
         )
     }
 
+    /// Returns the value of a series as x, and as text with its unit.
+    fn marked(&mut self, part: &Part, group: &Group) -> (Datum, String) {
+        let (metric, compare) = (&part.metrics[group.metric], self.layout.summary.compare);
+        let sample = self.sample(group.configurations[0], metric);
+        let Datum { y: value, y_error: x_error, .. } = self.datum(0.0, &sample, Some(metric));
+        let shown = if compare.is_some() { signed(value, 1) } else { decimal(value, 1) };
+        let unit = metric.unit(compare).map(|unit| format!("\u{a0}{unit}")).unwrap_or_default();
+        (Datum { x_error, ..Datum::at(value, 0.0) }, shown + &unit)
+    }
+
     fn mark(&mut self, part: &Part, group: &Group) -> Series {
-        let configuration = group.configurations[0];
-        let sample = self.sample(configuration, &part.metrics[group.metric]);
-        let Datum { y: value, y_error: x_error, .. } = self.datum(0.0, &sample);
+        let (datum, value) = self.marked(part, group);
         let (_, quantiles) = part
-            .curve_of(&self.results.study.design.configurations[configuration])
+            .curve_of(&self.results.study.design.configurations[group.configurations[0]])
             .expect("the layout is checked");
-        let shown = if self.layout.summary.compare.is_some() {
-            signed(value, 1)
-        } else {
-            decimal(value, 1)
-        };
-        let metric = &part.metrics[group.metric];
-        let unit = metric.with_unit("", self.layout.summary.compare).replace(", ", "\u{a0}");
-        let name = format!(
-            "here{}{}: {shown}{unit}",
-            if group.name.is_empty() { "" } else { ", " },
-            group.name
-        );
-        Series::new(
-            name,
-            Mark::Points,
-            [Datum { x_error, ..Datum::at(value, rank(quantiles, value)) }],
-        )
-        .coloured(Colour::Ink)
+        let (own, name) = (if self.is_data { "here" } else { OWN }, self.name(part, group));
+        let name = format!("{own}{}{name}: {value}", if name.is_empty() { "" } else { ", " });
+        Series::new(name, Mark::Points, [Datum { y: rank(quantiles, datum.x), ..datum }])
+            .coloured(Colour::Ink)
+    }
+
+    /// Returns the quantiles of the references, joined by a line from the least to the most, and the study's marks.
+    fn strips(&mut self, part: &Part) -> Vec<Series> {
+        let mut all: Vec<Series> = Vec::new();
+        let name = if part.references.is_empty() { "" } else { OWN };
+        let mut own = Series::new(name, Mark::Points, [Datum::default(); 0]).coloured(Colour::Ink);
+        for (row, group) in (0_u32..).map(f64::from).zip(&part.series) {
+            let (datum, value) = self.marked(part, group);
+            own.data.push(Datum { y: row, ..datum });
+            own.texts.push(value);
+            let levels = &self.results.study.design.configurations[group.configurations[0]];
+            let Some((index, quantiles)) = part.curve_of(levels) else { continue };
+            let mut data: Vec<Datum> = quantiles.iter().map(|&x| Datum::at(x, row)).collect();
+            data[0].x_error = Some([quantiles[0], quantiles[quantiles.len() - 1]]);
+            all.push(Series::new(&part.references[index].0.name, Mark::Points, data));
+        }
+        all.into_iter().chain([own]).collect()
     }
 
     /// Returns the statistic of the seeds' curves at each of their points.
@@ -374,14 +511,16 @@ impl Painter<'_> {
                         is_censored: false,
                         ..Sample::default()
                     },
+                    (!is_cdf).then_some(metric),
                 )
             });
+        let chosen: Vec<Datum> = chosen.collect();
         let floor = xs
             .first()
             .filter(|_| is_cdf && self.layout.summary.statistic == Statistic::Mean)
             .map(|&x| Datum::at(x * x_scale, 0.0));
         Series::new(
-            &group.name,
+            self.name(part, group),
             if is_cdf { Mark::Steps } else { Mark::Line },
             floor.into_iter().chain(chosen),
         )

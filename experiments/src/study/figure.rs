@@ -40,7 +40,8 @@ pub(super) struct Part {
 /// A series.
 #[derive(Debug)]
 pub(super) struct Group {
-    pub name: String,
+    /// The factors that make the series, each with its level.
+    pub levels: Vec<(usize, usize)>,
     /// Position among the panel's metrics.
     pub metric: usize,
     pub configurations: Vec<usize>,
@@ -157,8 +158,12 @@ impl Layout {
                 .collect(),
             Some(Panels::By(name)) if name == "metric" => {
                 let one = |it: Metric| Panel {
-                    label: Some(it.with_unit(&it.label, self.figure.compare)),
-                    metric: Some(Metrics::Named(Names::One(it.name))),
+                    metric: Some(match it.own_label {
+                        Some(label) => {
+                            Metrics::Labelled([(label, it.name.into())].into_iter().collect())
+                        }
+                        None => Metrics::Named(Names::One(it.name)),
+                    }),
                     ..Panel::default()
                 };
                 self.metrics(study, &None, [field; 2])?.into_iter().map(one).map(here).collect()
@@ -214,17 +219,11 @@ impl Layout {
         let drawn = if self.figure.kind == Kind::Scatter { &metrics[..1] } else { &metrics[..] };
         let mut series = Vec::new();
         for (levels, configurations) in &groups {
-            for (metric, Metric { label, .. }) in drawn.iter().enumerate() {
-                let levels =
-                    free.iter().zip(levels).map(|(&factor, &level)| design.spoken(factor, level));
-                let name: Vec<String> =
-                    levels.chain((drawn.len() > 1).then(|| label.clone())).collect();
-                series.push(Group {
-                    name: name.join(", "),
-                    metric,
-                    configurations: configurations.clone(),
-                });
-            }
+            series.extend((0..drawn.len()).map(|metric| Group {
+                levels: free.iter().copied().zip(levels.iter().copied()).collect(),
+                metric,
+                configurations: configurations.clone(),
+            }));
         }
         if series.len() > SERIES_MAX {
             return mistake(
@@ -252,6 +251,14 @@ impl Layout {
         })
     }
 
+    /// Returns what has a panel for each of its levels: a factor, or `metric`.
+    pub(super) fn panels_by(&self) -> Option<&str> {
+        match &self.figure.panels {
+            Some(Panels::By(name)) => Some(name),
+            Some(Panels::List(_)) | None => None,
+        }
+    }
+
     /// Returns the levels of x as numbers, if lines run over numbers.
     pub(super) fn x_numbers(&self, study: &Planned) -> Option<Vec<f64>> {
         let factor = self.x.filter(|_| self.figure.kind == Kind::Lines)?;
@@ -267,8 +274,8 @@ impl Layout {
         let kind = self.figure.kind;
         match (reference.value, reference.at, &reference.quantiles) {
             _ if kind == Kind::Heatmap => mistake(field, "a heat map has no references"),
-            _ if !reference.only.is_empty() && kind != Kind::Rank => {
-                mistake(field, "`only` needs `kind: rank`")
+            _ if !reference.only.is_empty() && ![Kind::Rank, Kind::Strip].contains(&kind) => {
+                mistake(field, "`only` needs `kind: rank` or `kind: strip`")
             }
             (Some(_), None, None) => Ok(()),
             (None, Some(_), None)
@@ -277,8 +284,8 @@ impl Layout {
                 Ok(())
             }
             (None, Some(_), None) => mistake(field, "`at` needs lines over numbers"),
-            (None, None, Some(_)) if ![Kind::Cdf, Kind::Rank].contains(&kind) => {
-                mistake(field, "`quantiles` need `kind: cdf` or `kind: rank`")
+            (None, None, Some(_)) if ![Kind::Cdf, Kind::Rank, Kind::Strip].contains(&kind) => {
+                mistake(field, "`quantiles` need `kind: cdf`, `kind: rank` or `kind: strip`")
             }
             (None, None, Some(all)) if all.len() < 2 || !all.is_sorted() => {
                 mistake(field, "expected at least two `quantiles`, ascending")
@@ -370,7 +377,7 @@ impl Layout {
         let is_scale = |name: &String| match name.as_str() {
             _ if kind == Kind::Gantt => false,
             "x" => !x_is_named,
-            "y" => kind != Kind::Heatmap,
+            "y" => ![Kind::Heatmap, Kind::Strip].contains(&kind),
             name => name == "shade" && kind == Kind::Heatmap,
         };
         let is_wrong = |name: &str, range: Option<[Option<f64>; 2]>| {
@@ -384,6 +391,11 @@ impl Layout {
         };
         let refusals = [
             (self.x.is_some() && self.x == self.y, "y", "this factor is x already"),
+            (
+                kind == Kind::Heatmap && figure.scales.is_some(),
+                "scales",
+                "a heat map has one scale",
+            ),
             (is_curve && figure.compare.is_some(), "compare", "curves are not compared"),
             (shows_each_run && has_statistic, "statistic", "this figure shows each run"),
             (

@@ -48,8 +48,33 @@ pub(super) struct Study {
     pub figures: Option<Vec<Figure>>,
     /// The tables. By default one of the main metrics, and one of their differences to the baseline.
     pub tables: Option<Vec<Table>>,
+    /// What figures and tables call a factor, a level or a metric, such as `easy: EASY backfilling`. Write
+    /// FACTOR=LEVEL for a level of one factor alone. CSV files keep the names.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub labels: Map,
+    /// Where PDF and LaTeX files have the note on seeds and intervals. By default `below`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notes: Option<Notes>,
     /// What `--quick` replaces.
     pub quick: Option<Quick>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Notes {
+    /// Below the figure or table.
+    Below,
+    /// In NAME.caption.tex, after the caption if there is one.
+    Caption,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Scales {
+    /// Panels with the same label have the same scale.
+    Shared,
+    /// Each panel has its own scale of values.
+    Own,
 }
 
 /// A command.
@@ -125,6 +150,10 @@ pub(super) struct Figure {
     pub error: Option<Error>,
     /// The scales that are logarithmic: `x`, `y`, or `shade` in a heat map. The values of bars are `y`.
     pub log: Option<Names>,
+    /// Whether panels share the scale of their values. By default they do, unless it is linear and their largest
+    /// values differ more than 20 times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scales: Option<Scales>,
     /// The label of the axis of x.
     pub x_label: Option<String>,
     /// The label of the axis of y.
@@ -136,7 +165,8 @@ pub(super) struct Figure {
     /// Values from elsewhere, in the units of the axes.
     #[serde(default)]
     pub reference: Vec<Reference>,
-    /// The caption on the page.
+    /// The caption. ${OPTION} is the value that its runs had, ${OPTION.PART} a part of one such as cpu=0.27, and
+    /// a closing % gives a share in percent: ${usage-ratio.cpu%}. By default the page lists the options.
     pub caption: Option<String>,
 }
 
@@ -158,6 +188,8 @@ pub(super) enum Kind {
     Rank,
     /// The metric `schedule` of the first seed: a row for each job, with its wait and its run.
     Gantt,
+    /// A row for each level, with the metric as a mark below the quantiles of a reference.
+    Strip,
 }
 
 /// A metric, a list of metrics, or metrics by their labels.
@@ -225,7 +257,7 @@ pub(super) struct Reference {
     pub at: Option<f64>,
     /// A CDF through evenly spaced quantiles from the least to the most, such as a sorted sample.
     pub quantiles: Option<Vec<f64>>,
-    /// In a figure of the kind `rank`, the levels whose marks are on this CDF.
+    /// In a figure of the kind `rank` or `strip`, the levels whose marks are shown with these quantiles.
     #[serde(default)]
     pub only: Map,
 }
@@ -250,7 +282,7 @@ pub(super) struct Table {
     pub statistic: Statistic,
     /// What stands beside a value. By default `ci` for means, and else `range`.
     pub error: Option<Error>,
-    /// The caption on the page.
+    /// The caption, as for a figure.
     pub caption: Option<String>,
 }
 

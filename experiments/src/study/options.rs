@@ -50,6 +50,21 @@ impl Known {
         })
     }
 
+    /// Returns the value that an option has with these arguments, if it is given or has a default.
+    pub(super) fn value(&self, name: &str, arguments: &[String]) -> Option<String> {
+        let (long, arg) = self.find(name)?;
+        let given =
+            arguments.iter().filter_map(|it| it.strip_prefix("--")).filter_map(|it| {
+                match it.split_once('=') {
+                    Some((option, value)) => (option == long).then_some(value),
+                    None => (it == long).then_some("true"),
+                }
+            });
+        let given: Vec<&str> = given.collect();
+        let default = || Some(arg.get_default_values().first()?.to_string_lossy().into_owned());
+        if given.is_empty() { default() } else { Some(given.join(" ")) }
+    }
+
     /// Says why a name is no option.
     pub(super) fn unknown(&self, name: &str) -> String {
         match name {

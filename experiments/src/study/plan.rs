@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use super::benchmark::Benchmark;
 use super::design::{Design, Setting, design};
-use super::file::{Compare, Mistake, Source, Study};
+use super::file::{Compare, Mistake, Notes, Source, Study, mistake};
 use super::lab::{Lab, Refusal, Request};
 use super::options::Known;
 use super::runner::{Job, Origin, What};
-use super::{figure, table, view};
+use super::{figure, labels, table, view};
 use crate::manifest::OwnPolicies;
 use crate::output::sha256;
 
@@ -218,8 +218,17 @@ impl Planned {
 
     fn check(&self) -> Result<(), Mistake> {
         view::check_metrics(self)?;
-        figure::all(self)?;
-        table::all(self).map(drop)
+        labels::check(self)?;
+        let (figures, tables) = (figure::all(self)?, table::all(self)?);
+        let is_figure =
+            |name: &str| figures.iter().any(|it| it.figure.name.eq_ignore_ascii_case(name));
+        match tables.iter().find(|it| is_figure(&it.name)) {
+            Some(table) if self.study.notes == Some(Notes::Caption) => mistake(
+                "notes",
+                format!("the figure and the table `{}` would share a caption's file", table.name),
+            ),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -14,12 +14,15 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::file::Compare;
+use super::file::{Compare, Notes};
+use super::labels::Labels;
 use super::plan::{PLAN, Plan, Planned, VERSION, read_json};
 use super::results::{Records, Results};
 use super::store::names_in;
-use super::{benchmark, draw, figure, table};
-use crate::chart::HAS_PDF;
+use super::view::Note;
+use super::{benchmark, caption, draw, figure, table};
+use crate::chart::table::{Table, caption_file};
+use crate::chart::{Chart, HAS_PDF};
 use crate::folder::{remove, replace};
 use crate::host::{Host, utc_now};
 use crate::manifest::{COMMIT, OutputEntry};
@@ -29,6 +32,8 @@ use crate::page::{STYLE, colour_variables, quoted, render};
 use crate::replay::verdict::{NOBODY_QUEUED, QUEUED_S_MIN};
 
 const TEMPLATE: &str = include_str!("../../templates/study.html");
+
+const CHECKED: &str = "a plan is checked when it is made or read";
 
 /// Name of the copy of a study's file.
 const STUDY: &str = "study.yaml";
@@ -148,6 +153,20 @@ pub(super) fn check(folder: &Path, plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Returns what is printed below a figure or table in a paper, and the file for its caption if the study wants one.
+fn placed(
+    study: &Planned,
+    name: &str,
+    caption: Option<&String>,
+    note: &Note,
+) -> (String, Option<Output>) {
+    if study.study.notes != Some(Notes::Caption) {
+        return (note.whole(), None);
+    }
+    let text = caption.map_or(note.text.clone(), |it| format!("{it} {}", note.text));
+    (note.warning.clone(), Some(caption_file(name, &text)))
+}
+
 impl Files {
     pub(super) fn of(plan: &Plan, records: &Records) -> Self {
         let mut files = Self::default();
@@ -159,7 +178,6 @@ impl Files {
     }
 
     fn add(&mut self, study: &Planned, records: &Records) {
-        const CHECKED: &str = "a plan is checked when it is made or read";
         let (results, prefix, design) =
             (Results::new(study, records), &study.prefix, &study.design);
         let fixed = |name: &str, bytes| Output::fixed(format!("{prefix}{name}"), bytes);
@@ -173,35 +191,9 @@ impl Files {
             fixed("summary.csv", summary),
             fixed("differences.csv", differences),
         ]);
-        let (mut figures, mut tables) = (Vec::new(), Vec::new());
-        for layout in figure::all(study).expect(CHECKED) {
-            let name = format!("{prefix}{}", layout.figure.name);
-            let chart = draw::chart(&layout, &results);
-            let files = chart.as_ref().map(|chart| chart.files(&name)).unwrap_or_default();
-            figures.push(json!({
-                "name": name,
-                "caption": chart.map(|it| it.title),
-                "svg": files.first().map(|svg| String::from_utf8_lossy(&svg.bytes)),
-                "files": files.iter().map(|it| &it.name).collect::<Vec<_>>(),
-            }));
-            self.outputs.extend(files);
-        }
-        for layout in table::all(study).expect(CHECKED) {
-            let name = format!("{prefix}{}", layout.name);
-            let mut table = layout.table(&results);
-            self.outputs.extend(table.as_ref().map(|it| it.latex(&name)));
-            if let Some(table) = &mut table {
-                if table.rows.len() > ROWS_MAX {
-                    table.note += &format!(
-                        " These are the first {ROWS_MAX} of {}.",
-                        counted(table.rows.len(), "row")
-                    );
-                    table.rows.truncate(ROWS_MAX);
-                }
-                self.text += &format!("{name}\n{}\n{}\n\n", table.text(), table.note);
-            }
-            tables.push(json!({ "name": name, "caption": layout.caption, "table": table }));
-        }
+        let labels = Labels::of(&results);
+        let (figures, tables) =
+            (self.add_figures(&results, &labels), self.add_tables(&results, &labels));
         for metric in study.study.metrics.iter().filter(|it| !results.has(it)) {
             self.text += &format!("NO VALUES: no run has the metric {metric} with these options\n");
         }
@@ -234,6 +226,71 @@ impl Files {
             "warnings": warnings[..warnings.len().min(LINES_MAX)],
             "text": study.text,
         }));
+    }
+
+    /// Adds the files of the figures, and returns what the page shows of them.
+    fn add_figures(&mut self, results: &Results<'_>, labels: &Labels<'_>) -> Vec<Value> {
+        let (study, mut views) = (results.study, Vec::new());
+        for layout in figure::all(study).expect(CHECKED) {
+            let name = format!("{}{}", study.prefix, layout.figure.name);
+            let Some(draw::Drawn { data, shown, note }) = draw::chart(&layout, results, labels)
+            else {
+                views.push(json!({ "name": name, "svg": null }));
+                continue;
+            };
+            let (configurations, caption) =
+                (&layout.configurations, layout.figure.caption.as_ref());
+            let caption = caption.map(|it| caption::filled(it, study, configurations));
+            let (below, caption_file) = placed(study, &name, caption.as_ref(), &note);
+            let caption = caption.unwrap_or_else(|| {
+                format!("{}.{}", shown.title, caption::common_options(study, configurations))
+            });
+            let mut files = vec![shown.svg_file(&name), data.csv_file(&name)];
+            files.extend(
+                Chart { note: below, ..shown }.pdf_files(&name).into_iter().chain(caption_file),
+            );
+            views.push(json!({
+                "name": name,
+                "caption": caption,
+                "svg": String::from_utf8_lossy(&files[0].bytes),
+                "files": files.iter().map(|it| &it.name).collect::<Vec<_>>(),
+            }));
+            self.outputs.extend(files);
+        }
+        views
+    }
+
+    /// Does the same for the tables, and adds them to the text.
+    fn add_tables(&mut self, results: &Results<'_>, labels: &Labels<'_>) -> Vec<Value> {
+        let (study, mut views) = (results.study, Vec::new());
+        for layout in table::all(study).expect(CHECKED) {
+            let name = format!("{}{}", study.prefix, layout.name);
+            let Some((mut table, note)) = layout.table(results, labels) else {
+                views.push(json!({ "name": name, "table": null }));
+                continue;
+            };
+            let configurations = &layout.configurations;
+            let caption =
+                layout.caption.as_ref().map(|it| caption::filled(it, study, configurations));
+            let (below, caption_file) = placed(study, &name, caption.as_ref(), &note);
+            let caption = caption.unwrap_or_else(|| {
+                layout.subject(study, labels) + &caption::common_options(study, configurations)
+            });
+            let latex = Table { note: below, ..table.clone() }.latex(&name);
+            let files: Vec<Output> = [latex].into_iter().chain(caption_file).collect();
+            let wide = table.wideness().map(|it| format!(" `{name}.tex` is {it}."));
+            if table.rows.len() > ROWS_MAX {
+                let all = counted(table.rows.len(), "row");
+                table.note += &format!(" These are the first {ROWS_MAX} of {all}.");
+                table.rows.truncate(ROWS_MAX);
+            }
+            table.note.extend(wide);
+            self.text += &format!("{name}\n{}\n{}\n\n", table.text(), table.note);
+            let names: Vec<&String> = files.iter().map(|it| &it.name).collect();
+            views.push(json!({ "name": name, "caption": caption, "table": table, "files": names }));
+            self.outputs.extend(files);
+        }
+        views
     }
 
     /// Writes the files with page and manifest. `failures` has the name and the reason of each missing run.

@@ -149,6 +149,11 @@ impl<'a> Results<'a> {
         self.runs[configuration].iter().flatten().map(|run| run.0)
     }
 
+    /// Whether a run of a configuration saw true run times. Its warning is all that stored runs have of that.
+    pub(super) fn is_oracle(&self, configuration: usize) -> bool {
+        self.records(configuration).any(|it| it.line(0).contains(" is an oracle"))
+    }
+
     /// Returns the value of each seed, or its paired difference to the baseline.
     fn by_seed(
         &self,

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use fauxmaster::metrics::distinct;
 
 use super::file::{self, Compare, Error, Metrics, Mistake, Names};
+use super::labels::Labels;
 use super::plan::Planned;
 use super::results::{Results, Sample};
-use super::view::{self, Caveats, Metric, Summary};
+use super::view::{self, Caveats, Metric, Note, Summary};
 use crate::chart::table::Table;
 use crate::number::{counted, decimal, signed};
 
@@ -18,7 +19,7 @@ pub(super) struct Layout {
     pub caption: Option<String>,
     summary: Summary,
     metrics: Vec<Metric>,
-    configurations: Vec<usize>,
+    pub configurations: Vec<usize>,
     /// The factor whose levels are columns.
     across: Option<usize>,
 }
@@ -30,7 +31,7 @@ pub(super) fn all(study: &Planned) -> Result<Vec<Layout>, Mistake> {
             compare,
             ..file::Table::default()
         };
-        let mut summary = Layout::of(study, &default("summary", None), "tables")?;
+        let summary = Layout::of(study, &default("summary", None), "tables")?;
         // Where a baseline is excluded, only the others are compared.
         let design = &study.design;
         let paired: Vec<usize> = (0..design.configurations.len())
@@ -38,13 +39,12 @@ pub(super) fn all(study: &Planned) -> Result<Vec<Layout>, Mistake> {
             .collect();
         let differences = (!paired.is_empty()).then(|| Layout {
             name: "differences".to_owned(),
-            caption: Some(format!("Differences to {}, seed by seed.", design.baseline_name())),
+            caption: None,
             summary: Summary { compare: Some(Compare::Difference), ..summary.summary },
             metrics: summary.metrics.clone(),
             configurations: paired,
             across: None,
         });
-        summary.caption = Some("The main metrics.".to_owned());
         return Ok([summary].into_iter().chain(differences).collect());
     };
     view::check_names(tables.iter().map(|it| &it.name), "tables")?;
@@ -77,8 +77,22 @@ impl Layout {
         })
     }
 
+    /// Says what the table shows, if the study does not.
+    pub(super) fn subject(&self, study: &Planned, labels: &Labels<'_>) -> String {
+        match self.summary.compare {
+            Some(_) => {
+                format!("Differences to {}, seed by seed.", labels.joined(&study.design.baseline))
+            }
+            None => "Metrics of the runs.".to_owned(),
+        }
+    }
+
     /// Fills the table in; `None` if runs are missing.
-    pub(super) fn table(&self, results: &Results<'_>) -> Option<Table> {
+    pub(super) fn table(
+        &self,
+        results: &Results<'_>,
+        labels: &Labels<'_>,
+    ) -> Option<(Table, Note)> {
         let (study, design) = (results.study, &results.study.design);
         if !self.summary.is_whole(results, &self.configurations) {
             return None;
@@ -100,17 +114,15 @@ impl Layout {
         let mut levels = distinct(self.configurations.iter().map(|&it| column(it)));
         levels.sort_unstable();
         let heads = self.metrics.iter().flat_map(|metric| {
-            let label = metric.with_unit(&metric.label, self.summary.compare);
+            let label = labels.measured(metric, self.summary.compare);
             levels.iter().map(move |level| match self.across.zip(*level) {
-                Some((factor, level)) if self.metrics.len() == 1 => design.spoken(factor, level),
-                Some((factor, level)) => format!("{label}; {}", design.spoken(factor, level)),
+                Some((factor, level)) if self.metrics.len() == 1 => labels.spoken(factor, level),
+                Some((factor, level)) => format!("{label}; {}", labels.spoken(factor, level)),
                 None => label.clone(),
             })
         });
-        let mut table = Table::new(
-            down.len(),
-            down.iter().map(|&it| design.factors[it].name.clone()).chain(heads),
-        );
+        let mut table =
+            Table::new(down.len(), down.iter().map(|&it| labels.factor(it)).chain(heads));
         let mut rows: BTreeMap<Vec<usize>, Vec<usize>> = BTreeMap::new();
         for &configuration in &self.configurations {
             rows.entry(down.iter().map(|&it| design.configurations[configuration][it]).collect())
@@ -121,7 +133,9 @@ impl Layout {
         for configurations in rows.into_values() {
             let mut row: Vec<String> = down
                 .iter()
-                .map(|&factor| design.level(configurations[0], factor).to_owned())
+                .map(|&factor| {
+                    labels.level(factor, design.configurations[configurations[0]][factor])
+                })
                 .collect();
             for (metric, level) in self
                 .metrics
@@ -129,40 +143,40 @@ impl Layout {
                 .flat_map(|metric| levels.iter().map(move |level| (metric, level)))
             {
                 let found = configurations.iter().find(|&&it| column(it) == *level);
-                row.push(
-                    self.cell(
-                        &found
-                            .map(|&it| self.summary.sample(results, it, metric, &mut caveats))
-                            .unwrap_or_default(),
-                    ),
-                );
+                let sample =
+                    found.map(|&it| self.summary.sample(results, it, metric, &mut caveats));
+                row.push(self.cell(&sample.unwrap_or_default(), metric, &mut caveats));
             }
             table.rows.push(row);
         }
-        let errors = if self.summary.error == Error::Ci { "±" } else { "In brackets" };
-        table.note = self.summary.note(study, &self.configurations, errors, caveats);
+        let errors = match self.summary.error {
+            Error::Ci if caveats.is_cut => "± or in brackets",
+            Error::Ci => "±",
+            Error::Range | Error::None => "In brackets",
+        };
+        let mut text = self.summary.note((study, labels), &self.configurations, errors, caveats);
         if let ([metric], Some(_)) = (&self.metrics[..], self.across) {
-            table.note = format!(
-                "Shown: {}. {}",
-                metric.with_unit(&metric.label, self.summary.compare),
-                table.note
-            );
+            text = format!("{}. {text}", labels.measured(metric, self.summary.compare));
         }
-        Some(table)
+        let names = table.rows.iter().flat_map(|row| &row[..table.name_count]);
+        let texts: Vec<&String> = names.chain(&table.columns).collect();
+        let note =
+            Note::new(text, labels.oracles(&self.configurations, self.summary.compare, &texts));
+        Some((Table { note: note.whole(), ..table }, note))
     }
 
-    fn cell(&self, sample: &Sample) -> String {
+    fn cell(&self, sample: &Sample, metric: &Metric, caveats: &mut Caveats) -> String {
         let Some(value) = sample.statistic(self.summary.statistic) else { return "–".to_owned() };
-        let error = sample.error(self.summary.error).filter(|[low, high]| low < high);
+        let uncut = sample.error(self.summary.error).filter(|[low, high]| low < high);
+        let error = uncut.map(|ends| metric.within_range(ends, value, self.summary.compare));
+        caveats.is_cut |= error != uncut;
         let size = error.map_or(0.0, |[low, high]| (high - low) / 2.0).max(value.abs());
         let is_whole = value.fract() == 0.0
             && error.is_none_or(|ends| ends.iter().all(|it| it.fract() == 0.0));
-        // Three digits, and two below 1.
-        let decimals = if is_whole {
-            0
-        } else {
-            [100.0, 10.0, 0.1, 0.01, 0.001].iter().take_while(|&&it| size < it).count()
-        };
+        // Three digits, and two below 1; nobody needs more than hundredths of a percent, or thousandths.
+        let is_percent = matches!(metric.unit(self.summary.compare), Some("%" | "points"));
+        let steps = &[100.0, 10.0, 0.1][..if is_percent { 2 } else { 3 }];
+        let decimals = if is_whole { 0 } else { steps.iter().take_while(|&&it| size < it).count() };
         let shown = |value| {
             if self.summary.compare.is_some() {
                 signed(value, decimals)
@@ -173,7 +187,7 @@ impl Layout {
         let bound =
             if sample.is_censored && self.summary.compare.is_none() { "≥\u{a0}" } else { "" };
         let beside = match error {
-            Some([_, high]) if self.summary.error == Error::Ci => {
+            Some([_, high]) if self.summary.error == Error::Ci && error == uncut => {
                 format!("\u{a0}±\u{a0}{}", decimal(high - value, decimals))
             }
             Some([low, high]) => format!(" ({} to {})", shown(low), shown(high)),

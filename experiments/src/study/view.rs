@@ -6,6 +6,7 @@ use replay::metrics::Unit;
 
 use super::design::Filter;
 use super::file::{Compare, Error, Metrics, Mistake, Statistic, mistake};
+use super::labels::Labels;
 use super::plan::Planned;
 use super::results::{Results, Sample};
 use crate::number::counted;
@@ -18,8 +19,8 @@ const TAKEN: [&str; 3] = ["results", "summary", "differences"];
 pub(super) struct Metric {
     pub name: String,
     pub quantity: Quantity,
-    /// Its label among others: the user's, or that of the quantity.
-    pub label: String,
+    /// The label that the figure or table gives it.
+    pub own_label: Option<String>,
 }
 
 /// How the seeds of a configuration become one value.
@@ -36,6 +37,28 @@ pub(super) struct Caveats {
     pub is_censored: bool,
     /// Number of times that a metric does not apply to a run.
     pub absent_count: usize,
+    /// Whether an interval was cut at an end of its metric's range.
+    pub is_cut: bool,
+}
+
+/// What is said about a figure or table.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Note {
+    pub text: String,
+    /// What stays below it even if the text goes into the caption.
+    pub warning: String,
+}
+
+impl Note {
+    /// Adds the sentences of [`Labels::oracles`].
+    pub(super) fn new(text: String, [explained, warning]: [Option<String>; 2]) -> Self {
+        let text = [text].into_iter().chain(explained).collect::<Vec<_>>().join(" ");
+        Self { text, warning: warning.unwrap_or_default() }
+    }
+
+    pub(super) fn whole(&self) -> String {
+        format!("{} {}", self.text, self.warning).trim_end().to_owned()
+    }
 }
 
 pub(super) fn check_metrics(study: &Planned) -> Result<(), Mistake> {
@@ -85,7 +108,7 @@ impl Metric {
     fn of(study: &Planned, name: &str, field: &str) -> Result<Self, Mistake> {
         let quantity =
             quantity(study.study.run.command(), name).or_else(|problem| mistake(field, problem))?;
-        Ok(Self { name: name.to_owned(), label: quantity.label.clone(), quantity })
+        Ok(Self { name: name.to_owned(), own_label: None, quantity })
     }
 
     pub(super) fn all(
@@ -104,7 +127,7 @@ impl Metric {
                 let one = |(label, name): (&String, &serde_json::Value)| {
                     let name = name.as_str().map_or_else(|| name.to_string(), str::to_owned);
                     Ok(Self {
-                        label: label.clone(),
+                        own_label: Some(label.clone()),
                         ..Self::of(study, &name, &format!("{field}.{label}"))?
                     })
                 };
@@ -139,15 +162,44 @@ impl Metric {
         }
     }
 
-    /// Returns a label with the unit of shown values.
+    /// Returns its name in the CSV of a figure.
+    pub(super) fn stored_name(&self) -> &str {
+        self.own_label.as_ref().unwrap_or(&self.quantity.label)
+    }
+
+    /// Returns the unit of shown values.
+    pub(super) const fn unit(&self, compare: Option<Compare>) -> Option<&'static str> {
+        match (compare, self.quantity.unit) {
+            (Some(Compare::Percent), _) | (None, Unit::Share) => Some("%"),
+            (Some(Compare::Difference), Unit::Share) => Some("points"),
+            (_, Unit::Seconds) => Some("s"),
+            _ => None,
+        }
+    }
+
+    /// Returns a label with that unit.
     pub(super) fn with_unit(&self, label: &str, compare: Option<Compare>) -> String {
-        let unit = match (compare, self.quantity.unit) {
-            (Some(Compare::Percent), _) | (None, Unit::Share) => ", %",
-            (Some(Compare::Difference), Unit::Share) => ", points",
-            (_, Unit::Seconds) => ", s",
-            _ => "",
+        self.unit(compare).map_or(label.to_owned(), |unit| format!("{label} ({unit})"))
+    }
+
+    /// Cuts the interval around a shown value at the ends of what the metric can be. Student's interval knows none.
+    pub(super) fn within_range(
+        &self,
+        [low, high]: [f64; 2],
+        value: f64,
+        compare: Option<Compare>,
+    ) -> [f64; 2] {
+        let [least, most] = self.quantity.range.map(|end| Some(f64::from(end?) * self.scale(None)));
+        let span = least.zip(most).map(|(least, most)| most - least);
+        let (least, most) = match compare {
+            None => (least, most),
+            Some(Compare::Difference) => (span.map(|it| -it), span),
+            Some(Compare::Percent) => (least.filter(|&it| it >= 0.0).map(|_| -100.0), None),
         };
-        format!("{label}{unit}")
+        [
+            least.filter(|&it| it <= value).map_or(low, |it| low.max(it)),
+            most.filter(|&it| it >= value).map_or(high, |it| high.min(it)),
+        ]
     }
 }
 
@@ -230,7 +282,7 @@ impl Summary {
     /// Says what is shown. `errors` names what shows the errors, such as `Bands`; empty if each run is shown.
     pub(super) fn note(
         &self,
-        study: &Planned,
+        (study, labels): (&Planned, &Labels<'_>),
         configurations: &[usize],
         errors: &str,
         caveats: Caveats,
@@ -249,13 +301,16 @@ impl Summary {
             Some(_) if !is_paired => ("Compared with that of", " of the paired differences"),
             _ => ("Paired differences to", ""),
         };
-        parts.extend(self.compare.map(|_| format!("{how} {}.", study.design.baseline_name())));
+        parts.extend(
+            self.compare.map(|_| format!("{how} {}.", labels.joined(&study.design.baseline))),
+        );
         parts.extend(match self.error {
             _ if count == 1 || errors.is_empty() => None,
             Error::None => None,
             Error::Ci => Some(format!("{errors}: 95\u{a0}% confidence interval over {covers}.")),
             Error::Range => Some(format!("{errors}: range{paired} over {covers}.")),
         });
+        parts.extend(caveats.is_cut.then(|| "Some are cut at the metric’s range.".to_owned()));
         parts.extend(caveats.is_censored.then(|| "Some values rest on censored jobs.".to_owned()));
         parts.extend((caveats.absent_count > 0).then(|| {
             format!("Not defined, and left out: {}.", counted(caveats.absent_count, "value"))

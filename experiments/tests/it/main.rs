@@ -2,6 +2,7 @@
 
 mod benchmark;
 mod commit;
+mod figures;
 mod front_ends;
 mod papers;
 mod presets;

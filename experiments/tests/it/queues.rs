@@ -95,7 +95,7 @@ fn a_study_shows_the_notes_and_metrics_of_its_log_and_warns_if_nobody_queues() {
         let page = site.read("out/index.html");
         assert_eq!([&said, &page].map(|it| it.contains("no job ever queued")), [is_idle; 2]);
         for words in
-            ["unread columns: &lt;colour&gt;", "fairness", "over the recorded one", "stranded CPU"]
+            ["unread columns: &lt;colour&gt;", "fairness", "over the recorded one", "Stranded CPU"]
         {
             assert!(page.contains(words), "{words}");
         }

@@ -1,12 +1,13 @@
 //! The files, tables and sentences of a scorecard. A case with a [flaw](Row::flaw) counts in none of its figures.
 
-use fauxmaster::metrics::amount;
+use fauxmaster::metrics::{amount, distinct};
 use replay::metrics::Unit;
 use serde_json::{Value, json};
 
 use super::scorecard::{Entry, Found, Row, mean, rows};
 use super::{Benchmark, Entrant};
-use crate::chart::table::Table;
+use crate::chart::table::{Table, oracles_are};
+use crate::chart::{Axis, Chart, Mark, Panel, Series};
 use crate::number::{counted, decimal, signed_percent, significant};
 use crate::output::{Output, RESULTS_CSV};
 use crate::study::file::Run;
@@ -107,6 +108,36 @@ fn of_headlines(all: &[Headline<'_>], is_score: bool) -> Table {
     }
     .to_owned();
     table
+}
+
+/// Draws the mean and the worst distance of each score.
+fn ranking(all: &[Headline<'_>], note: String) -> Option<Chart> {
+    let scores: Vec<&Headline<'_>> = all.iter().filter(|it| it.entrant.is_score).collect();
+    let names = || scores.iter().map(|it| &it.entrant.name);
+    let panel = |title: &str, of: fn(&Headline<'_>) -> f64, group| {
+        let bars = (0_u32..).zip(&scores).map(|(row, it)| Series {
+            texts: vec![format!("{}{}", at_least(it.is_censored), signed_percent(of(it), 1))],
+            ..Series::new("", Mark::Bars, [(100.0 * of(it), row.into())])
+        });
+        let x = Axis { group, ..Axis::linear("More machines than each case’s best score (%)") };
+        Panel::new(title, x, Axis::of("", names().cloned()), bars)
+    };
+    let panels =
+        [panel("Mean of the cases", |it| it.mean, 0), panel("Worst case", |it| it.worst, 1)];
+    (!scores.is_empty())
+        .then(|| Chart { note, ..Chart::new("Scores by the machines that they need", panels) })
+}
+
+/// Names the entrants that saw true run times.
+fn oracles(benchmark: &Benchmark, studies: &[Planned], records: &Records) -> Option<String> {
+    let cases = benchmark.cases.iter().zip(studies.chunks(benchmark.seed_count.into()));
+    let names = distinct(cases.flat_map(|(case, studies)| {
+        let results = Results::new(&studies[0], records);
+        let entrants = benchmark.entrants.iter().filter(|it| it.takes_part(case));
+        let all = entrants.take(studies[0].requests.len()).enumerate();
+        all.filter(move |it| results.is_oracle(it.0)).map(|it| it.1.name.as_str())
+    }));
+    (!names.is_empty()).then(|| oracles_are(&names.join(", ")))
 }
 
 fn of_cases(rows: &[Row<'_>], entrants: &[Entrant], is_score: bool) -> Table {
@@ -311,7 +342,9 @@ pub(in crate::study) fn add_files(
     let flawed: Vec<_> = rows.iter().filter_map(|it| Some((&it.case.name, it.flaw()?))).collect();
     rows.retain(|it| it.flaw().is_none());
     let left_out = flawed.iter().map(|it| &**it.0).chain(benchmark.skipped.iter().map(|it| &*it.0));
-    let scope = scope(benchmark, rows.len(), &left_out.collect::<Vec<_>>());
+    let oracles = oracles(benchmark, studies, records);
+    let scope = [scope(benchmark, rows.len(), &left_out.collect::<Vec<_>>())];
+    let scope = scope.iter().chain(&oracles).cloned().collect::<Vec<_>>().join(" ");
     let mut headlines: Vec<Headline<'_>> =
         entrants.iter().filter_map(|it| headline(&rows, it)).collect();
     headlines.sort_by(|a, b| a.worst.total_cmp(&b.worst).then(a.mean.total_cmp(&b.mean)));
@@ -340,6 +373,14 @@ pub(in crate::study) fn add_files(
         distances(&rows),
         Output::fixed("suite.yaml".to_owned(), benchmark.text.clone().into_bytes()),
     ]);
+    let censored = "≥: a search ended without enough machines. ";
+    let censored = if headlines.iter().any(|it| it.is_censored) { censored } else { "" };
+    let figure = ranking(&headlines, format!("{censored}{scope}")).map(|it| it.files("ranking"));
+    let ranking = figure.as_ref().map(|files| {
+        let names: Vec<&String> = files.iter().map(|it| &it.name).collect();
+        json!({ "svg": String::from_utf8_lossy(&files[0].bytes), "files": names })
+    });
+    files.outputs.extend(figure.into_iter().flatten());
     let mut tables = serde_json::Map::new();
     let mut add = |name: &str, shown: &Table, printed: Option<Table>| {
         if !shown.rows.is_empty() {
@@ -357,6 +398,7 @@ pub(in crate::study) fn add_files(
     let without_cpu = of_replay_costs(&COSTS[..COSTS.len() - 1], &rows, entrants);
     add("costs", &of_replay_costs(&COSTS, &rows, entrants), Some(without_cpu));
     let mut findings = findings(benchmark, &rows, &headlines);
+    findings.extend(oracles);
     findings.extend(flawed.iter().map(|(name, why)| format!("LEFT OUT {name}: {why}.")));
     let fails = |it: &&Row<'_>| {
         it.best_except(None).is_some_and(|best| it.entries.iter().any(|own| own.is_behind(best)))
@@ -374,6 +416,7 @@ pub(in crate::study) fn add_files(
     };
     files.views.push(json!({
         "suite": benchmark,
+        "ranking": ranking,
         "tables": tables,
         "scheduler_cases": of_cases(&rows, entrants, false),
         "findings": findings,

@@ -1,0 +1,55 @@
+//! Captions, made from the options with which the runs of a figure or table were done.
+
+use fauxmaster::metrics::distinct;
+
+use super::options::Known;
+use super::plan::Planned;
+use crate::number::share;
+
+/// Puts the values of these configurations in the place of `${OPTION}`, `${OPTION.PART}` and `${FACTOR}`. Anything
+/// else stays as it is: captions of stored studies may have such text.
+pub(super) fn filled(caption: &str, study: &Planned, configurations: &[usize]) -> String {
+    let mut parts = caption.split("${");
+    let (mut filled, known) =
+        (parts.next().unwrap_or_default().to_owned(), Known::of(study.study.run));
+    for part in parts {
+        let found = part.split_once('}').and_then(|(name, rest)| {
+            Some(values(name, study, &known, configurations)?.join(", ") + rest)
+        });
+        filled += &found.unwrap_or_else(|| format!("${{{part}"));
+    }
+    filled
+}
+
+fn values(
+    name: &str,
+    study: &Planned,
+    known: &Known,
+    configurations: &[usize],
+) -> Option<Vec<String>> {
+    let (name, is_percent) = name.strip_suffix('%').map_or((name, false), |it| (it, true));
+    let (name, part) = name.split_once('.').map_or((name, None), |it| (it.0, Some(it.1)));
+    let one = |&configuration: &usize| {
+        let level = || {
+            Some(study.design.level(configuration, study.design.factor(name, "").ok()?).to_owned())
+        };
+        let whole = known.value(name, &study.requests[configuration].arguments).or_else(level)?;
+        let value = match part {
+            Some(part) => {
+                whole.split(',').find_map(|it| it.strip_prefix(part)?.strip_prefix('='))?
+            }
+            None => &whole,
+        };
+        Some(value.parse().ok().filter(|_| is_percent).map_or(value.to_owned(), share))
+    };
+    Some(distinct(configurations.iter().filter_map(one))).filter(|it| !it.is_empty())
+}
+
+/// Returns a sentence with the options that all these configurations were given.
+pub(super) fn common_options(study: &Planned, configurations: &[usize]) -> String {
+    let arguments = |at: usize| &study.requests[configurations[at]].arguments;
+    let is_common = |it: &&String| (1..configurations.len()).all(|at| arguments(at).contains(it));
+    let common: Vec<&str> =
+        arguments(0).iter().filter(is_common).map(|it| it.trim_start_matches('-')).collect();
+    if common.is_empty() { String::new() } else { format!(" With {}.", common.join("; ")) }
+}
