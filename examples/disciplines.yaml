@@ -13,18 +13,19 @@ baseline: { queue: easy }
 # A seed changes nothing on one pool of processors. `resample: true` with more seeds gives confidence intervals.
 seeds: 1
 metrics: [wait_s.mean, wait_s.max, bounded_slowdown.mean, fairness, timeouts]
+labels: { queue: Discipline }
 figures:
   - name: waits
     kind: bars
     x: queue
-    metric: { mean wait: wait_s.mean, longest wait: wait_s.max }
+    metric: [wait_s.mean, wait_s.max]
     panels: metric
     caption: The discipline with the best mean often starves somebody.
   - name: waits-by-width
     kind: bars
     x: queue
     metric: { 1 processor: wait_s.mean.width-1, 2 to 9: wait_s.mean.width-2-9, 10 to 99: wait_s.mean.width-10-99, 100 to 999: wait_s.mean.width-100-999 }
-    y-label: mean wait, s
+    y-label: Mean wait (s)
     caption: Mean wait by the width of the job.
   - name: slowdowns
     kind: cdf

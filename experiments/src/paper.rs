@@ -47,7 +47,7 @@ impl Paper {
                 "The Borg paper on a public cell",
                 "Figures 3 to 10 of Verma and others, “Large-scale cluster management at Google with Borg” (EuroSys 2015), \
                  on the cell of Google’s trace of 2011. The paper’s curves are over 15 other cells of 2014, read off its \
-                 graphs; one cell is one mark on them. Figures 11 to 13 are not repeated: they need reservations, weeks of \
+                 graphs; one cell is one mark beside them. borg-hybrid is our reconstruction of Borg’s score. Figures 11 to 13 are not repeated: they need reservations, weeks of \
                  usage and the latencies of a kernel’s scheduler, none of which this trace has.",
             ),
             Self::Omega => (

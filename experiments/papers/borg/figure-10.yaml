@@ -10,20 +10,23 @@ vary:
 baseline: { accounting: reclaimed }
 seeds: 11
 quick: { options: { trace: "part:1000:google-2011-t0" }, seeds: 3 }
+labels:
+  cpu=0.27,ram=0.79: CPU 27 %, RAM 79 %
+  cpu=0.75,ram=0.73: CPU 75 %, RAM 73 %
+  cpu=0.85,ram=0.88: CPU 85 %, RAM 88 %
 figures:
   - name: figure-10
-    kind: rank
+    kind: strip
     metric: machines
     compare: percent
     statistic: p90
-    x-label: more machines, %
-    y-label: cells, %
+    x-label: More machines (%)
     reference:
-      - name: published cells
+      - name: the paper’s cells
         quantiles: [4.5, 23.5, 43.5] # published: 10, no reclamation
     caption: >-
-      What it costs to charge every task its limits, for three assumed ratios of reservation to limit; the result mostly
-      gives that assumption back. Also assumed: our reconstruction of the score, and that any 0.2 % of the tasks may stay
+      What it costs to charge every task its limits, for assumed ratios of reservation to limit; the result mostly
+      gives that assumption back. Also assumed: placement by ${policy}, and that any ${pending-allowance%} of the tasks may stay
       pending.
 tables:
-  - { name: table-10, metric: { more machines: machines }, compare: percent, statistic: p90 }
+  - { name: table-10, metric: { More machines: machines }, compare: percent, statistic: p90 }

@@ -16,21 +16,21 @@ figures:
     x-label: ""
     panels:
       - title: production
-        label: evictions per task-week
+        label: Evictions per task-week
         metric: &production
           preemption: eviction_rate.preemption.prod
           machine removed: eviction_rate.machine-removed.prod
           out of resources: eviction_rate.out-of-resources.prod
         reference: [{ name: "published, all causes", value: 0.3 }]
       - title: other work
-        label: evictions per task-week
+        label: Evictions per task-week
         metric: &others
           preemption: eviction_rate.preemption.non-prod
           machine removed: eviction_rate.machine-removed.non-prod
           out of resources: eviction_rate.out-of-resources.non-prod
         reference: [{ name: "published, all causes", value: 8.5 }]
     caption: >-
-      Evictions in the last three of four hours: as recorded, and under our reconstruction of the score.
+      Evictions in the last three of four hours: as recorded, and under ${policy}.
       Assumed: reservations are the named fixed shares of the CPU and memory limits, so no machine runs out of
       resources. The trace gives no causes: a recorded eviction counts as a preemption unless its machine has left,
       and shutdowns cannot be told from failures.

@@ -13,14 +13,14 @@ figures:
     kind: rank
     metric: compacted_size
     statistic: p90
-    x-label: compacted size, % of the original
-    y-label: cells, %
+    x-label: Compacted size (% of the original)
+    y-label: Cells at or below (%)
     reference:
       - name: published cells
         quantiles: [66.5, 84.5, 98.5] # published: 4, compacted size
     caption: >-
       The size of the cell after compaction.
-      Assumed: our reconstruction of the score, reservations of 27 % (CPU) and 79 % (memory) of the limits,
-      and that any 0.2 % of the tasks may stay pending.
+      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
+      and that any ${pending-allowance%} of the tasks may stay pending.
 tables:
   - { name: table-4, metric: [machines, compacted_size], statistic: p90 }

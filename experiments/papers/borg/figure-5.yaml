@@ -10,23 +10,24 @@ vary:
   transform: [none, segregate]
 seeds: 11
 quick: { options: { trace: "part:1000:google-2011-t0" }, seeds: 3 }
+labels: { transform: Cells, none: one cell, segregate: production apart }
 figures:
   - name: figure-5
     kind: rank
     metric: machines
     compare: percent
     statistic: p90
-    x-label: more machines, %
-    y-label: cells, %
+    x-label: More machines (%)
+    y-label: Cells at or below (%)
     reference:
       - name: published cells
         quantiles: [0, 29, 58.5] # published: 5b, segregation
     caption: >-
       What separate cells for production and for other work cost. Production is priority 9 and above.
-      Assumed: our reconstruction of the score, reservations of 27 % (CPU) and 79 % (memory) of the limits,
-      and that any 0.2 % of the tasks may stay pending.
+      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
+      and that any ${pending-allowance%} of the tasks may stay pending.
 tables:
   - name: table-5
-    metric: { more machines: machines }
+    metric: { More machines: machines }
     compare: percent
     statistic: p90

@@ -14,26 +14,26 @@ quick:
   # Users have 8 % of their tasks on this part of the cell.
   vary: { transform: [none, user-cells=0.8TiB, user-cells=8TiB] }
   seeds: 3
+labels: { transform: Own cells, none: one cell, user-cells=10TiB: from 10 TiB, user-cells=100TiB: from 100 TiB, user-cells=0.8TiB: from 0.8 TiB, user-cells=8TiB: from 8 TiB }
 figures:
   - name: figure-6
-    kind: rank
+    kind: strip
     metric: machines
     compare: percent
     statistic: p90
-    x-label: more machines, %
-    y-label: cells, %
+    x-label: More machines (%)
     reference:
-      - name: published, from 10 TiB
+      - name: the paper’s cells
         quantiles: [68, 90, 160]
         only: { transform: [user-cells=10TiB, user-cells=0.8TiB] }
-      - name: published, from 100 TiB
+      - name: the paper’s cells
         quantiles: [25, 50]
         only: { transform: [user-cells=100TiB, user-cells=8TiB] }
     caption: >-
       What a cell for each user with so much memory costs, beside the approximate range of the paper's five cells.
       The trace hides its units: the largest machine is taken to have 128 GiB, and then no user has 100 TiB.
-      Assumed: our reconstruction of the score, reservations of 27 % (CPU) and 79 % (memory) of the limits,
-      and that any 0.2 % of the tasks may stay pending.
+      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
+      and that any ${pending-allowance%} of the tasks may stay pending.
 tables:
-  - { name: table-6, metric: { more machines: machines }, compare: percent, statistic: p90 }
+  - { name: table-6, metric: { More machines: machines }, compare: percent, statistic: p90 }
   - { name: table-6-cells, metric: [cell_count, machines], statistic: p90 }

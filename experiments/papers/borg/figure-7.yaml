@@ -10,31 +10,31 @@ vary:
   transform: [none, cells=2, cells=5, cells=10]
 seeds: 11
 quick: { options: { trace: "part:1000:google-2011-t0" }, seeds: 3 }
+labels: { transform: Split, none: one cell, cells=2: 2 cells, cells=5: 5 cells, cells=10: 10 cells }
 figures:
   - name: figure-7
-    kind: rank
+    kind: strip
     metric: machines
     compare: percent
     statistic: p90
-    x-label: more machines, %
-    y-label: cells, %
+    x-label: More machines (%)
     reference:
-      - name: published, 2 cells
+      - name: the paper’s cells
         quantiles: [-4.5, 9.5, 45] # published: 7b, 2 cells
         only: { transform: cells=2 }
-      - name: published, 5 cells
+      - name: the paper’s cells
         quantiles: [-1, 40, 140.5] # published: 7b, 5 cells
         only: { transform: cells=5 }
-      - name: published, 10 cells
+      - name: the paper’s cells
         quantiles: [8.5, 66.5, 222] # published: 7b, 10 cells
         only: { transform: cells=10 }
     caption: >-
       What it costs to deal the jobs to several cells, after a new shuffle for each seed. The only constraint here is that
       some jobs want different machines.
-      Assumed: our reconstruction of the score, reservations of 27 % (CPU) and 79 % (memory) of the limits,
-      and that any 0.2 % of the tasks may stay pending.
+      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
+      and that any ${pending-allowance%} of the tasks may stay pending.
 tables:
   - name: table-7
-    metric: { more machines: machines }
+    metric: { More machines: machines }
     compare: percent
     statistic: p90

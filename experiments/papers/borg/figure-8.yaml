@@ -9,12 +9,12 @@ figures:
     kind: cdf
     log: x
     panels:
-      - label: CPU limit, cores
+      - label: CPU limit (cores)
         metric: { production: cpu_limit.prod, other work: cpu_limit.non-prod }
         reference:
           - { name: "published median, production", value: 1.5 }
           - { name: "published median, other work", value: 0.5 }
-      - label: memory limit, GiB
+      - label: Memory limit (GiB)
         metric: { production: memory_limit.prod, other work: memory_limit.non-prod }
         reference: [{ name: published median, value: 2 }]
       - label: GiB per core

@@ -10,27 +10,27 @@ vary:
   transform: [none, buckets=lower, buckets=upper]
 seeds: 11
 quick: { options: { trace: "part:1000:google-2011-t0" }, seeds: 3 }
+labels: { transform: Buckets, none: exact sizes, buckets=lower: lower bound, buckets=upper: upper bound }
 figures:
   - name: figure-9
-    kind: rank
+    kind: strip
     metric: machines
     compare: percent
     statistic: p90
-    x-label: more machines, %
-    y-label: cells, %
+    x-label: More machines (%)
     reference:
-      - name: published, lower bound
+      - name: the paper’s cells
         quantiles: [-14.5, 31.5, 63.5] # published: 9, lower bound
         only: { transform: buckets=lower }
-      - name: published, upper bound
+      - name: the paper’s cells
         quantiles: [22.5, 47.5, 111] # published: 9, upper bound
         only: { transform: buckets=upper }
     caption: >-
       What it costs to round production's limits up to powers of two, from 0.5 cores and 1 GiB; reservations stay.
       Tasks that then find no room in four copies of the cell are left out, or get a machine each. The trace hides its
       units: the largest machine is taken to have 32 cores and 128 GiB, which buckets divide evenly.
-      Assumed: our reconstruction of the score, reservations of 27 % (CPU) and 79 % (memory) of the limits,
-      and that any 0.2 % of the tasks may stay pending.
+      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
+      and that any ${pending-allowance%} of the tasks may stay pending.
 tables:
-  - { name: table-9, metric: { more machines: machines }, compare: percent, statistic: p90 }
+  - { name: table-9, metric: { More machines: machines }, compare: percent, statistic: p90 }
   - { name: table-9-unfit, metric: [machines, unfit_count], statistic: p90 }

@@ -6,6 +6,7 @@ options:
   never-ran: offer
   children: open-loop
   warm-up: 0s
+  usage-ratio: cpu=0.27,ram=0.79
   policy: borg-hybrid
   decision-time: "job=${t_job},task=5ms"
   service-decision-time: job=0.1s,task=5ms
@@ -17,29 +18,30 @@ vary:
   t_job: [0.1s, 2s, 4s, 5s, 6s, 10s, 12s, 14s, 16s, 20s]
 seeds: 3
 quick: { options: { until: 70m }, vary: { t_job: [1s, 4s, 8s, 16s] }, seeds: 2 }
+labels: { t_job: Decision time }
 figures:
   - name: figure-13
     x: t_job
-    x-label: decision time for a batch job, s
+    x-label: Decision time for a batch job (s)
     panels:
-      - { label: "scheduler busyness, %", metric: scheduler_busyness.batch }
-      - { label: conflict fraction, metric: conflict_fraction.batch }
+      - { label: "Scheduler busyness (%)", metric: scheduler_busyness.batch }
+      - { label: Conflict fraction, metric: conflict_fraction.batch }
     reference:
       - { name: "published saturation, 1", at: 4 }
       - { name: "published saturation, 3", at: 15 }
     caption: &caption >-
-      The batch schedulers under our reconstruction of Borg's score, on the best machine or the best of a sample; the
-      paper ran Google's scheduler with constraints for 24 hours. Services take 0.1 s.
-      Assumed: 5 ms for each task, reservations of 27 % (CPU) and 79 % (memory) of the limits, the recorded start, and
+      The batch schedulers on the best machine or the best of a sample; the
+      paper ran Google's scheduler with constraints for 24 hours. Services take ${service-decision-time.job}, and each task ${decision-time.task}.
+      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits, the recorded start, and
       that restarts take no decision time.
   - name: figure-13-wait
     x: t_job
-    x-label: decision time for a batch job, s
+    x-label: Decision time for a batch job (s)
     metric: scheduler_wait_s.batch
-    y-label: mean job wait, s
+    y-label: Mean job wait (s)
     log: y
     reference: [{ name: the paper's target, value: 30 }]
     caption: *caption
 tables:
-  - { name: table-13, metric: { batch busyness: scheduler_busyness.batch }, columns: schedulers }
-  - { name: table-13-conflicts, metric: { batch conflict fraction: conflict_fraction.batch }, columns: schedulers }
+  - { name: table-13, metric: { Batch busyness: scheduler_busyness.batch }, columns: schedulers }
+  - { name: table-13-conflicts, metric: { Batch conflict fraction: conflict_fraction.batch }, columns: schedulers }

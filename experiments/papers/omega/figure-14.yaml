@@ -6,6 +6,7 @@ options:
   never-ran: offer
   children: open-loop
   warm-up: 0s
+  usage-ratio: cpu=0.27,ram=0.79
   policy: borg-hybrid
   schedulers: 1
   service-decision-time: "job=${t_job},task=5ms"
@@ -19,20 +20,20 @@ vary:
 baseline: { conflicts: fine, commit: incremental }
 seeds: 3
 quick: { options: { until: 70m }, vary: { t_job: [10s, 30s] }, seeds: 2 }
+labels: { t_job: Decision time }
 figures:
   - name: figure-14
     x: t_job
-    x-label: decision time for a service job, s
+    x-label: Decision time for a service job (s)
     panels:
-      - { title: best machine, only: &best { placement: best machine }, label: conflict fraction, metric: conflict_fraction.service }
-      - { title: best of 10, only: &sampled { placement: best of 10 }, label: conflict fraction, metric: conflict_fraction.service }
-      - { title: best machine, only: *best, label: "scheduler busyness, %", metric: scheduler_busyness.service }
-      - { title: best of 10, only: *sampled, label: "scheduler busyness, %", metric: scheduler_busyness.service }
+      - { title: best machine, only: &best { placement: best machine }, label: Conflict fraction, metric: conflict_fraction.service }
+      - { title: best of 10, only: &sampled { placement: best of 10 }, label: Conflict fraction, metric: conflict_fraction.service }
+      - { title: best machine, only: *best, label: "Scheduler busyness (%)", metric: scheduler_busyness.service }
+      - { title: best of 10, only: *sampled, label: "Scheduler busyness (%)", metric: scheduler_busyness.service }
     log: x
     caption: >-
-      The service scheduler beside one batch scheduler that takes 0.1 s for a job, under our reconstruction of Borg's
-      score.
-      Assumed: 5 ms for each task, reservations of 27 % (CPU) and 79 % (memory) of the limits, the recorded start, and
+      The service scheduler beside one batch scheduler that takes 0.1 s for a job. Each task takes ${service-decision-time.task}.
+      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits, the recorded start, and
       that restarts take no decision time.
 tables:
-  - { name: table-14, metric: { service conflict fraction: conflict_fraction.service }, columns: commit }
+  - { name: table-14, metric: { Service conflict fraction: conflict_fraction.service }, columns: commit }

@@ -6,6 +6,7 @@ options:
   never-ran: offer
   children: open-loop
   warm-up: 0s
+  usage-ratio: cpu=0.27,ram=0.79
   until: 70m
   policy: random-fit
   decision-time: job=0.1s,task=5ms
@@ -17,28 +18,28 @@ quick: { options: { until: 30m }, vary: { load: [1, 4, 16] }, seeds: 2 }
 figures:
   - name: figure-8
     x: load
-    x-label: arrivals, as a multiple of the trace's
+    x-label: Arrivals, as a multiple of the trace's
     only: { schedulers: 1 }
     panels:
-      - { label: "mean job wait, s", metric: { batch: scheduler_wait_s.batch, service: scheduler_wait_s.service } }
-      - { label: "scheduler busyness, %", metric: { batch: scheduler_busyness.batch, service: scheduler_busyness.service } }
+      - { label: "Mean job wait (s)", metric: { batch: scheduler_wait_s.batch, service: scheduler_wait_s.service } }
+      - { label: "Scheduler busyness (%)", metric: { batch: scheduler_busyness.batch, service: scheduler_busyness.service } }
     log: [x, y]
     reference: [{ name: published saturation, at: 9.5 }]
     caption: >-
-      One batch scheduler in the first hour, with 0.1 s for a job and random placement. Whole jobs of both classes are
+      One batch scheduler until ${until}, with ${decision-time.job} for a job and ${decision-time.task} for a task. Whole jobs of both classes are
       copied, where the paper scales only batch; a full cell then causes further attempts.
-      Assumed: 5 ms for each task, reservations of 27 % (CPU) and 79 % (memory) of the limits, the recorded start, and
+      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits, the recorded start, and
       that restarts take no decision time.
   - name: figure-9
     x: load
-    x-label: arrivals, as a multiple of the trace's
+    x-label: Arrivals, as a multiple of the trace's
     panels:
-      - { label: conflict fraction, metric: conflict_fraction.batch }
-      - { label: "scheduler busyness, %", metric: scheduler_busyness.batch }
+      - { label: Conflict fraction, metric: conflict_fraction.batch }
+      - { label: "Scheduler busyness (%)", metric: scheduler_busyness.batch }
     log: x
     caption: >-
       The same with several batch schedulers, which share the jobs by a hash. The paper shows its cluster B, so only the
       shape can be compared.
 tables:
-  - { name: table-8, metric: { batch busyness: scheduler_busyness.batch }, columns: schedulers }
-  - { name: table-9, metric: { batch conflict fraction: conflict_fraction.batch }, columns: schedulers }
+  - { name: table-8, metric: { Batch busyness: scheduler_busyness.batch }, columns: schedulers }
+  - { name: table-9, metric: { Batch conflict fraction: conflict_fraction.batch }, columns: schedulers }

@@ -12,16 +12,28 @@ fn the_borg_paper_marks_our_cell_on_the_published_curves() {
     fs::copy(published, site.path("published.csv")).unwrap();
     site.run("paper borg --quick --published published.csv --out out");
     for figure in 3..=10 {
-        assert!(
-            site.read(&format!("out/figure-{figure}/figure-{figure}.svg")).contains("published")
-        );
+        let svg = site.read(&format!("out/figure-{figure}/figure-{figure}.svg"));
+        assert!(svg.contains("published") || svg.contains("the paper’s cells"), "{figure}");
     }
     let rows = site.rows("out/figure-5/figure-5.csv");
     assert_eq!(rows.iter().filter(|row| row["series"] == "published cells").count(), 15);
     // Segregation costs about a third on this part of the cell, between the paper's 8th and 12th cell.
     let [x, y] = ["x", "y"].map(|column| rows[15][column].parse::<f64>().unwrap());
     assert!((29.0..43.0).contains(&x) && (50.0..79.0).contains(&y), "{x} {y}");
-    assert!(site.read("out/index.html").contains("Figures 11 to 13 are not repeated"));
+    let page = site.read("out/index.html").replace('\u{a0}', " ");
+    assert!(page.contains("Figures 11 to 13 are not repeated"));
+    assert!(
+        page.contains("placement by borg-hybrid, reservations of 27 % (CPU) and 79 % (memory)")
+    );
+    assert!(
+        page.split("<figcaption>").skip(1).all(|it| !it[..it.find('<').unwrap()].contains("${"))
+    );
+    // Figure 7 has a row for each split, with the paper's 15 cells and one mark of ours.
+    let rows = site.rows("out/figure-7/figure-7.csv");
+    let count = |series: &str| {
+        rows.iter().filter(|it| it["series"] == series && it["y"] == "cells=5").count()
+    };
+    assert_eq!((count("the paper’s cells"), count("this study")), (15, 1));
     // Each study stands alone, and names the same runs there.
     let said = site.run("run out/figure-7/study.yaml --quick --out out --dry-run");
     assert!(said.ends_with("12 done, 0 to do\n"), "{said}");
