@@ -12,6 +12,15 @@ const number = new Intl.NumberFormat("en", { maximumFractionDigits: 2 }).format;
 const percent = (share) => `${(100 * share).toFixed(1)}\u00a0%`;
 const twoDigits = (it) => String(Math.floor(it) % 60).padStart(2, "0");
 const clock = (seconds) => `${Math.floor(seconds / 3600)}:${twoDigits(seconds / 60)}:${twoDigits(seconds)}`;
+const units = ["cores", "GiB", "GPUs"];
+const inUnits = ([cpu, ram, gpu]) => [cpu / 1000, ram / 1024, gpu / 1000].slice(0, resources.length);
+const capacityOf = ({ capacity: [cpu, ram, gpu] }) => inUnits([cpu, ram / 2 ** 20, gpu]);
+// The lower end of each bin of free room: 0, then powers of two, since tasks differ by orders of magnitude.
+const bins = resources.map((_, at) => {
+  const most = runs[0].machines.reduce((most, it) => Math.max(most, capacityOf(it)[at]), 0);
+  const last = Math.floor(Math.log2(most));
+  return most ? [0, ...Array.from({ length: 9 }, (_, step) => 2 ** (last - 8 + step))].filter((it) => !it || it >= 0.25 || it >= most / 16) : [];
+});
 const stateAt = (machine, at) => machine.states.findLast((it) => it[0] <= at)[1];
 
 function element(name, ...children) {
@@ -68,12 +77,8 @@ class Side {
     this.part(".machine").textContent = machine ? this.describe(machine) : "Choose a machine to see its tasks.";
     if (!machine) return;
     const tasks = machine.tasks.filter(([, first, last]) => first <= this.at && this.at <= last);
-    const cells = ([[job, index, priority, cpu, ram, gpu]]) => [
-      `${texts[job]}/${index}`,
-      priority,
-      ...[cpu / 1000, ram / 1024, gpu / 1000].slice(0, resources.length).map(number),
-    ];
-    const columns = ["task", "priority", "cores", "GiB", "GPUs"].slice(0, 2 + resources.length);
+    const cells = ([[job, index, priority, ...size]]) => [`${texts[job]}/${index}`, priority, ...inUnits(size).map(number)];
+    const columns = ["task", "priority", ...units.slice(0, resources.length)];
     this.part(".tasks").replaceChildren(table(`Its tasks, with their limits: ${tasks.length}`, columns, tasks.map(cells)));
   }
 
@@ -86,16 +91,41 @@ class Side {
     return `Machine ${machine.name}: ${resources.map(part).join("; ")}.`;
   }
 
+  // Returns what is free on each machine that is up.
+  freeRoom() {
+    const states = this.run.machines.map((it) => [capacityOf(it), stateAt(it, this.at)]).filter((it) => it[1]);
+    return states.map(([capacity, state]) => capacity.map((it, at) => Math.max(0, it * (1 - state[at] / 1000))));
+  }
+
+  // Both sides have one scale. The most important waiting task marks the bins that are large enough for it.
+  showRoom(histograms, tallest) {
+    const first = this.run.samples[this.at].queue[0];
+    const figures = histograms.map((counts, at) => {
+      const need = first && inUnits(first.slice(5))[at];
+      const bars = counts.map((count, bin) => {
+        const bar = element("i");
+        bar.style.height = `${count && Math.max(1, (46 * count) / tallest[at])}px`;
+        const item = element("li", element("div", count ? number(count) : "", bar), element("span", number(bins[at][bin])));
+        item.ariaLabel = `from ${number(bins[at][bin])} ${units[at]}: ${count}`;
+        item.classList.toggle("fits", need > 0 && bins[at][bin] >= need);
+        return item;
+      });
+      const wanted = need ? `; the first waiting job asks for ${number(need)} a task, and green is enough` : "";
+      return element("figure", element("figcaption", `Machines by free ${resources[at]} (${units[at]})${wanted}`), element("ol", ...bars));
+    });
+    this.part(".room").replaceChildren(...figures.filter((_, at) => bins[at].length));
+  }
+
   showQueue({ queue, waiting }) {
     const { texts } = this.run;
-    const rows = queue.map(([job, priority, count, seconds, reason]) => {
+    const rows = queue.map(([job, priority, count, seconds, reason, ...size]) => {
       const why = element("details", element("summary", texts[job]), texts[reason]);
       why.open = this.openJobs.has(texts[job]);
       why.addEventListener("toggle", () => this.openJobs[why.open ? "add" : "delete"](texts[job]));
-      return [why, priority, number(count), clock(seconds)];
+      return [why, priority, number(count), ...inUnits(size).map(number), clock(seconds)];
     });
     const caption = counted("Waiting tasks", waiting, queue.map((it) => it[2]));
-    this.part(".queue").replaceChildren(table(caption, ["job, and why", "priority", "tasks", "waited"], rows));
+    this.part(".queue").replaceChildren(table(caption, ["job, and why", "priority", "tasks", ...units.slice(0, resources.length), "waited"], rows));
   }
 
   showPreemptions({ preemptions, preempted }) {
@@ -110,11 +140,45 @@ class Side {
   }
 }
 
+function histograms(room) {
+  return bins.map((ends, at) => {
+    const counts = ends.map(() => 0);
+    // Shares are stored in thousandths, so a round amount may come back a little short.
+    if (ends.length) for (const free of room) counts[ends.findLastIndex((it) => it <= free[at] * 1.01)]++;
+    return counts;
+  });
+}
+
+// Draws the number of waiting tasks of both sides above the slider.
+function showLengths() {
+  const lengths = sides.map(({ run }) => times.map((time) => run.samples.findLast((it) => it.time <= time).waiting));
+  const most = Math.max(...lengths.flat());
+  const paths = lengths.map((counts, side) => {
+    const path = document.createElementNS(byId("lengths").namespaceURI, "path");
+    const points = counts.map((count, at) => `${at / Math.max(1, times.length - 1)} ${1 - count / (most || 1)}`);
+    path.setAttribute("d", `M${points.join(" ")}`);
+    path.classList.add(`c${side}`);
+    return path;
+  });
+  byId("lengths").replaceChildren(...paths);
+  byId("lengths").ariaLabel = `Waiting tasks over time, from 0 to ${number(most)}`;
+  const keys = lengths.map((counts, side) => {
+    const key = element("span", `${number(counts[slider.value])} wait, at most ${number(Math.max(...counts))}: ${sides[side].run.policy}`);
+    key.classList.add(`c${side}`);
+    return key;
+  });
+  byId("keys").replaceChildren(...keys);
+}
+
 function show() {
   const time = times[slider.value];
   slider.ariaValueText = byId("clock").textContent = clock(time);
   drawLegend(byId("legend"));
   sides.forEach((side) => side.show(time));
+  const counts = sides.map((side) => histograms(side.freeRoom()));
+  const tallest = bins.map((_, at) => Math.max(...counts.flatMap((it) => it[at])));
+  sides.forEach((side, index) => side.showRoom(counts[index], tallest));
+  showLengths();
 }
 
 for (const [kind, first] of [["allocated", 0], ["stranded", 3]]) {

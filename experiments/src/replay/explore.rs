@@ -145,11 +145,12 @@ impl Recorder<'_> {
         }
     }
 
-    /// Returns the most important waiting jobs: name, priority, tasks, and the wait and the reason of the oldest task.
+    /// Returns the most important waiting jobs: name, priority, tasks, and of the oldest task the wait, the reason
+    /// and its limits in milli-cores, MiB and milli-GPUs.
     fn queue(
         &mut self,
         SampledCell { snapshot, waiting, point, .. }: &SampledCell<'_>,
-    ) -> Vec<[u64; 5]> {
+    ) -> Vec<[u64; 8]> {
         let mut jobs: BTreeMap<JobId, ((u64, TaskId), u64)> = BTreeMap::new();
         for &(task, since_us) in waiting {
             let (oldest, count) = jobs.entry(task.job).or_insert(((since_us, task), 0));
@@ -161,7 +162,10 @@ impl Recorder<'_> {
         let rows = jobs.into_iter().take(ROW_COUNT_MAX).map(|(job, ((since_us, task), count))| {
             let [name, reason] =
                 [&job.name, &reason(self.policy, snapshot, task)].map(|it| self.texts.number(it));
-            [name, job.priority.get().into(), count, (point.time_us - since_us) / 1_000_000, reason]
+            let (limit, waited_s) =
+                (snapshot.cell().task(task).limit, (point.time_us - since_us) / 1_000_000);
+            let (cpu, ram, gpu) = (limit.cpu.0, limit.ram.0 >> 20, limit.gpu.total().0);
+            [name, job.priority.get().into(), count, waited_s, reason, cpu, ram, gpu]
         });
         rows.collect()
     }
