@@ -10,9 +10,7 @@ import fauxmaster as fm
 
 @fm.by_class
 def balanced(task, machines):
-    cpu = (machines.free_cpu - task.cpu) / machines.cpu
-    ram = (machines.free_ram - task.ram) / machines.ram
-    return -np.abs(cpu - ram)
+    return -np.abs(machines.left_cpu_share - machines.left_ram_share)
 
 
 if __name__ == "__main__":

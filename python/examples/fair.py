@@ -14,7 +14,7 @@ import fauxmaster as fm
 def fair(queue, machines):
     free = np.column_stack([machines.free_cpu, machines.free_ram])
     wanted = np.column_stack([queue.cpu, queue.ram])
-    total = free.sum(axis=0)
+    total = np.maximum(free.sum(axis=0), 1e-9)  # a job log has no memory
     users, user_of = np.unique(queue.user, return_inverse=True)
     waiting = [list(np.flatnonzero(user_of == user)[::-1]) for user in range(len(users))]
     held = np.zeros((len(users), 2))

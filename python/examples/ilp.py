@@ -13,7 +13,7 @@ import fauxmaster as fm
 @fm.plan(batch=10)
 def ilp(queue, machines):
     cpu = (machines.free_cpu - queue.cpu[:, None]) / machines.cpu  # tasks x machines
-    ram = (machines.free_ram - queue.ram[:, None]) / machines.ram
+    ram = (machines.free_ram - queue.ram[:, None]) / np.where(machines.ram > 0, machines.ram, 1)
     cost = np.where(machines.fits, np.abs(cpu - ram), np.inf)
     near = np.unique(cost.argsort(axis=1)[:, :6])  # the six best machines of each task
     cost, fits = cost[:, near], machines.fits[:, near]

@@ -18,7 +18,7 @@ class Lifetime(fm.Policy):
         empty_in = np.zeros(len(cell.machines))
         np.maximum.at(empty_in, running.machine, running.remaining)
         delay = np.maximum(min(task.remaining, 86_400) - empty_in[machines.row], 0)
-        left = (machines.free_cpu - task.cpu) / machines.cpu + (machines.free_ram - task.ram) / machines.ram
+        left = machines.left_cpu_share + machines.left_ram_share
         return -np.ceil(delay / 600) - left / 2
 
 

@@ -18,8 +18,7 @@ def blend(weight):
 
     @fm.by_class
     def candidate(task, machines):
-        cpu = (machines.free_cpu - task.cpu) / machines.cpu
-        ram = (machines.free_ram - task.ram) / machines.ram
+        cpu, ram = machines.left_cpu_share, machines.left_ram_share
         return -(1 - weight) * (cpu + ram) - weight * np.abs(cpu - ram)
 
     return candidate

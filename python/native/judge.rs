@@ -140,16 +140,19 @@ impl Function {
         scene: Scene<'_>,
     ) -> PyResult<(Vec<f64>, bool)> {
         self.meter.asked(py, 1)?;
+        let wanted = Task::of(task, scene);
         let asker = match self.asked {
-            Asked::EachClass => Asker::Class,
-            Asked::EachTask | Asked::Queue(_) => Asker::Task(task.id.job),
+            Asked::EachClass => Asker::Class(wanted.amounts()),
+            Asked::EachTask | Asked::Queue(_) => Asker::Task(task.id.job, wanted.amounts()),
         };
         Machines::lend(py, scene, rows, asker, |machines| {
-            let wanted = Task::of(task, scene);
             let is_class = matches!(self.asked, Asked::EachClass);
             let wanted = if is_class { wanted.for_class() } else { wanted };
             let answer = self.call(py, wanted, machines, (&[task], scene))?;
-            Ok((self.numbers(&answer, rows.len())?, machines.get().are_told_apart()))
+            Ok((
+                self.numbers(&answer, machines.get(), rows.len())?,
+                machines.get().are_told_apart(),
+            ))
         })
     }
 
@@ -174,7 +177,12 @@ impl Function {
     }
 
     /// Reads an answer that has a finite number for each machine.
-    fn numbers(&self, answer: &Bound<'_, PyAny>, count: usize) -> PyResult<Vec<f64>> {
+    fn numbers(
+        &self,
+        answer: &Bound<'_, PyAny>,
+        machines: &Machines,
+        count: usize,
+    ) -> PyResult<Vec<f64>> {
         let py = answer.py();
         if answer.is_none() {
             return Err(self.wrong("returned None: a number for each machine is needed"));
@@ -214,9 +222,10 @@ impl Function {
         if let Some(at) = scores.iter().position(|score| !score.is_finite()) {
             let odd = scores.iter().filter(|score| !score.is_finite()).count();
             return Err(self.wrong(&format!(
-                "returned {} for {odd} of {}, first at position {at}: scores have to be finite",
+                "returned {} for {odd} of {}, first at position {at}: scores have to be finite{}",
                 scores[at],
-                counted(count, "machine")
+                counted(count, "machine"),
+                machines.zero_capacity(at).map(|it| format!(". {it}")).unwrap_or_default()
             )));
         }
         Ok(scores)

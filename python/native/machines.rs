@@ -15,6 +15,9 @@ enum Column {
     Free(usize),
     /// The same of an empty machine.
     Capacity(usize),
+    /// What is free over the capacity, and the same after the task.
+    FreeShare(usize),
+    LeftShare(usize),
     DeviceFree,
     TaskCount,
     OfJob,
@@ -23,7 +26,7 @@ enum Column {
     Row,
 }
 
-const COLUMNS: [Column; 14] = [
+const COLUMNS: [Column; 22] = [
     Column::Free(0),
     Column::Free(1),
     Column::Free(2),
@@ -38,7 +41,17 @@ const COLUMNS: [Column; 14] = [
     Column::Rack,
     Column::Power,
     Column::Row,
+    Column::FreeShare(0),
+    Column::FreeShare(1),
+    Column::FreeShare(2),
+    Column::FreeShare(3),
+    Column::LeftShare(0),
+    Column::LeftShare(1),
+    Column::LeftShare(2),
+    Column::LeftShare(3),
 ];
+
+const RESOURCES: [&str; 4] = ["cpu", "ram", "disk", "gpu"];
 
 impl Column {
     fn place(self) -> usize {
@@ -51,6 +64,8 @@ impl Column {
             Self::Rack => 11,
             Self::Power => 12,
             Self::Row => 13,
+            Self::FreeShare(resource) => 14 + resource,
+            Self::LeftShare(resource) => 18 + resource,
         }
     }
 }
@@ -69,10 +84,10 @@ struct Source {
 /// The task or the queue that wants a place on the machines.
 #[derive(Clone, Copy)]
 pub(crate) enum Asker {
-    /// A task of this job.
-    Task(JobId),
+    /// A task of this job, with its amounts.
+    Task(JobId, [f64; 4]),
     /// A class of equal tasks, of any job.
-    Class,
+    Class([f64; 4]),
     Queue,
 }
 
@@ -131,9 +146,11 @@ impl Machines {
         // SAFETY: the object is alive.
         let holders = unsafe { pyo3::ffi::Py_REFCNT(machines.as_ptr()) };
         if holders > 1 {
-            let is_by_class = matches!(asker, Asker::Class);
             for column in COLUMNS {
-                if !(is_by_class && matches!(column, Column::OfJob)) {
+                if !matches!(
+                    (asker, column),
+                    (Asker::Class(_), Column::OfJob) | (Asker::Queue, Column::LeftShare(_))
+                ) {
                     machines.get().column(py, column)?;
                 }
             }
@@ -145,6 +162,23 @@ impl Machines {
     pub(crate) fn are_told_apart(&self) -> bool {
         let columns = [Column::Rack, Column::Power, Column::Row];
         columns.iter().any(|column| self.made[column.place()].get().is_some())
+    }
+
+    /// Says which capacity that the function has read is 0 on a machine, and so may have been divided by.
+    pub(crate) fn zero_capacity(&self, position: usize) -> Option<String> {
+        let source = (*self.source())?;
+        let capacity = &source.scene.machines.capacity;
+        let is_zero = |&at: &usize| {
+            let is_read = self.made[Column::Capacity(at).place()].get().is_some();
+            is_read && capacity[at][source.rows[position] as usize] == 0.0
+        };
+        let at = (0..RESOURCES.len()).find(is_zero)?;
+        let (name, is_absent) = (RESOURCES[at], capacity[at].iter().all(|&it| it == 0.0));
+        let place =
+            if is_absent { "every machine, since the trace states none" } else { "that machine" };
+        Some(format!(
+            "`machines.{name}` is 0 on {place}; `free_{name}_share` and `left_{name}_share` need no division"
+        ))
     }
 
     fn source(&self) -> MutexGuard<'_, Option<Source>> {
@@ -169,6 +203,15 @@ impl Machines {
             Column::Capacity(resource) => {
                 array(py, self.read(|of| pick(&of.scene.machines.capacity[resource], of.rows))?)
             }
+            Column::FreeShare(resource) => array(py, self.read(|of| shares(of, resource, 0.0))?),
+            Column::LeftShare(resource) => {
+                let asker = self.read(|of| vec![of.asker])?[0];
+                let (Asker::Task(_, amounts) | Asker::Class(amounts)) = asker else {
+                    let text = "what is left depends on the task, and a plan has many: use `free_cpu_share` and so on";
+                    return Err(pyo3::exceptions::PyRuntimeError::new_err(text));
+                };
+                array(py, self.read(|of| shares(of, resource, amounts[resource]))?)
+            }
             Column::TaskCount => {
                 array(py, self.read(|of| pick(&of.scene.machines.task_count, of.rows))?)
             }
@@ -179,7 +222,7 @@ impl Machines {
             }
             Column::OfJob => {
                 let asker = self.source().as_ref().map(|source| source.asker);
-                if matches!(asker, Some(Asker::Class)) {
+                if matches!(asker, Some(Asker::Class(_))) {
                     let text = "a function that is asked by class cannot know the task's job";
                     return Err(pyo3::exceptions::PyRuntimeError::new_err(text));
                 }
@@ -218,10 +261,19 @@ fn pick<T: Copy>(column: &[T], rows: &[u32]) -> Vec<T> {
     rows.iter().map(|&row| column[row as usize]).collect()
 }
 
+/// Returns what is free after `taken` over the capacity; 0 where there is none.
+fn shares(of: &Source, resource: usize, taken: f64) -> Vec<f64> {
+    let (free, capacity) =
+        (&of.scene.machines.free[resource], &of.scene.machines.capacity[resource]);
+    let share =
+        |row: usize| if capacity[row] > 0.0 { (free[row] - taken) / capacity[row] } else { 0.0 };
+    of.rows.iter().map(|&row| share(row as usize)).collect()
+}
+
 fn tasks_of_job(of: &Source) -> Vec<i64> {
     let snapshot = of.scene.snapshot;
     let mut counts = vec![0; of.scene.machines.task_count.len()];
-    if let Asker::Task(job) = of.asker {
+    if let Asker::Task(job, _) = of.asker {
         let positions = 0..u32::try_from(snapshot.cell().job(job).tasks.len()).unwrap_or(u32::MAX);
         for position in positions {
             let placement = snapshot.placement(cell::TaskId { job, position });
@@ -295,7 +347,7 @@ impl Machines {
         self.column(py, Column::Capacity(0))
     }
 
-    /// RAM of the empty machine in GiB.
+    /// RAM of the empty machine in GiB; 0 if the trace does not state it, as most job logs do not.
     #[getter]
     fn ram(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Capacity(1))
@@ -311,6 +363,54 @@ impl Machines {
     #[getter]
     fn gpu(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Capacity(3))
+    }
+
+    /// `free_cpu` over `cpu`, 0 to 1; 0 on a machine without CPU.
+    #[getter]
+    fn free_cpu_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::FreeShare(0))
+    }
+
+    /// `free_ram` over `ram`, 0 to 1; 0 on a machine without RAM.
+    #[getter]
+    fn free_ram_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::FreeShare(1))
+    }
+
+    /// `free_disk` over `disk`, 0 to 1; 0 on a machine without disk.
+    #[getter]
+    fn free_disk_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::FreeShare(2))
+    }
+
+    /// `free_gpu` over `gpu`, 0 to 1; 0 on a machine without GPUs.
+    #[getter]
+    fn free_gpu_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::FreeShare(3))
+    }
+
+    /// What `free_cpu_share` would be with the task on the machine. A plan cannot read this.
+    #[getter]
+    fn left_cpu_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::LeftShare(0))
+    }
+
+    /// What `free_ram_share` would be with the task on the machine. A plan cannot read this.
+    #[getter]
+    fn left_ram_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::LeftShare(1))
+    }
+
+    /// What `free_disk_share` would be with the task on the machine. A plan cannot read this.
+    #[getter]
+    fn left_disk_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::LeftShare(2))
+    }
+
+    /// What `free_gpu_share` would be with the task on the machine. A plan cannot read this.
+    #[getter]
+    fn left_gpu_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::LeftShare(3))
     }
 
     /// Free share of each GPU device, 0 to 1: a row for each machine and a column for each of 16

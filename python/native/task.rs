@@ -68,6 +68,10 @@ impl Task {
 }
 
 impl Task {
+    pub(crate) const fn amounts(&self) -> [f64; 4] {
+        [self.cpu, self.ram, self.disk, self.gpu]
+    }
+
     /// Returns the task as one that stands for its class.
     pub(crate) fn for_class(self) -> Self {
         Self { is_class: true, ..self }

@@ -3,7 +3,7 @@
 >>> import fauxmaster as fm
 >>> cell = fm.load("google-2011-t0")
 >>> def tightest(task, machines):
-...     return -(machines.free_cpu - task.cpu) / machines.cpu
+...     return -machines.left_cpu_share
 >>> print(fm.pack(cell, tightest).summary())  # doctest: +SKIP
 
 A policy is the name of a built-in one (`policies()`) or a function:
@@ -17,6 +17,8 @@ In a replay either may take a third parameter, `now`. A subclass of `Policy` can
 
 `help(Machines)`, `help(Task)` and `help(Queue)` describe the columns with their units.
 """
+
+from importlib.metadata import version as _version
 
 from ._benchmark import Scorecard, benchmark
 from ._cell import Cell, load
@@ -32,6 +34,8 @@ from ._serve import serve
 from ._study import Study, gather, study
 from ._traces import jobs
 from ._view import BatchQueue, CellMachines, CellView, FinishedJobs, TaskEvents, Tasks
+
+__version__ = _version("fauxmaster")
 
 __all__ = [
     "BatchQueue",

@@ -134,13 +134,26 @@ class Bound:
             if of_events:
                 self._methods[hook](TaskEvents(lens, ids, *of_events), cell)
                 return np.empty(0)
-            return self._ask(hook, tasks, cell)
+            answer = self._ask(hook, tasks, cell)
+            if hook in ("order", "admit", "victims") and np.isnan(answer).any():
+                self._blame_absent_resource(hook, cell)
+            return answer
         except Exception as error:
             # This raises if a hook inside has failed, whose exception then wins.
             about = f" about task {tasks.job[0]}/{tasks.index[0]}" if len(tasks) else ""
             more = f" and {len(tasks) - 1} more" if len(tasks) > 1 else ""
             error.add_note(f"This happened when {self.places[hook]} was asked{about}{more}, at {cell.now} s.")
             raise
+
+    def _blame_absent_resource(self, hook: str, cell: CellView) -> None:
+        """Raise if the hook has read a capacity that is 0 everywhere."""
+        read = vars(cell.machines)
+        for name in ("ram", "disk", "gpu"):
+            if name in read and not read[name].any():
+                raise ValueError(
+                    f"{self.places[hook]} returned NaN. `cell.machines.{name}` is 0 on every machine, since "
+                    f"the trace states none; `free_{name}_share` needs no division"
+                )
 
     def _ask(self, hook: str, tasks: Tasks, cell: CellView) -> np.ndarray:
         method = self._methods[hook]

@@ -36,13 +36,37 @@ class Machines:
         """CPU of the empty machine in cores."""
     @property
     def ram(self) -> _Floats:
-        """RAM of the empty machine in GiB."""
+        """RAM of the empty machine in GiB; 0 if the trace does not state it."""
     @property
     def disk(self) -> _Floats:
         """Disk of the empty machine in GiB; 0 if the trace does not state it."""
     @property
     def gpu(self) -> _Floats:
         """Number of GPU devices."""
+    @property
+    def free_cpu_share(self) -> _Floats:
+        """Free CPU over the capacity; 0 without any."""
+    @property
+    def free_ram_share(self) -> _Floats:
+        """Free RAM over the capacity; 0 without any."""
+    @property
+    def free_disk_share(self) -> _Floats:
+        """Free disk over the capacity; 0 without any."""
+    @property
+    def free_gpu_share(self) -> _Floats:
+        """Free GPUs over the capacity; 0 without any."""
+    @property
+    def left_cpu_share(self) -> _Floats:
+        """The same as `free_cpu_share` with the task on the machine."""
+    @property
+    def left_ram_share(self) -> _Floats:
+        """The same as `free_ram_share` with the task on the machine."""
+    @property
+    def left_disk_share(self) -> _Floats:
+        """The same as `free_disk_share` with the task on the machine."""
+    @property
+    def left_gpu_share(self) -> _Floats:
+        """The same as `free_gpu_share` with the task on the machine."""
     @property
     def device_free(self) -> _Floats:
         """Free share of each GPU device: machines x 16."""

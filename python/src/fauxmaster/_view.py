@@ -27,6 +27,16 @@ class _Column:
         return column
 
 
+class _Share(property):
+    def __init__(self, resource: str) -> None:
+        def share(table: _Table) -> np.ndarray:
+            free, capacity = getattr(table, f"free_{resource}"), getattr(table, resource)
+            return np.asarray(np.divide(free, capacity, out=np.zeros(len(table)), where=capacity > 0))
+
+        super().__init__(share)
+        self.__doc__ = f"`free_{resource}` over `{resource}`; 0 where that is 0."
+
+
 class _Table:
     _kind = "tasks"
 
@@ -137,13 +147,17 @@ class CellMachines(_Table):
     up = _Column("Whether it takes tasks now.")
     tasks = _Column("Number of tasks on it.")
     cpu = _Column("Capacity in cores.")
-    ram = _Column("Capacity in GiB.")
+    ram = _Column("Capacity in GiB; 0 if it is not stated.")
     disk = _Column("Capacity in GiB; 0 if it is not stated.")
     gpu = _Column("Number of GPU devices.")
     free_cpu = _Column("Cores that are not charged to a task.")
     free_ram = _Column("The same for RAM.")
     free_disk = _Column("The same for disk.")
     free_gpu = _Column("The same for GPUs.")
+    free_cpu_share = _Share("cpu")
+    free_ram_share = _Share("ram")
+    free_disk_share = _Share("disk")
+    free_gpu_share = _Share("gpu")
 
 
 class FinishedJobs(_Table):
