@@ -110,7 +110,7 @@ class Side {
         item.classList.toggle("fits", need > 0 && bins[at][bin] >= need);
         return item;
       });
-      const wanted = need ? `; the first waiting job asks for ${number(need)} a task, and green is enough` : "";
+      const wanted = need ? `; green holds the first waiting task's ${number(need)}` : "";
       return element("figure", element("figcaption", `Machines by free ${resources[at]} (${units[at]})${wanted}`), element("ol", ...bars));
     });
     this.part(".room").replaceChildren(...figures.filter((_, at) => bins[at].length));

@@ -61,7 +61,7 @@ def test_keys_lead_to_machines_reasons_and_preemptions(replay, page, tmp_path):
     assert "1 cores less CPU" in right.get_by_role("group").inner_text()
     # The job waits for three cores, and each machine has two free.
     expect(right.get_by_role("row", name=" 100 1 3 1 0:03:20")).to_have_count(1)
-    cpu = right.get_by_role("figure", name="free CPU (cores); the first waiting job asks for 3")
+    cpu = right.get_by_role("figure", name="free CPU (cores); green holds the first waiting task's 3")
     expect(cpu.get_by_role("listitem", name="from 2 cores: 2")).to_have_count(1)
     expect(left.get_by_role("listitem", name="from 1 cores: 1")).to_have_count(1)
     expect(page.get_by_role("img", name="Waiting tasks over time, from 0 to")).to_be_visible()

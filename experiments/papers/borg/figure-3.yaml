@@ -30,7 +30,7 @@ figures:
           out of resources: eviction_rate.out-of-resources.non-prod
         reference: [{ name: "published, all causes", value: 8.5 }]
     caption: >-
-      Evictions in the last three of four hours: as recorded, and under ${policy}.
+      Evictions in the last three of four hours: as recorded, and under the ${policy} policy.
       Assumed: reservations are the named fixed shares of the CPU and memory limits, so no machine runs out of
       resources. The trace gives no causes: a recorded eviction counts as a preemption unless its machine has left,
       and shutdowns cannot be told from failures.

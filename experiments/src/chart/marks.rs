@@ -70,13 +70,16 @@ impl Frame {
         )
     }
 
-    /// Whether a point can be shown. A step function is cut at the axis instead.
+    /// Whether a point can be shown. A step function or a span is cut at the axis instead.
     pub(super) fn shows(&self, mark: Mark, datum: &Datum) -> bool {
         match mark {
             Mark::VerticalRule => self.x.has(datum.x),
             Mark::HorizontalRule => self.y.has(datum.y),
             Mark::Steps => datum.x.is_finite() && datum.y.is_finite(),
-            Mark::Line | Mark::Points | Mark::Bars | Mark::Spans | Mark::Heat(_) => {
+            Mark::Spans => datum.x_error.is_some_and(|[from, until]| {
+                self.x.has(from) || self.x.share(from) < self.x.share(until)
+            }),
+            Mark::Line | Mark::Points | Mark::Bars | Mark::Heat(_) => {
                 self.x.has(datum.x) && self.y.has(datum.y)
             }
         }

@@ -28,9 +28,6 @@ const HOURS: &str = "Time in the trace (h)";
 /// The name of a study's marks beside references.
 const OWN: &str = "this study";
 
-/// Room after the last start in a Gantt chart, as a share of the time from the first submission to it.
-const AFTER_LAST_START: f64 = 0.25;
-
 /// A figure with its results.
 #[derive(Debug)]
 pub(super) struct Drawn {
@@ -78,8 +75,8 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
     let summary = Summary { error, ..layout.summary };
     let mut text =
         summary.note((results.study, labels), &layout.configurations, errors, painter.caveats);
-    if kind == Kind::Gantt && end_after_last_start(&mut shown) {
-        text += " Long runs go on beyond the right edge.";
+    if kind == Kind::Gantt && super::gantt::zoom(&mut shown) {
+        text += " Long runs go beyond the edges.";
     }
     if kind == Kind::Rank {
         text += " The height of a mark is only its rank on the curve.";
@@ -98,25 +95,6 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
     let oracles = labels.oracles(&layout.configurations, summary.compare, &Vec::from_iter(texts));
     let note = Note::new(text, oracles);
     Some(Drawn { data, shown: Chart { note: note.whole(), ..shown }, note })
-}
-
-/// Ends a Gantt chart soon after its last start, so that a long run does not squeeze the others into a line. Returns
-/// whether a run is cut.
-fn end_after_last_start(chart: &mut Chart) -> bool {
-    let spans = chart.panels.iter().flat_map(|it| &it.series).flat_map(|it| &it.data);
-    let [first, last_start, last_end] = spans
-        .filter_map(|it| it.x_error)
-        .fold([f64::INFINITY, 0.0, 0.0], |[first, start, end], [from, until]| {
-            [first.min(from), from.max(start), until.max(end)]
-        });
-    let edge = last_start + AFTER_LAST_START * (last_start - first);
-    // Nothing is cut for less than twice the room.
-    let is_cut = last_start > first && last_end - first > 2.0 * (edge - first);
-    if is_cut {
-        let start = first - 0.02 * (edge - first);
-        chart.panels.iter_mut().for_each(|it| it.x.range = [Some(start), Some(edge)]);
-    }
-    is_cut
 }
 
 /// Returns the points of a CDF through evenly spaced quantiles, in percent.

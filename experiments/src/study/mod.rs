@@ -8,7 +8,7 @@
 //! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
 //! - `runner`: does the runs of studies and of presets. `bundle` and `slurm`: in other processes.
-//! - `results`: statistics and CSV. `view`, `figure`, `draw` and `table`: what is shown;
+//! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
 //!   `labels` and `caption`: in which words.
 //! - `report` and `verify`: the folder, and its repetition.
 //! - `benchmark`: many studies with one scorecard.
@@ -20,6 +20,7 @@ mod design;
 mod draw;
 mod figure;
 mod file;
+mod gantt;
 mod host;
 mod lab;
 mod labels;

@@ -50,7 +50,7 @@ impl Known {
         })
     }
 
-    /// Returns the value that an option has with these arguments, if it is given or has a default.
+    /// Returns the value that an option has with these arguments. A default that depends on others is `default`.
     pub(super) fn value(&self, name: &str, arguments: &[String]) -> Option<String> {
         let (long, arg) = self.find(name)?;
         let given =
@@ -62,7 +62,11 @@ impl Known {
             });
         let given: Vec<&str> = given.collect();
         let default = || Some(arg.get_default_values().first()?.to_string_lossy().into_owned());
-        if given.is_empty() { default() } else { Some(given.join(" ")) }
+        Some(if given.is_empty() {
+            default().unwrap_or("default".to_owned())
+        } else {
+            given.join(" ")
+        })
     }
 
     /// Says why a name is no option.

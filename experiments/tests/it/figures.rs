@@ -152,7 +152,7 @@ fn a_gantt_chart_shows_jobs_of_seconds_beside_one_of_days() {
     let ticks = texts(&site, "out/g.svg").into_iter().filter_map(|it| it.parse::<f64>().ok());
     assert_eq!(ticks.fold(0.0, f64::max), 4.0, "the last job's row, and not its 250 hours");
     let svg = site.read("out/g.svg");
-    assert!(svg.contains("Long runs go on beyond the right edge."));
+    assert!(svg.contains("Long runs go beyond the edges."));
     let runs = svg.lines().filter(|it| it.starts_with("<path") && it.contains("class=\"f-p0\""));
     let widths: Vec<f64> = runs
         .flat_map(|line| line.split('M').skip(1))
@@ -163,6 +163,19 @@ fn a_gantt_chart_shows_jobs_of_seconds_beside_one_of_days() {
         .collect();
     // The key, and four jobs in each panel.
     assert!(widths.len() == 9 && widths.iter().all(|&it| it > 3.0), "{widths:?}");
+
+    // Twenty jobs within two hours, 200 hours after the first.
+    let burst = (0..20).map(|at| format!("{at},{},2,1\n", 720_000 + 360 * at));
+    site.write(
+        "jobs.csv",
+        &format!("id,submit,duration,cpu\na,0,900000,1\n{}", burst.collect::<String>()),
+    );
+    site.run("run study.yaml --out out");
+    let ticks = texts(&site, "out/g.svg");
+    assert!(
+        ticks.iter().any(|it| it.starts_with("201")) && !ticks.concat().contains("not drawn"),
+        "{ticks:?}"
+    );
 }
 
 #[cfg(feature = "pdf")]

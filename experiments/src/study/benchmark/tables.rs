@@ -343,7 +343,11 @@ pub(in crate::study) fn add_files(
     rows.retain(|it| it.flaw().is_none());
     let left_out = flawed.iter().map(|it| &**it.0).chain(benchmark.skipped.iter().map(|it| &*it.0));
     let oracles = oracles(benchmark, studies, records);
-    let scope = [scope(benchmark, rows.len(), &left_out.collect::<Vec<_>>())];
+    let scope = [scope(
+        benchmark,
+        rows.iter().filter(|it| !it.case.is_control).count(),
+        &left_out.collect::<Vec<_>>(),
+    )];
     let scope = scope.iter().chain(&oracles).cloned().collect::<Vec<_>>().join(" ");
     let mut headlines: Vec<Headline<'_>> =
         entrants.iter().filter_map(|it| headline(&rows, it)).collect();
