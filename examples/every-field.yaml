@@ -1,4 +1,4 @@
-# Each field of a job file once, with a value that is allowed. docs/jobs.md takes its examples from here.
+# Each field of a job file once, with a value that is allowed. docs/reference/job-file.md takes its examples from here.
 name: shop
 user: ann
 priority: 200

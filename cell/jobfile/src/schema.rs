@@ -286,7 +286,7 @@ mod tests {
             }
         }
 
-        let path = root().join("docs/jobs.md");
+        let path = root().join("docs/reference/job-file.md");
         let manual = std::fs::read_to_string(&path).unwrap();
         let (begin, end) = ("<!-- fields: made from the code -->\n", "<!-- end of fields -->");
         let (before, rest) = manual.split_once(begin).unwrap();
@@ -295,7 +295,10 @@ mod tests {
         if present != tables && std::env::var_os("UPDATE_DOCS").is_some() {
             std::fs::write(&path, format!("{before}{begin}{tables}{end}{after}")).unwrap();
         } else {
-            assert_eq!(present, tables, "UPDATE_DOCS=1 with this test writes docs/jobs.md anew");
+            assert_eq!(
+                present, tables,
+                "UPDATE_DOCS=1 with this test writes docs/reference/job-file.md anew"
+            );
         }
     }
 

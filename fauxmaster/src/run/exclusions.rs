@@ -1,4 +1,4 @@
-//! The features of a replay that exclude each other. This table gives the messages and `docs/combinations.md`.
+//! The features of a replay that exclude each other. This table gives the messages and `docs/reference/exclusions.md`.
 //!
 //! A pair belongs here only if it has no meaning, or needs the state of something outside that cannot be saved.
 

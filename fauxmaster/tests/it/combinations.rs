@@ -172,7 +172,7 @@ fn all_pairs_of_a_hook_and_an_option_run_to_the_end_but_seven() {
 
 #[test]
 fn the_manual_has_the_table_of_exclusions() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/combinations.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/exclusions.md");
     let manual = fs::read_to_string(path).unwrap();
     let (from, to) = (manual.find("| this |").unwrap(), manual.find("\n<!--").unwrap());
     let wanted = format!("{}{}{}", &manual[..from], exclusion_table(), &manual[to..]);

@@ -215,7 +215,7 @@ fn waiting_demand_is_measured_for_each_resource() {
 
 #[test]
 fn the_manual_has_every_metric_with_its_formula() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/metrics.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
     let manual = fs::read_to_string(path).unwrap();
     let rows = METRICS.iter().map(|it| {
         format!(

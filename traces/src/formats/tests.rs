@@ -391,7 +391,10 @@ fn the_manual_has_the_list_of_formats() {
     };
     let rows = ALL.iter().map(|it| format!("| `{}` | {} |\n", it.syntax, it.about));
     let table: String = rows.collect();
-    assert!(text("docs/traces.md").contains(&table), "docs/traces.md lacks:\n{table}");
+    assert!(
+        text("docs/reference/formats.md").contains(&table),
+        "docs/reference/formats.md lacks:\n{table}"
+    );
     let fuzzed = text("fuzz/fuzz_targets/traces.rs");
     let is_read =
         |it: &&Format| it.history.is_some() && it.syntax.contains(':') && it.name != "generated";

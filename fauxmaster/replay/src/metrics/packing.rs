@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// Columns of CPU, memory and GPU in a snapshot's amounts.
 const RESOURCES: [usize; 3] = [0, 1, 3];
 
-/// How well a cell is packed, as shares from 0 to 1; `docs/metrics.md` has the formulas.
+/// How well a cell is packed, as shares from 0 to 1; `docs/reference/metrics.md` has the formulas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Packing {
