@@ -3,6 +3,7 @@
 #
 # usage: scripts/python.sh lint      ruff and the type checker
 #        scripts/python.sh install   builds the package in the dev profile, from the libraries of the test build
+#        scripts/python.sh reference runs scripts/reference.py with the installed package
 #        scripts/python.sh test      runs the tests of the installed package and of the scripts
 #
 # The package is installed into a virtual environment in the cache, with what its tests need from PyPI. Without Python
@@ -35,6 +36,9 @@ install)
     # An isolated build has a new PATH each time, for which cargo would compile PyO3 again.
     install 'maturin>=1.9,<2'
     MATURIN_PEP517_ARGS='--profile dev' install --no-build-isolation '.[dev,examples]'
+    ;;
+reference)
+    python ../scripts/reference.py
     ;;
 test)
     python -m pytest --quiet -rs --durations 5 | tee "$cache/python-tests.log"
