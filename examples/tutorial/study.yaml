@@ -1,0 +1,22 @@
+title: Placement under load
+run: replay
+options:
+  trace: part:300:google-2011-4h
+  start: empty
+  accounting: limits
+vary:
+  policy: [borg-hybrid, kube-default, shape-fit, random-fit]
+  offered-load: [0.85, 0.9, 0.95, 1]
+seeds: 10
+labels:
+  borg-hybrid: Borg-style
+  kube-default: Kubernetes
+  random-fit: Random
+notes: caption
+figures:
+  - { name: waiting, x: offered-load, metric: cpu_waiting }
+tables:
+  - name: why
+    only: { offered-load: 0.95 }
+    metric: { Initial tasks left: initial_tasks_left, Later waits (task-hours): task_hours_waited }
+quick: { options: { trace: "part:60:google-2011-4h", until: 90m }, seeds: 2 }
