@@ -35,8 +35,12 @@ setup: ## see to the tools that building needs
 	@scripts/setup.sh
 
 COMPARISON := --policies borg-hybrid,best-fit,kube-default --systems borg-hybrid,kube-default --trials 5 --seed 1 $(KUBE)
+.PHONY: programs
+programs: setup ## build fauxmaster and experiments quickly: target/release
+	$(BUILD)
+
 .PHONY: build
-build: setup ## build fauxmaster and experiments, fully optimised: target/release
+build: setup ## the same, fully optimised
 	$(BUILD)
 	@touch $(TUNED)
 
@@ -138,6 +142,19 @@ fuzz: setup ## fuzz the readers of files and messages, each for some minutes: ma
 .PHONY: lint
 lint: ## check format, clippy, docs, and (with cargo-deny) licences and advisories
 	@scripts/lint.sh
+
+.PHONY: docs
+docs: ## build the documentation as a book with search: out/book/index.html
+	@scripts/setup.sh docs
+	@scripts/book.py out/book
+
+.PHONY: reference
+reference: ## generate docs/reference again, from the programs and the Python package
+	@scripts/setup.sh package
+	cargo build --workspace --exclude benches --exclude fauxmaster-python --locked --bins
+	scripts/python.sh install
+	scripts/python.sh reference
+	UPDATE_DOCS=1 cargo test --workspace --exclude benches --exclude fauxmaster-python --locked --tests -- the_manual_has
 
 .PHONY: fmt
 fmt: ## format all code

@@ -6,6 +6,7 @@
 #        scripts/setup.sh master      also for the master's storage (RocksDB), also written in C++
 #        scripts/setup.sh package     for all programs, and for packages of them
 #        scripts/setup.sh lint        like optimizer, with rustfmt and clippy
+#        scripts/setup.sh docs        also mdBook, in a cache
 #        scripts/setup.sh test        like optimizer, with the programs that tests run, such as runc and Slurm,
 #                                     and kube-scheduler and a virtual machine with cgroup v2, in a
 #                                     cache (scripts/guest.sh)
@@ -102,7 +103,7 @@ if [[ ${1:-} == test && -e /etc/debian_version ]]; then
     for need in ip:iproute2 nsenter:util-linux mount:mount ps:procps python3:python3 runc:runc crun:crun \
         containerd:containerd busybox:busybox-static nft:nftables faketime:faketime curl:curl ssh:openssh-client \
         slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge pdffonts:poppler-utils chromium:chromium \
-        prometheus:prometheus openssl:openssl; do
+        prometheus:prometheus openssl:openssl pdflatex:texlive-latex-recommended; do
         # Search the `PATH` that tasks have.
         PATH=/usr/sbin:/usr/bin:/sbin:/bin command -v "${need%%:*}" >/dev/null || lacks+=("${need##*:}")
     done
@@ -118,17 +119,25 @@ if [[ ${1:-} == test ]]; then
         echo "set-up: skipping the tests under cgroup v2: no virtual machine (scripts/guest.sh)" >&2
 fi
 
-# Keeps one program of conda-forge's package, which takes a gigabyte.
-install_kube_scheduler() (
-    mkdir -p "$(dirname "$1")" && work=$(mktemp -d "$1.XXXXXX") || exit
+# Keeps the program $2 of conda-forge's package $1 as $3: a whole package may take a gigabyte.
+install_from_conda_forge() (
+    command -v micromamba >/dev/null && mkdir -p "$(dirname "$3")" && work=$(mktemp -d "$3.XXXXXX") || exit
     trap 'rm -rf "$work"' EXIT
     CONDA_PKGS_DIRS=$work/packages micromamba create --quiet --yes --no-deps --prefix "$work/env" --override-channels \
-        --channel conda-forge kubernetes-server=1.34 </dev/null >/dev/null && mv "$work/env/bin/kube-scheduler" "$1"
+        --channel conda-forge "$1" </dev/null >/dev/null && mv "$work/env/bin/$2" "$3"
 )
-kube_scheduler=${XDG_CACHE_HOME:-${HOME:-}/.cache}/cell-manager/kube-scheduler-1.34
-if [[ ${1:-} == test && -z ${KUBE_SCHEDULER:-} && ! -x $kube_scheduler ]]; then
-    { command -v micromamba >/dev/null && install_kube_scheduler "$kube_scheduler"; } ||
+cache=${XDG_CACHE_HOME:-${HOME:-}/.cache}/cell-manager
+if [[ ${1:-} == test && -z ${KUBE_SCHEDULER:-} && ! -x $cache/kube-scheduler-1.34 ]]; then
+    install_from_conda_forge kubernetes-server=1.34 kube-scheduler "$cache/kube-scheduler-1.34" ||
         echo "set-up: skipping the tests of the real kube-scheduler: install micromamba, or name one in KUBE_SCHEDULER" >&2
+fi
+if [[ ${1:-} =~ ^(docs|test)$ && ! -x $cache/bin/mdbook ]] && ! command -v mdbook >/dev/null &&
+    ! install_from_conda_forge mdbook=0.5 mdbook "$cache/bin/mdbook"; then
+    if [[ $1 == docs ]]; then
+        cargo install --locked --root "$cache" mdbook@0.5.2 || missing "cargo could not install mdBook"
+    else
+        echo "set-up: skipping the test of the book: \`make docs\` installs mdBook" >&2
+    fi
 fi
 
 if [[ ${1:-} == lint ]]; then

@@ -1,5 +1,5 @@
-//! The documentation names only files, commands, options and identifiers that exist, and the
-//! README's examples run.
+//! The documentation names only files, commands, options and identifiers that exist.
+//! `python/tests/test_docs.py` runs the commands of the README and the tutorial.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -31,11 +31,16 @@ struct Page {
 }
 
 fn pages() -> Vec<Page> {
-    let names = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"];
+    let names = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md"];
     let mut paths: Vec<PathBuf> = names.iter().map(|name| root().join(name)).collect();
     let is_page = |path: &PathBuf| path.extension().is_some_and(|it| it == "md");
     paths.extend(files(&root().join("docs")).into_iter().filter(is_page));
     paths.into_iter().map(Page::read).collect()
+}
+
+/// Returns the pages that are not generated from the code.
+fn written_pages() -> impl Iterator<Item = Page> {
+    pages().into_iter().filter(|page| !page.path.starts_with(root().join("docs/reference")))
 }
 
 impl Page {
@@ -189,7 +194,7 @@ fn identifiers_are_in_the_sources() {
     }
     let mut missing = Vec::new();
     // Names of metrics are put together when they are scraped: a test with a real cell checks that page.
-    for page in pages().into_iter().filter(|page| !page.path.ends_with("monitoring.md")) {
+    for page in written_pages().filter(|page| !page.path.ends_with("monitoring.md")) {
         for span in page.spans() {
             let is_commit = span.len() == 7 && span.chars().all(|c| c.is_ascii_hexdigit());
             let is_identifier = span.len() > 3
@@ -253,7 +258,7 @@ fn commands_and_options_exist() {
         .collect();
     let makefile = fs::read_to_string(root().join("Makefile")).unwrap();
     let (mut missing, mut count) = (Vec::new(), 0);
-    for page in pages() {
+    for page in written_pages() {
         for words in page.commands() {
             let surface = &surfaces[words[0]];
             let is_of_program = |word: &&str| !["|", "&&", "&", ">"].contains(word);
@@ -286,35 +291,4 @@ fn commands_and_options_exist() {
     }
     assert!(missing.is_empty(), "{}", missing.join("\n"));
     assert!(count > 50, "only {count} commands were found");
-}
-
-#[test]
-fn examples_of_the_readme_run() {
-    let Some(programs) = programs() else { return };
-    let readme = Page::read(root().join("README.md"));
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
-    let is_example = |word: &str| word == "cp" || PROGRAMS.contains(&word);
-    let examples =
-        readme.code.iter().filter(|line| line.split_whitespace().next().is_some_and(is_example));
-    // Examples write files, so they run beside links to what they read.
-    let folder = tempfile::tempdir().unwrap();
-    for name in ["examples", "experiments"] {
-        std::os::unix::fs::symlink(root().join(name), folder.path().join(name)).unwrap();
-    }
-    let mut count = 0;
-    for example in examples {
-        let mut command = Command::new("sh");
-        // No job goes to a Slurm that this machine may have.
-        let line = example.replace("--on slurm", "--dry-run --on slurm");
-        command.args(["-c", &line]).current_dir(&folder).env("PATH", &path);
-        let output = command.output().unwrap();
-        let error = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "`{example}`: {error}");
-        assert!(
-            example.starts_with("cp") || !output.stdout.is_empty(),
-            "`{example}` prints nothing"
-        );
-        count += 1;
-    }
-    assert!(count >= 3, "the README has {count} examples");
 }
