@@ -4,9 +4,9 @@ options: { trace: google-2011-4h }
 vary:
   scheduler:
     recorded: { recorded: true }
-    CPU 27 %, RAM 79 %: { usage-ratio: "cpu=0.27,ram=0.79" }
-    CPU 75 %, RAM 73 %: { usage-ratio: "cpu=0.75,ram=0.73" }
-    CPU 85 %, RAM 88 %: { usage-ratio: "cpu=0.85,ram=0.88" }
+    CPU 27 %, RAM 79 %: { policy: borg-hybrid, usage-ratio: "cpu=0.27,ram=0.79" }
+    CPU 75 %, RAM 73 %: { policy: borg-hybrid, usage-ratio: "cpu=0.75,ram=0.73" }
+    CPU 85 %, RAM 88 %: { policy: borg-hybrid, usage-ratio: "cpu=0.85,ram=0.88" }
 seeds: 3
 quick: { options: { trace: "part:1000:google-2011-4h" }, seeds: 2 }
 figures:
@@ -30,7 +30,7 @@ figures:
           out of resources: eviction_rate.out-of-resources.non-prod
         reference: [{ name: "published, all causes", value: 8.5 }]
     caption: >-
-      Evictions in the last three of four hours: as recorded, and under the ${policy} policy.
+      Evictions in the last three of four hours: as recorded, and under ${policy}.
       Assumed: reservations are the named fixed shares of the CPU and memory limits, so no machine runs out of
       resources. The trace gives no causes: a recorded eviction counts as a preemption unless its machine has left,
       and shutdowns cannot be told from failures.

@@ -10,7 +10,7 @@ use super::marks::{self, Frame, Look, SHADES, THIN};
 use super::medium::Medium;
 use super::scale::Scale;
 use super::{Axis, Chart, Datum, Mark, Panel, Series};
-use crate::number::counted;
+use crate::number::{counted, significant};
 use crate::svg::{Anchor, Colour, Point};
 
 /// Lengths in em: a line of text, the margin of the chart, a key in the legend, the gap between two panels,
@@ -28,6 +28,7 @@ const TICK_GAP: f64 = 0.6;
 const SPAN_PITCH: f64 = 0.3;
 
 const COLUMNS_MAX: usize = 4;
+const TICKS_MAX: usize = 8;
 
 /// Most lines of a vertical axis's label. A longer one makes the panel taller.
 const TURNED_LINES_MAX: f64 = 3.0;
@@ -122,6 +123,10 @@ impl Sheet<'_> {
                 let error =
                     error.into_iter().flatten().filter(|&end| !axis.is_log || end > at / 10.0);
                 values.extend([at].into_iter().chain(error));
+                // An axis that begins at 0 has no margin, so a marker there would touch its row's label.
+                let is_on_axis =
+                    series.mark == Mark::Points && !series.texts.is_empty() && at == 0.0;
+                values.extend(is_on_axis.then_some(-f64::MIN_POSITIVE));
                 values.extend((series.mark == Mark::Bars).then(|| value.unwrap_or(0.0)));
             }
         }
@@ -296,7 +301,7 @@ impl Sheet<'_> {
         let ticks =
             |most| Vec::from_iter(scale.ticks(most).into_iter().map(|it| (it.0, vec![it.1])));
         let fits = |ticks: &Vec<Tick>| self.placed(ticks, &at, ends).iter().all(Option::is_some);
-        (2..=8).rev().map(ticks).find(fits).unwrap_or_else(|| ticks(2))
+        (2..=TICKS_MAX).rev().map(ticks).find(fits).unwrap_or_else(|| ticks(2))
     }
 
     /// Draws ticks below a line at `y`, and returns their bottom edge.
@@ -317,7 +322,14 @@ impl Sheet<'_> {
         let (Frame { left, top, right, bottom, .. }, em) = (*frame, self.medium.em);
         let at = |value| frame.at(value, 0.0).0;
         if axis.categories.is_empty() {
-            let ticks = self.fitting_ticks(&frame.x, at, ends);
+            let mut levels =
+                Vec::from_iter(axis.levels.iter().copied().filter(|&it| frame.x.has(it)));
+            levels.sort_by(f64::total_cmp);
+            let own: Vec<Tick> =
+                levels.iter().map(|&it| (it, vec![significant(it).replace('-', "−")])).collect();
+            let fit = (2..=TICKS_MAX).contains(&own.len())
+                && self.placed(&own, at, ends).iter().all(Option::is_some);
+            let ticks = if fit { own } else { self.fitting_ticks(&frame.x, at, ends) };
             for x in ticks.iter().map(|it| at(it.0)).filter(|&x| x > left + 0.1) {
                 let line = vec![(x, top), (x, bottom - THIN * em)];
                 self.drawing.stroke(line, Colour::Grid, THIN, &[]);

@@ -76,6 +76,8 @@ pub struct Axis {
     pub categories: Vec<String>,
     /// Its ends, if the data does not decide them.
     pub range: [Option<f64>; 2],
+    /// The only values that the data has, which are the ticks if they fit; may be empty.
+    pub(crate) levels: Vec<f64>,
     /// Tells it from an otherwise equal axis, whose scale it then does not share.
     pub(crate) group: usize,
 }

@@ -12,6 +12,9 @@ const COLUMN: f64 = 240.0;
 const PAGE: f64 = 504.0;
 const NOTE_MIN: f64 = 170.0;
 
+/// LaTeX's names of the small Greek letters, in the order of Unicode. Omicron is a Latin o there.
+const GREEK: &str = "alpha beta gamma delta epsilon zeta eta theta iota kappa lambda mu nu xi o pi rho varsigma sigma tau upsilon phi chi psi omega";
+
 /// A size of text in a paper of 10 pt, with the room on each side of a table's column.
 #[derive(Clone, Copy, Debug)]
 struct Size {
@@ -190,8 +193,13 @@ fn escape(text: &str) -> String {
             '±' => "$\\pm$".to_owned(),
             '$' => "$\\mathdollar$".to_owned(),
             '§' => "$\\mathsection$".to_owned(),
-            'µ' | 'μ' => "$\\mu$".to_owned(),
-            'σ' => "$\\sigma$".to_owned(),
+            'µ' => "$\\mu$".to_owned(),
+            'Δ' => "$\\Delta$".to_owned(),
+            'ο' => "$o$".to_owned(),
+            'α'..='ω' => {
+                let name = GREEK.split(' ').nth(character as usize - 'α' as usize);
+                format!("$\\{}$", name.unwrap_or_default())
+            }
             '·' => "$\\cdot$".to_owned(),
             '≤' => "$\\leq$".to_owned(),
             '≥' => "$\\geq$".to_owned(),

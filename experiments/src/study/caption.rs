@@ -7,7 +7,7 @@ use super::plan::Planned;
 use crate::number::share;
 
 /// Puts the values of these configurations in the place of `${OPTION}`, `${OPTION.PART}` and `${FACTOR}`. Anything
-/// else stays as it is: captions of stored studies may have such text.
+/// else stays as it is, since captions of stored studies may have such text; [`warning`] names it.
 pub(super) fn filled(caption: &str, study: &Planned, configurations: &[usize]) -> String {
     let mut parts = caption.split("${");
     let (mut filled, known) =
@@ -19,6 +19,15 @@ pub(super) fn filled(caption: &str, study: &Planned, configurations: &[usize]) -
         filled += &found.unwrap_or_else(|| format!("${{{part}"));
     }
     filled
+}
+
+/// Says that a filled caption still has a placeholder.
+pub(super) fn warning(name: &str, caption: Option<&String>) -> Option<String> {
+    let (unknown, _) = caption?.split_once("${")?.1.split_once('}')?;
+    Some(format!(
+        "warning: the caption of `{name}` keeps `${{{}}}`, which is no factor and no option that its runs were given\n",
+        unknown.replace(char::is_control, " ")
+    ))
 }
 
 fn values(

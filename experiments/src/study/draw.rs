@@ -28,6 +28,9 @@ const HOURS: &str = "Time in the trace (h)";
 /// The name of a study's marks beside references.
 const OWN: &str = "this study";
 
+/// Share of a panel from which the note mentions that an interval was cut: less would not be seen.
+const CUT_SEEN: f64 = 0.01;
+
 /// A figure with its results.
 #[derive(Debug)]
 pub(super) struct Drawn {
@@ -45,6 +48,9 @@ struct Painter<'a> {
     /// Whether the chart is for the CSV.
     is_data: bool,
     caveats: Caveats,
+    /// In the present panel, the largest value, and the most that was cut off an interval.
+    largest: f64,
+    cut: f64,
 }
 
 /// Draws a figure; `None` if runs are missing.
@@ -52,8 +58,15 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
     if !layout.summary.is_whole(results, &layout.configurations) {
         return None;
     }
-    let painter =
-        |is_data| Painter { layout, results, labels, is_data, caveats: Caveats::default() };
+    let painter = |is_data| Painter {
+        layout,
+        results,
+        labels,
+        is_data,
+        caveats: Caveats::default(),
+        largest: 0.0,
+        cut: 0.0,
+    };
     let (data, mut painter) = (painter(true).chart(), painter(false));
     let mut shown = painter.chart();
     // The usual policies have their colours from other pages.
@@ -75,6 +88,9 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
     let summary = Summary { error, ..layout.summary };
     let mut text =
         summary.note((results.study, labels), &layout.configurations, errors, painter.caveats);
+    if kind == Kind::Gantt {
+        text = text.replace("Each of", "The first of");
+    }
     if kind == Kind::Gantt && super::gantt::zoom(&mut shown) {
         text += " Long runs go beyond the edges.";
     }
@@ -222,7 +238,7 @@ impl Painter<'_> {
                 design.factors[factor].levels.iter().all(|it| it.ends_with(['s', 'm', 'h']));
             let label = self.labels.factor(factor);
             let unit = if is_time && !label.ends_with(')') { " (s)" } else { "" };
-            return (numbers, self.axis(name, label + unit));
+            return (numbers.clone(), Axis { levels: numbers, ..self.axis(name, label + unit) });
         }
         let place = |level| levels.iter().position(|&it| it == level).unwrap_or(0) as f64;
         ((0..design.factors[factor].levels.len()).map(place).collect(), axis)
@@ -242,7 +258,8 @@ impl Painter<'_> {
             Some(metric) => metric.within_range(ends, y, compare),
             None => ends.map(|percent| percent.clamp(0.0, 100.0)),
         });
-        self.caveats.is_cut |= y_error != uncut;
+        let cut = uncut.zip(y_error).map_or(0.0, |(a, b)| (b[0] - a[0]).max(a[1] - b[1]));
+        (self.largest, self.cut) = (self.largest.max(y.abs()), self.cut.max(cut));
         Datum { y_error, ..Datum::at(x, y) }
     }
 
@@ -292,6 +309,8 @@ impl Painter<'_> {
                 (series, self.axis("x", x), self.axis("y", part.label.clone().unwrap_or(y)))
             }
         };
+        self.caveats.is_cut |=
+            std::mem::take(&mut self.cut) > CUT_SEEN * std::mem::take(&mut self.largest);
         let references =
             part.references.iter().enumerate().map(|(index, it)| self.reference(index, &it.0));
         // Marks lie on top of their curves; elsewhere a study's own series come first in the legend.
@@ -447,7 +466,7 @@ impl Painter<'_> {
     fn strips(&mut self, part: &Part) -> Vec<Series> {
         let mut all: Vec<Series> = Vec::new();
         let name = if part.references.is_empty() { "" } else { OWN };
-        let mut own = Series::new(name, Mark::Points, [Datum::default(); 0]).coloured(Colour::Ink);
+        let mut own = Series::new(name, Mark::Points, Vec::<Datum>::new()).coloured(Colour::Ink);
         for (row, group) in (0_u32..).map(f64::from).zip(&part.series) {
             let (datum, value) = self.marked(part, group);
             own.data.push(Datum { y: row, ..datum });

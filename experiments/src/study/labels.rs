@@ -160,7 +160,7 @@ impl<'a> Labels<'a> {
                 ];
             }
             count if count == shown.len() => "all runs".to_owned(),
-            ..=ORACLES_MAX => unnamed.join("; "),
+            1..=ORACLES_MAX => unnamed.join("; "),
             count => {
                 format!("{}; and {} more", unnamed[..ORACLES_MAX].join("; "), count - ORACLES_MAX)
             }

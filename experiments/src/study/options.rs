@@ -50,7 +50,7 @@ impl Known {
         })
     }
 
-    /// Returns the value that an option has with these arguments. A default that depends on others is `default`.
+    /// Returns the value that an option has with these arguments; `None` for a default that depends on others.
     pub(super) fn value(&self, name: &str, arguments: &[String]) -> Option<String> {
         let (long, arg) = self.find(name)?;
         let given =
@@ -62,11 +62,7 @@ impl Known {
             });
         let given: Vec<&str> = given.collect();
         let default = || Some(arg.get_default_values().first()?.to_string_lossy().into_owned());
-        Some(if given.is_empty() {
-            default().unwrap_or("default".to_owned())
-        } else {
-            given.join(" ")
-        })
+        if given.is_empty() { default() } else { Some(given.join(" ")) }
     }
 
     /// Says why a name is no option.

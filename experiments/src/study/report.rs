@@ -241,6 +241,7 @@ impl Files {
             let (configurations, caption) =
                 (&layout.configurations, layout.figure.caption.as_ref());
             let caption = caption.map(|it| caption::filled(it, study, configurations));
+            self.text.extend(caption::warning(&name, caption.as_ref()));
             let (below, caption_file) = placed(study, &name, caption.as_ref(), &note);
             let caption = caption.unwrap_or_else(|| {
                 format!("{}.{}", shown.title, caption::common_options(study, configurations))
@@ -272,6 +273,7 @@ impl Files {
             let configurations = &layout.configurations;
             let caption =
                 layout.caption.as_ref().map(|it| caption::filled(it, study, configurations));
+            self.text.extend(caption::warning(&name, caption.as_ref()));
             let (below, caption_file) = placed(study, &name, caption.as_ref(), &note);
             let caption = caption.unwrap_or_else(|| {
                 layout.subject(study, labels) + &caption::common_options(study, configurations)

@@ -122,7 +122,8 @@ figures:
   - { name: own, kind: strip, metric: machines, caption: '${policy}: ${usage-ratio.cpu%}, ${pending-allowance%}, ${x}' }
   - { name: plain, kind: bars, x: policy, metric: machines }",
     );
-    site.run("run study.yaml --out out");
+    let said = site.run("run study.yaml --out out");
+    assert!(said.contains("warning: the caption of `own` keeps `${x}`"), "{said}");
     let page = site.read("out/index.html").replace('\u{a0}', " ");
     assert!(page.contains("<figcaption>best-fit, e-pvm: 50 %, 0.2 %, ${x}"), "{page}");
     assert!(page.contains("<figcaption>Machines needed. With accounting=reclaimed; "), "{page}");
@@ -142,7 +143,7 @@ fn an_interval_is_cut_at_zero_where_it_is_shown() {
 #[test]
 fn a_gantt_chart_shows_jobs_of_seconds_beside_one_of_days() {
     let site = site(&format!(
-        "{QUEUES}seeds: 1\nfigures: [{{ name: g, kind: gantt, metric: schedule, panels: queue }}]"
+        "{QUEUES}seeds: 2\nfigures: [{{ name: g, kind: gantt, metric: schedule, panels: queue }}]"
     ));
     site.write(
         "jobs.csv",
@@ -152,7 +153,7 @@ fn a_gantt_chart_shows_jobs_of_seconds_beside_one_of_days() {
     let ticks = texts(&site, "out/g.svg").into_iter().filter_map(|it| it.parse::<f64>().ok());
     assert_eq!(ticks.fold(0.0, f64::max), 4.0, "the last job's row, and not its 250 hours");
     let svg = site.read("out/g.svg");
-    assert!(svg.contains("Long runs go beyond the edges."));
+    assert!(svg.contains("The first of 2 seeds") && svg.contains("Long runs go beyond the edges."));
     let runs = svg.lines().filter(|it| it.starts_with("<path") && it.contains("class=\"f-p0\""));
     let widths: Vec<f64> = runs
         .flat_map(|line| line.split('M').skip(1))
@@ -195,7 +196,7 @@ fn latex_sets_tables_within_a_column_or_says_that_they_are_wide_and_needs_no_bit
     let tables = (1..=metrics.len())
         .map(|count| format!("{{ name: t{count}, metric: {:?} }}", &metrics[..count]));
     let site = site(&format!(
-        "{QUEUES}seeds: 3\nresample: true\nnotes: caption\nlabels: {{ fcfs: '$5 µs §3 é_%' }}\ntables: [{}]",
+        "{QUEUES}seeds: 3\nresample: true\nnotes: caption\nlabels: {{ fcfs: '$5 µs §3 αω é_%' }}\ntables: [{}]",
         tables.collect::<Vec<_>>().join(", ")
     ));
     let said = site.run("run study.yaml --out out");
@@ -217,6 +218,7 @@ fn latex_sets_tables_within_a_column_or_says_that_they_are_wide_and_needs_no_bit
         );
     }
     assert!((1..metrics.len()).contains(&wide_count));
+    assert!(site.read("out/t1.tex").contains(r"$\alpha$$\omega$"));
     let head = r"\documentclass[twocolumn]{article}\usepackage{booktabs}\textwidth=504pt\columnsep=24pt\sloppy";
     site.write("paper.tex", &format!("{head}\\begin{{document}}x\n{body}\\end{{document}}"));
     let log = output(&site, "TEXMFVAR=. pdflatex -interaction=nonstopmode paper.tex");

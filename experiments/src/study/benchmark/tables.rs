@@ -123,7 +123,7 @@ fn ranking(all: &[Headline<'_>], note: String) -> Option<Chart> {
         Panel::new(title, x, Axis::of("", names().cloned()), bars)
     };
     let panels =
-        [panel("Mean of the cases", |it| it.mean, 0), panel("Worst case", |it| it.worst, 1)];
+        [panel("Worst case", |it| it.worst, 0), panel("Mean of the cases", |it| it.mean, 1)];
     (!scores.is_empty())
         .then(|| Chart { note, ..Chart::new("Scores by the machines that they need", panels) })
 }
