@@ -16,7 +16,7 @@ import fauxmaster as fm
 # What makes the commands of the pages small.
 SMALLER = {"experiments benchmark": "--quick --cases vm --seeds 1", "experiments run": "--quick"}
 # The build and installation of the tests take their place, and `LocalCell` that of `make cell`.
-DONE_BEFORE = ("make test", "make cell", "python3 -m venv", "pip install", "export PATH")
+DONE_BEFORE = ("make test", "make cell", "python3 -m venv", "MATURIN_PEP517_ARGS=", "export PATH")
 
 # Prints the columns that it is asked for, as Slurm's does.
 SACCT = """#!/usr/bin/env python3
@@ -27,7 +27,8 @@ for job in range(1, 9):
     submit, start, end = (f"2026-03-02T{hour:02}:00:00" for hour in (0, job - 1, job))
     known = dict(JobID=job, User=f"u{job % 2}", Partition="all", Submit=submit, Start=start, End=end)
     known.update(Elapsed="01:00:00", State="COMPLETED", AllocTRES="cpu=4,node=1", Timelimit="02:00:00")
-    print("|".join(str({**known, "NodeList": "n1", "NNodes": 1}[name]) for name in names))
+    known.update(NodeList="n1", NNodes=1, Account="lab", Eligible=submit)
+    print("|".join(str(known[name]) for name in names))
 """
 
 
@@ -90,6 +91,7 @@ def test_the_tutorial_leads_to_a_paper_with_intervals_that_fits_its_columns(shel
     assert "Type 3" not in shell("pdffonts out/paper.pdf")
     text = " ".join(shell("pdftotext out/paper.pdf -").split())
     assert "CPU demand waiting (%)" in text and "Kubernetes" in text
+    assert ">0.95</text>" in (tmp_path / "out/tutorial/waiting.svg").read_text()
     # Each note is there once: in the captions.
     assert text.count("Mean of 2 seeds.") == 2 and text.count("Bands:") == 1
 
