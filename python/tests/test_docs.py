@@ -82,8 +82,8 @@ def test_the_commands_of_the_readme_run(shell, tmp_path):
 def test_the_tutorial_leads_to_a_paper_with_intervals_that_fits_its_columns(shell, tmp_path):
     for name in ["pdflatex", "pdffonts"]:
         installed(name)
-    assert blocks("docs/tutorial.md", "yaml") == [(ROOT / "examples/tutorial/study.yaml").read_text()]
-    paper = (ROOT / "examples/tutorial/paper.tex").read_text()
+    assert blocks("docs/tutorial.md", "yaml") == [(ROOT / "examples/tutorial.yaml").read_text()]
+    paper = (ROOT / "examples/paper.tex").read_text()
     assert all(it in paper for it in blocks("docs/tutorial.md", "latex"))
     for line in commands("docs/tutorial.md"):
         shell(line)
