@@ -75,7 +75,9 @@ pub(super) struct Api {
     patch_count: u64,
     /// That number after the last patch of each pod, until the scheduler has seen it.
     unseen_patches: BTreeMap<usize, u64>,
-    /// Number of bindings that wait for that.
+    /// Number of deletions of bound pods that the scheduler has seen.
+    pub seen_deleted: u64,
+    /// Number of requests that wait for the scheduler to see a patch or a deletion.
     pub held_count: usize,
     /// The latest `resourceVersion`.
     pub version: u64,
@@ -271,9 +273,10 @@ impl Api {
             .is_some_and(|id| self.unseen_patches.contains_key(id))
     }
 
-    /// Notes how many status patches of unbound pods the scheduler has seen.
-    pub(super) fn confirm_patches(&mut self, seen_count: u64) {
-        self.unseen_patches.retain(|_, count| *count > seen_count);
+    /// Notes how many status patches of unbound pods, and deletions of bound ones, the scheduler has seen.
+    pub(super) fn confirm(&mut self, patches: u64, deleted: u64) {
+        self.unseen_patches.retain(|_, count| *count > patches);
+        self.seen_deleted = deleted;
     }
 
     pub(super) fn write_count(&self) -> usize {

@@ -2,10 +2,12 @@
 //!
 //! - `program`: the binary, its version and its configuration. `process`: starts and ends it.
 //! - `api`: the stand-in for the API server, over `https`. `manifests`: a cluster as its objects.
-//! - `running`: both together, and the rule for when virtual time may advance.
+//! - `holds`: keeps the stand-in from overtaking the scheduler's cache.
+//! - `running`: all together, and the rule for when virtual time may advance.
 //! - `recording`: a run on whole objects, for `kube-decisions`.
 
 mod api;
+mod holds;
 mod https;
 mod manifests;
 mod process;

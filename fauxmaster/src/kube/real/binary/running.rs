@@ -10,7 +10,7 @@
 //! Empty queues alone, or the pods' conditions alone, would end some steps too early.
 
 use std::net::{Ipv4Addr, TcpListener};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
@@ -18,10 +18,14 @@ use serde_json::json;
 use terminal::counted;
 
 use super::api::{Api, Sent, Write};
+use super::holds::{Holds, Shared};
 use super::https::{self, Client, Identity, Server};
 use super::process::Process;
 use super::program::Program;
 use crate::kube::real::lock;
+
+/// Shortest pause between two looks at a busy scheduler.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
 
 /// Longest pause between two looks at a busy scheduler. Each reading of the metrics costs it milliseconds.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
@@ -85,9 +89,7 @@ impl Reading {
 
 pub(super) struct Running {
     pub process: Process,
-    /// The condition is notified when the last untried or unbound pod has been decided, when a binding is held, and
-    /// after each reading.
-    shared: Arc<(Mutex<Api>, Condvar)>,
+    shared: Arc<Shared>,
     server: Server,
     identity: Identity,
     metrics_port: u16,
@@ -114,27 +116,14 @@ impl Running {
         let (identity, shared) = (https::identity()?, Arc::new((Mutex::new(api), Condvar::new())));
         let (counts_events, timeout) = (program.skips_back_off, program.timeout);
         let served = Arc::clone(&shared);
+        // Before v1.33 no metric could end a hold, and back-off gives the cache time.
+        let holds = match counts_events {
+            true => Holds { binding: HOLD_MAX, deletion: timeout },
+            false => Holds::default(),
+        };
         let server = Server::start(
             &identity,
-            Arc::new(move |method, target, body| {
-                let mut api = lock(&served.0);
-                if counts_events && api.is_early_binding(target) {
-                    api.held_count += 1;
-                    served.1.notify_all();
-                    api = served
-                        .1
-                        .wait_timeout_while(api, HOLD_MAX, |api| api.is_early_binding(target))
-                        .unwrap_or_else(PoisonError::into_inner)
-                        .0;
-                    api.held_count -= 1;
-                }
-                let stage = |api: &Api| (api.untried.is_empty(), api.unbound.is_empty());
-                let (before, response) = (stage(&api), api.answer(method, target, body));
-                if stage(&api) != before {
-                    served.1.notify_all();
-                }
-                response
-            }),
+            Arc::new(move |method, target, body| holds.answer(&served, method, target, body)),
         )?;
 
         let mut running = Self {
@@ -196,7 +185,7 @@ impl Running {
         let text = client.get("/metrics", "").ok()?;
         self.metrics = Some(client);
         let reading = Reading::parse(&text);
-        self.api().confirm_patches(reading.patches);
+        self.api().confirm(reading.patches, reading.handled.deleted);
         self.shared.1.notify_all();
         Some(reading)
     }
@@ -220,12 +209,9 @@ impl Running {
                 counted(pods.len(), "pod")
             );
         }
-        drop(
-            self.shared.1.wait_timeout(
-                api,
-                (began.elapsed() / 2).clamp(Duration::from_millis(2), PAUSE_MAX),
-            ),
-        );
+        // A held request stalls the scheduler until the next reading.
+        let longest = if api.held_count > 0 { PAUSE_MIN } else { PAUSE_MAX };
+        drop(self.shared.1.wait_timeout(api, (began.elapsed() / 2).clamp(PAUSE_MIN, longest)));
         Ok(())
     }
 
