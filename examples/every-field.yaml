@@ -73,6 +73,19 @@ run:
   gang_rack: preferred
   wait_for_quota: true
 ---
+name: sweep
+priority: 100
+count: 200
+limit: { cpu: 500m, ram: 1GiB }
+run:
+  restart: never
+  max_running: 4
+  at_most_once: true
+  start_after_end: [train]
+  working_directory: /home/ann/sweep
+  output: out-${BORG_INDEX}.txt
+  error_output: /dev/null
+---
 name: front-blue
 group: shop
 priority: 200

@@ -4,7 +4,7 @@ use clap::{Parser, Subcommand};
 
 use crate::command::{
     apply, capabilities, change, completions, dev, events, exec, export, file, fits, history,
-    import, logs, machines, members, quota, render, repack, replicas, restart, scale, schema,
+    import, logs, machines, members, quota, render, repack, replicas, restart, run, scale, schema,
     security, services, settings, status, top, wait_for, web, why,
 };
 use crate::options::Options;
@@ -15,8 +15,8 @@ use crate::options::Options;
 /// --json every answer is JSON on standard output: times are milliseconds since 1970, and a
 /// resource's name ends in its unit.
 ///
-/// Exit codes: 0 done, 1 the cell refuses or does not answer, 2 bad input; `exec` ends with that of
-/// its command.
+/// Exit codes: 0 done, 1 the cell refuses or does not answer, 2 bad input; `exec` and `run` end with that of
+/// their command.
 ///
 /// Example: borgcfg dev up; borgcfg submit examples/hello.yaml --wait; borgcfg logs hello
 #[derive(Debug, Parser)]
@@ -30,7 +30,7 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Submit the jobs and alloc sets of a file
+    /// Submit the jobs and alloc sets of a file, or a batch script of Slurm
     ///
     /// `borgcfg schema` describes the fields of a job. An alloc set is room on machines that several
     /// jobs share.
@@ -39,7 +39,17 @@ pub(crate) enum Command {
     ///
     /// Example: echo '{name: hi, priority: 50, limit: {ram: 64MiB}, run: {command: [date, -u]}}' | borgcfg
     /// submit -
+    ///
+    /// Example: borgcfg submit train.sh --sbatch='--array=1-200%4' -- data.csv
     Submit(change::SubmitArgs),
+    /// Run a command or a shell in room of its own, and end with its exit code
+    ///
+    /// It gets your environment and starts in your working directory. The room is freed when it ends, or you log out.
+    ///
+    /// Example: borgcfg run --cpu 2 --ram 4Gi -- python3 train.py
+    ///
+    /// Example: borgcfg run --gpus 1 --time 2h
+    Run(run::RunArgs),
     /// Show the cell and its jobs, or a job and its tasks
     ///
     /// Example: borgcfg status hello

@@ -9,6 +9,7 @@
 //! - `failure`: everything that can go wrong, as one line and an exit code. `nearest` adds the
 //!   existing name that the user may have meant.
 //! - `jsonnet`: job files that compute.
+//! - `sbatch`: batch scripts of Slurm as jobs. `submitter`: what such a job takes from its user.
 //! - `node`: client of a machine's borglet, for `logs`, `exec` and `top`.
 //! - `output`: printing. The words for amounts, times and states are those of `client::show`.
 //!
@@ -23,6 +24,8 @@ mod nearest;
 mod node;
 mod options;
 mod output;
+mod sbatch;
+mod submitter;
 
 use std::process::ExitCode;
 

@@ -27,6 +27,15 @@ pub(crate) async fn hint(rejected: Rejected, client: &mut Client) -> Failure {
             "job {name:?} is still ending; `borgcfg kill {name} --wait` waits for that"
         ));
     }
+    if let Rejected::NameTaken(name) = &rejected
+        && let Ok(job) = client.job(name).await
+        && job.ended.is_some()
+    {
+        return Failure::Failed(format!(
+            "the name {name:?} stays with an ended job of {}, on which other jobs still depend; choose another name",
+            job.user
+        ));
+    }
     let Rejected::Unknown { kind, name } = &rejected else { return Failure::Rejected(rejected) };
     if duration(name).is_ok() {
         return Failure::Failed(format!("{rejected}; to wait that long, write --wait={name}"));

@@ -85,6 +85,8 @@ pub(crate) struct Host {
     pub packages: Packages,
     pub secrets: Secrets,
     pub gpus: Gpus,
+    /// Tells whether the cell requires authentication, and so keeps specs from other users.
+    pub trust: Arc<callers::Trust>,
     /// Hosts files of tasks; `None`: the borglet follows no services.
     pub names: Option<Arc<Names>>,
     pub name: String,

@@ -73,7 +73,7 @@ mod users;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -261,6 +261,9 @@ async fn serve(
     if names.is_none() {
         names::proxy::end(&place.data).await;
     }
+    if let Some(problem) = gpus.prepare_driver(Path::new("nvidia-modprobe")) {
+        tracing::warn!(problem, "CUDA will fail in tasks until the device nvidia-uvm exists");
+    }
     let surroundings = Host {
         hierarchy,
         spares,
@@ -269,6 +272,7 @@ async fn serve(
         packages,
         secrets,
         gpus,
+        trust: Arc::clone(&members.trust),
         names: names.map(Arc::new),
         name: name.clone(),
         capacity,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,8 +20,9 @@ use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
 use crate::cgroup::{Group, Limits};
-use crate::container::{Contained, Containers, Spare, has_own_files};
+use crate::container::{Contained, Containers, Spare, has_own_files, without_private_words};
 use crate::folder::{self, Record};
+use crate::gpus::{DRIVER_FOLDER, Gpus, TOOLKIT_VARIABLE};
 use crate::machine::{Event, Events, Host};
 use crate::users::Reader;
 use crate::{disk, files, health, kept};
@@ -69,11 +70,17 @@ impl Start {
         match attempted {
             Ok(contained) => watch(host, contained, events).await,
             Err(not_started) => {
+                let contained = host.contained(&record, &group, Vec::new());
                 let cause = match not_started {
+                    // All users read it in the task's status.
+                    NotStarted::Refused(reason) if host.trust.needs_proof() => {
+                        ExitCause::StartFailed {
+                            reason: without_private_words(&reason, &record.task, &contained.env),
+                        }
+                    }
                     NotStarted::Refused(reason) => ExitCause::StartFailed { reason },
                     NotStarted::Over => ExitCause::Signal { signal: SIGTERM },
                 };
-                let contained = host.contained(&record, &group, Vec::new());
                 // Record the task even now, so that a restarted borglet still reports how it ended.
                 let kept = Arc::clone(&host);
                 match spawn_blocking(move || kept.folder.keep(&record)).await {
@@ -259,7 +266,7 @@ impl Host {
         group: &Group,
         packages: Vec<(String, PathBuf)>,
     ) -> Arc<Contained> {
-        let env = environment(&self.name, record, self.gpus.visible(record.task.gpu_devices));
+        let env = environment(&self.name, record, &self.gpus);
         let folder = self.folder.task(record.task.incarnation);
         let kept = kept::places(&self.folder.kept(), &record.task);
         let secrets = self.secrets.place(&record.task);
@@ -285,8 +292,9 @@ impl Host {
     }
 }
 
-/// Returns the environment of a task's program. Variables that the job sets win over ours.
-fn environment(machine: &str, record: &Record, gpus: Option<String>) -> Vec<(String, String)> {
+/// Returns the environment of a task's program. Variables that the job sets win over ours, except the one that
+/// would give it more GPUs.
+fn environment(machine: &str, record: &Record, gpus: &Gpus) -> Vec<(String, String)> {
     let Record { task, given, .. } = record;
     let mut env: BTreeMap<String, String> = BTreeMap::new();
     let mut set = |name: &str, value: String| drop(env.insert(name.to_owned(), value));
@@ -301,10 +309,11 @@ fn environment(machine: &str, record: &Record, gpus: Option<String>) -> Vec<(Str
         set("BORG_JOB", job.to_owned());
         set("BORG_INDEX", index.to_owned());
     }
+    set("BORG_JOB_ID", task.key.job.to_string());
     set("BORG_INCARNATION", task.incarnation.0.to_string());
     set("BORG_CPU_MILLI", task.limit.cpu.0.to_string());
     set("BORG_RAM_BYTES", task.limit.ram.0.to_string());
-    gpus.into_iter().for_each(|gpus| set("CUDA_VISIBLE_DEVICES", gpus));
+    gpus.visible(task.gpu_devices).into_iter().for_each(|gpus| set("CUDA_VISIBLE_DEVICES", gpus));
     for (name, port) in &given.ports {
         set(&variable("PORT", name), port.to_string());
     }
@@ -322,6 +331,9 @@ fn environment(machine: &str, record: &Record, gpus: Option<String>) -> Vec<(Str
         for (name, value) in &container.env {
             set(name, value.clone());
         }
+    }
+    if has_own_files(task) {
+        set(TOOLKIT_VARIABLE, gpus.for_toolkit(task.gpu_devices, Path::new(DRIVER_FOLDER)));
     }
     env.into_iter().collect()
 }

@@ -107,9 +107,9 @@ impl Metrics {
             What::Submitted { job, uid } => {
                 let spec = state.job_of(*uid).map(|it| &it.spec);
                 // These jobs wait by their own choice.
-                if let Some(spec) =
-                    spec.filter(|it| it.run.schedule.is_none() && it.run.start_after.is_empty())
-                {
+                if let Some(spec) = spec.filter(|it| {
+                    it.run.schedule.is_none() && it.run.predecessors().next().is_none()
+                }) {
                     lock(&self.submitted).insert(Arc::clone(job), spec.count);
                 }
             }

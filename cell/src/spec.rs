@@ -9,6 +9,7 @@
 
 mod auto;
 mod builder;
+mod extended;
 mod run;
 mod scale;
 mod service;
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 pub use self::auto::{Auto, AutoBound, AutoRules, Tolerance};
 pub use self::builder::CellBuilder;
-pub use self::run::{RestartPolicy, RunSpec, ScheduleSpec};
+pub use self::run::{ExtendedRun, RestartPolicy, RunSpec, ScheduleSpec};
 pub use self::scale::{PaceSpec, ScaleSpec, UseTarget};
 pub(crate) use self::service::check_label;
 pub use self::service::{ServiceSpec, is_label};
@@ -361,6 +362,7 @@ pub fn read_job(
     }
     spec.run.check()?;
     run::check_queueing(spec, kind)?;
+    run::check_extended(spec, kind)?;
     if spec.run.every_machine && (kind == JobKind::AllocSet || spec.alloc_set.is_some()) {
         let problem =
             "allocs have places of their own: only a job outside of them can be on every machine";

@@ -239,9 +239,9 @@ pub(crate) fn read_job(field: &str, json: String) -> Result<Box<JobSpec>, WireEr
     spec_name(&format!("{field}.user"), &spec.user)?;
     plain_list(
         &format!("{field}.run.start_after"),
-        spec.run.start_after.iter().collect(),
+        spec.run.predecessors().collect(),
         crate::limits::LIST_COUNT_MAX,
-        |field, name| spec_name(field, name),
+        |field, name| spec_name(field, &name),
     )?;
     Ok(spec)
 }

@@ -118,6 +118,7 @@ const OTHERS: [&str; 29] = [
 pub(crate) fn op_row(op: &Op) -> &'static str {
     match op.extended() {
         Some(ExtendedOp::Migrate(_)) => return "op move",
+        Some(ExtendedOp::Reassign(_)) => return "op assign",
         Some(_) => return "op configure",
         None => {}
     }

@@ -15,26 +15,30 @@ use client::{Client, Session, wrong_answer};
 use jobfile::{Job, Place, owned};
 use serde::Serialize;
 
+use super::script::{self, ScriptArgs};
 use super::wait::{WaitArgs, wait, wait_for_end};
 use crate::failure::Failure;
-use crate::jsonnet::{Libraries, read_jobs};
+use crate::jsonnet::{Libraries, is_program, read_jobs};
 use crate::nearest;
 use crate::options::Options;
 use crate::output::{note, say};
-use crate::show;
+use crate::sbatch::is_script;
+use crate::{show, submitter};
 
 /// Maximum number of jobs to name as not done.
 const LEFT_COUNT_SHOWN: usize = 5;
 
 #[derive(Args, Debug)]
 pub(crate) struct SubmitArgs {
-    /// File with the jobs, in YAML, JSON or Jsonnet; - is the standard input
+    /// File with the jobs, in YAML, JSON or Jsonnet, or a script with #SBATCH lines; - is the standard input
     #[arg(value_name = "JOB.yaml")]
     file: PathBuf,
     #[command(flatten)]
     libraries: Libraries,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    script: ScriptArgs,
 }
 
 #[derive(Args, Debug)]
@@ -121,7 +125,27 @@ pub(crate) async fn submit(
     client: &mut Client,
 ) -> Result<(), Failure> {
     let user = options.user()?;
-    let jobs = read_jobs(&args.file, &args.libraries).await?;
+    let read = (!is_program(&args.file)).then(|| jobfile::read_text(&args.file));
+    let jobs = match read.transpose().map_err(Failure::BadInput)? {
+        Some((file, text)) if is_script(&args.file, &text) => {
+            let spec = script::job(&file, &text, &args.script, user, client).await?;
+            let tasks = show::count(spec.count, "task");
+            let (name, uid) = submitter::submit(&file, spec, client).await?;
+            let mut report = Report::new(options);
+            let text = format!("{name}: submitted as job {uid}, {tasks}");
+            report.add(Changed { name: name.clone(), uid, version: 1 }, &text)?;
+            report.end()?;
+            let Some(most) = args.wait.most else { return Ok(()) };
+            return wait(client, &[name], most, options.json).await;
+        }
+        read => {
+            args.script.check_unused()?;
+            match read {
+                Some((file, text)) => jobfile::jobs_in(&file, &text).map_err(Failure::BadInput)?,
+                None => read_jobs(&args.file, &args.libraries).await?,
+            }
+        }
+    };
     check_runs(&jobs, client).await?;
     let wish = |Job { spec, is_alloc_set, place, .. }: Job| {
         let spec = Box::new(owned(*spec, user));

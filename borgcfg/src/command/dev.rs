@@ -318,9 +318,14 @@ impl Local {
         let unenforced = unenforced.unwrap_or_default();
         let page = self.web.first().map(|address| format!("web page: http://{address}\n"));
         let (page, opens) = page.map_or((String::new(), ""), |page| (page, "borgcfg web\n"));
+        // Only a checkout has the examples.
+        let first = match Path::new("examples/hello.yaml").is_file() {
+            true => "borgcfg submit examples/hello.yaml --wait",
+            false => "borgcfg run --cpu 100m -- echo hello",
+        };
         format!(
-            "a local cell is running: masters at {masters}{optimizer}\n{unenforced}machines: {}\nlogs: {}\n{page}next:\n{export}borgcfg submit \
-             examples/hello.yaml --wait\nborgcfg top\n{opens}borgcfg dev down{at}",
+            "a local cell is running: masters at {masters}{optimizer}\n{unenforced}machines: {}\nlogs: {}\n{page}next:\n{export}{first}\n\
+             borgcfg top\n{opens}borgcfg dev down{at}",
             borglets.join(", "),
             folder.join("logs").display()
         )

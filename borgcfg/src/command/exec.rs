@@ -18,7 +18,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use self::user_terminal::{Lent, size, tell_sizes, told_to_end};
+pub(super) use self::user_terminal::told_to_end;
+use self::user_terminal::{Lent, size, tell_sizes};
 use super::logs::put;
 use crate::failure::Failure;
 use crate::node;
@@ -57,6 +58,19 @@ pub(crate) async fn run(
     client: &mut Client,
 ) -> Result<(), Failure> {
     let ExecArgs { tty, stdin: _, task, command } = args;
+    let code = attached(task, command, tty, options, client).await?;
+    // End at once: reading of the standard input may still be waiting for somebody to type.
+    std::process::exit(code)
+}
+
+/// Runs a command inside a task with this program's streams, and returns its exit code.
+pub(super) async fn attached(
+    task: String,
+    command: Vec<String>,
+    tty: bool,
+    options: &Options,
+    client: &mut Client,
+) -> Result<i32, Failure> {
     let machine = node::machine_of(client, &task).await?;
     let is_wanted = tty || is_at_terminal();
     let terminal = is_wanted.then(|| {
@@ -91,8 +105,7 @@ pub(crate) async fn run(
     };
     // Gives the user's terminal back, before anything else is printed.
     drop(lent);
-    // End at once: reading of the standard input may still be waiting for somebody to type.
-    std::process::exit(ended?)
+    ended
 }
 
 /// Prints the command's output until it ends. Returns its exit code.

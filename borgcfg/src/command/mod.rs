@@ -26,8 +26,10 @@ pub(crate) mod render;
 pub(crate) mod repack;
 pub(crate) mod replicas;
 pub(crate) mod restart;
+pub(crate) mod run;
 pub(crate) mod scale;
 pub(crate) mod schema;
+pub(crate) mod script;
 pub(crate) mod security;
 pub(crate) mod services;
 pub(crate) mod settings;
@@ -52,6 +54,7 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     match command {
         Command::Submit(args) => change::submit(&args, options, client).await,
+        Command::Run(args) => run::run(args, options, client).await,
         Command::Status(args) => status::run(&args, options, client).await,
         Command::Update(args) => change::update(&args, options, client).await,
         Command::Apply(args) => apply::apply(&args, options, client).await,

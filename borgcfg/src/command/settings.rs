@@ -31,12 +31,20 @@ Settings:
   session_keep_ms              time without a request after which a client's session ends
   policy                       placement policy; `fauxmaster policies` lists them
   migration_moves_per_hour     running tasks that may be moved in an hour so that waiting ones can start; 0: none
-  migration_lost_ms_max        run time after which a task that is no service is not moved, because it would begin anew";
+  migration_lost_ms_max        run time after which a task that is no service is not moved, because it would begin anew
+  time_limit_default_seconds   time limit of a job below production that states none and is no service; 0: the longest
+  time_limit_max_seconds       longest time limit of such a job; 0: any, or none
+  grace_max_seconds            longest sum of a job's grace period and time to drain
+  priority_max                 highest priority of a job
+  priority_max_users           other highest priorities for single users, such as ann:200,ops:450
+  preemption_within_band       whether a task may be preempted for one of its own band
+  gpu_shares                   whether a task may ask for a share of a GPU
+  services_queue               whether services below production wait in the batch queue; then there are no allocs there";
 
 const QUEUE_SETTINGS: &str = "\
 Settings of the batch queue, which are listed once one is set:
   queue                        discipline: fifo, fcfs, easy, easy-sjbf, conservative, sjf, srtf, tiresias,
-                               tiresias-nsdi, drf, fair-share, or nothing
+                               tiresias-nsdi, drf, fair-share, slurm, or nothing
   queue_weights                weights of users under drf and fair-share, such as ann:2,bob:3; others have 1
   queue_half_life_ms           time in which past usage halves
   queue_thresholds_ms          GPU time, or CPU time, after which a job leaves each queue of tiresias";

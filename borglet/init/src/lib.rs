@@ -153,6 +153,20 @@ pub struct Process {
     pub hidden: Vec<PathBuf>,
     /// Maximum number of open files.
     pub files_max: u64,
+    /// Where the program starts and writes.
+    #[serde(default)]
+    pub paths: Paths,
+}
+
+/// Paths that a job names, as the program sees them. They are opened with the program's rights.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Paths {
+    /// Working directory; `None`: `/tmp`.
+    pub directory: Option<PathBuf>,
+    /// File for the standard output; `None`: the log.
+    pub output: Option<PathBuf>,
+    /// File for the standard error; `None`: that of the output, or else the log.
+    pub errors: Option<PathBuf>,
 }
 
 /// The answer to a [`Launch`] or a [`Spare`].

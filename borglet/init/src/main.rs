@@ -12,6 +12,7 @@
 //! Modules:
 //! - `run`: from the launch to the end of the program.
 //! - `setup`: namespaces, mounts and rights of a container with the machine's files.
+//! - `paths`: the working directory and the output files that a job names.
 //! - `seccomp`: the system calls that programs may not make.
 //! - `outputs`: the pipes from which the program's output is read.
 //! - `logs`: log files and their rotation.
@@ -21,6 +22,7 @@
 mod enter;
 mod logs;
 mod outputs;
+mod paths;
 mod run;
 mod seccomp;
 mod setup;

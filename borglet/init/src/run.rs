@@ -7,7 +7,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-use borglet_init::{Container, EXIT_FILE, Exit, Go, Launch, Process, Run, Spare, Told};
+use borglet_init::{Container, EXIT_FILE, Exit, Go, Launch, Run, Spare, Told};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use crate::logs::Logs;
 use crate::outputs::Outputs;
 use crate::signals::Signals;
-use crate::{seccomp, setup};
+use crate::{paths, seccomp, setup};
 
 /// The result of one step. The error names the step and what went wrong.
 pub(crate) type Step<T> = Result<T, String>;
@@ -337,9 +337,9 @@ impl Program {
 
     fn exec(launch: &Launch, signals: &Signals) -> Step<std::convert::Infallible> {
         let mut command = command(&launch.command, &launch.env)?;
-        command.current_dir("/tmp").process_group(0);
-        if let Container::Process(Process { ids: Some(ids), groups, .. }) = &launch.container {
-            setup::run_as(&mut command, *ids, groups);
+        command.process_group(0);
+        if let Container::Process(process) = &launch.container {
+            paths::open(&mut command, process)?;
         }
         signals.unblock_in(&mut command);
         Err(command.exec()).at(&launch.command[0])

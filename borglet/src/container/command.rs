@@ -2,7 +2,8 @@
 //!
 //! A command runs without a shell, so nobody else would put the task's port into `--port=$PORT_WEB`.
 
-use cell::borglet::WantedTask;
+use borglet_init::Paths;
+use cell::borglet::{PATH_VARIABLES, WantedTask};
 use cell::container::variable;
 
 /// Returns the command with the values of the borglet's variables (`PORT_…`, `BORG_…`, `PACKAGE_…`, `KEPT_…`,
@@ -11,6 +12,53 @@ use cell::container::variable;
 pub(super) fn filled(task: &WantedTask, value_of: impl Fn(&str) -> Option<String>) -> Vec<String> {
     let value_of = |name: &str| value_of(name).filter(|_| is_borglets(task, name));
     task.command.iter().map(|word| fill(word, &value_of)).collect()
+}
+
+/// Returns the working directory and the output files that the master names, with the same variables filled in.
+pub(super) fn paths(task: &WantedTask, value_of: impl Fn(&str) -> Option<String>) -> Paths {
+    let own = |name: &str| value_of(name).filter(|_| is_borglets(task, name));
+    let [directory, output, errors] =
+        PATH_VARIABLES.map(|name| Some(replaced(&value_of(name)?, &own).into()));
+    Paths { directory, output, errors }
+}
+
+/// Returns the reason why a task could not start without the words that only its owner may read: they are replaced by
+/// the names of their fields.
+pub(crate) fn without_private_words(
+    reason: &str,
+    task: &WantedTask,
+    env: &[(String, String)],
+) -> String {
+    let value_of = |name: &str| env.iter().find(|it| it.0 == name).map(|it| it.1.clone());
+    let mut words: Vec<(String, String)> = Vec::new();
+    for command in [task.command.clone(), filled(task, value_of)] {
+        words.extend(command.into_iter().next().map(|it| (it, "run.command".to_owned())));
+    }
+    if let Some(container) = &task.container {
+        words.extend(container.bundle.clone().map(|it| (it, "container.bundle".to_owned())));
+        words.extend(container.image.clone().map(|it| (it, "container.image".to_owned())));
+        words.extend(
+            container
+                .packages
+                .values()
+                .map(|it| (it.from.clone(), "container.packages".to_owned())),
+        );
+        words.extend(
+            container.secrets.values().map(|it| (it.from.clone(), "container.secrets".to_owned())),
+        );
+    }
+    words.sort_by_key(|it| std::cmp::Reverse(it.0.len()));
+    words.iter().filter(|it| !it.0.is_empty()).fold(reason.to_owned(), |text, (word, field)| {
+        // A short name, such as `a`, also stands in the words around it.
+        match word.contains('/') {
+            true => text.replace(word, field),
+            false => text.replace(&format!("\"{word}\""), field).replacen(
+                &format!("{word}: "),
+                &format!("{field}: "),
+                1,
+            ),
+        }
+    })
 }
 
 /// Returns whether the borglet sets a variable by itself.
@@ -28,9 +76,10 @@ fn is_borglets(task: &WantedTask, name: &str) -> bool {
 }
 
 fn fill(word: &str, value_of: &impl Fn(&str) -> Option<String>) -> String {
-    if word.contains(char::is_whitespace) {
-        return word.to_owned();
-    }
+    if word.contains(char::is_whitespace) { word.to_owned() } else { replaced(word, value_of) }
+}
+
+fn replaced(word: &str, value_of: &impl Fn(&str) -> Option<String>) -> String {
     let mut filled = String::new();
     let mut rest = word;
     while let Some((before, after)) = rest.split_once('$') {
@@ -104,5 +153,21 @@ mod tests {
         task.command = cases.iter().map(|(word, _)| (*word).to_owned()).collect();
         let expected: Vec<&str> = cases.iter().map(|(_, filled)| *filled).collect();
         assert_eq!(filled(&task, value_of), expected);
+
+        let env = env.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        for (program, reason, expected) in [
+            ("/home/ann/plan", "/home/ann/plan: No such file", "run.command: No such file"),
+            ("$KEPT_DB/run", "/tmp/kept/db/run: No such file", "run.command: No such file"),
+            ("e", "e: No such file", "run.command: No such file"),
+            ("e", "exec: \"e\" not found", "exec: run.command not found"),
+            (
+                "sh",
+                "package tools: /t.tar is missing",
+                "package tools: container.packages is missing",
+            ),
+        ] {
+            task.command = vec![program.to_owned()];
+            assert_eq!(without_private_words(reason, &task, &env), expected);
+        }
     }
 }

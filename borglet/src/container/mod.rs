@@ -28,6 +28,7 @@ use std::sync::Arc;
 use borglet_init::Exit;
 use cell::borglet::WantedTask;
 
+pub(crate) use self::command::without_private_words;
 pub(crate) use self::cri::{Cri, SOCKET_DEFAULT};
 pub(crate) use self::oci::remove_groups;
 pub(crate) use self::shim::{Settings, Shim, oom_score_adj};

@@ -18,7 +18,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::task::spawn_blocking;
 
-use super::command::filled;
+use super::command::{filled, paths};
 use super::spare::{FirstProcess, NotLaunched};
 use super::{Contained, Containers, Found, Keep, Spare, oci};
 use crate::cgroup::Limits;
@@ -77,7 +77,11 @@ impl Shim {
         let (container, command, cgroups, env) = match bundle {
             None => {
                 let files_max = wanted.container.as_ref().and_then(|it| it.files_max);
+                let value_of = |name: &str| {
+                    task.env.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone())
+                };
                 let process = Process {
+                    paths: paths(wanted, value_of),
                     ids: task.record.given.ids,
                     groups: task
                         .record
@@ -100,12 +104,8 @@ impl Shim {
                 if wanted.command.is_empty() {
                     return Err("field `run.command`: must not be empty".to_owned());
                 }
-                let env = task.env.clone();
-                let value_of = |name: &str| {
-                    env.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone())
-                };
                 let command = filled(wanted, value_of);
-                (Container::Process(process), command, task.group.folders(), env)
+                (Container::Process(process), command, task.group.folders(), task.env.clone())
             }
             Some(bundle) => {
                 let runtime = self.settings.oci_runtime.as_ref().ok_or(

@@ -271,11 +271,14 @@ impl Cell {
         self.send("submit", job);
     }
 
-    /// Waits until the cell has adopted the rules that know services and scaling.
+    /// Waits until the cell has adopted the newest rules.
     pub(crate) fn wait_for_newest_rules(&self) {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/service.yaml");
+        let file = self.folder.path().join("newest.json");
+        let job = r#"{"name": "newest", "priority": 0, "limit": {}, "run": {"command": ["true"], "max_running": 1}}"#;
+        std::fs::write(&file, job).unwrap();
         until("the cell has the newest rules", || {
-            (self.borgcfg(&["apply", file, "--plan"]).code == Some(0)).then_some(())
+            (self.borgcfg(&["apply", file.to_str().unwrap(), "--plan"]).code == Some(0))
+                .then_some(())
         });
     }
 

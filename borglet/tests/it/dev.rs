@@ -159,7 +159,8 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     let up =
         ["dev", "up", "--masters", "3", "--borglets", "2", "--port", &port, "--prefix", &prefix];
     let told = local.borgcfg(&up).out();
-    assert!(told.contains("borgcfg submit examples/hello.yaml"), "{told}");
+    assert!(told.contains("\nborgcfg run --cpu 100m -- echo hello\n"), "{told}");
+    assert_eq!(local.borgcfg(&["run", "--cpu", "100m", "--", "echo", "hello"]).out(), "hello\n");
     assert_eq!(local.borgcfg(&up).out(), told, "it runs already");
     assert!(local.borgcfg(&["dev", "up", "--optimize"]).out().contains("the optimizer places"));
     let example = format!("{}/../examples/hello.yaml", env!("CARGO_MANIFEST_DIR"));

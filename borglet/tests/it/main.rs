@@ -32,6 +32,7 @@ mod rootless;
 mod secrets;
 mod services;
 mod sharing;
+mod slurm;
 mod soak;
 mod tasks;
 mod users;

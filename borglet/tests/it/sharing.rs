@@ -184,6 +184,9 @@ fn tasks_run_as_their_owners_but_never_as_root_and_revoking_names_and_kills_jobs
         assert!(output(&cell, &script("b", user, "id -u")).parse::<u32>().unwrap() >= 300_000);
     }
 
+    cell.submit(&once("private", &["/home/ann/private-plan"]));
+    assert!(cell.cause("private").contains("could not be started: run.command: No such file"));
+
     host.login(&cell, "ann");
     cell.submit(&script("stays", "ann", "exec sleep infinity"));
     let told = cell.borgcfg(&["revoke", "user/ann"]).out();

@@ -196,6 +196,29 @@ fn a_command_at_a_terminal_gets_one_and_gives_it_back() {
 }
 
 #[test]
+fn run_gives_a_shell_at_a_terminal_and_frees_its_room_at_logout() {
+    let can_make = rustix::fs::open("/dev/ptmx", OFlags::RDWR, Mode::empty()).is_ok();
+    if !can_run() || !test_support::requires("/dev/ptmx", can_make) {
+        return;
+    }
+    let cell = Cell::new(1);
+    cell.wait_for_newest_rules();
+    let mut typist = Typist::new();
+    let before = typist.settings();
+    let mut shell = typist.start(&cell, &["run", "--name", "shell"]);
+    cell.wait("shell", "running");
+    until("the terminal is lent", || (typist.settings() != before).then_some(()));
+    typist.press("(echo \"in\" $BORG_TASK; exec sleep infinity)\r");
+    typist.see("in shell/0");
+    typist.press("\x03");
+    typist.press("echo \"it\" ended\r");
+    typist.see("it ended");
+    typist.press("exit 7\r");
+    assert_eq!((shell.wait().unwrap().code(), typist.settings()), (Some(7), before));
+    cell.wait("shell", "killed");
+}
+
+#[test]
 fn a_machine_that_goes_away_is_named() {
     if !can_run() {
         return;

@@ -165,6 +165,7 @@ impl Backlog {
     /// back off.
     fn note(&mut self, state: &State, id: TaskId) -> bool {
         match state.record(id).phase {
+            Phase::Waiting { .. } if state.record(id).is_unadmitted() => false,
             Phase::Waiting { not_before, .. } if not_before > state.now() => {
                 self.backing_off.insert((not_before, state.key(id)));
                 false

@@ -3,21 +3,30 @@
 //! The leader keeps the queue from pass to pass, for its reservations and the discipline's notes. Before each pass the
 //! queue is compared with the state, so a refused or lost proposal needs no undoing. A new leader begins with an empty one.
 
+use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::borglet::TaskKey;
 use cell::live::{EvictCause, GRACE_MS_MAX_IN_THE_WAY, JobRecord, Left, Phase, State, Timestamp};
 use cell::queue::{PastUsage, QueueSettings};
-use cell::{Band, Cell, Host, JobId, MachineId, Resources, TaskId, TaskState, UserId};
+use cell::{Cell, Host, JobId, MachineId, Priority, Resources, TaskId, TaskState, UserId};
 use scheduler::queue::{DISCIPLINES, Forecast, Gang, JobQueue, Ticket, discipline_of};
 use scheduler::{Occupancy, PassOptions, Session, Snapshot, Step};
 
+use crate::hidden_rules::HiddenRules;
 use crate::live_pass::{Planned, without_budgets_below};
+
+mod obstacles;
 
 /// Most waiting tasks of one job that a pass sees, and most reservations that it makes, so that no job holds the others
 /// up. The second is Slurm's default.
 const OFFERED_COUNT_MAX: usize = 5000;
 const RESERVATION_COUNT_MAX: usize = 500;
+
+/// Time that a task without a limit takes in a plan: a century. It then ends after all others, so the job at the head
+/// still gets a reservation, and no such task is backfilled onto that.
+const ENDLESS_MS: u64 = 100 * 365 * 86_400_000;
 
 /// A task that the queue should have.
 #[derive(Clone, Copy, Debug)]
@@ -26,12 +35,12 @@ struct Claim {
     version: u32,
     ticket: Ticket,
     since: Option<Timestamp>,
-    /// What may change without a new version: the limit, the number of machines to avoid, and the task's own machine.
-    needs: (Resources, usize, Option<MachineId>),
+    /// What may change without a new version: the limit, a checksum of the machines to avoid, and the task's own machine.
+    needs: (Resources, u64, Option<MachineId>),
 }
 
 /// What a pass of the batch queue needs to know of a state beside its cell.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct QueuePass {
     now: Timestamp,
     settings: QueueSettings,
@@ -39,6 +48,10 @@ pub(crate) struct QueuePass {
     /// Numbers of all queued jobs that have not ended.
     living: BTreeSet<u64>,
     usages: Vec<(UserId, PastUsage)>,
+    has_rules_4: bool,
+    hidden: HiddenRules,
+    /// Waiting jobs, each with the jobs of lower bands that the queue itself does not preempt for it.
+    obstacles: Vec<(JobId, Vec<JobId>)>,
 }
 
 /// The queue between two passes.
@@ -59,6 +72,8 @@ struct Seen {
     machines: Vec<Option<[f64; 4]>>,
     /// Number of tasks on them that are not of the queue.
     other_count: usize,
+    /// The room that the pass left on each machine. It also grows when a task's reservation or limit falls.
+    free: Vec<[i64; 6]>,
     /// Whether the pass respected the disruption budgets of lower bands. Passes take turns, so that a budget holds within
     /// its band and blocks no higher one.
     kept_budgets: bool,
@@ -79,13 +94,20 @@ impl Kept {
     }
 }
 
-fn ticket(job: &JobRecord, band: Band) -> Ticket {
+fn ticket(state: &State, slot: JobId) -> Ticket {
+    let (job, priority) = (state.job_at(slot), state.cell().job(slot).priority);
     let (run, mut ticket) = (&job.spec.run, Ticket::default());
     // Reservations bear a short delay, but not an hour's grace.
     let late_ms = (u64::from(run.grace_seconds) * 1000).saturating_sub(GRACE_MS_MAX_IN_THE_WAY);
     ticket.left_ms = run.time_limit_seconds.map(|it| u64::from(it) * 1000 + late_ms);
     ticket.restarts = true;
-    ticket.is_protected = band.is_prod() || job.spec.max_disrupted.is_some();
+    ticket.is_protected = priority.band().is_prod()
+        || job.spec.max_disrupted.is_some()
+        || !state.preempts_within_band();
+    if state.rules() >= 4 {
+        ticket.left_ms = ticket.left_ms.or(Some(ENDLESS_MS));
+        ticket.rank = (state.paid_band(slot) < priority.band()).then_some(Priority::FREE_MAX);
+    }
     ticket.gang = run.gang.then(|| {
         let mut gang = Gang::default();
         (gang.min, gang.rack) = (run.gang_min.map(|_| job.gang_min_left()), run.gang_rack);
@@ -116,17 +138,24 @@ fn submitted(job: &JobRecord, phase: &Phase) -> u64 {
 impl QueuePass {
     pub(crate) fn new(state: &State, now: Timestamp) -> Self {
         let (mut claims, mut living) = (BTreeMap::new(), BTreeSet::new());
-        for (slot, job) in
-            state.jobs().filter(|(slot, job)| job.ended.is_none() && state.is_queued(*slot))
-        {
+        let queued =
+            || state.jobs().filter(|(slot, job)| job.ended.is_none() && state.is_queued(*slot));
+        let waiting =
+            queued().map(|it| it.0).filter(|&slot| state.waiting_of(slot).next().is_some());
+        let waiting: BTreeSet<JobId> = waiting.collect();
+        let hidden = HiddenRules::new(state, &waiting);
+        for (slot, job) in queued() {
             living.insert(job.uid);
-            let ticket = ticket(job, state.cell().job(slot).priority.band());
+            let ticket = ticket(state, slot);
             let ids = || (0..).take(job.tasks.len()).map(|position| TaskId { job: slot, position });
             let claim = |id: TaskId| {
                 let (key, since) = (state.key(id), state.task_place(id).map(|it| it.since));
                 let (task, mut ticket) = (state.cell().task(id), ticket);
                 ticket.submitted = submitted(job, &state.record(id).phase);
-                let needs = (task.limit, task.avoid.len(), task.only_on);
+                let more = if since.is_none() { hidden.avoided_by(slot) } else { &[] };
+                let avoided = more.iter().map(|it| scheduler::mix(it.0.into()));
+                let avoided = avoided.fold(task.avoid.len() as u64, u64::wrapping_add);
+                let needs = (task.limit, avoided, task.only_on);
                 let claim = Claim { key, version: job.version, ticket, since, needs };
                 (since.is_some() || state.is_eligible(key, now)).then_some((id, claim))
             };
@@ -154,7 +183,17 @@ impl QueuePass {
         let usages = users
             .filter_map(|(at, user)| Some((UserId::from_index(at), *past.get(user)?)))
             .collect();
-        Self { now, settings: state.queue_settings().clone(), claims, living, usages }
+        let obstacles = obstacles::of(state, &waiting, now);
+        Self {
+            now,
+            settings: state.queue_settings().clone(),
+            claims,
+            living,
+            usages,
+            has_rules_4: state.rules() >= 4,
+            hidden,
+            obstacles,
+        }
     }
 
     pub(crate) fn has_jobs(&self) -> bool {
@@ -165,15 +204,25 @@ impl QueuePass {
         self.claims.iter().filter(|(_, claim)| claim.since.is_none()).map(|(&id, _)| id)
     }
 
-    /// Returns the cell in which no disruption budget of a lower band holds up the most important waiting job.
-    fn cell_for(&self, cell: &Cell, occupancy: &Occupancy) -> Option<Cell> {
-        let band = self.waiting().map(|id| cell.job(id.job).priority.band()).max()?;
-        without_budgets_below(cell, occupancy, band)
+    /// Returns the cell for a pass. With `lifts_budgets`, no disruption budget of a lower band holds up the most important
+    /// waiting job.
+    fn cell_for<'c>(
+        &self,
+        cell: &'c Cell,
+        occupancy: &Occupancy,
+        lifts_budgets: bool,
+    ) -> Cow<'c, Cell> {
+        let cell = self.hidden.applied_to(cell);
+        let band =
+            lifts_budgets.then(|| self.waiting().map(|id| cell.job(id.job).priority.band()).max());
+        band.flatten()
+            .and_then(|it| without_budgets_below(&cell, occupancy, it))
+            .map_or(cell, Cow::Owned)
     }
 
     /// Brings a queue up to date, or makes one.
     fn follow(self, kept: Option<Kept>, snapshot: &Snapshot<'_>) -> Kept {
-        let Self { now, settings, claims, living, usages } = self;
+        let Self { now, settings, claims, living, usages, has_rules_4, .. } = self;
         let Kept { mut queue, claims: before, mut away, mut seen, .. } =
             kept.filter(|it| it.settings == settings).unwrap_or_else(|| {
                 let named = discipline_of(&settings).unwrap_or(&DISCIPLINES[0]);
@@ -191,8 +240,18 @@ impl QueuePass {
         for (id, runs) in queue.tasks().collect::<Vec<_>>() {
             let old = &before[&id];
             let is_same = |new: &Claim| {
-                (new.key, new.version, new.needs, new.ticket.gang, new.since.is_some())
-                    == (old.key, old.version, old.needs, old.ticket.gang, runs)
+                // A waiting task that is restarted goes to the end of the queue.
+                let terms = |it: &Ticket| {
+                    (
+                        it.gang,
+                        it.rank,
+                        it.is_protected,
+                        it.left_ms,
+                        (!runs && has_rules_4).then_some(it.submitted),
+                    )
+                };
+                (new.key, new.version, new.needs, terms(&new.ticket), new.since.is_some())
+                    == (old.key, old.version, old.needs, terms(&old.ticket), runs)
             };
             match claims.get(&id).is_some_and(is_same) {
                 true => queue.refresh(snapshot, id),
@@ -223,12 +282,17 @@ impl QueuePass {
             .collect();
         let all_count: usize = rows().map(|row| snapshot.tasks_on(row).len()).sum();
         let other_count = all_count.saturating_sub(queue.tasks().filter(|it| it.1).count());
+        let has_more = |(row, before): (usize, &[i64; 6])| {
+            snapshot.free(row).iter().zip(before).any(|(a, b)| a > b)
+        };
         if machines != seen.machines {
             queue.machines_changed();
-        } else if other_count < seen.other_count {
+        } else if other_count < seen.other_count
+            || (has_rules_4 && rows().zip(&seen.free).any(has_more))
+        {
             queue.room_appeared();
         }
-        seen = Seen { machines, other_count, kept_budgets: !seen.kept_budgets };
+        seen = Seen { machines, other_count, free: Vec::new(), kept_budgets: !seen.kept_budgets };
         Kept { settings, queue, claims, away, seen }
     }
 
@@ -246,10 +310,27 @@ impl QueuePass {
         options: &PassOptions<'_>,
     ) -> QueuePlan {
         let lifts_budgets = kept.as_ref().is_some_and(|it| it.seen.kept_budgets);
-        let (changed, now) =
-            (lifts_budgets.then(|| self.cell_for(cell, &occupancy)).flatten(), self.now);
-        let snapshot = Snapshot::resume(changed.as_ref().unwrap_or(cell), occupancy);
-        let Kept { settings, queue, claims, away, seen } = self.follow(kept, &snapshot);
+        let spare = (!self.obstacles.is_empty()).then(|| (self.clone(), occupancy.clone()));
+        let mut plan = self.plan(kept, lifts_budgets, cell, occupancy, options);
+        if let Some((pass, occupancy)) =
+            spare.filter(|_| plan.planned.is_empty() && plan.preempted.is_empty())
+        {
+            plan.planned = pass.past_obstacles(cell, &occupancy, options);
+        }
+        plan
+    }
+
+    fn plan(
+        self,
+        kept: Option<Kept>,
+        lifts_budgets: bool,
+        cell: &Cell,
+        occupancy: Occupancy,
+        options: &PassOptions<'_>,
+    ) -> QueuePlan {
+        let (changed, now) = (self.cell_for(cell, &occupancy, lifts_budgets), self.now);
+        let snapshot = Snapshot::resume(&changed, occupancy);
+        let Kept { settings, queue, claims, away, mut seen } = self.follow(kept, &snapshot);
         let mut session = Session::new(snapshot, options);
         session.set_job_queue(queue);
         let (mut plan, mut victims) = (QueuePlan::default(), Vec::<(TaskId, TaskId)>::new());
@@ -289,6 +370,8 @@ impl QueuePass {
                 }
             }
         }
+        let snapshot = session.snapshot();
+        seen.free = (0..snapshot.machine_count()).map(|row| snapshot.free(row)).collect();
         plan.kept =
             session.into_job_queue().map(|queue| Kept { settings, queue, claims, away, seen });
         plan
@@ -301,11 +384,44 @@ impl QueuePass {
         occupancy: Occupancy,
         options: &PassOptions<'_>,
     ) -> Vec<Forecast> {
-        let changed = self.cell_for(cell, &occupancy);
-        let snapshot = Snapshot::resume(changed.as_ref().unwrap_or(cell), occupancy);
+        let (changed, now) = (self.cell_for(cell, &occupancy, true), self.now);
+        let snapshot = Snapshot::resume(&changed, occupancy);
         let queue = self.fresh_queue(&snapshot);
         let mut session = Session::new(snapshot, options);
         session.set_job_queue(queue);
-        session.forecast()
+        let mut all = session.forecast();
+        for forecast in &mut all {
+            forecast.start_ms.take_if(|at_ms| *at_ms > now.0 + ENDLESS_MS / 2);
+        }
+        all
+    }
+
+    /// Returns the machines that are reserved for jobs ahead of one that has places, each with such a job.
+    pub(crate) fn reserved_ahead_of(
+        self,
+        slot: JobId,
+        cell: &Cell,
+        occupancy: Occupancy,
+        options: &PassOptions<'_>,
+    ) -> BTreeMap<MachineId, JobId> {
+        let turn = |(id, claim): (&TaskId, &Claim)| {
+            (
+                Reverse(claim.ticket.rank.unwrap_or(cell.job(id.job).priority)),
+                claim.ticket.submitted,
+            )
+        };
+        let own = self.claims.iter().find(|it| it.0.job == slot && it.1.since.is_some()).map(turn);
+        let ahead = self.claims.iter().filter(|it| it.1.since.is_none() && Some(turn(*it)) < own);
+        let ahead: BTreeSet<JobId> = ahead.map(|it| it.0.job).filter(|&it| it != slot).collect();
+        if ahead.is_empty() {
+            return BTreeMap::new();
+        }
+        let machines: Vec<_> =
+            (0..occupancy.machine_count()).map(|row| occupancy.slot(row).machine).collect();
+        let all = self.forecast(cell, occupancy, options);
+        let reserved = all
+            .iter()
+            .flat_map(|it| it.reserved.iter().map(|&row| (machines[row], it.tasks[0].job)));
+        reserved.filter(|it| ahead.contains(&it.1)).collect()
     }
 }

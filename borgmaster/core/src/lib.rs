@@ -27,6 +27,7 @@
 //!   changes of the occupancy wait until the pass is over.
 //! - `live_pass`: the passes themselves, in which lower bands give way to higher ones.
 //! - `job_queue`: the passes of the batch queue, for gangs and for jobs under a discipline.
+//! - `hidden_rules`: what both have to heed beside the cell. `reassign`: the pass for tasks that wait behind stopping ones.
 //! - `migration`: the pass that moves running tasks so that waiting ones can start, if an operator turns it on.
 //! - `occupancy`: the scheduler's view of the cell, kept current by the changes of each applied
 //!   entry.
@@ -64,6 +65,7 @@ mod codec;
 mod drain;
 mod evictions;
 mod health;
+mod hidden_rules;
 mod job_queue;
 mod link;
 mod live_pass;
@@ -74,6 +76,7 @@ mod occupancy;
 mod outside;
 mod plan;
 mod publisher;
+mod reassign;
 mod reclaim;
 mod request;
 mod rollout;
@@ -102,6 +105,7 @@ pub use mirror::{Batch, BatchPlan, Mirror};
 pub use occupancy::LiveOccupancy;
 pub use plan::{PlanRequest, PlanResult};
 pub use publisher::Published;
+pub use reassign::reassignments;
 pub use request::check_settings;
 pub use schedule::{TimeZones, check_schedule, next_times};
 pub use single_replica::{Machines, SingleReplica};

@@ -10,6 +10,8 @@ use cell::live::State;
 use cell::{Band, Cell, Host, JobId, MachineId, TaskId};
 use scheduler::{Occupancy, PassOptions, Snapshot, pass_on};
 
+use crate::hidden_rules::HiddenRules;
+
 /// One assignment of a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Planned {
@@ -29,6 +31,7 @@ pub struct Planned {
 #[derive(Debug)]
 pub struct LivePass {
     budgets_yield: bool,
+    hidden: HiddenRules,
     /// Jobs of the queue with fixed ports, each with the jobs that have to give these up.
     port_holders: BTreeMap<JobId, Vec<JobId>>,
 }
@@ -38,14 +41,16 @@ impl LivePass {
     #[must_use]
     pub fn new(state: &State, queue: &[TaskId]) -> Self {
         let has_ports = |job: &JobId| !state.cell().job(*job).ports.is_empty();
-        let wanting: BTreeSet<JobId> = queue.iter().map(|it| it.job).filter(has_ports).collect();
+        let jobs: BTreeSet<JobId> =
+            queue.chunk_by(|a, b| a.job == b.job).map(|it| it[0].job).collect();
         let holders = |to: JobId| {
             let jobs = state.jobs().filter(|(_, job)| job.ended.is_none());
             (to, jobs.map(|(slot, _)| slot).filter(|&it| state.yields_ports(it, to)).collect())
         };
-        let port_holders = wanting.into_iter().map(holders);
+        let port_holders = jobs.iter().copied().filter(has_ports).map(holders);
         Self {
             budgets_yield: state.rules() >= 3,
+            hidden: HiddenRules::new(state, &jobs),
             port_holders: port_holders.filter(|(_, it): &(_, Vec<_>)| !it.is_empty()).collect(),
         }
     }
@@ -59,7 +64,7 @@ impl LivePass {
         queue: &[TaskId],
         options: &PassOptions<'_>,
     ) -> Vec<Planned> {
-        let mut planned = Vec::new();
+        let (mut planned, cell) = (Vec::new(), &*self.hidden.applied_to(cell));
         let mut occupancy = pass(cell, occupancy, queue, options, &mut planned);
         if !self.budgets_yield {
             return planned;
@@ -92,7 +97,7 @@ impl LivePass {
 }
 
 /// Runs one pass of the policy, adds its assignments to `planned`, and returns the occupancy after them.
-fn pass(
+pub(crate) fn pass(
     cell: &Cell,
     occupancy: Occupancy,
     queue: &[TaskId],
@@ -114,7 +119,11 @@ fn pass(
 }
 
 /// Iterates over the tasks of a job that have a place.
-fn placed(cell: &Cell, occupancy: &Occupancy, job: JobId) -> impl Iterator<Item = TaskId> {
+pub(crate) fn placed(
+    cell: &Cell,
+    occupancy: &Occupancy,
+    job: JobId,
+) -> impl Iterator<Item = TaskId> {
     let positions = (0..).take(cell.job(job).tasks.len());
     let tasks = positions.map(move |position| TaskId { job, position });
     tasks.filter(|&task| occupancy.placement(task).is_some())

@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{
-    Applied, Assignment, Change, Entry, EvictCause, Op, Refusal, State, Target, Timestamp,
+    Applied, Assignment, Change, Entry, EvictCause, ExtendedOp, Op, Refusal, State, Target,
+    Timestamp,
 };
 use cell::{Cell, Host, TaskId};
 use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
@@ -23,6 +24,7 @@ use crate::live_pass::{LivePass, Planned};
 use crate::migration::{self, MigrationPass, PlannedMigration};
 use crate::occupancy::LiveOccupancy;
 use crate::outside::Look;
+use crate::reassign::{self, ReassignPass, Reassignment};
 use crate::{Core, Output, PROPOSE_AGAIN_MS, stats};
 
 /// Maximum number of assignments in one entry. Applying them takes a replica about a millisecond,
@@ -50,7 +52,12 @@ pub(crate) struct Planner {
     batch: Batch,
     /// Time of migration's last look at the state.
     migration_looked_at: Timestamp,
+    /// Time of the last look for tasks that could start sooner, and the last task that it tried.
+    reassigned: (Timestamp, Option<TaskId>),
 }
+
+/// Number of the scheduler that reassigns tasks.
+const REASSIGN: u32 = u32::MAX - 2;
 
 /// Number of migration's scheduler.
 const MIGRATION: u32 = u32::MAX - 1;
@@ -73,6 +80,7 @@ enum Pass {
     Tasks(LivePass),
     Batch(Box<(QueuePass, Option<Kept>)>),
     Migration(Box<MigrationPass>),
+    Reassign(Box<ReassignPass>),
 }
 
 /// A scheduling pass that is ready to run.
@@ -108,6 +116,7 @@ pub struct PlanResult {
     preempted: Vec<TaskId>,
     kept: Option<Box<Kept>>,
     migrations: Vec<PlannedMigration>,
+    reassignments: Vec<Reassignment>,
 }
 
 impl PlanRequest {
@@ -116,7 +125,7 @@ impl PlanRequest {
     pub fn run(self) -> PlanResult {
         let options = pass_options(self.policy, self.seed);
         let occupancy = Arc::unwrap_or_clone(self.occupancy);
-        let mut migrations = Vec::new();
+        let (mut migrations, mut reassignments) = (Vec::new(), Vec::new());
         let QueuePlan { planned, preempted, kept } = match self.pass {
             Pass::Tasks(pass) => QueuePlan {
                 planned: pass.run(&self.cell, occupancy, &self.queue, &options),
@@ -125,6 +134,10 @@ impl PlanRequest {
             Pass::Batch(both) => both.0.run(both.1, &self.cell, occupancy, &options),
             Pass::Migration(pass) => {
                 migrations = pass.run(self.cell, occupancy, &options);
+                QueuePlan::default()
+            }
+            Pass::Reassign(pass) => {
+                reassignments = pass.run(&self.cell, occupancy, &options);
                 QueuePlan::default()
             }
         };
@@ -136,6 +149,7 @@ impl PlanRequest {
             preempted,
             kept: kept.map(Box::new),
             migrations,
+            reassignments,
         }
     }
 }
@@ -188,6 +202,7 @@ impl Planner {
         self.batch = Batch::default();
         // The next leader's clock may be behind.
         self.migration_looked_at = Timestamp::default();
+        self.reassigned = Default::default();
     }
 
     /// Starts anew with another state, which a snapshot brought.
@@ -216,7 +231,10 @@ impl Planner {
             };
             state.has_task(TaskId { job, position: 0 }) && state.is_queued(job)
         };
-        let configures = entry.commands.iter().any(|it| matches!(it.op, Op::ConfigureQueue(_)));
+        let configures = entry.commands.iter().any(|it| {
+            matches!(it.op, Op::ConfigureQueue(_))
+                || matches!(it.op.extended(), Some(ExtendedOp::Set(_)))
+        });
         if configures || applied.changes.iter().any(queues) {
             (self.batch.looked, self.batch.is_unused) = (None, false);
         }
@@ -300,7 +318,7 @@ impl Core {
         }
         if self.state.waiting_count() == 0 {
             planner.backlog.values_mut().for_each(Backlog::clear);
-            return;
+            return self.plan_reassignment(now, out);
         }
         planner.news_count += u64::from(look == Look::Everything);
         for scheduler in (0..count).filter(|_| look != Look::Nothing) {
@@ -308,6 +326,23 @@ impl Core {
         }
         self.plan_batch(now, out);
         self.plan_migration(now, out);
+        self.plan_reassignment(now, out);
+    }
+
+    /// Starts a pass for tasks that wait for their room and could start sooner elsewhere, if there are any.
+    fn plan_reassignment(&mut self, now: Timestamp, out: &mut Vec<Output>) {
+        let (state, planner) = (&self.state, &mut self.planner);
+        let (looked_at, cursor) = &mut planner.reassigned;
+        if state.assigned().next().is_none()
+            || now.since_ms(*looked_at) < reassign::PAUSE_MS
+            || planner.planning.contains_key(&REASSIGN)
+        {
+            return;
+        }
+        *looked_at = now;
+        if let Some(pass) = ReassignPass::new(state, now, cursor) {
+            self.start_pass(REASSIGN, Vec::new(), Pass::Reassign(Box::new(pass)), out);
+        }
     }
 
     /// Starts a pass of migration if it is turned on and due.
@@ -406,8 +441,16 @@ impl Core {
 
     /// Proposes those assignments of a finished plan that still make sense.
     pub(crate) fn planned(&mut self, now: Timestamp, result: PlanResult, out: &mut Vec<Output>) {
-        let PlanResult { scheduler, origin, examined_count, planned, preempted, kept, migrations } =
-            result;
+        let PlanResult {
+            scheduler,
+            origin,
+            examined_count,
+            planned,
+            preempted,
+            kept,
+            migrations,
+            reassignments,
+        } = result;
         let (state, planner) = (&self.state, &mut self.planner);
         let Some(leader) = &mut self.leader else { return };
         if planner.planning.get(&scheduler) != Some(&origin.pass) {
@@ -416,6 +459,12 @@ impl Core {
         planner.planning.remove(&scheduler);
         if scheduler == MIGRATION {
             for op in migration::still_possible(state, now, &origin, &migrations) {
+                self.propose(now, op, out);
+            }
+            return;
+        }
+        if scheduler == REASSIGN {
+            if let Some(op) = reassign::still_sooner(state, now, &origin, reassignments) {
                 self.propose(now, op, out);
             }
             return;

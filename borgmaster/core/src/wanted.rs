@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cell::borglet::{FORMAT_ATTRIBUTE, Incarnation, Stop, WantedTask};
+use cell::borglet::{FORMAT_ATTRIBUTE, Incarnation, PATH_VARIABLES, Stop, WantedTask};
 use cell::container::ContainerSpec;
 use cell::live::{GRACE_MS_MAX_IN_THE_WAY, Phase, State};
+use cell::spec::RunSpec;
 use cell::{JobKind, MachineId, TaskId};
 
 use crate::WantedSet;
@@ -74,6 +75,7 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
         container => container.clone(),
     };
     let container = if run.gang { Some(with_rank(state, id, container).into()) } else { container };
+    let container = with_paths(&program.run, container);
     Some(WantedTask {
         key: state.key(id),
         incarnation,
@@ -96,6 +98,22 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
             }
         }),
     })
+}
+
+/// Adds the variables that tell a borglet the program's working directory and output files.
+fn with_paths(
+    run: &RunSpec,
+    mut container: Option<Arc<ContainerSpec>>,
+) -> Option<Arc<ContainerSpec>> {
+    let run = run.extended();
+    for (name, path) in
+        PATH_VARIABLES.into_iter().zip([run.working_directory, run.output, run.error_output])
+    {
+        if let Some(path) = path {
+            Arc::make_mut(container.get_or_insert_default()).env.insert(name.to_owned(), path);
+        }
+    }
+    container
 }
 
 /// Adds the variables by which the tasks of a gang find each other, under the names that `torch.distributed` reads.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{End, Header};
-use crate::live::{Entry, JobRecord, MachineRecord, Saving, Session, State};
+use crate::live::{Entry, JobRecord, MachineRecord, Op, Saving, Session, State};
 
 /// Line after the header, as it is written.
 #[derive(Serialize)]
@@ -107,7 +107,8 @@ pub fn write<E: Borrow<Entry>>(
         }
         let entry: Option<&Entry> = entry.as_ref().map(Borrow::borrow);
         let mut commands = entry.iter().flat_map(|it| &it.commands);
-        sink.put(&match commands.any(|it| it.op.extended().is_some()) {
+        let is_newer = |op: &Op| matches!(op, Op::Adopt { rules: 4.. }) || op.extended().is_some();
+        sink.put(&match commands.any(|it| is_newer(&it.op)) {
             true => Line::EntryOfNewerVersion(index, entry),
             false => Line::Entry(index, entry),
         })?;

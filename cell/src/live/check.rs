@@ -60,7 +60,7 @@ impl State {
         self.check_jobs(known, &mut faults);
         faults.extend(self.fault_of_choices());
         known.of.retain(|uid, _| self.slots.contains_key(uid));
-        if self.quota_used_afresh() != self.quota_used {
+        if !self.are_charges_right() {
             faults.push(Fault("quota in use is not that of the jobs".to_owned()));
         }
         if self.task_counts_afresh() != self.task_counts {
@@ -200,9 +200,13 @@ impl State {
                         TaskState::Pending
                     }
                 };
-                let is_at_home = self.home(id).is_none_or(|home| {
-                    self.task_place(id).is_none_or(|place| place.machine == home)
-                });
+                // An update may give a task its volume back while it runs elsewhere.
+                let is_at_home = self
+                    .home(id)
+                    .filter(|_| job.version == 1 || job.is_on_every_machine())
+                    .is_none_or(|home| {
+                        self.task_place(id).is_none_or(|place| place.machine == home)
+                    });
                 if seen.only_on != self.home(id) || !is_at_home {
                     let name = self.task_name(id);
                     faults.push(Fault(format!("{name} is not on its machine, or seen elsewhere")));

@@ -252,7 +252,7 @@ impl State {
         of(Kind::Machine, &(id, address, health, is_drained, is_removed, generation, spec_hash))
     }
 
-    /// Changes a task's record, and the hash with it.
+    /// Changes a task's record, and the hash and the quota in use with it.
     pub(super) fn change_task<T>(
         &mut self,
         id: TaskId,
@@ -262,13 +262,18 @@ impl State {
         let uid = job.uid;
         let record = &mut job.tasks[id.position as usize];
         self.sum.remove(record.hash);
+        let before = record.claim();
         let result = change(record);
         record.hash = of_task(uid, id.position, record);
         self.sum.add(record.hash);
+        let after = record.claim();
+        if before != after {
+            self.follow_task(id, before, after);
+        }
         result
     }
 
-    /// Changes a job's record except for its tasks, and the hash with it.
+    /// Changes a job's record except for its tasks, and the hash and the quota in use with it.
     pub(super) fn change_job<T>(
         &mut self,
         slot: JobId,
@@ -276,8 +281,13 @@ impl State {
     ) -> T {
         let job = self.jobs[slot.index()].as_mut().expect("a job has the slot");
         self.sum.remove(of_job(job));
+        let charged_by = |job: &JobRecord| (job.spec_hash, job.tasks.len(), job.ended.is_some());
+        let before = charged_by(job);
         let result = change(job);
         self.sum.add(of_job(job));
+        if before != charged_by(job) {
+            self.recharge(slot);
+        }
         result
     }
 

@@ -32,14 +32,16 @@ pub struct DataOf {
 }
 
 /// Keeps tasks off machines whose borglet does not know all fields of their container, tells no ports,
-/// or does not drain.
+/// does not drain, or opens no working directory and output files.
 pub(super) fn with_format(spec: &JobSpec, mut job: Job) -> Job {
     let has_new = spec.container.as_ref().is_some_and(|container| container.new_field().is_some());
     let has_files = spec.container.as_ref().is_some_and(|container| !container.files.is_empty());
-    if has_new || spec.service.is_some() || spec.run.drain_seconds.is_some() {
+    let run = spec.run.extended();
+    let has_paths = run.working_directory.or(run.output).or(run.error_output).is_some();
+    if has_paths || has_new || spec.service.is_some() || spec.run.drain_seconds.is_some() {
         job.constraints.push(Constraint {
             attribute: FORMAT_ATTRIBUTE.to_owned(),
-            predicate: Predicate::Greater(if has_files { 2 } else { 1 }),
+            predicate: Predicate::Greater(if has_paths { 3 } else { 1 + i64::from(has_files) }),
             strength: Strength::Hard,
         });
     }
@@ -95,6 +97,7 @@ impl State {
     pub(super) fn keep_data(&mut self, id: TaskId, machine: MachineId) {
         if keeps_data(&self.job_at(id.job).spec) {
             self.put_kept(self.data_of(id), Some(machine));
+            self.update_view(id, self.cell.task(id).state);
         }
     }
 

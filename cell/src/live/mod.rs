@@ -15,6 +15,7 @@
 //! - `details`: what borglets tell about single tasks. `choice`: who placed a task, and where it moves.
 //! - `history`: earlier specs of jobs, and canaries. `services`: where the tasks of jobs listen.
 //! - `schedule`: jobs that run at given times. `home`: tasks that belong to a machine.
+//! - `charge`: what tasks use of quota. `sooner`: where a task that waits for its room could start instead.
 //! - `queue`: the batch queue's settings, past usage, and gangs.
 //! - `extended`: operations and settings that are newer than the released types.
 //! - `rules`: which version of the rules holds, so that old logs give their old states.
@@ -31,6 +32,7 @@
 pub mod account;
 mod apply;
 mod blob;
+mod charge;
 mod check;
 mod choice;
 mod details;
@@ -54,6 +56,7 @@ mod schedule;
 mod services;
 mod session;
 mod settings;
+mod sooner;
 mod staged;
 mod standing;
 mod text;
@@ -64,7 +67,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-pub use apply::TryOut;
+pub use apply::{QuotaWait, TryOut};
 pub use blob::Blob;
 pub use check::{Fault, KnownSpecs};
 pub use choice::{Choice, Destination};
@@ -194,6 +197,10 @@ pub struct State {
     dead: BTreeSet<(Timestamp, u64)>,
     dependents: BTreeMap<u64, BTreeSet<u64>>,
     quota_used: BTreeMap<(String, Band), Amounts>,
+    /// Tasks that have a place, and wait for the room there.
+    assigned: BTreeSet<TaskId>,
+    /// Indexes of the tasks that wait to be admitted one by one, by the number of their job.
+    unadmitted: BTreeMap<u64, BTreeSet<u32>>,
     /// Number of each user's tasks that have not ended.
     task_counts: BTreeMap<UserId, u64>,
     sessions_of: BTreeMap<String, BTreeSet<u64>>,
@@ -270,6 +277,8 @@ impl State {
             dead: BTreeSet::new(),
             dependents: BTreeMap::new(),
             quota_used: BTreeMap::new(),
+            assigned: BTreeSet::new(),
+            unadmitted: BTreeMap::new(),
             task_counts: BTreeMap::new(),
             sessions_of: BTreeMap::new(),
             envelopes: BTreeMap::new(),
@@ -383,7 +392,7 @@ impl State {
                 && alloc_has_place()
                 && !self.waits_for_quota(job.uid)
                 && matches!(self.record(id).phase,
-                    Phase::Waiting { not_before, .. } if not_before <= now)
+                    Phase::Waiting { not_before, .. } if not_before <= now && not_before != charge::UNADMITTED)
         })
     }
 
@@ -506,7 +515,8 @@ impl State {
         }
         let is_down = |task: &TaskRecord| match &task.phase {
             Phase::Running { .. } => !job.is_outdated(task) && !job.does_well(task, now),
-            Phase::Waiting { .. } | Phase::Assigned(_) | Phase::Stopping { .. } => true,
+            Phase::Waiting { .. } => !task.is_unadmitted(),
+            Phase::Assigned(_) | Phase::Stopping { .. } => true,
             Phase::Dead { .. } => false,
         };
         // A task whose own machine is out of service would hold the others up until that is back.
@@ -613,8 +623,8 @@ impl State {
         self.quotas.values()
     }
 
-    /// Returns the quota that a user's jobs in a band use: the limits of all their tasks that have
-    /// not ended, by the newest spec.
+    /// Returns the quota that a user's jobs in a band use: the limits of all their admitted tasks that have
+    /// not ended, by the newest spec, and from version 4 of the rules on by their own if those are higher.
     #[must_use]
     pub fn quota_used(&self, user: &str, band: Band) -> Amounts {
         self.quota_used.get(&(user.to_owned(), band)).copied().unwrap_or_default()

@@ -21,6 +21,10 @@ pub(crate) struct QueueRecord {
     pub held: BTreeSet<u64>,
 }
 
+pub(super) fn has_finished(task: &TaskRecord) -> bool {
+    matches!(task.phase, Phase::Dead { cause: DeathCause::Finished, .. })
+}
+
 impl JobRecord {
     /// Returns whether some tasks of a gang have places, but fewer than its minimum, or not the first.
     #[must_use]
@@ -40,14 +44,31 @@ impl JobRecord {
         placed_count > 0 && out_count > 0 && (lacks_first || placed_count < self.gang_min_left())
     }
 
+    /// Returns whether a gang has to start anew although some of its tasks have finished: the others would wait for
+    /// these in vain.
+    pub(super) fn misses_finished_tasks(&self) -> bool {
+        let tasks = || self.tasks.iter().take(self.spec.count as usize);
+        let is_out = |task: &TaskRecord| {
+            matches!(
+                task.phase,
+                Phase::Waiting { .. } | Phase::Stopping { then: AfterStop::Requeue(_), .. }
+            )
+        };
+        let is_in = |task: &&TaskRecord| {
+            matches!(task.phase, Phase::Assigned(_) | Phase::Running { .. }) || has_finished(task)
+        };
+        tasks().any(has_finished)
+            && tasks().any(is_out)
+            && (tasks().take(1).any(is_out)
+                || tasks().filter(is_in).count() < self.gang_min() as usize)
+    }
+
     /// Returns the minimum of a gang without its tasks that have finished.
     #[must_use]
     pub fn gang_min_left(&self) -> u32 {
-        let tasks = (0..self.spec.count).zip(&self.tasks);
-        let is_done = |(_, task): &(u32, &TaskRecord)| {
-            matches!(task.phase, Phase::Dead { cause: DeathCause::Finished, .. })
-        };
-        tasks.filter(is_done).fold(self.gang_min(), |min, _| min.saturating_sub(1))
+        let finished =
+            self.tasks.iter().take(self.spec.count as usize).filter(|it| has_finished(it));
+        finished.fold(self.gang_min(), |min, _| min.saturating_sub(1))
     }
 
     /// Returns whether a gang can never be whole again: its first task, or too many, have failed for good or were killed.
@@ -79,20 +100,25 @@ impl State {
     }
 
     /// Returns whether a job's tasks wait in the batch queue: those of a gang, and under a discipline those of every job
-    /// that ends, has no fixed port, and is not bound to allocs or to every machine.
+    /// that ends, has no fixed port, and is not bound to allocs or to every machine. With the setting `services_queue` all
+    /// jobs below production do that are not in allocs.
     ///
     /// # Panics
     /// If no job has the slot.
     #[must_use]
     pub fn is_queued(&self, slot: JobId) -> bool {
         let (record, job) = (self.job_at(slot), self.cell.job(slot));
+        let is_service = || {
+            record.spec.run.restart == RestartPolicy::Always
+                || !job.ports.is_empty()
+                || job.tied_to_machines
+        };
         record.spec.run.gang
             || self.queue.settings.discipline.is_some()
-                && record.spec.run.restart != RestartPolicy::Always
                 && job.kind == JobKind::Job
                 && job.alloc_set.is_none()
-                && job.ports.is_empty()
-                && !job.tied_to_machines
+                && (!is_service()
+                    || (self.extended.settings.services_queue && !job.priority.band().is_prod()))
     }
 
     /// Returns whether the job with this number waits for quota.

@@ -68,6 +68,12 @@ impl Amounts {
         }
     }
 
+    /// Returns the larger amount of each resource.
+    #[must_use]
+    pub const fn most(self, other: Self) -> Self {
+        self.plus(other.minus(self))
+    }
+
     /// Returns the first resource of which `self` has more than `other`.
     #[must_use]
     pub const fn exceeds(&self, other: &Self) -> Option<&'static str> {
@@ -82,6 +88,12 @@ impl Amounts {
         } else {
             None
         }
+    }
+}
+
+impl std::iter::Sum for Amounts {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), Self::plus)
     }
 }
 

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::account::Account;
 use super::op::{EvictCause, Timestamp};
+use super::quota::Amounts;
+use crate::band::Band;
 use crate::borglet::{ExitCause, Incarnation};
 use crate::cow::CowVec;
 use crate::id::{MachineId, TaskId};
@@ -56,6 +58,9 @@ pub struct JobRecord {
     /// Number of tasks on each machine. Kept only for jobs whose rules depend on it.
     #[serde(skip)]
     pub(super) on_machine: BTreeMap<MachineId, u32>,
+    /// Quota that the tasks use, and its band once it is entered.
+    #[serde(skip)]
+    pub(super) charge: (Option<Band>, Amounts),
     /// Hash of the specs, which is part of the job's hash.
     #[serde(skip)]
     pub(super) spec_hash: u64,

@@ -33,6 +33,17 @@
 //! Version 4:
 //! - There are extended operations and settings, and with them migration.
 //! - The policy may be `shape-fit` or `alphaevolve`, and the queue `slurm`.
+//! - A task uses quota by the limit that it runs with, until it has gone; a gang keeps that of its finished tasks.
+//! - Sweeps, and new tasks of a job on every machine, are admitted task by task.
+//! - A job that waits for quota is admitted after the jobs of its `start_after`.
+//! - A gang's tasks start in one step, and again with those that have finished, also after a change of their number.
+//! - A task that waits for the room at its place is reassigned to where it starts sooner. Its data has a machine only
+//!   once it starts.
+//! - In the batch queue a job that no quota pays for ranks as free, and tasks without a time limit end last instead of
+//!   never. A job there preempts allocs and holders of ports of lower bands.
+//! - A task does not lift its alloc above the alloc's band.
+//! - The operator can limit times, priorities, preemption and shares of GPUs, and let services queue.
+//! - Jobs may have the fields of [`ExtendedRun`](crate::spec::ExtendedRun).
 //!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart
@@ -57,6 +68,11 @@ impl State {
     /// Whether version 3 of the rules holds.
     pub(super) const fn has_rules_3(&self) -> bool {
         self.rules >= 3
+    }
+
+    /// Whether version 4 of the rules holds.
+    pub(super) const fn has_rules_4(&self) -> bool {
+        self.rules >= 4
     }
 }
 

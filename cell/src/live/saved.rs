@@ -190,6 +190,8 @@ impl State {
             dead: _,
             dependents: _,
             quota_used: _,
+            assigned: _,
+            unadmitted: _,
             task_counts: _,
             sessions_of: _,
             envelopes: _,
@@ -495,7 +497,7 @@ impl State {
         for machine in self.machines.iter_mut() {
             machine.tasks.sort_unstable();
         }
-        self.quota_used = self.quota_used_afresh();
+        self.recharge_all();
         Ok(())
     }
 }

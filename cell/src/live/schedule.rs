@@ -5,6 +5,7 @@
 //!
 //! [`Op::Schedule`]: super::Op::Schedule
 
+use super::charge::UNADMITTED;
 use super::op::Timestamp;
 use super::record::Phase;
 use super::{State, TaskRecord};
@@ -51,7 +52,7 @@ impl State {
             | Phase::Stopping { .. }
             | Phase::Dead { .. } => None,
         });
-        let later = times.filter(|at| *at > self.now && *at != UNSET);
+        let later = times.filter(|at| *at > self.now && *at < UNADMITTED);
         job.spec.run.schedule.as_ref().and(later.min())
     }
 }

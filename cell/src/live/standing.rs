@@ -3,7 +3,7 @@
 
 use super::{Amounts, Phase, State};
 use crate::band::{Band, Priority};
-use crate::id::{JobId, TaskId};
+use crate::id::{JobId, MachineId, TaskId};
 use crate::spec::{JobSpec, resources};
 
 /// Longest time from the request to stop until the kill, in milliseconds, while a task of a higher band waits for
@@ -27,6 +27,49 @@ impl State {
         };
         let is_paid = !self.settings.needs_quota || limits.all(is_charged);
         Priority::new(spec.priority).filter(|_| is_paid).map_or(Band::Free, Priority::band)
+    }
+
+    /// Returns the priority by which a job's tasks are preempted. A small task must not keep a large alloc from a band
+    /// that the alloc's quota does not pay for.
+    ///
+    /// # Panics
+    /// If no job has the slot.
+    #[must_use]
+    pub fn priority_as_victim(&self, slot: JobId) -> Priority {
+        let job = self.cell.job(slot);
+        let set =
+            job.alloc_set.filter(|_| self.has_rules_4()).map(|set| self.cell.job(set).priority);
+        set.filter(|it| it.band() < job.priority.band()).unwrap_or(job.priority)
+    }
+
+    /// Returns whether any alloc has a place.
+    #[must_use]
+    pub fn has_allocs(&self) -> bool {
+        !self.envelopes.is_empty()
+    }
+
+    /// Returns whether a task may be preempted for one of its own band.
+    #[must_use]
+    pub fn preempts_within_band(&self) -> bool {
+        self.extended.settings.preemption_within_band || !self.has_rules_4()
+    }
+
+    /// Returns the machines that a job's rules about its own tasks rule out, if some of these are stopping. Schedulers do
+    /// not see those tasks.
+    ///
+    /// # Panics
+    /// If no job has the slot.
+    #[must_use]
+    pub fn kept_by_stopping_tasks(&self, slot: JobId) -> Vec<MachineId> {
+        let job = self.job_at(slot);
+        let stops = || job.tasks.iter().any(|it| matches!(it.phase, Phase::Stopping { .. }));
+        if !self.has_rules_4() || job.on_machine.is_empty() || !stops() {
+            return Vec::new();
+        }
+        self.machines()
+            .map(|it| it.0)
+            .filter(|&it| self.check_own_rules(slot, it, None).is_err())
+            .collect()
     }
 
     /// Returns whether a task of one job may be preempted for its fixed ports by a task of another.

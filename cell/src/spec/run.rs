@@ -3,83 +3,109 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::extended::run_types;
 use super::{JOB_TASK_COUNT_MAX, JobSpec, SpecError, check_name, truth};
 use crate::job::JobKind;
 use crate::queue::Rack;
 
-/// Settings for running a job's tasks on a live cell.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct RunSpec {
-    /// The program and its arguments.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub command: Vec<String>,
-    /// Whether a task that ended is started again.
-    pub restart: RestartPolicy,
-    /// Number of failures after which a task is not started again; left out: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub failures_max: Option<u32>,
-    /// Time limit: time after which a run of a task is stopped and fails for good, in seconds, 1..=31536000; left out:
-    /// none. A cron job runs again at its next time.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub time_limit_seconds: Option<u32>,
-    /// Whether the tasks form a gang: they start together or not at all, and if one is evicted or fails, all start again.
-    #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
-    pub gang: bool,
-    /// Number of a gang's tasks that is enough to start, 1..=count; left out: all.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gang_min: Option<u32>,
-    /// Whether one rack is `required` or `preferred` for a gang; left out: any machines.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gang_rack: Option<Rack>,
-    /// Whether the job waits until its owner's other jobs leave it enough quota, instead of being refused.
-    #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
-    pub wait_for_quota: bool,
-    /// Time from the notice (SIGTERM) to the kill (SIGKILL) of a task that is preempted, updated or
-    /// killed, in seconds, 0..=3600.
-    pub grace_seconds: u32,
-    /// Time in which a task gets no new connections before its notice, when it is updated, drained or scaled
-    /// away, in seconds, 0..=3600; left out: none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub drain_seconds: Option<u32>,
-    /// Times at which the tasks run; left out: once, as soon as there is room. A task that is still
-    /// running at the next time goes on, and that time is left out. A time at which the cell could not
-    /// start the task is made up for, once.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub schedule: Option<ScheduleSpec>,
-    /// Whether the job has one task on each machine that its constraints allow, which comes and goes with the
-    /// machine; the job's `count` does not matter then.
-    #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
-    pub every_machine: bool,
-    /// Jobs that must finish before this job's tasks may start (Borg §2.3).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub start_after: Vec<String>,
-    /// Maximum number of tasks that a rolling update may have down at once, at least 1; `max_disrupted`
-    /// limits an update too.
-    #[serde(alias = "max_unavailable")]
-    pub update_max_down: u32,
-    /// Number of extra tasks that a rolling update starts before it stops as many old ones, 1..=1000; left out: it
-    /// stops a task first.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub max_surge: Option<u32>,
-    /// Time that a task must run well before an update continues with the next, in seconds,
-    /// 0..=86400.
-    pub healthy_seconds: u32,
-    /// Number of tasks that an update restarts before it waits for `borgcfg promote`, at least 1; left out: it
-    /// does not wait.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub canary: Option<u32>,
-    /// Progress deadline: time without progress after which an update is rolled back, in seconds, 1..=86400; left out:
-    /// never.
-    #[serde(alias = "progress_deadline_seconds", skip_serializing_if = "Option::is_none")]
-    pub give_up_seconds: Option<u32>,
-    /// Whether the tasks are latency-sensitive: their threads run before those of batch tasks.
-    #[serde(deserialize_with = "truth")]
-    pub latency_sensitive: bool,
-    /// Seconds without a message from any master after which a machine stops the task by itself,
-    /// 1..=86400, and at least two poll intervals of the cell; left out: the task runs on.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub stop_after_disconnect_seconds: Option<u32>,
+run_types! {
+    /// Settings for running a job's tasks on a live cell. [`RunSpec::extended`] has the newer ones.
+    pub struct RunSpec {
+        /// The program and its arguments.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub command: Vec<String>,
+        /// Whether a task that ended is started again.
+        pub restart: RestartPolicy,
+        /// Number of failures after which a task is not started again; left out: no limit.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub failures_max: Option<u32>,
+        /// Time limit: time after which a run of a task is stopped and fails for good, in seconds, 1..=31536000; left out:
+        /// none. A cron job runs again at its next time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub time_limit_seconds: Option<u32>,
+        /// Whether the tasks form a gang: they start together or not at all, and if one is evicted or fails, all start again.
+        #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
+        pub gang: bool,
+        /// Number of a gang's tasks that is enough to start, 1..=count; left out: all.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub gang_min: Option<u32>,
+        /// Whether one rack is `required` or `preferred` for a gang; left out: any machines.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub gang_rack: Option<Rack>,
+        /// Whether the job waits until its owner's other jobs leave it enough quota, instead of being refused. One that
+        /// is larger than the whole quota, and no gang, is admitted task by task.
+        #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
+        pub wait_for_quota: bool,
+        /// Time from the notice (SIGTERM) to the kill (SIGKILL) of a task that is preempted, updated or
+        /// killed, in seconds, 0..=3600.
+        pub grace_seconds: u32,
+        /// Time in which a task gets no new connections before its notice, when it is updated, drained or scaled
+        /// away, in seconds, 0..=3600; left out: none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub drain_seconds: Option<u32>,
+        /// Times at which the tasks run; left out: once, as soon as there is room. A task that is still
+        /// running at the next time goes on, and that time is left out. A time at which the cell could not
+        /// start the task is made up for, once.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub schedule: Option<ScheduleSpec>,
+        /// Whether the job has one task on each machine that its constraints allow, which comes and goes with the
+        /// machine; the job's `count` does not matter then.
+        #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
+        pub every_machine: bool,
+        /// Jobs that must finish before this job's tasks may start (Borg §2.3).
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub start_after: Vec<String>,
+        /// Maximum number of tasks that a rolling update may have down at once, at least 1; `max_disrupted`
+        /// limits an update too.
+        #[serde(alias = "max_unavailable")]
+        pub update_max_down: u32,
+        /// Number of extra tasks that a rolling update starts before it stops as many old ones, 1..=1000; left out: it
+        /// stops a task first.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub max_surge: Option<u32>,
+        /// Time that a task must run well before an update continues with the next, in seconds,
+        /// 0..=86400.
+        pub healthy_seconds: u32,
+        /// Number of tasks that an update restarts before it waits for `borgcfg promote`, at least 1; left out: it
+        /// does not wait.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub canary: Option<u32>,
+        /// Progress deadline: time without progress after which an update is rolled back, in seconds, 1..=86400; left out:
+        /// never.
+        #[serde(alias = "progress_deadline_seconds", skip_serializing_if = "Option::is_none")]
+        pub give_up_seconds: Option<u32>,
+        /// Whether the tasks are latency-sensitive: their threads run before those of batch tasks.
+        #[serde(deserialize_with = "truth")]
+        pub latency_sensitive: bool,
+        /// Seconds without a message from any master after which a machine stops the task by itself,
+        /// 1..=86400, and at least two poll intervals of the cell; left out: the task runs on.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub stop_after_disconnect_seconds: Option<u32>,
+    }
+
+    /// The settings that [`RunSpec`] has no members for.
+    pub struct ExtendedRun {
+        /// Maximum number of tasks that run at once, 1..=1000000; left out: all. The others use no quota while they wait.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub max_running: Option<u32>,
+        /// Whether a task fails instead of running a second time, after its machine was lost or it was evicted; needs
+        /// `restart: never`.
+        #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
+        pub at_most_once: bool,
+        /// Jobs that must have ended before this job's tasks may start, even if they failed or were killed.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub start_after_end: Vec<String>,
+        /// Absolute path of the directory in which the program starts; left out: its own `/tmp`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub working_directory: Option<String>,
+        /// File for the program's output in place of its log, which each start empties. A relative path begins at
+        /// `working_directory`, and `${BORG_INDEX}` and the like stand for their values.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub output: Option<String>,
+        /// The same for standard error; left out: it goes where the output goes.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub error_output: Option<String>,
+    }
 }
 
 impl Default for RunSpec {
@@ -198,7 +224,7 @@ impl RunSpec {
             let problem = "a scheduled job cannot have a task on every machine";
             return Err(SpecError::new("run.every_machine", problem));
         }
-        for (i, name) in self.start_after.iter().enumerate() {
+        for (i, name) in self.jobs_to_finish().iter().enumerate() {
             check_name(&format!("run.start_after[{i}]"), name)?;
         }
         Ok(())
@@ -250,6 +276,63 @@ pub(super) fn check_queueing(spec: &JobSpec, kind: JobKind) -> Result<(), SpecEr
     {
         if let Some((other, _)) = for_neither.iter().chain(own).find(|it| is_set && it.1) {
             return refuse(field, format!("does not go with {other}"));
+        }
+    }
+    Ok(())
+}
+
+/// Longest path, in bytes: `PATH_MAX` of Linux.
+const PATH_BYTES_MAX: usize = 4096;
+
+/// Checks the fields of [`ExtendedRun`] against the rest of a job.
+pub(super) fn check_extended(spec: &JobSpec, kind: JobKind) -> Result<(), SpecError> {
+    let (run, extended) = (&spec.run, spec.run.extended());
+    let refuse = |field: &str, problem: &str| Err(SpecError::new(format!("run.{field}"), problem));
+    if let Some(field) = extended.stated().next().filter(|_| kind == JobKind::AllocSet) {
+        return Err(SpecError::new(field, "does not go with an alloc set"));
+    }
+    if let Some(most) = extended.max_running {
+        if !(1..=JOB_TASK_COUNT_MAX).contains(&most) {
+            return refuse("max_running", &format!("{most} is not in 1..={JOB_TASK_COUNT_MAX}"));
+        }
+        // These tasks never end, or need each other, so the later ones would never get their turn.
+        let others = [
+            ("`restart: always`", run.restart == RestartPolicy::Always),
+            ("`run.gang`", run.gang),
+            ("`run.schedule`", run.schedule.is_some()),
+            ("`run.every_machine`", run.every_machine),
+            ("`scale`", spec.scale.is_some()),
+        ];
+        if let Some((other, _)) = others.iter().find(|it| it.1) {
+            return refuse("max_running", &format!("does not go with {other}"));
+        }
+    }
+    if extended.at_most_once && (run.restart != RestartPolicy::Never || run.schedule.is_some()) {
+        return refuse("at_most_once", "needs `restart: never`, and a job without a schedule");
+    }
+    for (i, name) in extended.start_after_end.iter().enumerate() {
+        check_name(&format!("run.start_after_end[{i}]"), name)?;
+    }
+    let has_own_files =
+        spec.container.as_ref().is_some_and(|it| it.bundle.is_some() || it.image.is_some());
+    let paths = [
+        ("working_directory", &extended.working_directory, false),
+        ("output", &extended.output, true),
+        ("error_output", &extended.error_output, true),
+    ];
+    for (field, path, is_file) in paths {
+        let Some(path) = path else { continue };
+        if has_own_files {
+            return refuse(field, "a bundle or an image does not see the machine's files");
+        }
+        if path.is_empty() || path.len() > PATH_BYTES_MAX || path.contains('\0') {
+            return refuse(field, &format!("a path has 1 to {PATH_BYTES_MAX} bytes, and no NUL"));
+        }
+        if !path.starts_with('/') && !is_file {
+            return refuse(field, "must be an absolute path");
+        }
+        if !path.starts_with('/') && extended.working_directory.is_none() {
+            return refuse(field, "a relative path needs `run.working_directory`");
         }
     }
     Ok(())

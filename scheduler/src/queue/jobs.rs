@@ -615,7 +615,7 @@ impl JobQueue {
                 .push(own.map(|(name, constraint)| (name.to_owned(), constraint.clone())));
             self.partitions.len() - 1
         });
-        let level = (Reverse(job.priority), partition);
+        let level = (Reverse(ticket.rank.unwrap_or(job.priority)), partition);
         self.entries[id.0] = Some(Entry {
             shape: Arc::new(Shape::of(snapshot, &mut tasks, ticket.gang.and_then(|it| it.rack))),
             member_count: tasks.len(),

@@ -1,5 +1,6 @@
 //! What the batch queue knows of a task beside the cell.
 
+use cell::Priority;
 use cell::queue::Rack;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,9 @@ pub struct Ticket {
     pub mark: Option<u64>,
     /// The number of the job's [account](cell::queue::QueueSettings::accounts); 0 if there are none.
     pub account: u32,
+    /// Priority of the queue that the task waits in, if that is lower than its job's. Only a live cell sets it.
+    #[serde(skip)]
+    pub rank: Option<Priority>,
 }
 
 impl Ticket {

@@ -60,6 +60,12 @@ impl Invariant for NoTaskLost {
                 break;
             }
             let What::Task { job, task, step: what, .. } = &event.what else { continue };
+            // A gang starts again with its finished tasks.
+            if step.state.rules() >= 4
+                && step.state.job_of(task.job).is_some_and(|it| it.spec.run.gang)
+            {
+                self.dead.remove(task);
+            }
             let is_dead = self.dead.contains(task);
             if matches!(what, TaskStep::Died(_)) {
                 // A task that comes back to a gang that stays too small dies again in the same entry.

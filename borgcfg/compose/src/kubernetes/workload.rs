@@ -81,7 +81,10 @@ fn batch(draft: &mut Draft<'_>, spec: &Node) -> Result<(), Error> {
     let at_once = parallelism.map_or(Ok(1), Node::number)?;
     if let Some(completions) = completions {
         let at = parallelism.unwrap_or(completions);
-        if at_once < draft.count() {
+        if at_once < draft.count() && at_once > 0 && draft.service.object.kind == "Job" {
+            *draft.field("run.max_running") = at_once.into();
+            parallelism.into_iter().for_each(|it| draft.becomes(it, "run.max_running"));
+        } else if at_once < draft.count() {
             draft.say(Changed, at, "all tasks start at once, as far as the cell has room");
         } else if parallelism.is_some() {
             draft.say(Kept, at, "all tasks start at once");
@@ -115,7 +118,7 @@ fn schedule(draft: &mut Draft<'_>) -> Result<(), Error> {
         "@hourly" => "0 * * * *",
         other => other,
     };
-    *draft.field("run.schedule.cron") = cron.replace('?', "*").into();
+    *draft.field("run.schedule.cron") = with_ranges(&cron.replace('?', "*")).into();
     draft.becomes(node, "run.schedule.cron");
     if let Some(zone) = spec.get("timeZone")? {
         *draft.field("run.schedule.zone") = zone.text()?.into();
@@ -138,12 +141,29 @@ fn schedule(draft: &mut Draft<'_>) -> Result<(), Error> {
     Ok(())
 }
 
+/// Rewrites `5/15`, which Kubernetes' parser takes for `5-59/15` and ours refuses.
+fn with_ranges(cron: &str) -> String {
+    let field = |(field, last): (&str, Option<u8>)| {
+        let part = |part: &str| match (part.split_once('/'), last) {
+            (Some((first, step)), Some(last)) if !first.contains(['*', '-']) => {
+                format!("{first}-{last}/{step}")
+            }
+            _ => part.to_owned(),
+        };
+        field.split(',').map(part).collect::<Vec<_>>().join(",")
+    };
+    let lasts = [59, 23, 31, 12, 6].map(Some).into_iter().chain(std::iter::repeat(None));
+    cron.split_whitespace().zip(lasts).map(field).collect::<Vec<_>>().join(" ")
+}
+
 /// Translates the strategy of rolling updates.
 pub(super) fn strategy(draft: &mut Draft<'_>) -> Result<(), Error> {
+    const GAP: &str =
+        "an update stops a task before it starts the new one, unless `run.max_surge` is set";
+    let mut surges = draft.service.object.kind == "Deployment";
     let Some(strategy) = draft.either(["spec.strategy", "spec.updateStrategy"])? else {
-        if draft.service.object.kind == "Deployment" {
-            let text = "an update stops a task before it starts the new one, unless `run.max_surge` is set";
-            draft.say(Noted, draft.node, text);
+        if surges {
+            draft.say(Noted, draft.node, GAP);
         }
         return Ok(());
     };
@@ -152,6 +172,7 @@ pub(super) fn strategy(draft: &mut Draft<'_>) -> Result<(), Error> {
         match kind.text()? {
             "RollingUpdate" => draft.say(Kept, kind, "a cell does so anyway"),
             "Recreate" => {
+                surges = false;
                 draft.set_number("run.update_max_down", tasks, 1);
                 draft.becomes(kind, "run.update_max_down");
             }
@@ -161,6 +182,8 @@ pub(super) fn strategy(draft: &mut Draft<'_>) -> Result<(), Error> {
     let surge = strategy.get("rollingUpdate.maxSurge")?;
     let down = strategy.get("rollingUpdate.maxUnavailable")?;
     let down = down.map(|it| Ok((it, share(it, tasks, |it| it / 100)?))).transpose()?;
+    // Kubernetes' default is a quarter, rounded down.
+    let down = down.or(surge.filter(|_| surges && tasks < 4).map(|it| (it, 0)));
     match down {
         Some((node, 0)) => {
             let extra = surge.map(|it| share(it, tasks, |it| it.div_ceil(100))).transpose()?;
@@ -172,6 +195,7 @@ pub(super) fn strategy(draft: &mut Draft<'_>) -> Result<(), Error> {
             let count = draft.fit(node, "run.update_max_down", count, 1..=most);
             draft.set_number("run.update_max_down", count, 1);
         }
+        None if surges => draft.say(Noted, draft.node, GAP),
         None => {}
     }
     if let Some(surge) = surge {

@@ -74,9 +74,35 @@ fn jobs_and_cron_jobs_keep_count_retries_deadline_and_schedule() {
     let run = ["restart", "failures_max", "time_limit_seconds"].map(|key| &a["run"][key]);
     assert_eq!(json!([a["count"], run]), json!([3, ["on-failure", 2, 60]]));
     assert_eq!(a["container"]["arguments"], json!(["$(A)", "$(B)"]));
-    says(&imported, Changed, "Job/a.spec.completions", "at once");
+    assert_eq!(a["run"]["max_running"], 1, "the default of `parallelism`");
     assert_eq!(b["run"]["schedule"], json!({"cron": "0 0 * * *", "zone": "Asia/Tokyo"}));
     assert_eq!(b["run"]["failures_max"], 7);
+}
+
+#[test]
+fn a_step_after_a_single_value_runs_to_the_end_of_its_field() {
+    let pod = "template: {spec: {restartPolicy: Never, containers: [{image: i}]}}";
+    let spec = format!("schedule: '0/15 3/6,1 */2 1-6/2 1/2', jobTemplate: {{spec: {{{pod}}}}}");
+    let imported = manifests(format!("{{kind: CronJob, metadata: {{name: b}}, spec: {{{spec}}}}}"));
+    assert_eq!(
+        job(&imported.unwrap(), 0)["run"]["schedule"]["cron"],
+        "0-59/15 3-23/6,1 */2 1-6/2 1-6/2"
+    );
+}
+
+#[test]
+fn the_default_of_max_unavailable_surges_or_the_gap_is_named() {
+    let with = |strategy: &str| {
+        manifests(
+            deployment("web", "", "")
+                .replace("spec:\n", &format!("spec:\n  strategy: {strategy}\n")),
+        )
+        .unwrap()
+    };
+    for strategy in ["{}", "{type: RollingUpdate}"] {
+        says(&with(strategy), Noted, "Deployment/web", "stops a task before it starts the new one");
+    }
+    assert_eq!(job(&with("{rollingUpdate: {maxSurge: 2}}"), 0)["run"]["max_surge"], 2);
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn in_order(jobs: Vec<Job>) -> Vec<Job> {
         jobs.into_iter().partition(|job| job.is_alloc_set);
     while !left.is_empty() {
         let names: BTreeSet<String> = left.iter().map(|job| job.spec.name.clone()).collect();
-        let waits = |job: &Job| job.spec.run.start_after.iter().any(|name| names.contains(name));
+        let waits = |job: &Job| job.spec.run.predecessors().any(|name| names.contains(&name));
         let (waiting, ready): (Vec<Job>, Vec<Job>) = left.into_iter().partition(waits);
         // Jobs that wait for each other are the cell's to refuse.
         let is_stuck = ready.is_empty();

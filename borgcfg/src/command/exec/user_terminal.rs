@@ -57,7 +57,7 @@ pub(super) async fn tell_sizes(sender: mpsc::Sender<wire::ExecInput>) {
 }
 
 /// Waits until another program tells this one to end. Returns the number of the signal.
-pub(super) async fn told_to_end() -> i32 {
+pub(crate) async fn told_to_end() -> i32 {
     let kinds = [
         SignalKind::hangup(),
         SignalKind::interrupt(),

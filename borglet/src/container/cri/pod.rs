@@ -156,7 +156,7 @@ fn envs(all: &[(String, String)], own: &BTreeMap<String, String>) -> Vec<wire::K
     let mut env: BTreeMap<String, String> = all.iter().cloned().collect();
     env.retain(|name, _| !OF_THE_IMAGE.contains(&name.as_str()));
     // The job's variables win.
-    env.extend(own.clone());
+    env.extend(own.clone().into_iter().filter(|(name, _)| name != crate::gpus::TOOLKIT_VARIABLE));
     env.into_iter().map(|(key, value)| wire::KeyValue { key, value }).collect()
 }
 
@@ -177,6 +177,7 @@ mod tests {
         let all = pairs(&[
             ("BORG_JOB", "b"),
             ("HOME", "/home/ann"),
+            ("NVIDIA_VISIBLE_DEVICES", "void"),
             ("PATH", "/usr/bin"),
             ("TMPDIR", "/tmp"),
             ("USER", "ann"),
@@ -186,7 +187,8 @@ mod tests {
             let found: Vec<_> = found.into_iter().map(|it| (it.key, it.value)).collect();
             assert_eq!(found, pairs(expected));
         };
-        check(&[], &[("BORG_JOB", "b")]);
-        check(&[("HOME", "/home/ann")], &[("BORG_JOB", "b"), ("HOME", "/home/ann")]);
+        let gpus = ("NVIDIA_VISIBLE_DEVICES", "void");
+        check(&[(gpus.0, "all")], &[("BORG_JOB", "b"), gpus]);
+        check(&[("HOME", "/home/ann")], &[("BORG_JOB", "b"), ("HOME", "/home/ann"), gpus]);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cell::live::view::{Queue, QueuedJob};
-use cell::live::{State, Timestamp};
+use cell::live::{QuotaWait, State, Timestamp};
 use cell::queue::partition_of;
 use cell::{JobId, TaskId};
 use scheduler::Policy;
@@ -78,10 +78,14 @@ pub(super) fn rows(
     }
     let held =
         state.waiting().filter_map(|key| state.task_id(key)).filter(|id| !offered.contains(id));
-    for tasks in held.collect::<Vec<_>>().chunk_by(|a, b| a.job == b.job) {
+    let kind = |id: &TaskId| (id.job, state.record(*id).is_unadmitted());
+    for tasks in held.collect::<Vec<_>>().chunk_by(|a, b| kind(a) == kind(b)) {
         let (slot, job) = (tasks[0].job, state.job_at(tasks[0].job));
+        let wait = state.quota_wait(tasks[0]);
         let reason = match () {
-            () if state.waits_for_quota(job.uid) => "quota",
+            () if matches!(wait, Some(QuotaWait::MaxRunning(_))) => "max-running",
+            () if wait == Some(QuotaWait::Predecessors) => "dependency",
+            () if wait.is_some() => "quota",
             () if !state.is_queued(slot) || job.spec.run.schedule.is_some() => continue,
             () if !job.waits_for.is_empty() => "dependency",
             () if !job.spec.run.gang && state.is_eligible(state.key(tasks[0]), now) => "order",

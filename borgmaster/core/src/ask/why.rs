@@ -3,14 +3,20 @@
 //! The answer has what the state knows (the task backs off, or its job waits for another), which
 //! reasons rule hosts out, and what a scheduling pass would do.
 
-use cell::TaskId;
-use cell::live::view::{NextPass, PhaseKind, QueuedJob, TaskStatus, Why};
-use cell::live::{JobEnd, JobRecord, Rejected, State, Timestamp, UNSET};
+use cell::live::view::{NextPass, PhaseKind, QueuedJob, TaskStatus, Why, describe_death};
+use cell::live::{
+    AfterStop, DeathCause, JobEnd, JobRecord, Phase, QuotaWait, Rejected, State, Target, Timestamp,
+    UNSET,
+};
+use cell::{MachineId, TaskId};
+use scheduler::feasible::Infeasible;
 use scheduler::why::{explain, explain_choice, in_kubernetes_words};
 use scheduler::{Occupancy, Policy, Snapshot};
 
 use super::{count, pass_options, reasons, with_snapshot};
 use crate::LivePass;
+use crate::job_queue::QueuePass;
+use crate::occupancy::present_occupancy;
 
 /// Explains the task `JOB/INDEX`. What a pass would do is worked out under `policy`.
 ///
@@ -58,6 +64,9 @@ pub fn why_at(
         (may_start, notes) = in_queue(state, now.max(state.now()), id, policy, seed);
         why.notes.extend(notes);
     }
+    if why.phase == PhaseKind::Assigned {
+        why.notes.extend(kept_off(state, now.max(state.now()), id, policy, seed));
+    }
     why.notes.extend(choice(state, id, policy, seed));
     lines.extend(why.notes.iter().cloned());
     if why.phase == PhaseKind::Pending {
@@ -65,6 +74,9 @@ pub fn why_at(
         why.next_pass.take_if(|_| !may_start);
         lines.extend(describe_hosts(&why, state.job_at(id.job).alloc_set.is_some()));
         lines.extend(budgets_in_the_way(state, id).filter(|_| why.next_pass.is_none()));
+        if why.next_pass.is_none() && why.feasible_count == 0 && !state.preempts_within_band() {
+            lines.push("this cell preempts no task for one of the same band".to_owned());
+        }
     }
     why.text = lines.join("\n");
     Ok(why)
@@ -101,16 +113,18 @@ fn notes(state: &State, now: Timestamp, id: TaskId, task: &TaskStatus) -> Vec<St
             vec![format!("it was never placed, and has waited for {ago}")]
         }
         PhaseKind::Pending => vec![format!("it left its last machine {ago} ago: {cause}")],
-        PhaseKind::Assigned => {
-            vec!["it starts there once the tasks preempted or moved for it have stopped".to_owned()]
-        }
-        PhaseKind::Stopping => vec![format!("it was told to stop: {cause}")],
+        PhaseKind::Assigned => vec![awaited(state, now, id)],
+        PhaseKind::Stopping => [format!("it was told to stop: {cause}")]
+            .into_iter()
+            .chain(ended_by(state, id))
+            .collect(),
         PhaseKind::Failed => vec![format!("it {cause}")],
         PhaseKind::Starting | PhaseKind::Running => {
             let failed_check = task.last_cause.iter().map(|it| format!("it is not healthy: {it}"));
             failed_check.chain(stays(state, id)).collect()
         }
-        PhaseKind::Finished | PhaseKind::Killed => vec![],
+        PhaseKind::Killed => ended_by(state, id).into_iter().collect(),
+        PhaseKind::Finished => vec![],
     };
     if task.phase != PhaseKind::Pending {
         notes.extend(state.task_place(id).map(|_| {
@@ -148,14 +162,120 @@ fn notes(state: &State, now: Timestamp, id: TaskId, task: &TaskStatus) -> Vec<St
             .take(3),
     );
     notes.extend(held(state, job));
-    if state.waits_for_quota(job.uid) {
-        notes.push(format!("it waits until other jobs of {} leave enough quota", job.spec.user));
-    }
+    notes.extend(quota(state, id));
     let set = job.alloc_set.and_then(|uid| state.job_of(uid));
     if let Some(set) = set.filter(|set| set.ended.is_some()) {
         notes.push(format!("its alloc set {} has ended", set.name()));
     }
     notes
+}
+
+/// Says why a task is not admitted, if it is not.
+fn quota(state: &State, id: TaskId) -> Option<String> {
+    let (user, band) = (&state.job_at(id.job).spec.user, state.cell().job(id.job).priority.band());
+    Some(match state.quota_wait(id)? {
+        QuotaWait::MaxRunning(most) => {
+            format!(
+                "it waits for its turn: `run.max_running` lets {most} of its job's tasks run at once"
+            )
+        }
+        QuotaWait::TooLarge(resource) => format!(
+            "it needs more {resource} than the whole quota of {user} in the {band} band, and starts only if \
+             `borgcfg quota set` grants more"
+        ),
+        QuotaWait::Predecessors => "it takes quota only after that".to_owned(),
+        QuotaWait::InUse | _ if state.record(id).is_unadmitted() => {
+            format!("it waits until other tasks of {user} leave enough quota")
+        }
+        QuotaWait::InUse | _ => format!("it waits until other jobs of {user} leave enough quota"),
+    })
+}
+
+/// Says what an assigned task waits for.
+fn awaited(state: &State, now: Timestamp, id: TaskId) -> String {
+    let late = [id]
+        .into_iter()
+        .chain(state.assigned_of(id.job).filter(|_| state.job_at(id.job).spec.run.gang));
+    let late = late.into_iter().find(|&it| state.lacks_its_room(it)).unwrap_or(id);
+    let there =
+        state.task_place(late).into_iter().flat_map(|it| state.machine_at(it.machine).tasks());
+    let stopping = there.filter_map(|&(_, other)| {
+        let Phase::Stopping { deadline, .. } = state.record(other).phase else { return None };
+        Some(format!(
+            "{} (in {} at the latest)",
+            state.task_name(other),
+            span(deadline.since_ms(now))
+        ))
+    });
+    let stopping: Vec<String> = stopping.take(3).collect();
+    let whom = match late == id {
+        true => "it starts there once".to_owned(),
+        false => format!("it starts with {} of its gang, once", state.task_name(late)),
+    };
+    match stopping.is_empty() {
+        true => format!("{whom} the tasks in its way have stopped"),
+        false => format!("{whom} the tasks in its way have stopped: {}", stopping.join(", ")),
+    }
+}
+
+/// Says why an assigned task of the batch queue does not go to a machine that has room for it.
+fn kept_off(
+    state: &State,
+    now: Timestamp,
+    id: TaskId,
+    policy: &Policy,
+    seed: u64,
+) -> Option<String> {
+    let pass = state.is_queued(id.job).then(|| QueuePass::new(state, now))?;
+    let reserved = pass.reserved_ahead_of(
+        id.job,
+        state.cell(),
+        present_occupancy(state),
+        &pass_options(policy, seed),
+    );
+    let has_room =
+        |it: &(&MachineId, _)| state.sooner_on(id, Target::Machine(*it.0), true).is_some();
+    let (&machine, &job) = reserved.iter().find(has_room)?;
+    let (machine, job) = (&state.machine_at(machine).spec.name, state.job_at(job).name());
+    Some(format!(
+        "it would start sooner on machine {machine}, but would delay a reservation of {job}"
+    ))
+}
+
+/// Says why the cell ended a task, if nobody killed it.
+fn ended_by(state: &State, id: TaskId) -> Option<String> {
+    let job = state.job_at(id.job);
+    let is_ending = |phase: &Phase| {
+        matches!(
+            phase,
+            Phase::Dead { cause: DeathCause::Killed, .. }
+                | Phase::Stopping { then: AfterStop::Die, .. }
+        )
+    };
+    if job.is_killed || !is_ending(&state.record(id).phase) {
+        return None;
+    }
+    if id.position >= job.spec.count {
+        return Some(format!("its job now has {} tasks", job.spec.count));
+    }
+    let failed =
+        (0..).zip(job.tasks.iter().filter(|_| job.spec.run.gang)).find_map(|(position, task)| {
+            let Phase::Dead { cause: cause @ DeathCause::Failed(_), .. } = &task.phase else {
+                return None;
+            };
+            Some(format!(
+                "{} {}",
+                state.task_name(TaskId { position, ..id }),
+                describe_death(cause)
+            ))
+        });
+    let cause = failed.or_else(|| {
+        job.spec
+            .run
+            .gang
+            .then(|| "one of its tasks was killed, or reached its time limit".to_owned())
+    })?;
+    Some(format!("its gang ends as a whole: {cause}"))
 }
 
 /// Returns whether the batch queue would start a task now, and what it says about it.
@@ -173,7 +293,10 @@ fn in_queue(
         return (false, note.into_iter().collect());
     };
     let (tasks, row) = &rows[at];
-    let until = |at: Option<Timestamp>| span(at.unwrap_or(now).since_ms(now));
+    let until = |at: Option<Timestamp>| match at {
+        Some(at) => format!("in {}", span(at.since_ms(now))),
+        None => "once tasks without a time limit have ended".to_owned(),
+    };
     let mut notes = Vec::from_iter(match &*row.reason {
         "resources" if run.gang => {
             Some(format!("its gang needs room for {} tasks at once", tasks.len()))
@@ -190,12 +313,7 @@ fn in_queue(
                 .map(|it| &it.1)
                 .filter(|it| !it.reserved.is_empty() && it.job != row.job);
             let of = |it: &QueuedJob| {
-                format!(
-                    " {} has {} in {}",
-                    it.job,
-                    it.reserved.join(", "),
-                    until(it.expected_start)
-                )
+                format!(" {} has {} {}", it.job, it.reserved.join(", "), until(it.expected_start))
             };
             let hint = if run.time_limit_seconds.is_some() { "a shorter" } else { "a" };
             let held: Vec<String> = others.take(3).map(of).collect();
@@ -208,15 +326,25 @@ fn in_queue(
     });
     if row.expected_start.is_some() && row.reason != "starts" {
         notes.push(format!(
-            "it is number {} in the batch queue, and expected to start in {}",
+            "it is number {} in the batch queue, and expected to start {}",
             at + 1,
             until(row.expected_start)
         ));
     }
-    notes.extend(
-        (!row.reserved.is_empty())
-            .then(|| format!("it has a reservation on {}", row.reserved.join(", "))),
-    );
+    notes.extend((!row.reserved.is_empty()).then(|| match row.expected_start {
+        Some(_) => format!("it has a reservation on {}", row.reserved.join(", ")),
+        None => format!(
+            "it has a reservation on {}, and starts {}",
+            row.reserved.join(", "),
+            until(None)
+        ),
+    }));
+    if state.rules() >= 4 && state.paid_band(id.job) < state.cell().job(id.job).priority.band() {
+        notes.push(
+            "it has a task without limits, which no quota pays for, and so queues in the free band"
+                .to_owned(),
+        );
+    }
     (row.reason == "starts" || !state.is_eligible(state.key(id), now) && !run.gang, notes)
 }
 
@@ -262,7 +390,8 @@ fn held(state: &State, job: &JobRecord) -> Vec<String> {
         return Vec::new();
     }
     let names: Vec<&str> = jobs.iter().map(|before| before.name()).collect();
-    let mut notes = vec![format!("it waits until these jobs have finished: {}", names.join(", "))];
+    let how = if job.spec.run.jobs_to_finish().is_empty() { "ended" } else { "finished" };
+    let mut notes = vec![format!("it waits until these jobs have {how}: {}", names.join(", "))];
     notes.extend(jobs.iter().filter_map(|before| {
         let (_, end) = before.ended?;
         let how = match end {
@@ -293,7 +422,13 @@ fn ask_hosts(
     let explanation = explain(snapshot, id);
     why.host_count = count(explanation.host_count);
     why.feasible_count = count(explanation.feasible_count);
-    why.ruled_out = reasons(explanation.ruled_out);
+    let has_gpus = (0..snapshot.machine_count()).any(|row| snapshot.capacities(row)[3] > 0.0);
+    why.ruled_out = reasons(explanation.ruled_out.into_iter().map(|(reason, count)| {
+        match reason == Infeasible::Gpu && !has_gpus {
+            true => ("no machine of the cell has a GPU".to_owned(), count),
+            false => (reason.to_string(), count),
+        }
+    }));
     why.changes = reasons(explanation.changes.into_iter().map(|it| (it.what, it.host_count)));
     why.kubernetes = in_kubernetes_words(policy, snapshot, id);
     // A task that backs off is planned all the same: its place is worth knowing, and the notes say when it

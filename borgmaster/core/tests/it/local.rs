@@ -5,24 +5,30 @@ use borglet_agent::{Action, Input as AgentInput, TaskEvent};
 use borgmaster_core::{Config, Input, Machines, ShardInput, ShardOutput, SingleReplica};
 use cell::MachineId;
 use cell::borglet::{ExitCause, MachineCapacity, TaskKey, Usage, WantedTask};
-use cell::live::{Done, JobRecord, Op, Outcome, Quota, RULES_NEWEST, Settings, Timestamp};
+use cell::live::{Done, JobRecord, Op, Outcome, Quota, RULES_NEWEST, Settings, State, Timestamp};
 use serde_json::{Value, json};
 
 /// Returns what a task does, by its job's name: `crash…` fails at once, `short…` finishes after a
 /// second, `stubborn…` ignores SIGTERM, `idle…` uses a tenth of its limit, and the rest runs for
-/// ever. A task with the command `sick` fails its health check.
+/// ever. These words also count in a command, as `crash0` and `short0` do for task 0 alone. With `long` there, tasks
+/// take thirty times as long, and with `sick` they fail their health check.
 fn behaviour(task: &WantedTask) -> Behaviour {
-    let is = |prefix: &str| task.name.starts_with(prefix);
+    let says = |word: &str| task.command.iter().any(|it| it == word);
+    let is = |word: &str| {
+        task.name.starts_with(word) || says(word) || says(&format!("{word}{}", task.key.index))
+    };
+    let factor = if says("long") { 30 } else { 1 };
     let share = if is("idle") { 10 } else { 1 };
     Behaviour {
         start_up_ms: 20,
         runtime_ms: match () {
-            () if is("crash") => Some(50),
-            () if is("short") => Some(1_000),
+            () if says("crash0") && is("crash") => Some(6_000 * factor),
+            () if is("crash") => Some(50 * factor),
+            () if is("short") => Some(1_000 * factor),
             () => None,
         },
         exit: if is("crash") { ExitCause::Failed { code: 1 } } else { ExitCause::Finished },
-        is_healthy: task.command != ["sick"],
+        is_healthy: !says("sick"),
         usage: Usage { cpu_milli: task.limit.cpu.0 / share, ram_bytes: task.limit.ram.0 / share },
         on_sigterm: if is("stubborn") {
             OnSigterm::Ignores
@@ -105,6 +111,29 @@ impl Local {
         local
     }
 
+    /// Adds a machine like the others, with GPUs and a borglet of this version.
+    pub(crate) fn add_machine(&mut self, gpu_count: u16, rack: &str) {
+        let name = format!("m{}", self.machines.all.len());
+        let capacity =
+            MachineCapacity { cpu_milli: 4000, ram_bytes: 4096, disk_bytes: 0, gpu_count };
+        let config = borglet_agent::Config { machine: name.clone(), capacity };
+        self.machines.all.push(FakeBorglet::new(config, self.now));
+        self.machines.cut_off.push(false);
+        let attributes = json!({ "borglet": cell::borglet::FORMAT, "gpus": gpu_count });
+        let spec = json!({ "name": name, "cpu": 4, "ram": 4096, "gpus": gpu_count, "rack": rack, "attributes": attributes });
+        let machines =
+            vec![(serde_json::from_value(spec).expect("a machine"), format!("{name}:1"))];
+        self.ask(Op::AddMachines { machines }).expect("added");
+    }
+
+    pub(crate) const fn now(&self) -> Timestamp {
+        Timestamp(self.now)
+    }
+
+    pub(crate) const fn state(&self) -> &State {
+        self.master.core.state()
+    }
+
     /// Creates a cell of four machines under the newest rules.
     pub(crate) fn newest() -> Self {
         let mut local =
@@ -177,14 +206,19 @@ impl Local {
     /// Advances in steps of 20 ms.
     pub(crate) fn run_ms(&mut self, ms: u64) {
         for _ in 0..ms / 20 {
-            self.now += 20;
-            let now = Timestamp(self.now);
-            self.master.take(now, Input::Tick, &mut self.machines);
-            self.master.take_shard(now, ShardInput::Tick, &mut self.machines);
-            for borglet in &mut self.machines.all {
-                borglet.advance(self.now, &behaviour);
-            }
+            self.tick(20);
             assert_eq!(self.master.core.state().faults(), []);
+        }
+    }
+
+    /// Advances in one step.
+    pub(crate) fn tick(&mut self, ms: u64) {
+        self.now += ms;
+        let now = Timestamp(self.now);
+        self.master.take(now, Input::Tick, &mut self.machines);
+        self.master.take_shard(now, ShardInput::Tick, &mut self.machines);
+        for borglet in &mut self.machines.all {
+            borglet.advance(self.now, &behaviour);
         }
     }
 

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod batch;
+mod cell_limits;
 mod learning;
 mod life;
 mod local;
@@ -9,7 +10,10 @@ mod migration;
 mod moves;
 mod outside;
 mod queue;
+mod quota;
 mod releases;
 mod scaling;
+mod search;
 mod services;
 mod sharing;
+mod starts;

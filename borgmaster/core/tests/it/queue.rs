@@ -10,34 +10,34 @@ use serde_json::{Value, json};
 use crate::local::Local;
 
 /// Submits a batch job whose tasks each fill a machine, and lets the cell place it.
-fn start(local: &mut Local, name: &str, count: u32, run: Value) {
+pub(crate) fn start(local: &mut Local, name: &str, count: u32, run: Value) {
     start_with(local, name, json!({ "count": count, "run": run }));
 }
 
-fn start_with(local: &mut Local, name: &str, fields: Value) {
+pub(crate) fn start_with(local: &mut Local, name: &str, fields: Value) {
     let mut job = json!({ "priority": 0, "limit": { "cpu": 4, "ram": 256 } });
     job.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     local.apply(name, job).unwrap();
     local.run_ms(5_000);
 }
 
-fn under(discipline: &str) -> Local {
+pub(crate) fn under(discipline: &str) -> Local {
     let (mut local, mut settings) = (Local::newest(), QueueSettings::default());
     settings.discipline = Some(discipline.to_owned());
     local.ask(Op::ConfigureQueue(settings)).unwrap();
     local
 }
 
-fn kill(local: &mut Local, name: &str) {
+pub(crate) fn kill(local: &mut Local, name: &str) {
     local.ask(Op::Kill { job: name.to_owned(), indexes: None }).unwrap();
     local.run_ms(5_000);
 }
 
-fn running<const N: usize>(local: &Local, names: [&str; N]) -> [usize; N] {
+pub(crate) fn running<const N: usize>(local: &Local, names: [&str; N]) -> [usize; N] {
     names.map(|name| local.count(name, "running"))
 }
 
-fn listed(local: &Local) -> Vec<String> {
+pub(crate) fn listed(local: &Local) -> Vec<String> {
     let (state, policy) = (local.master.core.state(), local.master.core.policy());
     queue(state, state.now(), &policy, 1)
         .jobs
@@ -46,7 +46,7 @@ fn listed(local: &Local) -> Vec<String> {
         .collect()
 }
 
-fn explain(local: &Local, task: &str) -> String {
+pub(crate) fn explain(local: &Local, task: &str) -> String {
     why(local.master.core.state(), task, &local.master.core.policy(), 1).unwrap().text
 }
 
@@ -197,10 +197,7 @@ fn jobs_wait_for_quota_in_their_order() {
     for (name, count) in [("a", 1), ("b", 2), ("c", 1), ("d", 1)] {
         start_with(&mut local, name, job(count, true));
     }
-    assert!(
-        local.apply("refused", job(2, false)).is_err()
-            && local.apply("never", job(3, true)).is_err()
-    );
+    local.apply("refused", job(2, false)).unwrap_err();
     assert_eq!(listed(&local), ["b quota", "c quota", "d quota"]);
     assert!(explain(&local, "b/0").contains("leave enough quota"));
     assert!(local.apply("b", job(1, true)).unwrap_err().to_string().contains("waits for quota"));

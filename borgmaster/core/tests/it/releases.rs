@@ -167,6 +167,7 @@ fn a_bad_extra_task_stops_no_old_one_and_needs_quota() {
     local.run_ms(5_000);
     assert!(local.apply("web", surging("sick", 1)).unwrap_err().to_string().contains("quota"));
     local.apply("rest", surging("one", 6)).unwrap();
+    local.run_ms(5_000);
     local.apply("web", surging("sick", 1)).unwrap();
     local.run_ms(30_000);
     assert_eq!(starts(&local), [1, 1]);

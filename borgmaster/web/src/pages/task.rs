@@ -133,9 +133,12 @@ fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
         usage.map(|it| Amounts { cpu_milli: it.cpu_milli, ram_bytes: it.ram_bytes, ..limit });
     let resource = |it: Resource| {
         html! {
-            "limit " (it.text(&limit))
+            @if (it.of)(&limit) == 0 { "no limit" } @else { "limit " (it.text(&limit)) }
             @if (it.of)(&reservation) != (it.of)(&limit) { ", reservation " (it.text(&reservation)) }
-            @if let Some(usage) = usage { ", usage " (it.text(&usage)) " " (meter(it.percent(&usage, &limit))) }
+            @if let Some(usage) = usage {
+                ", usage " (it.text(&usage))
+                @if (it.of)(&limit) > 0 { " " (meter(it.percent(&usage, &limit))) }
+            }
         }
     };
     let host = task.host.as_deref().unwrap_or_default();

@@ -52,7 +52,7 @@ pub(super) fn list(
         let used = snapshot.usage_of(id);
         let of = |resource, used: Option<u64>, limit| {
             let used = used.map_or_else(|| "–".to_owned(), |it| show::amount(resource, it));
-            html! { (used) span.no { " of " (show::amount(resource, limit)) } }
+            html! { (used) span.no { @if limit == 0 { ", no limit" } @else { " of " (show::amount(resource, limit)) } } }
         };
         row![
             task_link(name, id.position),

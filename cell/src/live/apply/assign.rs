@@ -95,7 +95,7 @@ impl State {
     }
 
     /// Does the same as [`State::check_assignment`], whether or not the task waits.
-    pub(super) fn check_place(
+    pub(in crate::live) fn check_place(
         &self,
         id: TaskId,
         assignment: &Assignment,
@@ -122,15 +122,24 @@ impl State {
         {
             return Err(Refusal::Victim);
         }
-        self.check_own_rules(id.job, machine)?;
+        // A task that is reassigned gives up the place that it has.
+        let own = self.task_place(id).filter(|_| self.assigned.contains(&id));
+        self.check_own_rules(id.job, machine, own.map(|it| it.machine))?;
         if self.lacks_port(id, machine, When::Later, &victims) {
             return Err(Refusal::Port);
         }
-        self.check_room(id, host, *gpu_devices, &victims)?;
+        match own {
+            None => self.check_room(id, host, *gpu_devices, &victims)?,
+            Some(_) => self.check_room(id, host, *gpu_devices, &[&victims[..], &[id]].concat())?,
+        }
         Ok((id, host, victims))
     }
 
-    fn host(&self, job: &Job, on: Target) -> Result<(Host, MachineId), Refusal> {
+    pub(in crate::live) fn host(
+        &self,
+        job: &Job,
+        on: Target,
+    ) -> Result<(Host, MachineId), Refusal> {
         match (on, job.alloc_set) {
             (Target::Machine(machine), None) => {
                 let is_known = machine.index() < self.machines.len();
@@ -155,7 +164,7 @@ impl State {
     /// Checks that each victim has a place on the machine, is of lower priority than the task and
     /// below production, and that the victims' jobs can bear the disruption. The tasks in a victim
     /// that is an alloc are checked too. [`State::yields_ports`] names further victims.
-    fn check_victims(
+    pub(in crate::live) fn check_victims(
         &self,
         id: TaskId,
         machine: MachineId,
@@ -172,8 +181,10 @@ impl State {
             // Evicting an alloc evicts the tasks in it.
             let inside = self.envelopes.get(&victim).into_iter().flat_map(|it| &it.tasks);
             let is_fair = std::iter::once(&victim).chain(inside).all(|id| {
-                let victims_priority = self.cell.job(id.job).priority;
-                victims_priority < priority && !victims_priority.band().is_prod()
+                let victims_priority = self.priority_as_victim(id.job);
+                victims_priority < priority
+                    && !victims_priority.band().is_prod()
+                    && (self.preempts_within_band() || victims_priority.band() < priority.band())
             });
             let holds_ports = self.yields_ports(victim.job, id.job)
                 && self.cell.port_host(place.machine) == self.cell.port_host(machine);
@@ -190,7 +201,7 @@ impl State {
         let band = priority.band();
         let yields = |job: JobId| {
             self.has_rules_3()
-                && (self.cell.job(job).priority.band() < band || self.yields_ports(job, id.job))
+                && (self.priority_as_victim(job).band() < band || self.yields_ports(job, id.job))
         };
         if !self.can_disrupt_but(&ids, yields) {
             return Err(Refusal::DisruptionBudget);
@@ -214,11 +225,20 @@ impl State {
         tasks.iter().all(|&task| left.take_but(task, &yields))
     }
 
-    fn check_own_rules(&self, slot: JobId, machine: MachineId) -> Result<(), Refusal> {
+    /// Checks a job's rules about its own tasks, without one of them on the machine `left`.
+    pub(in crate::live) fn check_own_rules(
+        &self,
+        slot: JobId,
+        machine: MachineId,
+        left: Option<MachineId>,
+    ) -> Result<(), Refusal> {
         let job = self.cell.job(slot);
         // Victims are not subtracted: they are of lower priority, and so of other jobs.
         let on_machine = &self.job_at(slot).on_machine;
-        if job.different_machines && on_machine.contains_key(&machine) {
+        let staying = |(&on, &count): (&MachineId, &u32)| count - u32::from(left == Some(on));
+        if job.different_machines
+            && on_machine.get_key_value(&machine).is_some_and(|it| staying(it) > 0)
+        {
             return Err(Refusal::Spread);
         }
         for spread in &job.spread {
@@ -227,7 +247,7 @@ impl State {
             let Some(domain) = of(machine, spread.domain) else { continue };
             let there =
                 on_machine.iter().filter(|&(&other, _)| of(other, spread.domain) == Some(domain));
-            if there.map(|(_, count)| count).sum::<u32>() >= max {
+            if there.map(staying).sum::<u32>() >= max {
                 return Err(Refusal::Spread);
             }
         }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use super::Context;
 use crate::id::{JobId, TaskId};
 use crate::job::TaskState;
-use crate::live::{AfterStop, Change, EvictCause, Phase, State};
+use crate::live::charge::band_of;
+use crate::live::{AfterStop, Amounts, Change, EvictCause, Phase, State};
 use crate::resources::Resources;
 use crate::spec::{JobSpec, task_limit};
 
@@ -58,8 +59,9 @@ impl State {
             .then(|| (version, self.in_effect(&good).into_owned()))
     }
 
-    /// Gives the last of these waiting tasks the good version, as far as the job has too many of the new one.
-    pub(super) fn hold_back(&mut self, slot: JobId, tasks: &[TaskId]) {
+    /// Gives the last of these waiting tasks the good version, as far as the job has too many of the new one. Each may
+    /// have a limit of `paid` without asking for quota.
+    pub(super) fn hold_back(&mut self, slot: JobId, tasks: &[TaskId], paid: Amounts) {
         let Some((version, good)) = self.good_version(slot) else { return };
         let canary = self.job_at(slot).spec.run.canary;
         let allowed = if self.update_waits(slot) { 0 } else { canary.unwrap_or(u32::MAX) };
@@ -78,7 +80,15 @@ impl State {
         let tasks = tasks.iter().copied().filter(|id| !self.has_rules_3() || is_regular(id));
         let tasks: Vec<TaskId> = tasks.filter(is_paid).collect();
         for &id in tasks.iter().rev().take(too_many as usize) {
-            self.give_version(id, version, &good);
+            let (spec, wanted) = (&self.job_at(slot).spec, task_limit(&good, id.position));
+            let wanted = wanted.map_or(paid, |it| Amounts::of(&it));
+            let more = wanted.minus(self.charge_of_task(id));
+            if !self.has_rules_4()
+                || wanted.exceeds(&paid).is_none()
+                || self.is_within_quota(&spec.user, band_of(spec), more).is_ok()
+            {
+                self.give_version(id, version, &good);
+            }
         }
     }
 
@@ -88,7 +98,7 @@ impl State {
             let mut tasks = self.waiting_tasks(slot, false);
             // A canary that fails stays one, or the next task would fail in its place.
             tasks.retain(|&id| self.record(id).failures == 0);
-            self.hold_back(slot, &tasks);
+            self.hold_back(slot, &tasks, Amounts::default());
         }
     }
 

@@ -1,4 +1,4 @@
-//! Jobs that start after others (`run.start_after`): who waits for whom, and who may take an ended job's name.
+//! Jobs that start after others (`run.start_after`, `run.start_after_end`): who waits for whom, and who may take an ended job's name.
 //!
 //! Source: Borg (EuroSys '15) §2.3.
 
@@ -13,7 +13,28 @@ fn has_finished(job: &JobRecord) -> bool {
     job.ended.is_some_and(|(_, end)| end == JobEnd::Finished)
 }
 
+/// Returns whether a job has ended in a way that lets one with this spec start.
+pub(super) fn lets_start(before: &JobRecord, spec: &JobSpec) -> bool {
+    let needs_success = || spec.run.jobs_to_finish().iter().any(|name| *name == before.spec.name);
+    has_finished(before) || (before.ended.is_some() && !needs_success())
+}
+
 impl State {
+    /// Lets the jobs go on for which the end of this one is enough.
+    pub(super) fn release_dependents(&mut self, context: &mut Context, slot: JobId) {
+        let uid = self.job_at(slot).uid;
+        for dependent in self.dependents.get(&uid).cloned().unwrap_or_default() {
+            let Some(&other) = self.slots.get(&dependent) else { continue };
+            let job = self.job_at(other);
+            if lets_start(self.job_at(slot), &job.spec)
+                && (job.waits_for.contains(&uid) || has_finished(self.job_at(slot)))
+            {
+                self.set_predecessors(other, &job.waits_for - &BTreeSet::from([uid]));
+                context.change(Change::Job(other));
+            }
+        }
+    }
+
     /// Checks that a user may submit a job under this name. An ended job gives its name up, unless jobs still run in
     /// it, or its owner has jobs that wait for it and may want to run it again.
     pub(super) fn check_name_is_free(&self, spec: &JobSpec) -> Result<(), Rejected> {
@@ -36,15 +57,20 @@ impl State {
     pub(super) fn predecessors(&self, spec: &JobSpec) -> Result<BTreeSet<u64>, SpecError> {
         let replaced = self.job(&spec.name).filter(|_| self.has_rules_3()).map(|job| job.uid);
         let mut waits_for = BTreeSet::new();
-        for (i, name) in spec.run.start_after.iter().enumerate() {
-            let refuse = |problem: &str| SpecError::new(format!("run.start_after[{i}]"), problem);
+        let first_count = spec.run.jobs_to_finish().len();
+        for (i, name) in spec.run.predecessors().enumerate() {
+            let name = &name;
+            let refuse = |problem: &str| match i.checked_sub(first_count) {
+                None => SpecError::new(format!("run.start_after[{i}]"), problem),
+                Some(i) => SpecError::new(format!("run.start_after_end[{i}]"), problem),
+            };
             // An ended job of the same name is no exception: this job replaces it.
             if *name == spec.name {
                 return Err(refuse("a job cannot start after itself"));
             }
             let before =
                 self.job(name).ok_or_else(|| refuse(&format!("no job is called {name:?}")))?;
-            if has_finished(before) {
+            if lets_start(before, spec) {
                 continue;
             }
             if self.has_rules_3() && before.spec.run.schedule.is_some() {
@@ -61,9 +87,9 @@ impl State {
     /// Returns the jobs that an update has to wait for. Only the owner's count: anybody can take the name of a job
     /// that the cell has forgotten.
     pub(super) fn predecessors_of_update(&self, job: &JobRecord) -> BTreeSet<u64> {
-        let named = job.spec.run.start_after.iter().filter_map(|name| self.job(name));
+        let named = job.spec.run.predecessors().filter_map(|name| self.job(&name));
         let open = named.filter(|before| {
-            !has_finished(before)
+            !lets_start(before, &job.spec)
                 && before.spec.user == job.spec.user
                 && before.spec.run.schedule.is_none()
                 && !self.waits_in_the_end_for(before.uid, job.uid)

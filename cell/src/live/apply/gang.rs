@@ -1,11 +1,14 @@
-//! Gangs: their tasks get places in one step or not at all, and lose them together.
+//! Gangs: their tasks get places in one step or not at all, start together, and lose their places together.
 
 use std::collections::BTreeSet;
 
 use super::Context;
 use crate::id::{JobId, TaskId};
 use crate::live::outcome::{Applied, Change, Refusal};
-use crate::live::{AfterStop, Assignment, Choice, EvictCause, State, TaskStep, What};
+use crate::live::queue::has_finished;
+use crate::live::{
+    AfterStop, Assignment, Choice, EvictCause, Phase, State, TaskRecord, TaskStep, What,
+};
 
 /// Returns the number of the job, if an event says that one of its tasks has ended for good.
 pub(super) fn died_in(what: &What) -> Option<u64> {
@@ -27,10 +30,59 @@ impl State {
         if trial.job_at(slot).is_broken_gang() {
             return Err(Refusal::NotYet);
         }
+        trial.start_gang(&mut own, slot);
         *self = trial;
         context.applied.events.append(&mut own.applied.events);
         context.applied.changes.append(&mut own.applied.changes);
         Ok(())
+    }
+
+    /// Returns whether a job is a gang whose tasks wait for each other's room.
+    pub(super) fn starts_as_gang(&self, slot: JobId) -> bool {
+        self.has_rules_4() && self.job_at(slot).spec.run.gang
+    }
+
+    /// Starts the assigned tasks of a gang if all of them have their room. Those that join a running gang do not wait for
+    /// each other.
+    pub(super) fn promote_gang(&mut self, context: &mut Context, slot: JobId) {
+        let job = self.job_at(slot);
+        let runs =
+            |task: &TaskRecord| matches!(task.phase, Phase::Running { .. }) || has_finished(task);
+        let has_begun = || job.tasks.iter().take(job.spec.count as usize).any(runs);
+        let lacks_room = self.assigned_of(slot).any(|id| self.lacks_its_room(id));
+        if (lacks_room && !has_begun()) || job.is_broken_gang() || job.is_lost_gang() {
+            return;
+        }
+        for id in self.assigned_of(slot).collect::<Vec<_>>() {
+            self.promote(context, id);
+        }
+    }
+
+    /// Does the same as [`State::promote_gang`] after tasks have got places, and hurries lower bands that are in its way.
+    pub(super) fn start_gang(&mut self, context: &mut Context, slot: JobId) {
+        if !self.starts_as_gang(slot) {
+            return;
+        }
+        self.promote_gang(context, slot);
+        let machines = self.assigned_of(slot).filter_map(|id| Some(self.task_place(id)?.machine));
+        for machine in machines.collect::<BTreeSet<_>>() {
+            self.hurry(context, machine);
+        }
+    }
+
+    /// Lets all tasks of a gang wait for new places, from version 4 of the rules on also those that have finished.
+    pub(super) fn restart_gang(&mut self, context: &mut Context, slot: JobId) {
+        let job = self.job_at(slot);
+        let (count, version) = (job.spec.count, job.version);
+        let comes_back = self.has_rules_4() && job.ended.is_none() && !job.is_killed;
+        for position in (0..).take(job.tasks.len()) {
+            let id = TaskId { job: slot, position };
+            self.stop(context, id, AfterStop::Requeue(EvictCause::GangBroken));
+            if comes_back && position < count && has_finished(self.record(id)) {
+                self.renew(id, version);
+                context.change(Change::Waits(id));
+            }
+        }
     }
 
     /// Stops the rest of each gang that the changes and events from two positions on have broken. A gang that can never be whole
@@ -74,13 +126,15 @@ impl State {
         }
         for slot in touched {
             let job = self.job_at(slot);
-            let then = match job.is_lost_gang() {
-                true => AfterStop::Die,
-                false if job.is_broken_gang() => AfterStop::Requeue(EvictCause::GangBroken),
-                false => continue,
-            };
-            for position in (0..).take(job.tasks.len()) {
-                self.stop(context, TaskId { job: slot, position }, then);
+            if job.is_lost_gang() {
+                for position in (0..).take(job.tasks.len()) {
+                    self.stop(context, TaskId { job: slot, position }, AfterStop::Die);
+                }
+            } else if job.is_broken_gang() || (self.has_rules_4() && job.misses_finished_tasks()) {
+                self.restart_gang(context, slot);
+            } else if self.has_rules_4() {
+                // The task that the others waited for may have gone.
+                self.promote_gang(context, slot);
             }
         }
     }

@@ -6,13 +6,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::user::{band_of, charge_of};
+use super::admission::Admission;
 use super::{Capability, Context};
 use crate::band::Band;
 use crate::borglet::TaskKey;
 use crate::cow::CowVec;
 use crate::id::{JobId, TaskId, UserId};
 use crate::job::{Job, JobKind, TaskState};
+use crate::live::charge::{band_of, charge_of};
 use crate::live::home::with_format;
 use crate::live::outcome::{Change, Done, Outcome, Rejected, What};
 use crate::live::quota::Amounts;
@@ -36,12 +37,12 @@ impl State {
         job: Option<Job>,
     ) -> Outcome {
         let kind = if is_alloc_set { JobKind::AllocSet } else { JobKind::Job };
-        let spec = &*self.in_effect(spec);
+        let living = self.job(&spec.name).filter(|job| job.ended.is_none());
+        let spec = &*self.in_effect_as(spec, kind, living.map(|job| &*job.spec));
         let job =
             self.read(spec, kind, job.filter(|job| job.tasks.len() == spec.count as usize))?;
-        let (waits_for, asked, is_held) = self.check_submit(user, spec, &job)?;
+        let (waits_for, admission) = self.check_submit(user, spec, &job)?;
         let job = Job { user: self.user_id(&spec.user), ..job };
-        let band = band_of(spec);
 
         // A job replaces an ended job of the same name.
         let uid = self.next_uid;
@@ -82,13 +83,16 @@ impl State {
             disrupted: 0,
             alive: u32::try_from(alive).expect("a job has fewer than 2^32 tasks"),
             on_machine: BTreeMap::new(),
+            charge: Default::default(),
             spec_hash: 0,
         };
-        match is_held {
-            true => _ = Arc::make_mut(&mut self.queue).held.insert(uid),
-            false => self.use_quota(&spec.user, band, asked),
+        if admission == Admission::Later {
+            Arc::make_mut(&mut self.queue).held.insert(uid);
         }
         self.enter(slot, record, job);
+        if admission == Admission::TaskByTask {
+            self.queue_sweep(slot);
+        }
         self.show_homes(slot, 0);
         context.change(Change::Job(slot));
         context.event(self.now, What::Submitted { job: Arc::from(spec.name.as_str()), uid });
@@ -109,17 +113,18 @@ impl State {
         }
     }
 
-    /// Checks whether a job can be submitted, and returns the jobs that it waits for, the quota
-    /// that it needs, and whether it has to wait for that.
+    /// Checks whether a job can be submitted, and returns the jobs that it waits for, and how it gets its
+    /// quota.
     fn check_submit(
         &self,
         user: Option<&str>,
         spec: &JobSpec,
         job: &Job,
-    ) -> Result<(BTreeSet<u64>, Amounts, bool), Rejected> {
+    ) -> Result<(BTreeSet<u64>, Admission), Rejected> {
         self.check_name_is_free(spec)?;
         self.may_change(user, &spec.user)?;
         self.may_use_band(user, spec)?;
+        self.check_cell_limits(spec, job.kind, None)?;
         self.check_service(user, spec)?;
         // The room in an alloc is what its owner's quota pays for.
         if let Some(set) = job.alloc_set.filter(|_| self.has_rules_3()) {
@@ -132,7 +137,7 @@ impl State {
             .filter(|task| !spec.run.every_machine || self.is_taken(&job.constraints, task.index));
         self.may_have_more_tasks(&spec.user, tasks.clone().count())?;
         let asked = tasks.fold(Amounts::default(), |sum, task| sum.plus(Amounts::of(&task.limit)));
-        let is_held = self.check_admission(spec, asked)?;
+        let admission = self.check_admission(spec, asked)?;
         if self.has_rules_2()
             && let Some(port) = self.port_taken_everywhere(&job.ports, self.band_paid_by(spec))
         {
@@ -141,12 +146,13 @@ impl State {
             );
             return Err(SpecError::new("container.ports", problem).into());
         }
-        Ok((waits_for, asked, is_held))
+        Ok((waits_for, admission))
     }
 
     /// Puts a job into a free slot.
     pub(in crate::live) fn enter(&mut self, slot: JobId, mut record: JobRecord, job: Job) {
         record.spec_hash = hash::of_specs(&record);
+        record.charge = Default::default();
         let uid = record.uid;
         self.sum.add(hash::of_job(&record));
         for (task, index) in record.tasks.iter_mut().zip(0..) {
@@ -168,6 +174,7 @@ impl State {
         *self.task_counts.entry(job.user).or_default() += u64::from(record.alive);
         self.jobs[slot.index()] = Some(record);
         self.cell.jobs[slot.index()] = job;
+        self.recharge(slot);
     }
 
     pub(super) fn new_task(
@@ -335,11 +342,13 @@ impl State {
             self.stop(context, id, AfterStop::Die);
         }
         if is_taken && !was_taken {
-            let spec = Arc::clone(&self.job_at(id.job).spec);
-            if matches!(self.record(id).phase, Phase::Dead { .. }) {
-                self.use_quota(&spec.user, band_of(&spec), charge_of(&spec, id.position));
-            }
+            let (spec, before) = (Arc::clone(&self.job_at(id.job).spec), self.charge_of_task(id));
+            let more = charge_of(&spec, id.position).minus(before);
+            let is_paid = self.is_within_quota(&spec.user, band_of(&spec), more).is_ok();
             self.renew(id, self.job_at(id.job).version);
+            if self.has_rules_4() && !is_paid {
+                self.unadmit(id);
+            }
         }
     }
 

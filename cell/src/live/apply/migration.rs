@@ -143,6 +143,7 @@ impl State {
         if self.job_at(slot).is_broken_gang() {
             return Err(Refusal::NotYet.text());
         }
+        self.start_gang(context, slot);
         for (id, to, need) in booked {
             self.accounts_mut(Host::Machine(to.machine)).1.remove(&need);
             self.put_move(id, Some(to));

@@ -3,6 +3,7 @@
 mod admission;
 mod assign;
 mod canary;
+mod cell_limits;
 mod dependencies;
 mod gang;
 mod job;
@@ -12,6 +13,7 @@ mod members;
 mod migration;
 mod moves;
 mod observe;
+mod reassign;
 mod release;
 mod restart;
 mod restore;
@@ -23,6 +25,7 @@ mod try_out;
 mod update;
 mod user;
 
+pub use self::admission::QuotaWait;
 pub use self::try_out::TryOut;
 use super::op::{Command, Entry, EvictCause, Needs, Op, Proposal, Request, Timestamp};
 use super::outcome::{Applied, Change, Done, Event, Outcome, Rejected, What};
@@ -78,7 +81,11 @@ impl State {
                         | Op::Submit { .. }
                         | Op::OpenSession
                 );
+                // A task that leaves its place gives up an old limit, and a sweep begins with no task admitted.
+                let waits = |it: &Change| matches!(it, Change::Waits(_));
                 if !is_frequent
+                    || !self.unadmitted.is_empty()
+                    || (self.has_rules_4() && context.applied.changes[first.0..].iter().any(waits))
                     || context.applied.events[first.1..]
                         .iter()
                         .any(|it| gang::died_in(&it.what).is_some())
@@ -200,6 +207,7 @@ impl State {
             match op {
                 ExtendedOp::Set(changes) => self.set_extended(&changes)?,
                 ExtendedOp::Migrate(migration) => self.migrate(context, &migration)?,
+                ExtendedOp::Reassign(tasks) => return self.reassign(context, &tasks),
             }
             return Ok(Done::Done);
         }
@@ -262,6 +270,7 @@ impl State {
                     self.split_machines();
                 }
                 self.rules = self.rules.max(*rules);
+                self.recharge_all();
                 Ok(Done::Done)
             }
             Op::Restart { job, indexes, leaves_data } => {
@@ -409,7 +418,7 @@ fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
         Op::Members(change) => change.check()?,
         Op::RestorePart { offset, data, .. } => match op.extended() {
             Some(ExtendedOp::Set(changes)) => _ = ExtendedSettings::default().with(&changes)?,
-            Some(ExtendedOp::Migrate(_)) => {}
+            Some(ExtendedOp::Migrate(_) | ExtendedOp::Reassign(_)) => {}
             None => check_part(*offset, data)?,
         },
         Op::Propose(proposal) => assign::check_proposal(proposal)?,
@@ -448,6 +457,7 @@ fn new_field(spec: &JobSpec, rules: u32) -> Option<&'static str> {
     ];
     let is_new = |(field, since, is_there)| (is_there && since > rules).then_some(field);
     let field = fields.into_iter().find_map(is_new);
+    let field = field.or_else(|| spec.run.extended().stated().next().filter(|_| rules < 4));
     field.or_else(|| spec.container.as_ref().filter(|_| rules < 2)?.new_field())
 }
 

@@ -93,6 +93,8 @@ impl State {
             Some("allocs and the tasks in them stay where they are")
         } else if job.spec.run.gang {
             Some("the tasks of a gang stay where they are")
+        } else if job.spec.run.extended().at_most_once {
+            Some("the task runs at most once")
         } else if self.machine_at(place.machine).is_down() {
             Some("the task's machine is silent")
         } else {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::task::not_again;
 use super::{Context, Tally, is_voluntary};
 use crate::borglet::{ExitCause, Incarnation, TaskKey};
 use crate::id::{JobId, MachineId, TaskId};
@@ -294,6 +295,11 @@ impl State {
 
     fn lose(&mut self, context: &mut Context, id: TaskId, place: Place) {
         match self.record(id).phase {
+            Phase::Running { .. } if self.may_not_run_again(id, EvictCause::MachineLost) => {
+                self.leave(context, id, place, true);
+                self.die_at(context, id, Some(place), not_again(EvictCause::MachineLost.name()));
+                self.after_leave(context, place);
+            }
             Phase::Running { .. } => {
                 self.leave(context, id, place, true);
                 self.requeue(context, id, Left::Evicted(EvictCause::MachineLost), 0, true);

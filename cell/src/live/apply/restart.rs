@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use super::Context;
 use super::surge::charge_of_surge;
-use super::user::{band_of, charge_of};
 use crate::id::{JobId, TaskId};
 use crate::job::JobKind;
 use crate::live::State;
+use crate::live::charge::{band_of, charge_of};
 use crate::live::op::EvictCause;
 use crate::live::outcome::{Change, Done, Outcome, Rejected};
 use crate::live::quota::Amounts;
@@ -74,6 +74,13 @@ impl State {
             return Err(SpecError::new("restart.indexes", problem).into());
         }
         self.may_use_band(user, spec)?;
+        // A job from before the default time limit has none, and could not be given one now.
+        let timed = self.in_effect_as(spec, job.kind, None);
+        self.check_cell_limits(&timed, job.kind, None)?;
+        if timed.run.time_limit_seconds != spec.run.time_limit_seconds {
+            let problem = "the job has none, and this cell now gives each one: submit it anew";
+            return Err(SpecError::new("run.time_limit_seconds", problem).into());
+        }
         self.check_service(user, spec)?;
         let has_finished = |index: &u32| {
             let phase = &job.tasks[*index as usize].phase;
@@ -81,7 +88,7 @@ impl State {
         };
         let mut unfinished: BTreeSet<u32> =
             (0..spec.count).filter(|it| !has_finished(it)).collect();
-        if unfinished.is_empty() {
+        if unfinished.is_empty() || self.starts_as_gang(slot) {
             unfinished.extend(0..spec.count);
         }
         // Some tasks of a gang would be ended at once without the others.
@@ -111,12 +118,13 @@ impl State {
             return Err(SpecError::new("restart.indexes", problem).into());
         }
         let dead = ids.iter().filter(|id| matches!(self.record(**id).phase, Phase::Dead { .. }));
-        let more = dead
-            .clone()
-            .fold(Amounts::default(), |sum, id| sum.plus(charge_of(&spec, id.position)));
+        let needs = |id: &TaskId| charge_of(&spec, id.position).minus(self.charge_of_task(*id));
+        let more: Amounts = dead.clone().map(needs).sum();
         self.may_have_more_tasks(&spec.user, dead.count())?;
-        self.is_within_quota(&spec.user, band_of(&spec), more)?;
-        self.use_quota(&spec.user, band_of(&spec), more);
+        match self.is_sweep(&spec) {
+            true => self.check_sweep(&spec)?,
+            false => self.is_within_quota(&spec.user, band_of(&spec), more)?,
+        }
         if let Some((at, _)) = self.job_at(slot).ended {
             self.dead.remove(&(at, self.job_at(slot).uid));
             self.change_job(slot, |job| (job.ended, job.is_killed) = (None, false));
@@ -127,7 +135,7 @@ impl State {
             }
             self.restart_task(context, id);
         }
-        self.hold_back_waiting(slot);
+        self.follow_count(context, slot, spec.count);
         context.change(Change::Job(slot));
         let job = self.job_at(slot);
         let done = Done::Job { uid: job.uid, version: job.version };

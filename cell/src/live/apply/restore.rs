@@ -13,12 +13,13 @@
 //! Source: Borg (EuroSys '15) §3.1: a checkpoint is there for "restoring a Borgmaster's state to an
 //! arbitrary point in the past".
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 
 use std::sync::Arc;
 
 use super::Context;
+use super::dependencies::lets_start;
 use crate::borglet::TaskKey;
 use crate::cow::CowChunks;
 use crate::id::{JobId, MachineId, TaskId};
@@ -26,7 +27,7 @@ use crate::job::{Host, JobKind};
 use crate::live::Settings;
 use crate::live::outcome::{Applied, Change, Done, Outcome, Rejected, What};
 use crate::live::record::{
-    AfterStop, DeathCause, Health, JobEnd, JobRecord, Left, MachineRecord, Phase, Place, TaskRecord,
+    AfterStop, DeathCause, Health, JobRecord, Left, MachineRecord, Phase, Place, TaskRecord,
 };
 use crate::live::staged::invalid;
 use crate::live::{SavedError, State};
@@ -230,6 +231,7 @@ impl State {
         tally: &mut Tally,
     ) -> Result<(), SavedError> {
         job.on_machine.clear();
+        let runs_once = job.spec.run.extended().at_most_once;
         let here = |id: MachineId| machine_of.get(id.index()).copied().flatten();
         for position in 0..job.tasks.len() {
             let index = u32::try_from(position).expect("fewer than 2^32 tasks");
@@ -262,6 +264,12 @@ impl State {
                             kept_allocs.insert(TaskId { job: slot, position: index });
                         }
                         tally.kept += 1;
+                        continue;
+                    }
+                    if runs_once {
+                        let cause = super::task::not_again("the cell was restored");
+                        (task.phase, task.is_disrupted) =
+                            (Phase::Dead { at: self.now, cause }, false);
                         continue;
                     }
                     task.phase = Phase::Waiting {
@@ -309,7 +317,7 @@ impl State {
             }
             (Host::Machine(_) | Host::Alloc(_), _) => return None,
         };
-        let is_prod = |spec| super::user::band_of(spec).is_prod();
+        let is_prod = |spec| crate::live::charge::band_of(spec).is_prod();
         let is_same = machine_of.get(then.machine.index()).copied().flatten()
             == Some(place.machine)
             && (then.incarnation, then.since, then.gpu_devices)
@@ -326,20 +334,17 @@ impl State {
     /// Ends the jobs whose last tasks were about to die, and releases the jobs that waited for them
     /// to finish.
     fn settle_ends(&self, jobs: &mut [(JobId, JobRecord)]) {
-        let mut finished = BTreeSet::new();
+        let mut ended = BTreeMap::new();
         for (_, job) in jobs.iter_mut().filter(|(_, job)| job.ended.is_none()) {
             if !job.waits_for_tasks()
                 && job.tasks.iter().all(|task| matches!(task.phase, Phase::Dead { .. }))
             {
-                let end = job.end();
-                job.ended = Some((self.now, end));
-                if end == JobEnd::Finished {
-                    finished.insert(job.uid);
-                }
+                job.ended = Some((self.now, job.end()));
+                ended.insert(job.uid, job.clone());
             }
         }
         for (_, job) in jobs {
-            job.waits_for.retain(|uid| !finished.contains(uid));
+            job.waits_for.retain(|uid| !ended.get(uid).is_some_and(|it| lets_start(it, &job.spec)));
         }
     }
 }

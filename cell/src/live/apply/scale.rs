@@ -6,18 +6,18 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::Context;
-use super::user::{band_of, charge_of, charge_of_living};
 use crate::id::{JobId, TaskId};
 use crate::job::{JobKind, TaskState};
 use crate::live::account::Need;
+use crate::live::charge::band_of;
 use crate::live::outcome::{Change, Done, Outcome, Rejected, What};
 use crate::live::{AfterStop, Amounts, EvictCause, Phase, Place, State, hash};
 use crate::resources::{Bytes, MilliCpu, Resources};
 use crate::spec::{JobSpec, SpecError, task_limit};
 
 impl State {
-    /// Returns a spec as a job would have it: with the number of tasks and the limits that the cell has set, where
-    /// the spec leaves them to it.
+    /// Returns a spec as a job would have it: with the number of tasks, the limits and the time limit that the cell has set,
+    /// where the spec leaves them to it.
     #[must_use]
     pub fn in_effect<'a>(&self, asked: &'a JobSpec) -> Cow<'a, JobSpec> {
         let living = self.job(&asked.name).filter(|job| job.ended.is_none());
@@ -31,7 +31,20 @@ impl State {
         asked: &'a JobSpec,
         present: Option<&JobSpec>,
     ) -> Cow<'a, JobSpec> {
+        let kind = present.and_then(|it| self.job(&it.name)).map_or(JobKind::Job, |job| job.kind);
+        self.in_effect_as(asked, kind, present)
+    }
+
+    pub(super) fn in_effect_as<'a>(
+        &self,
+        asked: &'a JobSpec,
+        kind: JobKind,
+        present: Option<&JobSpec>,
+    ) -> Cow<'a, JobSpec> {
         let mut spec = self.sized(asked);
+        if let Some(seconds) = self.default_time_limit(asked, kind) {
+            spec.to_mut().run.time_limit_seconds = Some(seconds);
+        }
         if let Some(scale) = asked.scaled() {
             // A job without tasks is paused, and stays so.
             let count = present.map_or(asked.count, |it| it.count);
@@ -62,12 +75,13 @@ impl State {
         let mut job = self.read(&spec, record.kind, None)?;
         job.user = self.cell.job(slot).user;
         self.may_have_more_tasks(&spec.user, count.saturating_sub(before) as usize)?;
+        self.check_cell_limits(&spec, record.kind, Some(&record.spec))?;
         self.rescale(slot, &spec, |previous| previous.count = count)?;
         self.resize(context, slot, &spec, job, version);
         for position in before..count {
             self.renew(TaskId { job: slot, position }, version);
         }
-        self.hold_back_waiting(slot);
+        self.follow_count(context, slot, before);
         let colon = if why.is_empty() { "" } else { ": " };
         self.scaled(context, slot, format!("from {before} to {count} tasks{colon}{why}"));
         Ok(Done::Job { uid, version })
@@ -118,6 +132,7 @@ impl State {
         let limit = task_limit(&spec, 0)?;
         if spec.limit != self.job_at(slot).spec.limit {
             self.rescale(slot, &spec, |previous| take_limits(previous, cpu, ram))?;
+            self.queue_sweep(slot);
             self.scaled(context, slot, why.to_owned());
         }
         let mut cramped = None;
@@ -204,14 +219,8 @@ impl State {
     /// # Panics
     /// If no job has the slot.
     pub fn quota_to_scale(&self, slot: JobId, spec: &JobSpec) -> Result<Amounts, Rejected> {
-        let job = self.job_at(slot);
-        let lives = |&index: &u32| {
-            index >= job.spec.count
-                || !matches!(job.tasks[index as usize].phase, Phase::Dead { .. })
-        };
-        let charges = (0..spec.count).filter(lives).map(|index| charge_of(spec, index));
-        let after = charges.fold(Amounts::default(), |sum, charge| sum.plus(charge));
-        self.is_within_quota(&spec.user, band_of(spec), after.minus(charge_of_living(job)))?;
+        let after = self.charge_under(slot, spec, |_| false);
+        self.is_within_quota(&spec.user, band_of(spec), after.minus(self.job_at(slot).charge.1))?;
         Ok(after)
     }
 
@@ -222,9 +231,7 @@ impl State {
         spec: &JobSpec,
         alike: impl Fn(&mut JobSpec),
     ) -> Result<(), Rejected> {
-        let after = self.quota_to_scale(slot, spec)?;
-        self.free_quota(&spec.user, band_of(spec), charge_of_living(self.job_at(slot)));
-        self.use_quota(&spec.user, band_of(spec), after);
+        self.quota_to_scale(slot, spec)?;
         self.change_job(slot, |job| {
             job.spec = Arc::new(spec.clone());
             if let Some(previous) = job.previous.as_mut().filter(|it| it.tasks.is_empty()) {

@@ -6,10 +6,10 @@
 use std::ops::Range;
 
 use super::Context;
-use super::user::{band_of, charge_of};
 use crate::band::Band;
 use crate::id::{JobId, TaskId};
 use crate::job::Task;
+use crate::live::charge::{band_of, charge_of};
 use crate::live::{
     AfterStop, Amounts, Change, DeathCause, JobRecord, Phase, State, TaskRecord, Timestamp,
 };
@@ -56,8 +56,12 @@ impl State {
         updated.filter(|(_, job)| job.spec.run.max_surge.is_some() && job.ended.is_none())
     }
 
-    /// Returns the quota that extra tasks of a user's jobs in a band use.
+    /// Returns the quota that extra tasks of a user's jobs in a band use beside [`State::quota_used`], which has them from
+    /// version 4 of the rules on.
     pub(in crate::live) fn surge_quota(&self, user: &str, band: Band) -> Amounts {
+        if self.has_rules_4() {
+            return Amounts::default();
+        }
         let jobs = self.surging_jobs().map(|(_, job)| job);
         jobs.filter(|job| job.spec.user == user && band_of(&job.spec) == band)
             .fold(Amounts::default(), |sum, job| sum.plus(job.surge_charge()))

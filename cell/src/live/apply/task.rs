@@ -1,18 +1,22 @@
 //! The steps of a task's life, each of which keeps accounts, queues and hashes up to date.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Context;
-use super::user::{band_of, charge_of};
-use crate::borglet::Incarnation;
+use crate::borglet::{ExitCause, Incarnation};
 use crate::id::{MachineId, TaskId};
 use crate::job::{Host, JobKind, TaskState};
 use crate::live::op::EvictCause;
 use crate::live::outcome::{Change, TaskStep, What};
 use crate::live::ports::When;
-use crate::live::record::{AfterStop, DeathCause, JobEnd, Left, Phase, Place, TaskRecord};
+use crate::live::record::{AfterStop, DeathCause, Left, Phase, Place, TaskRecord};
 use crate::live::{Choice, Envelope, GRACE_MS_MAX_IN_THE_WAY, State, has_own_rules};
+
+/// Returns the end of a task with `run.at_most_once` that has lost its place.
+pub(super) fn not_again(how: &str) -> DeathCause {
+    let reason = format!("it runs at most once, and was evicted: {how}");
+    DeathCause::Failed(ExitCause::StartFailed { reason })
+}
 
 impl State {
     pub(super) fn task_event(&self, context: &mut Context, id: TaskId, step: TaskStep) {
@@ -60,7 +64,9 @@ impl State {
         });
         self.waiting.remove(&self.queue_place(id));
         self.put_details(id, None);
-        self.keep_data(id, machine);
+        if !self.has_rules_4() {
+            self.keep_data(id, machine);
+        }
         let need = self.need(id, gpu_devices);
         self.accounts_mut(on).1.add(&need);
         self.machines[machine.index()].tasks.push((incarnation, id));
@@ -75,6 +81,10 @@ impl State {
         context.change(Change::Placed(id));
         self.put_choice(id, choice);
         self.task_event(context, id, choice.map_or(TaskStep::Scheduled, TaskStep::Chosen));
+        // The rest of the gang has no places yet.
+        if self.starts_as_gang(id.job) {
+            return;
+        }
         self.promote(context, id);
         if self.has_rules_3() && matches!(self.record(id).phase, Phase::Assigned(_)) {
             self.hurry(context, machine);
@@ -82,7 +92,7 @@ impl State {
     }
 
     /// Shortens the grace period of the tasks that keep one of a higher band waiting for its place.
-    fn hurry(&mut self, context: &mut Context, machine: MachineId) {
+    pub(super) fn hurry(&mut self, context: &mut Context, machine: MachineId) {
         let latest = self.now.plus_ms(GRACE_MS_MAX_IN_THE_WAY);
         for id in self.tasks_at_ports_of(machine).collect::<Vec<_>>() {
             if let Phase::Stopping { place, deadline, then } = self.record(id).phase
@@ -97,7 +107,7 @@ impl State {
     }
 
     /// Starts a task whose place is chosen, if there is room for it by now.
-    fn promote(&mut self, context: &mut Context, id: TaskId) {
+    pub(super) fn promote(&mut self, context: &mut Context, id: TaskId) {
         let Phase::Assigned(place) = self.record(id).phase else { return };
         if let Host::Alloc(alloc) = place.on
             && !matches!(self.record(alloc).phase, Phase::Running { .. })
@@ -114,6 +124,9 @@ impl State {
             return;
         }
         self.accounts_mut(place.on).0.add(&need);
+        if self.has_rules_4() && self.home(id).is_none() {
+            self.keep_data(id, place.machine);
+        }
         let is_alloc = self.job_at(id.job).kind == JobKind::AllocSet;
         // An alloc only reserves resources: there is nothing to start.
         let started_at = is_alloc.then_some(self.now);
@@ -148,9 +161,9 @@ impl State {
 
     fn promote_on(&mut self, context: &mut Context, machine: MachineId) {
         let record = &self.machines[machine.index()];
-        // A task that waits for room on the machine itself is in the future account only, so that
-        // equal accounts mean that none waits. A task that needs nothing but a port is not in them.
-        if self.envelopes.is_empty() && record.present == record.future {
+        // Earlier rules took equal accounts to mean that no task waits, which is wrong if one stops that needs as much.
+        let seems_settled = || self.envelopes.is_empty() && record.present == record.future;
+        if self.assigned.is_empty() || (!self.has_rules_4() && seems_settled()) {
             return;
         }
         let waiting: Vec<TaskId> = record
@@ -160,7 +173,11 @@ impl State {
             .filter(|&id| matches!(self.record(id).phase, Phase::Assigned(_)))
             .collect();
         for id in waiting {
-            self.promote(context, id);
+            if !self.starts_as_gang(id.job) {
+                self.promote(context, id);
+            } else if !self.lacks_its_room(id) {
+                self.promote_gang(context, id.job);
+            }
         }
     }
 
@@ -220,7 +237,7 @@ impl State {
     }
 
     /// Tells the tasks in an alloc to stop.
-    fn stop_inside(&mut self, context: &mut Context, alloc: TaskId, then: AfterStop) {
+    pub(super) fn stop_inside(&mut self, context: &mut Context, alloc: TaskId, then: AfterStop) {
         let Some(envelope) = self.envelopes.get(&alloc) else { return };
         let cause = match then {
             AfterStop::Requeue(cause) => cause,
@@ -261,6 +278,9 @@ impl State {
         match then {
             AfterStop::Die if has_run && is_overdue() => self.time_out(context, id, place),
             AfterStop::Die => self.die_at(context, id, Some(place), DeathCause::Killed),
+            AfterStop::Requeue(cause) if has_run && self.may_not_run_again(id, cause) => {
+                self.die_at(context, id, Some(place), not_again(cause.name()));
+            }
             AfterStop::Requeue(cause) if has_run => {
                 // `stop` has recorded whether the task is disrupted. If its job shrank and grew
                 // again since, it is a new task, which is not.
@@ -272,6 +292,13 @@ impl State {
                 self.task_event_at(context, id, Some(place), TaskStep::Unassigned);
             }
         }
+    }
+
+    /// Returns whether an eviction ends a task for good. Its owner may start it again, and a gang starts again or ends by
+    /// the task that broke it.
+    pub(super) fn may_not_run_again(&self, id: TaskId, cause: EvictCause) -> bool {
+        !matches!(cause, EvictCause::Updated | EvictCause::GangBroken)
+            && self.job_at(id.job).spec.run.extended().at_most_once
     }
 
     /// Takes a task that runs, or was about to, off its place at once, because it ended or its
@@ -350,6 +377,7 @@ impl State {
         let limit = crate::spec::task_limit(&job.spec, id.position).expect("admitted");
         let is_new_version = self.gets_new_version(id);
         let was_outdated = job.is_outdated(self.record(id));
+        let paid = self.charge_of_task(id);
         self.change_task(id, |record| {
             if is_new_version {
                 record.forget_failures();
@@ -367,8 +395,9 @@ impl State {
         }
         self.update_view(id, TaskState::Pending);
         if was_outdated {
-            self.hold_back(id.job, &[id]);
+            self.hold_back(id.job, &[id], paid);
         }
+        self.keep_max_running(id);
         self.waiting.insert(self.queue_place(id));
         context.change(Change::Waits(id));
     }
@@ -391,12 +420,6 @@ impl State {
         self.set_disrupted(id, false);
         self.update_view(id, TaskState::Pending);
         self.waiting.remove(&self.queue_place(id));
-        let spec = &self.job_at(id.job).spec;
-        let (user, band) = (spec.user.clone(), band_of(spec));
-        let charge = charge_of(spec, id.position);
-        if !self.waits_for_quota(self.job_at(id.job).uid) {
-            self.free_quota(&user, band, charge);
-        }
         self.task_event_at(context, id, place, TaskStep::Died(cause));
         self.count_living(id.job, -1);
         if self.job_at(id.job).is_over() {
@@ -415,21 +438,7 @@ impl State {
             Arc::make_mut(&mut self.queue).held.remove(&uid);
         }
         context.event(at, What::Ended { job: name, end });
-        if end == JobEnd::Finished {
-            let mut inside = BTreeSet::new();
-            for dependent in self.dependents.remove(&uid).unwrap_or_default() {
-                let Some(&slot) = self.slots.get(&dependent) else { continue };
-                self.change_job(slot, |job| job.waits_for.remove(&uid));
-                context.change(Change::Job(slot));
-                // A job in this alloc set refers to it for as long as the job's record exists.
-                if self.job_at(slot).alloc_set == Some(uid) {
-                    inside.insert(dependent);
-                }
-            }
-            if !inside.is_empty() {
-                self.dependents.insert(uid, inside);
-            }
-        }
+        self.release_dependents(context, slot);
     }
 
     /// Updates what schedulers see of a task.

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use super::Context;
 use super::release::Way;
 use super::surge::charge_of_surge;
-use super::user::{band_of, charge_of, charge_of_living};
 use crate::borglet::TaskKey;
 use crate::id::{JobId, TaskId};
 use crate::job::{Job, JobKind, TaskState};
+use crate::live::charge::{UNADMITTED, band_of};
+use crate::live::home::keeps_data;
 use crate::live::outcome::{Change, Done, Outcome, Rejected, What};
-use crate::live::quota::Amounts;
 use crate::live::record::{AfterStop, DeathCause, Phase, Place, TaskRecord};
 use crate::live::{EvictCause, QueuePlace, State, Timestamp, hash};
 use crate::spec::{JobSpec, RestartPolicy, SpecError, task_limit};
@@ -56,7 +56,11 @@ impl State {
         let fixed = [
             ("user", spec.user == old.user),
             ("alloc_set", spec.alloc_set == old.alloc_set),
-            ("run.start_after", spec.run.start_after == old.run.start_after),
+            ("run.start_after", spec.run.jobs_to_finish() == old.run.jobs_to_finish()),
+            (
+                "run.start_after_end",
+                spec.run.extended().start_after_end == old.run.extended().start_after_end,
+            ),
             ("different_machines", spec.different_machines == old.different_machines),
             ("spread", spec.spread == old.spread),
             ("run.gang", spec.run.gang == old.run.gang),
@@ -88,13 +92,26 @@ impl State {
             return Err(SpecError::new("count", problem).into());
         }
         self.may_use_band(user, spec)?;
+        // The cell's own rollback returns to what was allowed once.
+        if user.is_some() {
+            self.check_cell_limits(spec, kind, Some(old))?;
+        }
         self.check_service(user, spec)?;
-        let before = charge_of_living(self.job_at(slot));
-        let after = self.charge_after(slot, spec);
+        if self.is_sweep(spec)
+            && (spec.limit, &spec.tasks, band) != (old.limit, &old.tasks, old_band)
+        {
+            self.check_sweep(spec)?;
+        }
+        let after = self.charge_under(slot, spec, |index| self.comes_back(slot, index));
         // A surge update that could not start its extra tasks would never go on.
         let extra = spec.run.max_surge.filter(|_| needs_restart(old, spec)).unwrap_or(0);
-        let after = after.plus(charge_of_surge(spec, extra.min(spec.count) as usize));
-        let before = before.plus(self.job_at(slot).surge_charge());
+        let extra = charge_of_surge(spec, extra.min(spec.count) as usize);
+        let (charge, surge) = (self.job_at(slot).charge.1, self.job_at(slot).surge_charge());
+        let (before, after) = match self.has_rules_4() {
+            // Both sums have the extra tasks that run now, whose place the new ones take.
+            true => (charge, after.plus(extra.minus(surge))),
+            false => (charge.plus(surge), after.plus(extra)),
+        };
         let more = if band == old_band { after.minus(before) } else { after };
         let tasks = self.living_after(slot, spec).count();
         let more_tasks = tasks.saturating_sub(self.job_at(slot).alive as usize);
@@ -121,10 +138,6 @@ impl State {
     ) -> Outcome {
         let old = self.job_at(slot).spec.clone();
         let job = Job { user: self.user_id(&spec.user), ..job };
-        let before = charge_of_living(self.job_at(slot));
-        let after = self.charge_after(slot, spec);
-        self.free_quota(&spec.user, band_of(&old), before);
-        self.use_quota(&spec.user, band_of(spec), after);
         // A run of a scheduled job goes on; the next one is of the new version.
         let is_scheduled = spec.run.schedule.is_some();
         let is_restarted = restarts_all || (!is_scheduled && needs_restart(&old, spec));
@@ -193,7 +206,13 @@ impl State {
         for (position, was_taken) in (0..).zip(taken) {
             self.follow_machine(context, TaskId { job: slot, position }, was_taken);
         }
-        self.hold_back_waiting(slot);
+        if keeps_data(&old) != keeps_data(spec) {
+            for position in (0..).take(self.job_at(slot).tasks.len()) {
+                let id = TaskId { job: slot, position };
+                self.update_view(id, self.cell.task(id).state);
+            }
+        }
+        self.follow_count(context, slot, old.count);
         context.change(Change::Job(slot));
         let name = self.job_at(slot).name.clone();
         context.event(self.now, What::Updated { job: name, version });
@@ -212,10 +231,14 @@ impl State {
         Ok(Done::Job { uid, version })
     }
 
-    /// Returns the quota that the job would use under this spec.
-    fn charge_after(&self, slot: JobId, spec: &JobSpec) -> Amounts {
-        let living = self.living_after(slot, spec);
-        living.fold(Amounts::default(), |sum, index| sum.plus(charge_of(spec, index)))
+    /// Settles a job that had this many tasks, and may have got others.
+    pub(super) fn follow_count(&mut self, context: &mut Context, slot: JobId, count_before: u32) {
+        self.queue_sweep(slot);
+        self.hold_back_waiting(slot);
+        // Its tasks were told their number at their start.
+        if self.starts_as_gang(slot) && self.job_at(slot).spec.count != count_before {
+            self.restart_gang(context, slot);
+        }
     }
 
     /// Iterates over the tasks that the job would have under this spec. Tasks that ended stay ended,
@@ -270,7 +293,6 @@ impl State {
             self.show_homes(slot, count);
         }
         for position in spec.count..u32::try_from(count).expect("checked") {
-            // The new spec has no such task, so its quota is already free.
             let id = TaskId { job: slot, position };
             self.stop(context, id, AfterStop::Die);
         }
@@ -316,7 +338,9 @@ impl State {
     pub(super) fn begin_anew(&mut self, id: TaskId, at: Timestamp) {
         self.change_task(id, |record| {
             record.forget_failures();
-            if let Phase::Waiting { not_before, .. } = &mut record.phase {
+            if let Phase::Waiting { not_before, .. } = &mut record.phase
+                && *not_before != UNADMITTED
+            {
                 *not_before = at;
             }
         });
@@ -359,7 +383,9 @@ impl State {
 pub(super) fn needs_restart(old: &JobSpec, new: &JobSpec) -> bool {
     let of = |spec: &JobSpec| {
         let limits: Vec<_> = spec.tasks.iter().map(|task| (task.index, task.limit)).collect();
+        let run = spec.run.extended();
         (
+            (run.working_directory, run.output, run.error_output),
             spec.limit,
             limits,
             spec.constraints.clone(),

@@ -1,12 +1,10 @@
-//! Quota: granting, checking and charging it.
-
-use std::collections::BTreeMap;
+//! Quota: granting it, and checking requests against it.
 
 use crate::band::Band;
+use crate::live::State;
 use crate::live::outcome::{Done, Outcome, Rejected};
 use crate::live::quota::{Amounts, Quota};
-use crate::live::{JobRecord, State};
-use crate::spec::{JobSpec, SpecError, task_limit};
+use crate::spec::SpecError;
 
 impl State {
     pub(super) fn set_quota(&mut self, quota: &Quota) -> Outcome {
@@ -88,61 +86,6 @@ impl State {
         let valid = quota.filter(|quota| quota.until.is_none_or(|until| self.now < until));
         valid.map_or(Amounts::default(), |quota| quota.amounts)
     }
-
-    pub(super) fn use_quota(&mut self, user: &str, band: Band, more: Amounts) {
-        if more == Amounts::default() {
-            return; // Zero use is not listed.
-        }
-        let used = self.quota_used.entry((user.to_owned(), band)).or_default();
-        *used = used.plus(more);
-    }
-
-    pub(super) fn free_quota(&mut self, user: &str, band: Band, less: Amounts) {
-        let key = (user.to_owned(), band);
-        let used = self.quota_used.entry(key.clone()).or_default();
-        *used = used.minus(less);
-        if *used == Amounts::default() {
-            self.quota_used.remove(&key);
-        }
-    }
-
-    /// Computes all quota in use from the jobs.
-    pub(in crate::live) fn quota_used_afresh(&self) -> BTreeMap<(String, Band), Amounts> {
-        let mut used: BTreeMap<(String, Band), Amounts> = BTreeMap::new();
-        for (_, job) in self.jobs() {
-            if job.ended.is_some() || self.waits_for_quota(job.uid) {
-                continue;
-            }
-            let sum = charge_of_living(job);
-            if sum != Amounts::default() {
-                let entry = used.entry((job.spec.user.clone(), band_of(&job.spec))).or_default();
-                *entry = entry.plus(sum);
-            }
-        }
-        used
-    }
-}
-
-/// Returns the band of a spec that was admitted.
-pub(super) fn band_of(spec: &JobSpec) -> Band {
-    crate::band::Priority::new(spec.priority).map_or(Band::Monitoring, crate::band::Priority::band)
-}
-
-/// Returns the quota that a job uses: the limits of its tasks that have not ended, by the newest
-/// spec.
-pub(super) fn charge_of_living(job: &JobRecord) -> Amounts {
-    let tasks = job.tasks.iter().zip(0..);
-    tasks
-        .filter(|(task, _)| !matches!(task.phase, crate::live::Phase::Dead { .. }))
-        .fold(Amounts::default(), |sum, (_, index)| sum.plus(charge_of(&job.spec, index)))
-}
-
-/// Returns the quota that one task uses; none if the spec no longer has such a task.
-pub(super) fn charge_of(spec: &JobSpec, index: u32) -> Amounts {
-    if index >= spec.count {
-        return Amounts::default();
-    }
-    task_limit(spec, index).map_or(Amounts::default(), |limit| Amounts::of(&limit))
 }
 
 fn amount(amounts: &Amounts, resource: &str) -> u64 {

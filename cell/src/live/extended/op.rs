@@ -19,6 +19,9 @@ pub enum ExtendedOp {
     Set(NamedSettings),
     /// Moves running tasks and gives their room to waiting ones: all of that, or nothing.
     Migrate(Migration),
+    /// Gives tasks that wait for the room at their places other places, where they start sooner. Each comes with the
+    /// placement that is to end.
+    Reassign(Vec<(Incarnation, Assignment)>),
 }
 
 /// Moves, and the task or the gang that starts in the room that they free.
@@ -39,6 +42,7 @@ impl ExtendedOp {
         match self {
             Self::Set(_) => "settings",
             Self::Migrate(_) => "migrate",
+            Self::Reassign(_) => "reassign",
         }
     }
 
@@ -49,7 +53,7 @@ impl ExtendedOp {
             Self::Set(changes) => {
                 changes.keys().filter_map(|it| ExtendedSettings::rules_of(it)).fold(4, u32::max)
             }
-            Self::Migrate(_) => 4,
+            Self::Migrate(_) | Self::Reassign(_) => 4,
         }
     }
 
@@ -58,7 +62,7 @@ impl ExtendedOp {
     pub const fn needs(&self) -> Needs {
         match self {
             Self::Set(_) => Needs::Capability(Capability::Cell),
-            Self::Migrate(_) => Needs::Master,
+            Self::Migrate(_) | Self::Reassign(_) => Needs::Master,
         }
     }
 }

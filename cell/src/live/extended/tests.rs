@@ -74,8 +74,8 @@ fn settings_are_hashed_and_saved_without_their_defaults() {
     let file = CellFile::read(&bytes[..]).unwrap();
     let mut read = file.state().clone();
     read.apply(3, file.log()[0].1.as_ref().unwrap());
-    let ExtendedSettings { migration_moves_per_hour, migration_lost_ms_max } =
-        *read.extended_settings();
+    let &ExtendedSettings { migration_moves_per_hour, migration_lost_ms_max, .. } =
+        read.extended_settings();
     assert_eq!((migration_moves_per_hour, migration_lost_ms_max), (7, 5));
 }
 

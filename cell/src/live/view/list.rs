@@ -13,7 +13,8 @@ use crate::borglet::{ExitCause, OUT_OF_DISK};
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind};
 use crate::live::account::Account;
-use crate::live::{AfterStop, DeathCause, JobRecord, Left, MachineRecord, Phase, State, UNSET};
+use crate::live::charge::UNADMITTED;
+use crate::live::{AfterStop, DeathCause, JobRecord, Left, MachineRecord, Phase, State};
 use crate::resources::GPU_DEVICE;
 
 /// Maximum number of jobs to name that keep tasks on a drained machine. Our own limit: enough to go on
@@ -250,7 +251,9 @@ impl State {
                 ..rollout
             }),
             waits_for: waits_for.map(|job| job.name().to_owned()).collect(),
-            backing_off_count: count(waits.clone().filter(|(_, until)| *until > self.now)),
+            backing_off_count: count(
+                waits.clone().filter(|(_, until)| *until > self.now && *until != UNADMITTED),
+            ),
             waiting_since: waits.map(|(since, _)| since).min(),
             next_run: self.next_run(slot),
             autoscaled: super::scaling::autoscaled(&job.spec),
@@ -269,7 +272,7 @@ impl State {
             (None, None, None, true);
         let since = match &record.phase {
             Phase::Waiting { since, not_before: until, after } => {
-                not_before = (until > since && *until != UNSET).then_some(*until);
+                not_before = (until > since && *until < UNADMITTED).then_some(*until);
                 let is_unhealthy = *after == Some(Left::Exited(ExitCause::Unhealthy));
                 let left = after.as_ref().map(describe_left);
                 last_cause = left.map(|it| self.with_failed_check(id, it, is_unhealthy));

@@ -428,6 +428,7 @@ impl<'a> Replay<'a> {
                 self.apply(at, vec![master_command(op)]);
             }
         }
+        self.reassign(at);
         for machine in self.leaving.clone() {
             let op = Op::RemoveMachine { machine: machine.clone() };
             let applied = self.apply(at, vec![master_command(op)]);
@@ -480,6 +481,23 @@ impl<'a> Replay<'a> {
         let assignments: Vec<Assignment> = assignments.collect();
         if !assignments.is_empty() {
             self.apply(at, vec![master_command(Op::Assign { assignments })]);
+            self.reassign(at);
+        }
+    }
+
+    /// Moves tasks that wait for their room to where they start sooner, as long as that helps.
+    fn reassign(&mut self, at: Timestamp) {
+        while self.side.state.assigned().next().is_some() {
+            let (state, options) = (&self.side.state, self.pass_options());
+            let Some(op) =
+                borgmaster_core::reassignments(state, at, self.occupancy.get(state), &options)
+            else {
+                return;
+            };
+            let applied = self.apply(at, vec![master_command(op)]);
+            if !matches!(applied.answers[..], [(_, Ok(Done::Some { done: 1.., .. }))]) {
+                return;
+            }
         }
     }
 }

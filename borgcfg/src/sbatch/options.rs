@@ -1,0 +1,205 @@
+//! The options of `sbatch`: finds them in a script, and reads their values.
+//!
+//! Source: sbatch(1) of Slurm.
+
+use std::collections::BTreeSet;
+
+/// Short options, each with its long name and whether it has a value.
+const SHORT: [(char, &str, bool); 30] = [
+    ('A', "account", true),
+    ('a', "array", true),
+    ('B', "extra-node-info", true),
+    ('b', "begin", true),
+    ('C', "constraint", true),
+    ('c', "cpus-per-task", true),
+    ('D', "chdir", true),
+    ('d', "dependency", true),
+    ('e', "error", true),
+    ('F', "nodefile", true),
+    ('G', "gpus", true),
+    ('H', "hold", false),
+    ('i', "input", true),
+    ('J', "job-name", true),
+    ('k', "no-kill", false),
+    ('L', "licenses", true),
+    ('M', "clusters", true),
+    ('m', "distribution", true),
+    ('N', "nodes", true),
+    ('n', "ntasks", true),
+    ('O', "overcommit", false),
+    ('o', "output", true),
+    ('p', "partition", true),
+    ('Q', "quiet", false),
+    ('q', "qos", true),
+    ('s', "oversubscribe", false),
+    ('t', "time", true),
+    ('W', "wait", false),
+    ('w', "nodelist", true),
+    ('x', "exclude", true),
+];
+
+/// Most tasks of an array: those of a job.
+const ARRAY_COUNT_MAX: u32 = cell::spec::JOB_TASK_COUNT_MAX;
+
+/// An option, by its long name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Directive {
+    /// File and line.
+    pub place: String,
+    pub name: String,
+    pub value: Option<String>,
+}
+
+/// Returns the options of a script's `#SBATCH` lines, and the places of those lines that come too late to count.
+pub(super) fn in_script(file: &str, script: &str) -> Result<(Vec<Directive>, Vec<String>), String> {
+    let (mut all, mut late, mut has_begun) = (Vec::new(), Vec::new(), false);
+    for (line, number) in script.lines().zip(1..) {
+        let place = format!("{file}:{number}");
+        let is_directive = |rest: &&str| rest.is_empty() || rest.starts_with([' ', '\t']);
+        match line.trim_start().strip_prefix("#SBATCH").filter(is_directive) {
+            Some(rest) if !has_begun && line.starts_with('#') => all.extend(in_line(&place, rest)?),
+            Some(_) => late.push(place),
+            None => has_begun |= !line.trim().is_empty() && !line.trim_start().starts_with('#'),
+        }
+    }
+    Ok((all, late))
+}
+
+/// Returns the options in the words of a line, which end at a comment.
+pub(super) fn in_line(place: &str, line: &str) -> Result<Vec<Directive>, String> {
+    let words =
+        shlex::split(line).ok_or_else(|| format!("{place}: a quotation mark is not closed"))?;
+    let (mut words, mut all) = (words.into_iter().peekable(), Vec::new());
+    while let Some(word) = words.next() {
+        let mut letters = word.chars();
+        let (name, value, may_follow) =
+            match (word.strip_prefix("--"), letters.next(), letters.next()) {
+                (Some(long), ..) => {
+                    long.split_once('=').map_or((long, None, true), |it| (it.0, Some(it.1), false))
+                }
+                (None, Some('-'), Some(letter)) => {
+                    let known = SHORT.iter().find(|it| it.0 == letter);
+                    let &(_, name, has_value) =
+                        known.ok_or_else(|| format!("{place}: sbatch has no option -{letter}"))?;
+                    (name, Some(letters.as_str()).filter(|it| !it.is_empty()), has_value)
+                }
+                _ => return Err(format!("{place}: {word:?} is no option")),
+            };
+        let next = || words.next_if(|it| may_follow && !it.starts_with('-'));
+        let value = value.map(str::to_owned).or_else(next);
+        all.push(Directive { place: place.to_owned(), name: name.to_owned(), value });
+    }
+    Ok(all)
+}
+
+pub(super) fn count(text: &str) -> Result<u32, String> {
+    let number = text.parse().ok().filter(|it| (1..=1_000_000).contains(it));
+    number.ok_or_else(|| "expected a whole number from 1 to 1000000".to_owned())
+}
+
+/// Reads a size in bytes. Units are powers of 1024, and without one it is in MiB.
+pub(super) fn memory(text: &str) -> Result<u64, String> {
+    let (number, unit) =
+        text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let shift = match unit.to_ascii_uppercase().as_str() {
+        "K" | "KB" => Some(10),
+        "" | "M" | "MB" => Some(20),
+        "G" | "GB" => Some(30),
+        "T" | "TB" => Some(40),
+        _ => None,
+    };
+    match number
+        .parse::<u64>()
+        .ok()
+        .zip(shift)
+        .and_then(|(number, shift)| number.checked_mul(1 << shift))
+    {
+        Some(0) => Err("a job cannot ask for all memory of its machine: name a size".to_owned()),
+        Some(bytes) => Ok(bytes),
+        None => Err("expected a size, such as 500M or 4G".to_owned()),
+    }
+}
+
+/// Reads a time limit in seconds; `None`: there is none.
+pub(super) fn time(text: &str) -> Result<Option<u32>, String> {
+    if ["unlimited", "infinite"].contains(&text.to_ascii_lowercase().as_str()) {
+        return Ok(None);
+    }
+    let (days, clock) =
+        text.split_once('-').map_or((None, text), |(days, clock)| (Some(days), clock));
+    let parts: Vec<&str> = days.into_iter().chain(clock.split(':')).collect();
+    let units: &[u32] = match (days, parts.len()) {
+        (Some(_), 2..=4) => &[86_400, 3600, 60, 1],
+        (None, 1 | 2) => &[60, 1],
+        (None, 3) => &[3600, 60, 1],
+        _ => &[],
+    };
+    let add = |sum: u32, (part, unit): (&&str, &u32)| {
+        sum.checked_add(part.parse::<u32>().ok()?.checked_mul(*unit)?)
+    };
+    let seconds = parts.iter().zip(units).try_fold(0, add).filter(|_| !units.is_empty());
+    let seconds =
+        seconds.ok_or("expected MINUTES, MINUTES:SECONDS, HOURS:MINUTES:SECONDS or DAYS-HOURS")?;
+    Ok((seconds > 0).then_some(seconds))
+}
+
+/// The ids of a job array.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Array {
+    /// Ascending, each once.
+    pub ids: Vec<u32>,
+    pub max_running: Option<u32>,
+}
+
+impl Array {
+    pub(super) fn read(text: &str) -> Result<Self, String> {
+        let (list, most) =
+            text.split_once('%').map_or((text, None), |(list, most)| (list, Some(most)));
+        let wrong = || {
+            format!("expected up to {ARRAY_COUNT_MAX} ids, such as 0-9, 1,4,7, 0-100:10 or 1-200%4")
+        };
+        let mut ids = BTreeSet::new();
+        for part in list.split(',') {
+            let (range, step) = part.split_once(':').unwrap_or((part, "1"));
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            let [Ok(first), Ok(last), Ok(step)] = [first, last, step].map(str::parse::<u32>) else {
+                return Err(wrong());
+            };
+            if first > last
+                || step == 0
+                || (last - first) / step >= ARRAY_COUNT_MAX
+                || ids.len() > ARRAY_COUNT_MAX as usize
+            {
+                return Err(wrong());
+            }
+            ids.extend((first..=last).step_by(step as usize));
+        }
+        Ok(Self { ids: ids.into_iter().collect(), max_running: most.map(count).transpose()? })
+    }
+
+    /// Returns the distance between the ids, if it is the same between all.
+    pub(super) fn step(&self) -> Option<u32> {
+        let mut steps = self.ids.windows(2).map(|it| it[1] - it[0]);
+        let first = steps.next().unwrap_or(1);
+        steps.all(|it| it == first).then_some(first)
+    }
+}
+
+/// Reads the jobs of a dependency, by number or name, each with whether it has to succeed.
+pub(super) fn dependencies(text: &str) -> Result<Vec<(String, bool)>, String> {
+    let mut all = Vec::new();
+    for part in text.split(',') {
+        let (needs_success, jobs) = match part.split_once(':') {
+            _ if part.contains('?') || part == "singleton" => (false, ""),
+            Some(("afterok", jobs)) => (true, jobs),
+            Some(("afterany", jobs)) => (false, jobs),
+            Some(_) => (false, ""),
+            None => (false, part),
+        };
+        all.extend(jobs.split(':').map(|job| (job.to_owned(), needs_success)));
+    }
+    match all.iter().any(|it| it.0.is_empty()) {
+        true => Err("a cell knows afterok:JOB and afterany:JOB, joined by commas".to_owned()),
+        false => Ok(all),
+    }
+}

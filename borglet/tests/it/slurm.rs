@@ -1,0 +1,171 @@
+//! What users of Slurm expect: batch scripts, `borgcfg run`, working directories and output files.
+
+use std::fs::{self, Permissions};
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::process::{Command, Stdio};
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::cell::{Cell, Said, can_run, once, said, until};
+
+/// A cell, and a directory that its tasks see and may write to.
+struct Lab {
+    cell: Cell,
+    work: TempDir,
+}
+
+impl Lab {
+    fn new(machine_count: usize) -> Option<Self> {
+        can_run().then(|| {
+            // Tasks have a `/tmp` and a `/var/tmp` of their own.
+            let work = tempfile::Builder::new().prefix("work ").tempdir_in("/var/lib").unwrap();
+            fs::set_permissions(work.path(), Permissions::from_mode(0o777)).unwrap();
+            let cell = Cell::new(machine_count);
+            cell.wait_for_newest_rules();
+            Self { cell, work }
+        })
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = self.cell.command("borgcfg");
+        command
+            .args(arguments)
+            .current_dir(self.work.path())
+            .env_clear()
+            .env("PATH", "/usr/bin:/bin");
+        command
+            .env("BORGCFG_CELL", &self.cell.addresses[0])
+            .env("USER", "admin")
+            .env("MODE", "fast");
+        command
+    }
+
+    fn submit(&self, script: &str, more: &[&str]) -> Said {
+        fs::write(self.work.path().join("job.sh"), format!("#!/bin/sh\n{script}\n")).unwrap();
+        said(&mut self.command(&[&["submit", "job.sh", "--json"], more].concat()))
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.work.path().join(name)).unwrap()
+    }
+}
+
+#[test]
+fn a_batch_script_runs_once_where_it_was_submitted_and_others_follow_its_end() {
+    let Some(lab) = Lab::new(1) else { return };
+    let script = "#SBATCH -J first --mem=64M\n#SBATCH --mail-type=END\n\
+                  echo $SLURM_JOB_NAME $SLURM_JOB_ID $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE $MODE \"$1\"\n\
+                  test \"$PWD\" = \"$SLURM_SUBMIT_DIR\" && echo here >&2; exit 7";
+    let first = lab.submit(script, &["--", "two words"]);
+    assert_eq!(first.err, "borgcfg: job.sh:3: ignored: --mail-type\n");
+    let number = first.json()[0]["uid"].to_string();
+    let then = lab.submit(
+        "#SBATCH -J first -o then.txt\necho $BORG_JOB",
+        &[&format!("--sbatch=-d afterany:{number}")],
+    );
+    let name = then.json()[0]["name"].as_str().unwrap().to_owned();
+    lab.cell.wait(&name, "finished");
+    assert_eq!(lab.cell.cause("first"), "failed: exit code 7");
+    assert_eq!(lab.cell.tasks("first")[0]["placed_count"], 1);
+    assert_eq!(
+        lab.read(&format!("slurm-{number}.out")),
+        format!("first {number} 1 64 fast two words\nhere\n")
+    );
+    assert!(name.starts_with("first-") && lab.read("then.txt") == format!("{name}\n"));
+    assert_eq!(lab.submit("#SBATCH -d afterok:999", &[]).code, Some(2));
+}
+
+#[test]
+fn an_array_has_its_ids_and_files_and_a_job_of_two_nodes_its_ranks() {
+    let Some(lab) = Lab::new(2) else { return };
+    let script = "#SBATCH -J sweep -a 2,5,11%1 -o '$(id) %x-%2a.out' -e %x-%a.err\n\
+                  mkdir lock && echo $SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT && echo done >&2 && rmdir lock";
+    lab.submit(script, &[]).out();
+    lab.cell.wait("sweep", "finished");
+    let files = ["02", "05", "11"].map(|id| lab.read(&format!("$(id) sweep-{id}.out")));
+    assert_eq!(
+        (files, lab.read("sweep-5.err")),
+        (["2/3\n", "5/3\n", "11/3\n"].map(str::to_owned), "done\n".to_owned())
+    );
+    lab.submit(
+        "#SBATCH -J ranks -N 2 -o rank-%n\nsrun sh -c 'echo $SLURM_PROCID/$SLURM_NTASKS $RANK'",
+        &[],
+    )
+    .out();
+    lab.cell.wait("ranks", "finished");
+    assert_eq!([lab.read("rank-0"), lab.read("rank-1")], ["0/2 0\n", "1/2 1\n"]);
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/sweep.sh");
+    let number =
+        said(&mut lab.command(&["submit", example, "--json", "--sbatch=-J example -a 12"])).json()
+            [0]["uid"]
+            .clone();
+    lab.cell.wait("example", "finished");
+    assert!(lab.read(&format!("example-{number}_12.out")).starts_with("point 12 of 1 on "));
+}
+
+#[test]
+fn paths_are_opened_as_the_tasks_user() {
+    let Some(lab) = Lab::new(1) else { return };
+    let at = |name: &str| lab.work.path().join(name);
+    fs::write(at("roots"), "kept").unwrap();
+    symlink(at("roots"), at("link")).unwrap();
+    fs::create_dir(at("closed")).unwrap();
+    fs::set_permissions(at("closed"), Permissions::from_mode(0o700)).unwrap();
+    said(Command::new("mkfifo").args(["-m", "666"]).arg(at("pipe"))).out();
+    let submit = |name: &str, directory: &str, output: &str| {
+        let mut job = once(name, &["id", "-u"]);
+        (job["run"]["working_directory"], job["run"]["output"]) =
+            (json!(at(directory)), json!(output));
+        lab.cell.submit(&job);
+    };
+    for (name, directory, output, cause) in [
+        ("a", "", "roots", "run.output: Permission denied"),
+        ("b", "", "link", "run.output: Permission denied"),
+        ("c", "closed", "/dev/null", "run.working_directory: Permission denied"),
+        ("d", "", "pipe", "run.output: No such device"),
+    ] {
+        submit(name, directory, output);
+        assert!(lab.cell.cause(name).contains(cause), "{}", lab.cell.cause(name));
+    }
+    submit("own", "", "${BORG_JOB}-${BORG_INDEX}");
+    lab.cell.wait("own", "finished");
+    let owner = fs::metadata(at("own-0")).unwrap().uid();
+    assert!(owner != 0 && lab.read("own-0") == format!("{owner}\n") && lab.read("roots") == "kept");
+}
+
+#[test]
+fn run_has_the_streams_and_the_exit_code_of_its_command_and_frees_the_room_however_it_ends() {
+    let Some(lab) = Lab::new(1) else { return };
+    let script = "echo $MODE $BORG_CPU_MILLI $BORG_RAM_BYTES; pwd >&2; exit 3";
+    let ran = said(
+        &mut lab.command(&["run", "--cpu", "500m", "--ram", "64Mi", "--", "sh", "-c", script]),
+    );
+    assert_eq!((ran.code, &*ran.out), (Some(3), "fast 500 67108864\n"));
+    assert!(ran.err.ends_with(&format!("{}\n", lab.work.path().display())), "{}", ran.err);
+    lab.cell.wait("run-admin", "killed");
+    // Each needs the whole machine, and so the room of the one before.
+    for (name, signal, phase) in [("logout", "-HUP", "killed"), ("crash", "-KILL", "finished")] {
+        let mut command =
+            lab.command(&["run", "--name", name, "--", "sh", "-c", "echo ready; sleep infinity"]);
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+        assert_eq!(
+            BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap(),
+            "ready"
+        );
+        said(Command::new("kill").args([signal, &child.id().to_string()])).out();
+        child.wait().unwrap();
+        lab.cell.wait(name, phase);
+    }
+    let mut waits = lab
+        .command(&["run", "--name", "large", "--cpu", "9", "true"])
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let told = BufReader::new(waits.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    assert!(told.contains("waits for room; `borgcfg why large/0`"), "{told}");
+    said(Command::new("kill").args(["-INT", &waits.id().to_string()])).out();
+    assert_eq!(until("it has ended", || waits.try_wait().unwrap()).code(), Some(130));
+    lab.cell.wait("large", "killed");
+}
