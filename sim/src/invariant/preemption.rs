@@ -1,13 +1,20 @@
 //! Production tasks are never preempted, and no task is preempted for one of the same or a lower
 //! priority.
 
-use cell::live::{EvictCause, TaskStep, What};
+use cell::live::{Assignment, EvictCause, ExtendedOp, Op, TaskStep, What};
 
 use super::{Invariant, Step};
 
 /// The invariant of this module.
 #[derive(Debug)]
 pub struct Preemption;
+
+fn assignments(op: &Op) -> Vec<Assignment> {
+    match op.extended() {
+        Some(ExtendedOp::Reassign(tasks)) => tasks.into_iter().map(|it| it.1).collect(),
+        Some(_) | None => op.assignments().cloned().collect(),
+    }
+}
 
 impl Invariant for Preemption {
     fn name(&self) -> &'static str {
@@ -27,7 +34,7 @@ impl Invariant for Preemption {
             }
             let placed = step.entry.into_iter().flat_map(|entry| &entry.commands);
             let highest = placed
-                .flat_map(|command| command.op.assignments())
+                .flat_map(|command| assignments(&command.op))
                 .filter_map(|assignment| step.state.job_of(assignment.task.job))
                 .map(|job| job.spec.priority)
                 .max();

@@ -16,12 +16,13 @@ pub struct Quota {
     before: BTreeMap<u64, (Band, Amounts)>,
 }
 
-/// Returns a job's priority band and the sum of its living tasks' limits.
+/// Returns a job's priority band and the sum of its admitted, living tasks' limits.
 fn asks(job: &JobRecord) -> Option<(Band, Amounts)> {
     let band = Priority::new(job.spec.priority)?.band();
     let mut sum = Amounts::default();
     for (task, index) in job.tasks.iter().zip(0..job.spec.count) {
         if !matches!(task.phase, Phase::Dead { .. })
+            && !task.is_unadmitted()
             && let Ok(limit) = task_limit(&job.spec, index)
         {
             sum = sum.plus(Amounts::of(&limit));
