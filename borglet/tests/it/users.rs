@@ -206,7 +206,6 @@ fn run_gives_a_shell_at_a_terminal_and_frees_its_room_at_logout() {
     let mut typist = Typist::new();
     let before = typist.settings();
     let mut shell = typist.start(&cell, &["run", "--name", "shell"]);
-    cell.wait("shell", "running");
     until("the terminal is lent", || (typist.settings() != before).then_some(()));
     typist.press("(echo \"in\" $BORG_TASK; exec sleep infinity)\r");
     typist.see("in shell/0");

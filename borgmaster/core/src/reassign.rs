@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use cell::live::{ExtendedOp, Op, State, Target, Timestamp};
+use cell::live::{Choice, ExtendedOp, Op, State, Target, Timestamp};
 use cell::{Cell, JobId, MachineId, TaskId};
 use scheduler::{Occupancy, PassOptions};
 
@@ -51,7 +51,9 @@ impl ReassignPass {
                 break;
             }
             *cursor = Some(id);
-            if tried.contains(&kind(id)) || !state.lacks_its_room(id) {
+            // A moved task was sent to its machine on purpose.
+            let stays = state.choice(id) == Some(Choice::Moved) && !state.has_waited_long(id, now);
+            if stays || tried.contains(&kind(id)) || !state.lacks_its_room(id) {
                 continue;
             }
             tried.push(kind(id));

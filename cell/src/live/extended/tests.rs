@@ -29,7 +29,9 @@ fn a_setting_needs_rules_4_and_leaves_the_others() {
     let mut state = under(4);
     run(&mut state, moves()).unwrap();
     run(&mut state, set(json!({ "migration_lost_ms_max": 5 }))).unwrap();
-    let all = json!({ "migration_moves_per_hour": 7, "migration_lost_ms_max": 5 });
+    let mut all = json!(ExtendedSettings::default().by_name());
+    all["migration_moves_per_hour"] = json!(7);
+    all["migration_lost_ms_max"] = json!(5);
     assert_eq!(json!(state.extended_status().settings), all);
     for wrong in [json!(-1), json!(1.5), json!("7"), json!(null), json!(1_000_001)] {
         let changes = json!({ "migration_lost_ms_max": 6, "migration_moves_per_hour": wrong });
