@@ -27,9 +27,8 @@ fn is_dying(state: &State, task: TaskKey) -> bool {
 fn yields(step: &Step<'_>, task: TaskKey) -> bool {
     let band = |uid: u64| Priority::new(step.state.job_of(uid)?.spec.priority).map(Priority::band);
     let set = step.state.job_of(task.job).and_then(|job| job.alloc_set);
-    let commands = step.entry.into_iter().flat_map(|entry| &entry.commands);
     step.state.rules() >= 3
-        && commands.flat_map(|command| command.op.assignments()).any(|assignment| {
+        && step.assignments().any(|assignment| {
             band(assignment.task.job) > band(task.job)
                 && assignment.victims.iter().any(|(it, _)| *it == task || Some(it.job) == set)
         })

@@ -19,7 +19,7 @@ pub mod rights;
 pub mod rollout;
 pub mod sound;
 
-use cell::live::{Applied, Entry, State};
+use cell::live::{Applied, Assignment, Entry, ExtendedOp, State};
 
 use crate::Mutations;
 
@@ -36,6 +36,17 @@ pub struct Step<'a> {
     pub before: &'a Totals,
     /// The state after the entry.
     pub state: &'a State,
+}
+
+impl Step<'_> {
+    /// Iterates over the assignments that the entry asks for, reassignments included.
+    pub(crate) fn assignments(&self) -> impl Iterator<Item = Assignment> {
+        let commands = self.entry.into_iter().flat_map(|entry| &entry.commands);
+        commands.flat_map(|command| match command.op.extended() {
+            Some(ExtendedOp::Reassign(tasks)) => tasks.into_iter().map(|it| it.1).collect(),
+            Some(_) | None => command.op.assignments().cloned().collect::<Vec<_>>(),
+        })
+    }
 }
 
 /// Figures from the state before an entry.

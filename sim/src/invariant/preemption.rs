@@ -1,20 +1,13 @@
 //! Production tasks are never preempted, and no task is preempted for one of the same or a lower
 //! priority.
 
-use cell::live::{Assignment, EvictCause, ExtendedOp, Op, TaskStep, What};
+use cell::live::{EvictCause, TaskStep, What};
 
 use super::{Invariant, Step};
 
 /// The invariant of this module.
 #[derive(Debug)]
 pub struct Preemption;
-
-fn assignments(op: &Op) -> Vec<Assignment> {
-    match op.extended() {
-        Some(ExtendedOp::Reassign(tasks)) => tasks.into_iter().map(|it| it.1).collect(),
-        Some(_) | None => op.assignments().cloned().collect(),
-    }
-}
 
 impl Invariant for Preemption {
     fn name(&self) -> &'static str {
@@ -32,9 +25,8 @@ impl Invariant for Preemption {
             if victim.spec.priority >= 120 {
                 return Err(format!("{job} of priority {} was preempted", victim.spec.priority));
             }
-            let placed = step.entry.into_iter().flat_map(|entry| &entry.commands);
-            let highest = placed
-                .flat_map(|command| assignments(&command.op))
+            let highest = step
+                .assignments()
                 .filter_map(|assignment| step.state.job_of(assignment.task.job))
                 .map(|job| job.spec.priority)
                 .max();

@@ -1,10 +1,10 @@
 //! Quota is never exceeded. If a submission, an update or an undo that asks for more of a resource
 //! is admitted, the user's jobs in the band ask for no more than was granted. The sums are computed
-//! from the specs alone.
+//! from the specs and the tasks' records, not taken from the state's accounts.
 
 use std::collections::BTreeMap;
 
-use cell::live::{Amounts, Entry, JobRecord, Op, Phase, State};
+use cell::live::{Amounts, DeathCause, Entry, JobRecord, Op, Phase, State, TaskRecord};
 use cell::spec::task_limit;
 use cell::{Band, Priority};
 
@@ -16,19 +16,29 @@ pub struct Quota {
     before: BTreeMap<u64, (Band, Amounts)>,
 }
 
-/// Returns a job's priority band and the sum of its admitted, living tasks' limits.
-fn asks(job: &JobRecord) -> Option<(Band, Amounts)> {
+/// Returns a job's priority band and the sum of its admitted, living tasks' limits. From version 4 of the rules on, a
+/// task also pays for the older limit that it still holds, and a gang that lives for its finished tasks.
+fn asks(state: &State, job: &JobRecord) -> Option<(Band, Amounts)> {
     let band = Priority::new(job.spec.priority)?.band();
-    let mut sum = Amounts::default();
-    for (task, index) in job.tasks.iter().zip(0..job.spec.count) {
-        if !matches!(task.phase, Phase::Dead { .. })
-            && !task.is_unadmitted()
-            && let Ok(limit) = task_limit(&job.spec, index)
-        {
-            sum = sum.plus(Amounts::of(&limit));
+    let pays_for_held = state.rules() >= 4;
+    let may_run_again = pays_for_held && job.spec.run.gang && job.ended.is_none();
+    let of_task = |(index, task): (u32, &TaskRecord)| {
+        let limit = task_limit(&job.spec, index).ok().filter(|_| index < job.spec.count);
+        let wanted = limit.map_or(Amounts::default(), |limit| Amounts::of(&limit));
+        match &task.phase {
+            Phase::Dead { cause, .. } => {
+                (may_run_again && *cause == DeathCause::Finished).then_some(wanted)
+            }
+            _ if task.is_unadmitted() => None,
+            Phase::Waiting { .. }
+            | Phase::Assigned(_)
+            | Phase::Running { .. }
+            | Phase::Stopping { .. } => {
+                Some(if pays_for_held { wanted.most(Amounts::of(&task.limit)) } else { wanted })
+            }
         }
-    }
-    Some((band, sum))
+    };
+    Some((band, (0..).zip(&job.tasks).filter_map(of_task).sum()))
 }
 
 /// Returns the name of the job whose spec an operation changes.
@@ -53,7 +63,7 @@ impl Invariant for Quota {
         self.before.clear();
         for name in entry.commands.iter().filter_map(|command| given(&command.op)) {
             let job = state.job(name);
-            self.before.extend(job.and_then(|job| Some((job.uid, asks(job)?))));
+            self.before.extend(job.and_then(|job| Some((job.uid, asks(state, job)?))));
         }
     }
 
@@ -63,7 +73,7 @@ impl Invariant for Quota {
             let Some(name) = given(&command.op).filter(|_| outcome.is_ok()) else { continue };
             let Some(job) = step.state.job(name) else { continue };
             let spec = &job.spec;
-            let Some((band, amounts)) = asks(job) else { continue };
+            let Some((band, amounts)) = asks(step.state, job) else { continue };
             if band == Band::Free || step.state.waits_for_quota(job.uid) {
                 continue;
             }
@@ -80,7 +90,7 @@ impl Invariant for Quota {
                 job.spec.user == spec.user && !step.state.waits_for_quota(job.uid)
             });
             let used = of_user
-                .filter_map(|(_, job)| asks(job))
+                .filter_map(|(_, job)| asks(step.state, job))
                 .filter(|(other, _)| *other == band)
                 .fold(Amounts::default(), |sum, (_, amounts)| sum.plus(amounts));
             let quota =

@@ -6,6 +6,7 @@
 //! - A task that still runs exactly where the saved state has it continues. Other tasks that had a
 //!   place are pending, and no earlier placement comes back.
 //! - The rest of a gang that has lost tasks in this way is stopped, which [`super::gang`] checks.
+//!   From version 4 of the rules on, its finished tasks are pending again too.
 //! - A restore is carried out if all its parts arrived in order and undamaged. Otherwise it changes
 //!   nothing.
 //!
@@ -172,7 +173,8 @@ fn compare(before: &State, saved: &State, step: &Step<'_>) -> Result<(), String>
         let is_about = |what: &What| matches!(what, What::Task { task, .. } if task.job == job.uid);
         if job.spec.run.gang
             && (step.applied.events.iter().any(|event| is_about(&event.what))
-                || now.tasks.iter().any(|task| matches!(task.phase, Phase::Stopping { .. })))
+                || now.tasks.iter().any(|task| matches!(task.phase, Phase::Stopping { .. }))
+                || (after.rules() >= 4 && starts_again(job, now)))
         {
             has_broken_gang = true;
             continue;
@@ -204,6 +206,19 @@ fn compare(before: &State, saved: &State, step: &Step<'_>) -> Result<(), String>
         return must(events.len() == 1, &format!("the events are {events:?}"));
     }
     must(events == [&told], &format!("the events are {events:?} instead of {told:?}"))
+}
+
+/// Returns whether a gang starts anew: it had finished tasks and living ones in the saved state, and has now none that
+/// is finished or has a place.
+fn starts_again(saved: &JobRecord, now: &JobRecord) -> bool {
+    let has = |job: &JobRecord, is: fn(&Phase) -> bool| {
+        job.tasks.iter().take(job.spec.count as usize).any(|task| is(&task.phase))
+    };
+    let has_finished = |it: &Phase| matches!(it, Phase::Dead { cause: DeathCause::Finished, .. });
+    has(saved, has_finished)
+        && has(saved, |it| !matches!(it, Phase::Dead { .. }))
+        && !has(now, has_finished)
+        && !has(now, |it| it.place().is_some())
 }
 
 /// Returns the parts of a job that a restore brings back unchanged.

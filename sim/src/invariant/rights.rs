@@ -104,7 +104,10 @@ impl Invariant for Rights {
                 continue;
             }
             if let Some(owner) = self.owners.get(session).filter(|owner| *owner != user) {
-                return Err(format!("{user} used session {session} of {owner}: {outcome:?}"));
+                return Err(format!(
+                    "{user} used session {session} of {owner}: {:?}",
+                    step.applied
+                ));
             }
             if !self.answered.insert((*session, *sequence)) {
                 continue;
