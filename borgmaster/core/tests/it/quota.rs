@@ -1,9 +1,9 @@
 //! Quota counts what tasks hold, and sweeps run as far as it allows.
 
 use borglet_agent::TaskEvent;
-use cell::Band;
 use cell::borglet::ExitCause;
 use cell::live::{Amounts, JobEnd, Op, Quota, Rejected, Settings, State};
+use cell::{Band, MilliCpu};
 use serde_json::{Value, json};
 
 use crate::local::Local;
@@ -64,6 +64,24 @@ fn an_old_version_and_a_stopping_task_use_quota_until_they_have_gone() {
 }
 
 #[test]
+fn other_limits_leave_quota_for_the_waiting_extra_task_of_an_update() {
+    let mut local = with_quota(2);
+    let mut job = batch(1, "1", json!({ "restart": "always", "max_surge": 1 }));
+    job["auto"] = json!("cpu");
+    start_with(&mut local, "web", job.clone());
+    let nowhere = json!([{ "attribute": "zone", "op": "=", "value": "none" }]);
+    job["constraints"] = json!(nowhere);
+    start_with(&mut local, "web", job);
+    assert_eq!((local.count("web", "pending"), used_milli(&local)), (1, 2000));
+    for (cpu_milli, expected) in [(1500, 1000), (900, 900)] {
+        let (job, why) = ("web".to_owned(), String::new());
+        local.own(Op::SetLimits { job, cpu_milli: Some(cpu_milli), ram_bytes: None, why });
+        assert_eq!(local.job("web").spec.limit.cpu, Some(MilliCpu(expected)));
+        assert!(used_milli(&local) <= 2000);
+    }
+}
+
+#[test]
 fn the_task_of_a_new_machine_waits_for_quota() {
     let mut local = with_quota(4);
     start_with(&mut local, "agent", batch(1, "1", json!({ "every_machine": true })));
@@ -118,6 +136,22 @@ fn a_job_that_fits_the_whole_quota_is_admitted_whole_until_that_shrinks() {
         said.contains("more cpu than the whole quota of ann") && !said.contains("other jobs"),
         "{said}"
     );
+}
+
+#[test]
+fn a_job_is_admitted_at_once_behind_one_that_cannot_use_the_quota() {
+    for is_too_large in [false, true] {
+        let mut local = with_quota(3);
+        start_with(&mut local, "first", batch(1, "1", json!({})));
+        let after = if is_too_large { json!([]) } else { json!(["first"]) };
+        let run = json!({ "wait_for_quota": true, "start_after": after });
+        start_with(&mut local, "ahead", batch(1, "3", run));
+        grant(&mut local, if is_too_large { 2 } else { 3 });
+        local.apply("next", batch(1, "1", json!({ "wait_for_quota": true }))).unwrap();
+        assert_eq!(used_milli(&local), 2000, "too large: {is_too_large}");
+        local.run_ms(5_000);
+        assert_eq!(running(&local, ["ahead", "next"]), [0, 1], "too large: {is_too_large}");
+    }
 }
 
 #[test]

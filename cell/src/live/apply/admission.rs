@@ -112,17 +112,26 @@ impl State {
             }
             return Ok(Admission::TaskByTask);
         }
-        let lacks_quota =
-            |uid: &&u64| self.job_of(**uid).is_some_and(|job| self.running_left(job) > 0);
-        let mut waiting = self.queue.held.iter().chain(self.unadmitted.keys().filter(lacks_quota));
+        let waiting = self.queue.held.iter().chain(self.unadmitted.keys());
+        let is_behind =
+            || waiting.filter(|it| is_ahead(it)).any(|it| self.holds_up_later_jobs(self.slots[it]));
         match self.is_within_quota(user, band, asked) {
-            Ok(()) if spec.run.wait_for_quota && waiting.any(is_ahead) => Ok(Admission::Later),
+            Ok(()) if spec.run.wait_for_quota && is_behind() => Ok(Admission::Later),
             Ok(()) => Ok(Admission::Now),
             Err(_) if spec.run.wait_for_quota && self.beyond_whole_quota(spec, asked).is_none() => {
                 Ok(Admission::Later)
             }
             Err(refusal) => Err(refusal),
         }
+    }
+
+    /// Returns whether later jobs of the same account wait behind a job that is not admitted whole.
+    fn holds_up_later_jobs(&self, slot: JobId) -> bool {
+        let job = self.job_at(slot);
+        let first = self.unadmitted.get(&job.uid).and_then(BTreeSet::first);
+        let id = TaskId { job: slot, position: first.copied().unwrap_or(0) };
+        !self.has_rules_4()
+            || (job.ended.is_none() && self.quota_wait(id) == Some(QuotaWait::InUse))
     }
 
     /// Returns the quota that a job would use with another spec, if the ended tasks come back for which `comes_back`
