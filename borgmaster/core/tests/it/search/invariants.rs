@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use borgmaster_core::ask::{queue, why_at};
 use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{
-    Amounts, DeathCause, GRACE_MS_MAX_IN_THE_WAY, JobRecord, Phase, State, Timestamp,
+    Amounts, Command, DeathCause, Entry, GRACE_MS_MAX_IN_THE_WAY, JobRecord, Op, Phase, Request,
+    State, Timestamp,
 };
 use cell::queue::Rack;
 use cell::{Band, JobId, TaskId};
@@ -26,7 +27,9 @@ pub(super) enum Breach {
     QuotaByOldVersion,
     QuotaByStoppingTask,
     QuotaOtherwise,
+    ChargedBeyondQuota,
     BeyondMaxRunning,
+    AdmittedLate,
     DelayedByJobWithoutLimits,
     DelayedByOtherUnpaidWork,
     AssignedBesideRoom,
@@ -41,6 +44,8 @@ pub(super) enum Breach {
 pub(super) struct Invariants {
     /// The highest grants so far: what was admitted goes on when a grant shrinks.
     granted: BTreeMap<(String, Band), Amounts>,
+    /// What each account was charged at the last step.
+    charged: BTreeMap<(String, Band), Amounts>,
     /// Since when a task could start, as things are and if no unpaid work was there.
     could_start_since: [BTreeMap<TaskKey, Timestamp>; 2],
     /// Tasks that had no reason to wait at the last look. Theirs may have ended just then, so a second look decides.
@@ -86,6 +91,8 @@ fn listed(state: &State) -> String {
 impl Invariants {
     pub(super) fn check(&mut self, local: &Local) {
         self.check_quota(local.state());
+        self.check_charges(local.state());
+        self.check_admission(local.state());
         self.check_starts(local.state());
         self.check_waits(local);
     }
@@ -94,6 +101,36 @@ impl Invariants {
         self.breaches
             .entry(breach)
             .or_insert_with(|| format!("at {} ms: {}\n{}", state.now().0, text(), listed(state)));
+    }
+
+    /// No charge grows beyond the present grant, whether its tasks have places or not.
+    fn check_charges(&mut self, state: &State) {
+        for quota in state.quotas() {
+            let now = state.quota_used(&quota.user, quota.band);
+            let before = self.charged.insert((quota.user.clone(), quota.band), now);
+            let allowed = quota.amounts.most(before.unwrap_or_default());
+            if now.exceeds(&allowed).is_some() {
+                self.breach(state, Breach::ChargedBeyondQuota, || {
+                    format!("{quota:?}: from {before:?} to {now:?}")
+                });
+            }
+        }
+    }
+
+    /// Nothing waits for quota that it could have: a refused request, after which the state looks again, admits nothing.
+    fn check_admission(&mut self, state: &State) {
+        if !tasks(state).any(|id| state.quota_wait(id).is_some()) {
+            return;
+        }
+        let request =
+            Request { user: "eve".to_owned(), session: 0, sequence: 1, answered_below: 0 };
+        let op = Op::Undo { job: "none".to_owned() };
+        let entry =
+            Entry { at: state.now(), commands: vec![Command { request: Some(request), op }] };
+        let changes = state.clone().apply(state.index() + 1, &entry).changes;
+        if !changes.is_empty() {
+            self.breach(state, Breach::AdmittedLate, || format!("{changes:?}"));
+        }
     }
 
     /// What a user's tasks hold is within the quota that admitted them.

@@ -192,24 +192,26 @@ fn no_user_finds_a_way_around_the_invariants() {
 
 /// Version 3 of the rules has the faults that an operator's trial met by hand, so the search has to meet them too.
 #[test]
+#[expect(clippy::print_stdout, reason = "to keep the seeds of the table current")]
 fn the_search_finds_the_known_faults_of_the_rules_before() {
-    let mut missing = BTreeSet::from([
-        Breach::QuotaByOldVersion,
-        Breach::QuotaByStoppingTask,
-        Breach::AssignedBesideRoom,
-        Breach::DelayedByJobWithoutLimits,
-        Breach::GangWithoutFinishedRank,
-        Breach::GangOfAnotherSize,
-    ]);
-    for seed in 0..2000 {
-        let mut episode = Episode::new(seed, 3);
-        episode.run(STEP_COUNT);
-        missing.retain(|it| !episode.invariants.breaches.contains_key(it));
-        if missing.is_empty() {
-            return;
-        }
+    // Each fault with the seed that is tried first, because it found the fault last time.
+    let faults = [
+        (Breach::QuotaByOldVersion, 108),
+        (Breach::QuotaByStoppingTask, 120),
+        (Breach::AssignedBesideRoom, 10),
+        (Breach::DelayedByJobWithoutLimits, 417),
+        (Breach::GangWithoutFinishedRank, 72),
+        (Breach::GangOfAnotherSize, 18),
+    ];
+    for (breach, likely) in faults {
+        let found = [likely].into_iter().chain(0..2000).find(|&seed| {
+            let mut episode = Episode::new(seed, 3);
+            episode.run(STEP_COUNT);
+            episode.invariants.breaches.contains_key(&breach)
+        });
+        let seed = found.unwrap_or_else(|| panic!("{breach:?} was not found in 2,000 seeds"));
+        println!("{breach:?} was found by seed {seed}");
     }
-    panic!("not found: {missing:?}");
 }
 
 #[test]
