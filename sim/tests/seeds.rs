@@ -66,15 +66,15 @@ fn the_same_seed_gives_the_same_trace_byte_for_byte() {
 fn each_known_bug_is_found_by_the_check_that_is_meant_for_it() {
     // Each bug with the seed that is tried first, because it found the bug last time.
     let checks = [
-        ("ignore-fsync", 59, "its disk lost something"),
+        ("ignore-fsync", 11, "its disk lost something"),
         ("skip-term-check", 3, "a stale leader changes something"),
         ("apply-twice", 1, "was carried out twice"),
         ("forget-quota-on-update", 1, "quota never exceeded"),
         ("skip-room-check", 1, "than it has"),
         ("forget-disruption", 2, "limits on disruption hold"),
         ("restore-numbers", 3, "a restored cell is the saved one"),
-        ("keep-invitations", 12, "nobody belongs who was not let in"),
-        ("ignore-expiry", 18, "came in at"),
+        ("keep-invitations", 7, "nobody belongs who was not let in"),
+        ("ignore-expiry", 33, "came in at"),
         ("forget-revocation", 1, "may not ask for this `add machines`"),
         ("skip-owner-check", 1, "nothing is done without the right to it"),
         ("share-sessions", 1, "used session"),
