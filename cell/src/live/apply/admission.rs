@@ -24,6 +24,15 @@ pub(super) enum Admission {
     TaskByTask,
 }
 
+/// How a job gets another spec.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SpecChange {
+    /// Killed and failed tasks come back.
+    Update,
+    /// Ended tasks stay so.
+    Scaling,
+}
+
 /// Why a task is not admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -134,16 +143,19 @@ impl State {
             || (job.ended.is_none() && self.quota_wait(id) == Some(QuotaWait::InUse))
     }
 
-    /// Returns the quota that a job would use with another spec, if the ended tasks come back for which `comes_back`
-    /// holds. Tasks from the present count on are new.
-    pub(super) fn charge_under(
-        &self,
-        slot: JobId,
-        spec: &JobSpec,
-        comes_back: impl Fn(u32) -> bool,
-    ) -> Amounts {
+    /// Returns the quota that a job would use with another spec. Tasks from the present count on are new.
+    pub(super) fn charge_under(&self, slot: JobId, spec: &JobSpec, change: SpecChange) -> Amounts {
         let (job, is_sweep) = (self.job_at(slot), self.is_sweep(spec));
+        let comes_back = |index| change == SpecChange::Update && self.comes_back(slot, index);
+        // An update or another count ends the waiting extra tasks of a surge update, but other limits do not.
+        let keeps_extra =
+            self.has_rules_4() && change == SpecChange::Scaling && spec.count == job.spec.count;
+        let extra = job.surge_tasks().filter(|(_, it)| keeps_extra && it.phase.place().is_none());
+        let extra: BTreeSet<u32> = extra.map(|(index, _)| index).collect();
         let charge = |index: u32| {
+            if extra.contains(&index) {
+                return Some(self.charge_of_task(TaskId { job: slot, position: index }));
+            }
             let (task, wanted) = (job.tasks.get(index as usize), charge_of(spec, index));
             let Some(task) = task.filter(|it| !matches!(it.phase, Phase::Dead { .. })) else {
                 let is_kept = self.has_rules_4()

@@ -6,12 +6,13 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::Context;
+use super::admission::SpecChange;
 use crate::id::{JobId, TaskId};
 use crate::job::{JobKind, TaskState};
 use crate::live::account::Need;
 use crate::live::charge::band_of;
 use crate::live::outcome::{Change, Done, Outcome, Rejected, What};
-use crate::live::{AfterStop, Amounts, EvictCause, Phase, Place, State, TaskRecord, hash};
+use crate::live::{AfterStop, Amounts, EvictCause, Phase, Place, State, hash};
 use crate::resources::{Bytes, MilliCpu, Resources};
 use crate::spec::{JobSpec, SpecError, task_limit};
 
@@ -219,15 +220,8 @@ impl State {
     /// # Panics
     /// If no job has the slot.
     pub fn quota_to_scale(&self, slot: JobId, spec: &JobSpec) -> Result<Amounts, Rejected> {
-        let job = self.job_at(slot);
-        // Another count ends the waiting extra tasks of a surge update, but other limits do not.
-        let stays = |task: &TaskRecord| {
-            self.has_rules_4() && spec.count == job.spec.count && task.phase.place().is_none()
-        };
-        let extra = job.surge_tasks().filter(|(_, task)| stays(task));
-        let extra = extra.map(|(position, _)| self.charge_of_task(TaskId { job: slot, position }));
-        let after = self.charge_under(slot, spec, |_| false).plus(extra.sum());
-        self.is_within_quota(&spec.user, band_of(spec), after.minus(job.charge.1))?;
+        let after = self.charge_under(slot, spec, SpecChange::Scaling);
+        self.is_within_quota(&spec.user, band_of(spec), after.minus(self.job_at(slot).charge.1))?;
         Ok(after)
     }
 

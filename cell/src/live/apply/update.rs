@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::Context;
+use super::admission::SpecChange;
 use super::release::Way;
 use super::surge::charge_of_surge;
 use crate::borglet::TaskKey;
@@ -102,7 +103,7 @@ impl State {
         {
             self.check_sweep(spec)?;
         }
-        let after = self.charge_under(slot, spec, |index| self.comes_back(slot, index));
+        let after = self.charge_under(slot, spec, SpecChange::Update);
         // A surge update that could not start its extra tasks would never go on.
         let extra = spec.run.max_surge.filter(|_| needs_restart(old, spec)).unwrap_or(0);
         let extra = charge_of_surge(spec, extra.min(spec.count) as usize);
