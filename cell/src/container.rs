@@ -14,6 +14,12 @@ use serde::{Deserialize, Serialize};
 use crate::resources::Bytes;
 use crate::spec::{SpecError, check_label, check_name, truth};
 
+/// Maximum number of arguments of a command.
+pub const COMMAND_COUNT_MAX: usize = 1024;
+
+/// Longest argument of a command, in bytes: Linux's `MAX_ARG_STRLEN`.
+pub const ARGUMENT_BYTES_MAX: usize = 128 << 10;
+
 /// Maximum number of processes and threads of a task whose job does not set one.
 pub const PROCESSES_DEFAULT: u32 = 1024;
 

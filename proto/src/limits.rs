@@ -26,11 +26,7 @@ pub const TEXT_BYTES_MAX: usize = 4096;
 /// Longest text of a spec or of settings, in bytes.
 pub const SPEC_BYTES_MAX: usize = 1 << 20;
 
-/// Maximum number of arguments of a command.
-pub const COMMAND_COUNT_MAX: usize = 1024;
-
-/// Longest argument of a command, in bytes: Linux's `MAX_ARG_STRLEN`.
-pub const ARGUMENT_BYTES_MAX: usize = 128 << 10;
+pub use cell::container::{ARGUMENT_BYTES_MAX, COMMAND_COUNT_MAX};
 
 /// Maximum number of items on a page of a list.
 pub const PAGE_COUNT_MAX: u32 = 2_000;

@@ -377,7 +377,7 @@ fn a_removed_machine_is_no_host() {
 }
 
 /// Restores a saved state, in two parts.
-fn restore(local: &mut Local, bytes: &[u8]) {
+pub(crate) fn restore(local: &mut Local, bytes: &[u8]) {
     let (one, two) = bytes.split_at(bytes.len() / 2);
     for (offset, data) in [(0, one), (one.len() as u64, two)] {
         local.ask(Op::RestorePart { restore: 7, offset, data: data.into() }).expect("taken in");

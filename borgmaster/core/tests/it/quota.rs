@@ -6,6 +6,7 @@ use cell::live::{Amounts, JobEnd, Op, Quota, Rejected, Settings, State};
 use cell::{Band, MilliCpu};
 use serde_json::{Value, json};
 
+use crate::life::restore;
 use crate::local::Local;
 use crate::queue::{explain, kill, listed, running, start_with};
 
@@ -79,6 +80,37 @@ fn other_limits_leave_quota_for_the_waiting_extra_task_of_an_update() {
         assert_eq!(local.job("web").spec.limit.cpu, Some(MilliCpu(expected)));
         assert!(used_milli(&local) <= 2000);
     }
+}
+
+#[test]
+fn an_update_needs_quota_for_its_extra_task_although_the_last_one_still_waits() {
+    let mut local = with_quota(2);
+    let job = |cpu| batch(1, cpu, json!({ "restart": "always", "max_surge": 1 }));
+    start_with(&mut local, "web", job("1"));
+    let mut stuck = job("1");
+    stuck["constraints"] = json!([{ "attribute": "zone", "op": "=", "value": "none" }]);
+    start_with(&mut local, "web", stuck);
+    assert!(matches!(local.apply("web", job("1500m")), Err(Rejected::Quota { asked: 1000, .. })));
+    local.apply("web", job("900m")).unwrap();
+}
+
+#[test]
+fn no_job_of_a_chain_holds_quota_before_its_turn() {
+    let mut local = with_quota(2);
+    let after = |cpu, names: &[&str]| {
+        batch(1, cpu, json!({ "wait_for_quota": true, "restart": "never", "start_after": names }))
+    };
+    start_with(&mut local, "prepare", after("1", &[]));
+    start_with(&mut local, "train", after("2", &["prepare"]));
+    start_with(&mut local, "report", after("1", &["train"]));
+    end(&mut local, "prepare", 0..1, ExitCause::Finished);
+    assert_eq!(running(&local, ["train", "report"]), [1, 0]);
+    end(&mut local, "train", 0..1, ExitCause::Failed { code: 1 });
+    assert_eq!(used_milli(&local), 0);
+    // A job that does not wait may follow, if it leaves enough for those that do.
+    let last = |cpu| batch(1, cpu, json!({ "start_after": ["report"] }));
+    assert!(local.apply("last", last("2")).unwrap_err().to_string().contains("this one has to"));
+    local.apply("last", last("1")).unwrap();
 }
 
 #[test]
@@ -194,6 +226,26 @@ fn a_task_that_runs_at_most_once_fails_when_it_loses_its_machine_or_is_preempted
 }
 
 #[test]
+fn a_restore_keeps_a_task_that_runs_at_most_once_or_fails_it() {
+    let mut local = Local::newest();
+    for (name, once) in [("stays", true), ("gone", true), ("again", false)] {
+        start_with(
+            &mut local,
+            name,
+            json!({ "run": { "restart": "never", "at_most_once": once } }),
+        );
+    }
+    let saved = local.state().to_bytes();
+    kill(&mut local, "gone");
+    kill(&mut local, "again");
+    restore(&mut local, &saved);
+    local.run_ms(20_000);
+    assert_eq!(running(&local, ["stays", "gone", "again"]), [1, 0, 1]);
+    assert_eq!(local.job("gone").ended.unwrap().1, JobEnd::Failed);
+    assert!(explain(&local, "gone/0").contains("the cell was restored"));
+}
+
+#[test]
 fn a_job_can_start_after_any_end_of_another() {
     let mut local = Local::newest();
     let small = |run: Value| json!({ "limit": {}, "run": run });
@@ -224,6 +276,11 @@ fn newer_fields_are_checked_and_need_the_newest_rules() {
     let variables: serde_json::Map<_, _> =
         (0..252).map(|it| (format!("V{it}"), json!(""))).collect();
     for (fields, said) in [
+        (json!({ "run": { "command": vec!["a"; 1025] } }), "has 1025 words, and may have 1024"),
+        (
+            json!({ "run": { "command": ["a", "b".repeat(131_073)] } }),
+            "`run.command[1]`: has 131073 bytes",
+        ),
         (json!({ "run": { "max_running": 0 } }), "0 is not in 1..="),
         (json!({ "run": { "max_running": 1, "gang": true } }), "does not go with `run.gang`"),
         (json!({ "run": { "at_most_once": true } }), "needs `restart: never`"),

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Context;
+use super::dependencies::lets_start;
 use crate::band::Band;
 use crate::id::{JobId, TaskId};
 use crate::job::TaskState;
@@ -98,10 +99,23 @@ impl State {
         let has_none = |job: &JobRecord| {
             self.waits_for_quota(job.uid) || (job.alive > 0 && self.admitted_count(job) == 0)
         };
-        let mut before = spec.run.predecessors().filter_map(|name| self.job(&name));
+        let before = || spec.run.predecessors().filter_map(|name| self.job(&name));
+        let leaves_enough = |job: &JobRecord| {
+            let held = self
+                .queue
+                .held
+                .iter()
+                .filter(|it| is_ahead(it))
+                .filter_map(|&uid| self.job_of(uid));
+            self.defers_admission(job)
+                && self.waits_for_quota(job.uid)
+                && self
+                    .is_within_quota(user, band, asked.plus(held.map(charge_of_living).sum()))
+                    .is_ok()
+        };
         if !spec.run.wait_for_quota
             && (band != Band::Free || !self.has_rules_4())
-            && before.any(|it| has_none(it) && is_ahead(&it.uid))
+            && before().any(|it| has_none(it) && is_ahead(&it.uid) && !leaves_enough(it))
         {
             return Err(SpecError::new(
                 "run.wait_for_quota",
@@ -124,8 +138,13 @@ impl State {
         let waiting = self.queue.held.iter().chain(self.unadmitted.keys());
         let is_behind =
             || waiting.filter(|it| is_ahead(it)).any(|it| self.holds_up_later_jobs(self.slots[it]));
+        // It would hold quota that the jobs before it, or their next attempts, may need.
+        let is_early =
+            || self.has_rules_4() && band != Band::Free && before().any(|it| !lets_start(it, spec));
         match self.is_within_quota(user, band, asked) {
-            Ok(()) if spec.run.wait_for_quota && is_behind() => Ok(Admission::Later),
+            Ok(()) if spec.run.wait_for_quota && (is_behind() || is_early()) => {
+                Ok(Admission::Later)
+            }
             Ok(()) => Ok(Admission::Now),
             Err(_) if spec.run.wait_for_quota && self.beyond_whole_quota(spec, asked).is_none() => {
                 Ok(Admission::Later)

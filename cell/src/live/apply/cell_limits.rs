@@ -2,7 +2,7 @@
 //!
 //! A job that is there already keeps what it has, so a new limit ends nothing. It only cannot go further beyond it.
 
-use crate::container::{PARTS_COUNT_MAX, in_range};
+use crate::container::{ARGUMENT_BYTES_MAX, COMMAND_COUNT_MAX, PARTS_COUNT_MAX, in_range};
 use crate::job::JobKind;
 use crate::live::State;
 use crate::live::charge::band_of;
@@ -34,6 +34,19 @@ fn check_variables(spec: &JobSpec) -> Result<(), SpecError> {
     in_range("container.env", count as u64, 0, most as u64)
 }
 
+/// Checks that a command fits into the message to a borglet, for the same reason.
+fn check_command(command: &[String]) -> Result<(), SpecError> {
+    if command.len() > COMMAND_COUNT_MAX {
+        let problem = format!("has {} words, and may have {COMMAND_COUNT_MAX}", command.len());
+        return Err(SpecError::new("run.command", problem));
+    }
+    let Some(at) = command.iter().position(|word| word.len() > ARGUMENT_BYTES_MAX) else {
+        return Ok(());
+    };
+    let problem = format!("has {} bytes, and may have {ARGUMENT_BYTES_MAX}", command[at].len());
+    Err(SpecError::new(format!("run.command[{at}]"), problem))
+}
+
 impl State {
     /// Returns the time limit that the cell gives a job which states none.
     pub(super) fn default_time_limit(&self, spec: &JobSpec, kind: JobKind) -> Option<u32> {
@@ -52,6 +65,7 @@ impl State {
             return Ok(());
         }
         check_variables(spec)?;
+        check_command(&spec.run.command)?;
         let settings = &self.extended.settings;
         let check = |field: &str, setting: &str, most: u32, of: &dyn Fn(&JobSpec) -> u32| {
             if of(spec) <= most || present.is_some_and(|it| of(spec) <= of(it)) {

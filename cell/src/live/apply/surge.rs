@@ -37,6 +37,13 @@ impl JobRecord {
         })
     }
 
+    /// Returns the quota of the extra tasks that have a place, and are still extra in a job of `count` tasks.
+    pub(super) fn placed_surge_charge(&self, count: u32) -> Amounts {
+        let placed =
+            self.surge_tasks().filter(|(index, it)| *index >= count && it.phase.place().is_some());
+        placed.map(|(_, task)| Amounts::of(&task.limit)).sum()
+    }
+
     /// Returns the quota that the extra tasks of an update use.
     pub(super) fn surge_charge(&self) -> Amounts {
         charge_of_surge(&self.spec, self.surge_tasks().filter(|(_, task)| lives(task)).count())

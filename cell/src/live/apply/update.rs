@@ -107,11 +107,11 @@ impl State {
         // A surge update that could not start its extra tasks would never go on.
         let extra = spec.run.max_surge.filter(|_| needs_restart(old, spec)).unwrap_or(0);
         let extra = charge_of_surge(spec, extra.min(spec.count) as usize);
-        let (charge, surge) = (self.job_at(slot).charge.1, self.job_at(slot).surge_charge());
+        let (present, charge) = (self.job_at(slot), self.job_at(slot).charge.1);
         let (before, after) = match self.has_rules_4() {
             // Both sums have the extra tasks that run now, whose place the new ones take.
-            true => (charge, after.plus(extra.minus(surge))),
-            false => (charge.plus(surge), after.plus(extra)),
+            true => (charge, after.plus(extra.minus(present.placed_surge_charge(spec.count)))),
+            false => (charge.plus(present.surge_charge()), after.plus(extra)),
         };
         let more = if band == old_band { after.minus(before) } else { after };
         let tasks = self.living_after(slot, spec).count();
