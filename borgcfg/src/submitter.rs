@@ -55,6 +55,11 @@ pub(crate) fn environment() -> BTreeMap<String, String> {
     all.filter(|(name, _)| !is_own(name)).collect()
 }
 
+/// Returns a shell that passes these variables on. Others than bash drop its exported functions, such as `module`.
+pub(crate) fn shell_for(environment: &BTreeMap<String, String>) -> &'static str {
+    if environment.keys().any(|it| it.starts_with("BASH_FUNC_")) { "/bin/bash" } else { "/bin/sh" }
+}
+
 /// Returns the working directory.
 pub(crate) fn directory() -> Result<String, Failure> {
     let path = std::env::current_dir()
@@ -90,11 +95,17 @@ pub(crate) async fn priority(
     Ok(most.min(Priority::FREE_MAX.get() + u16::from(is_paid)))
 }
 
+/// Makes the failure for a job that is refused. Its user has not written `container.env`, and needs to know what that is.
+fn refused(problem: String) -> Failure {
+    let hint = "; these are your variables: unset some, or give a script --export=NONE";
+    Failure::BadInput(if problem.contains("container.env") { problem + hint } else { problem })
+}
+
 /// Checks a job that was put together here. `source` names it in messages.
 pub(crate) fn checked(source: &str, job: &impl Serialize) -> Result<Box<JobSpec>, Failure> {
     // The line would be that of a text which the user has not seen.
     let bad = |problem: String| {
-        Failure::BadInput(problem.replacen(&format!("{source}:1:"), &format!("{source}:"), 1))
+        refused(problem.replacen(&format!("{source}:1:"), &format!("{source}:"), 1))
     };
     let job = jobfile::jobs_in(source, &serde_json::json!(job).to_string()).map_err(bad)?.remove(0);
     job.why_not.map(bad).map_or(Ok(job.spec), Err)
@@ -121,7 +132,7 @@ pub(crate) async fn submit(
             Ok(_) => return Err(client::wrong_answer().into()),
             Err(Error::Rejected(Rejected::NameTaken(_))) => is_taken = true,
             Err(Error::Rejected(it @ Rejected::Invalid { .. })) => {
-                return Err(Failure::BadInput(format!("{source}: {it}")));
+                return Err(refused(format!("{source}: {it}")));
             }
             Err(error) => return Err(error.into()),
         }

@@ -157,6 +157,16 @@ def test_the_page_updates_itself_and_its_commands_work(cell, visit):
     expect(page.get_by_text('"exec sleep 1000"')).to_be_visible()
 
 
+def test_a_task_without_a_cpu_limit_is_shown_with_none(cell, visit):
+    cell.submit("unbounded", limit={"ram": "64MiB"}, run={"restart": "always"})
+    page = visit("ann", "/job/unbounded")
+    row = page.get_by_role("row", name="unbounded/0 running")
+    expect(row).to_contain_text(re.compile(", no limit.* of 64 MiB"))
+    row.get_by_role("link", name="unbounded/0").click()
+    expect(page.get_by_role("main")).to_contain_text(re.compile("no limit.*limit 64 MiB"))
+    cell("kill", "unbounded", "--user", "ann", "--wait")
+
+
 def test_an_alloc_lists_its_tasks_and_a_removed_machine_its_events(cell, visit, tmp_path):
     limit = {"cpu": "50m", "ram": "64MiB"}
     alloc_sets = {"alloc_sets": [{"name": "pod", "priority": 50, "limit": limit}]}

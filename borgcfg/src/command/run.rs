@@ -3,6 +3,7 @@
 //! The room is a job whose task only waits, and the command runs inside it as by `exec`. The task ends once the command has,
 //! so the room is freed even if this program is killed.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cell::live::view::PhaseKind;
@@ -69,9 +70,11 @@ pub(crate) async fn run(
     if options.json {
         return Err(Failure::BadInput("--json: `run` prints what its command prints".to_owned()));
     }
-    let job = submit(&args, options, client).await?;
+    let environment = submitter::environment();
+    let shell = submitter::shell_for(&environment);
+    let job = submit(&args, &environment, options, client).await?;
     let task = format!("{job}/0");
-    let mut command = ["/bin/sh", "-c", STARTER, "borgcfg"].map(str::to_owned).to_vec();
+    let mut command = [shell, "-c", STARTER, "borgcfg"].map(str::to_owned).to_vec();
     command.extend(
         [submitter::directory().unwrap_or_else(|_| "/tmp".to_owned())]
             .into_iter()
@@ -81,10 +84,9 @@ pub(crate) async fn run(
         until_it_runs(client, &task).await?;
         let ended = exec::attached(task.clone(), command, args.tty, options, client).await;
         if !matches!(ended, Ok(0))
-            && let Ok(status) = node::task(client, &task).await
-            && status.phase != PhaseKind::Running
+            && let Some(cause) = why_ended(client, &task).await
         {
-            note(&format!("{task} has lost its room; `borgcfg why {task}` says why"));
+            note(&format!("{task} has lost its room: {cause}"));
         }
         ended
     };
@@ -110,7 +112,12 @@ pub(crate) async fn run(
 }
 
 /// Submits the job, and returns its name.
-async fn submit(args: &RunArgs, options: &Options, client: &mut Client) -> Result<String, Failure> {
+async fn submit(
+    args: &RunArgs,
+    environment: &BTreeMap<String, String>,
+    options: &Options,
+    client: &mut Client,
+) -> Result<String, Failure> {
     let user = options.user()?;
     let priority = submitter::priority(args.priority, user, client).await?;
     let wanted = args.name.clone().unwrap_or_else(|| format!("run-{user}"));
@@ -126,9 +133,20 @@ async fn submit(args: &RunArgs, options: &Options, client: &mut Client) -> Resul
             "wait_for_quota": true,
             "time_limit_seconds": args.time.map(|it| it.as_secs().max(1)),
         },
-        "container": { "env": submitter::environment() },
+        "container": { "env": environment },
     });
     Ok(submitter::submit("run", submitter::checked("run", &job)?, client).await?.0)
+}
+
+/// Says why a task no longer runs. Waits while it stops, because a kill would then hide the cause.
+async fn why_ended(client: &mut Client, task: &str) -> Option<String> {
+    loop {
+        let status = node::task(client, task).await.ok()?;
+        if status.phase != PhaseKind::Stopping {
+            return status.last_cause.filter(|_| status.phase != PhaseKind::Running);
+        }
+        sleep(AGAIN).await;
+    }
 }
 
 async fn until_it_runs(client: &mut Client, task: &str) -> Result<(), Failure> {
@@ -141,7 +159,7 @@ async fn until_it_runs(client: &mut Client, task: &str) -> Result<(), Failure> {
             PhaseKind::Stopping | PhaseKind::Finished | PhaseKind::Failed | PhaseKind::Killed => {
                 return Err(Failure::Failed(format!(
                     "{task} {}",
-                    status.last_cause.unwrap_or_default()
+                    why_ended(client, task).await.unwrap_or_default()
                 )));
             }
         }

@@ -7,17 +7,31 @@ use std::fmt::Write;
 use super::options::Array;
 
 /// Stands in for `srun`, which starts a program once for each of a job's tasks: here for those of this machine.
-const SRUN: &str = r#"#!/bin/sh
+pub(super) const SRUN: &str = r#"#!/bin/sh
+tasks=$SLURM_NTASKS nodes=$SLURM_NNODES
 while :; do
     case $1 in
-    -u | --unbuffered | --cpu-bind=* | --mpi=none | --export=ALL) shift ;;
+    -n | --ntasks) shift; tasks=$1 ;;
+    -n* | --ntasks=*) tasks=${1##*[n=]} ;;
+    -N | --nodes) shift; nodes=$1 ;;
+    -N* | --nodes=*) nodes=${1##*[N=]} ;;
+    -u | --unbuffered | --cpu-bind=* | --mpi=none | --export=ALL) ;;
+    -c | --cpus-per-task) echo "srun: ignored: $1 $2" >&2; shift ;;
+    -c* | --cpus-per-task=* | -l | --label | --exact | --exclusive) echo "srun: ignored: $1" >&2 ;;
     -*) echo "srun: the option $1 is not supported here" >&2; exit 2 ;;
     *) break ;;
     esac
+    shift
 done
-each=$(((SLURM_NTASKS + SLURM_NNODES - 1) / SLURM_NNODES)) local=0 all= worst=0
+if ! { [ "$tasks" -gt 0 ] && [ "$nodes" -gt 0 ] && [ "$nodes" -le "$SLURM_NNODES" ]; } 2> /dev/null; then
+    echo "srun: cannot start $tasks tasks on $nodes of $SLURM_NNODES nodes" >&2
+    exit 2
+fi
+node=$SLURM_NODEID more=$((tasks % nodes))
+each=$((node < nodes ? tasks / nodes + (node < more) : 0)) local=0 all= worst=0
+export SLURM_NTASKS=$tasks SLURM_NPROCS=$tasks SLURM_PROCID=$((node * (tasks / nodes) + (node < more ? node : more)))
 [ "$each" = 1 ] && exec "$@"
-while [ $local -lt $each ] && [ $((SLURM_PROCID + local)) -lt "$SLURM_NTASKS" ]; do
+while [ $local -lt $each ]; do
     SLURM_LOCALID=$local SLURM_PROCID=$((SLURM_PROCID + local)) "$@" &
     all="$all $!" local=$((local + 1))
 done
@@ -28,6 +42,10 @@ for one in $all; do
 done
 exit $worst
 "#;
+
+/// The rank of a node's first task. The first nodes have one task more, if the tasks do not divide evenly.
+const FIRST_RANK: &str = "BORG_INDEX * (SLURM_NTASKS / SLURM_NNODES) \
+    + (BORG_INDEX < SLURM_NTASKS % SLURM_NNODES ? BORG_INDEX : SLURM_NTASKS % SLURM_NNODES)";
 
 /// The name of an output file.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -53,7 +71,7 @@ impl FileName {
             let mut end =
                 |variable| parts.push((std::mem::take(&mut text), Some((variable, width))));
             match letters.next() {
-                Some('j') if is_array => {
+                Some('j' | 'J') if is_array => {
                     // Slurm gives each task of an array a number of its own.
                     end("BORG_JOB_ID");
                     parts.push(("_".to_owned(), Some(("SLURM_ARRAY_TASK_ID", 0))));
@@ -74,6 +92,11 @@ impl FileName {
         }
         parts.push((text + rest, None));
         Ok(Self { parts })
+    }
+
+    /// Returns the folders that the name begins with.
+    pub(super) fn folder(&self) -> Option<&str> {
+        Some(self.parts.first()?.0.rsplit_once('/')?.0)
     }
 
     /// Returns the name as `run.output` takes it; `None` if it has a part that only the launcher knows.
@@ -104,12 +127,19 @@ impl FileName {
     }
 }
 
-/// Returns the command of a job. `files` are the output and the error file, if the launcher has to open them.
+/// The output files, if the launcher has to open them.
+pub(super) struct Files {
+    pub output: FileName,
+    pub errors: Option<FileName>,
+    pub appends: bool,
+}
+
+/// Returns the command of a job.
 pub(super) fn command(
+    shell: &str,
     script: &str,
     array: Option<&Array>,
-    tasks_per_node: u32,
-    files: Option<(&FileName, Option<&FileName>)>,
+    files: Option<Files>,
 ) -> Vec<String> {
     let mut arguments = vec![format!("{script}\n"), SRUN.to_owned()];
     let mut lines = vec![
@@ -118,7 +148,7 @@ pub(super) fn command(
         "export SLURMD_NODENAME=\"$BORG_MACHINE\"".to_owned(),
     ];
     lines.push(match array.map(|it| (&it.ids, it.step())) {
-        None => format!("export SLURM_NODEID=$BORG_INDEX SLURM_PROCID=$((BORG_INDEX * {tasks_per_node}))"),
+        None => format!("export SLURM_NODEID=$BORG_INDEX SLURM_PROCID=$(({FIRST_RANK}))"),
         Some((ids, step)) => {
             let id = match step {
                 Some(step) => format!("$(({} + BORG_INDEX * {step}))", ids[0]),
@@ -141,14 +171,15 @@ pub(super) fn command(
             .to_owned(),
     );
     lines.push("command -p chmod +x /tmp/.slurm/slurm_script /tmp/.slurm/srun".to_owned());
-    if let Some((output, errors)) = files {
+    if let Some(Files { output, errors, appends }) = files {
         let output = output.for_launcher(&mut arguments);
         let errors = errors.map_or_else(|| output.clone(), |it| it.for_launcher(&mut arguments));
-        lines.push(format!(": > {output}; : > {errors}; exec >> {output} 2>> {errors}"));
+        lines.extend((!appends).then(|| format!(": > {output}; : > {errors}")));
+        lines.push(format!("exec >> {output} 2>> {errors}"));
     }
     lines.push(format!("shift {}", arguments.len()));
     lines.push("exec /tmp/.slurm/slurm_script \"$@\"".to_owned());
-    ["/bin/sh".to_owned(), "-c".to_owned(), lines.join("\n"), "sbatch".to_owned()]
+    [shell.to_owned(), "-c".to_owned(), lines.join("\n"), "sbatch".to_owned()]
         .into_iter()
         .chain(arguments)
         .collect()

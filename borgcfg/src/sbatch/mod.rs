@@ -9,15 +9,16 @@
 mod launcher;
 mod options;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use cell::spec::JobSpec;
 use proto::limits::ARGUMENT_BYTES_MAX;
 use serde_json::json;
 
-use self::launcher::FileName;
+use self::launcher::{FileName, Files};
 use self::options::{Array, Directive, count};
+use crate::submitter::shell_for;
 
 /// Returns whether a text is a script, and no job file. A job file may begin with `#!`, too, and have a mistake.
 pub(crate) fn is_script(path: &Path, text: &str) -> bool {
@@ -69,7 +70,11 @@ impl Script {
                 "{file}:1: a batch script begins with #! and its interpreter, such as #!/bin/bash"
             ));
         }
-        if let Some(at) = text.find("\r\n").or(text.find('\0')) {
+        if let Some(at) = text
+            .find("\r\n")
+            .or(text.lines().next().and_then(|it| it.find('\r')))
+            .or(text.find('\0'))
+        {
             let line = text[..at].lines().count().max(1);
             return Err(format!(
                 "{file}:{line}: a shell cannot read a line end of Windows, or a NUL"
@@ -83,7 +88,12 @@ impl Script {
         }
         let (mut options, late) = options::in_script(file, text)?;
         for line in more {
-            options.extend(options::in_line("--sbatch", line)?);
+            let given = options::in_line("--sbatch", line)?;
+            let is_memory = |it: &Directive| it.name == "mem" || it.name.starts_with("mem-per-");
+            if given.iter().any(is_memory) {
+                options.retain(|it| !is_memory(it));
+            }
+            options.extend(given);
         }
         let late = late.into_iter().map(|it| {
             format!("{it}: ignored, as by Slurm: #SBATCH is indented, or follows a command")
@@ -215,9 +225,17 @@ impl Script {
         let Submission { user, priority, directory: here, environment, arguments } = submission;
         let of_file = Path::new(&self.file).file_name().map(|it| it.to_string_lossy().into_owned());
         let title = self.take_text("job-name")?.or(of_file).unwrap_or_default();
+        let names_nodes =
+            self.options.iter().any(|it| it.name == "nodes" || it.name == "ntasks-per-node");
         let (shape, array) = (self.take_shape()?, self.take("array", Array::read)?);
         if shape.node_count > 1 && array.is_some() {
             return Err(format!("{}: each task of an --array has one node", self.file));
+        }
+        if shape.task_count > 1 && !names_nodes {
+            self.notes.push(format!(
+                "{}: without --nodes, all tasks need one machine with {} cores",
+                self.file, shape.cpus
+            ));
         }
         if shape.node_count > 1 {
             self.notes.push(format!(
@@ -238,11 +256,25 @@ impl Script {
         let usual = if array.is_some() { "slurm-%A_%a.out" } else { "slurm-%j.out" };
         let output = self.take("output", file_name)?.map_or_else(|| file_name(usual), Ok)?;
         let errors = self.take("error", file_name)?;
+        for folder in
+            errors.iter().chain([&output]).filter_map(FileName::folder).collect::<BTreeSet<_>>()
+        {
+            if !Path::new(&directory).join(folder).is_dir() {
+                self.notes.push(format!(
+                    "{}: the job will fail unless its output folder {folder} exists",
+                    self.file
+                ));
+            }
+        }
         let files =
             output.for_job().zip(errors.as_ref().map_or(Some(None), |it| it.for_job().map(Some)));
-        let of_launcher = files.is_none().then_some((&output, errors.as_ref()));
+        // A node that starts later must not empty a file to which another has written.
+        let appends = self.take("open-mode", options::appends)?.unwrap_or(shape.node_count > 1);
+        let files = files.filter(|_| !appends);
+        let of_launcher = files.is_none().then_some(Files { output, errors, appends });
+        let mut env = self.take_environment(environment)?;
         let mut command =
-            launcher::command(&self.text, array.as_ref(), shape.tasks_per_node, of_launcher);
+            launcher::command(shell_for(&env), &self.text, array.as_ref(), of_launcher);
         command.extend(arguments);
         if command.iter().any(|it| it.len() >= ARGUMENT_BYTES_MAX) {
             return Err(format!(
@@ -250,7 +282,6 @@ impl Script {
                 self.file
             ));
         }
-        let mut env = self.take_environment(environment)?;
         env.extend(variables(&shape, array.as_ref()));
         let texts =
             [("SLURM_JOB_NAME", &title), ("SLURM_SUBMIT_DIR", &here), ("SLURM_JOB_USER", &user)];

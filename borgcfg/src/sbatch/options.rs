@@ -38,6 +38,23 @@ const SHORT: [(char, &str, bool); 30] = [
     ('x', "exclude", true),
 ];
 
+/// Long options without a short one that a job honours or refuses.
+const LONG: [&str; 13] = [
+    "cpus-per-gpu",
+    "export",
+    "gpus-per-node",
+    "gpus-per-task",
+    "gres",
+    "mem",
+    "mem-per-cpu",
+    "mem-per-gpu",
+    "no-requeue",
+    "ntasks-per-node",
+    "open-mode",
+    "requeue",
+    "test-only",
+];
+
 /// Most tasks of an array: those of a job.
 const ARRAY_COUNT_MAX: u32 = cell::spec::JOB_TASK_COUNT_MAX;
 
@@ -55,9 +72,14 @@ pub(super) fn in_script(file: &str, script: &str) -> Result<(Vec<Directive>, Vec
     let (mut all, mut late, mut has_begun) = (Vec::new(), Vec::new(), false);
     for (line, number) in script.lines().zip(1..) {
         let place = format!("{file}:{number}");
-        let is_directive = |rest: &&str| rest.is_empty() || rest.starts_with([' ', '\t']);
-        match line.trim_start().strip_prefix("#SBATCH").filter(is_directive) {
-            Some(rest) if !has_begun && line.starts_with('#') => all.extend(in_line(&place, rest)?),
+        match line
+            .trim_start()
+            .strip_prefix("#SBATCH")
+            .filter(|rest| !rest.starts_with(char::is_alphanumeric))
+        {
+            Some(rest) if !has_begun && line.starts_with('#') => {
+                all.extend(in_line(&place, rest.trim_start())?)
+            }
             Some(_) => late.push(place),
             None => has_begun |= !line.trim().is_empty() && !line.trim_start().starts_with('#'),
         }
@@ -87,14 +109,40 @@ pub(super) fn in_line(place: &str, line: &str) -> Result<Vec<Directive>, String>
             };
         let next = || words.next_if(|it| may_follow && !it.starts_with('-'));
         let value = value.map(str::to_owned).or_else(next);
-        all.push(Directive { place: place.to_owned(), name: name.to_owned(), value });
+        all.push(Directive {
+            place: place.to_owned(),
+            name: in_full(place, name)?.to_owned(),
+            value,
+        });
     }
     Ok(all)
+}
+
+/// Returns the option that a name stands for: `sbatch` takes each unambiguous beginning of one.
+fn in_full<'n>(place: &str, name: &'n str) -> Result<&'n str, String> {
+    let known = SHORT.iter().map(|it| it.1).chain(LONG);
+    let meant: Vec<&str> = known.filter(|it| it.starts_with(name)).collect();
+    match (name, &meant[..]) {
+        ("tasks-per-node", _) => Ok("ntasks-per-node"),
+        ("workdir", _) => Ok("chdir"),
+        (_, [one]) => Ok(one),
+        _ if meant.is_empty() || meant.contains(&name) => Ok(name),
+        _ => Err(format!("{place}: --{name} may mean --{}", meant.join(" or --"))),
+    }
 }
 
 pub(super) fn count(text: &str) -> Result<u32, String> {
     let number = text.parse().ok().filter(|it| (1..=1_000_000).contains(it));
     number.ok_or_else(|| "expected a whole number from 1 to 1000000".to_owned())
+}
+
+/// Reads whether output files keep what they have.
+pub(super) fn appends(mode: &str) -> Result<bool, String> {
+    match mode {
+        "append" => Ok(true),
+        "truncate" => Ok(false),
+        _ => Err("expected append or truncate".to_owned()),
+    }
 }
 
 /// Reads a size in bytes. Units are powers of 1024, and without one it is in MiB.

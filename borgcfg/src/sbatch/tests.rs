@@ -67,6 +67,9 @@ fn each_option_reaches_its_field_in_all_its_spellings() {
         (&["-a 3-9:3"], "/container/env/SLURM_ARRAY_TASK_STEP", json!("3")),
         (&["-d afterok:1:2,afterany:b"], "/run/start_after", json!(["1", "2"])),
         (&["-d afterok:1:2,afterany:b"], "/run/start_after_end", json!(["b"])),
+        (&["--depend=afterok:1"], "/run/start_after", json!(["1"])),
+        (&["--out log"], "/run/output", json!("log")),
+        (&["--tasks-per-node=3"], "/limit/cpu", json!("3000m")),
         (&["-J 'my run'"], "/name", json!("my_run")),
         (
             &["-J 'my run' -o logs/%x-%u-%j%%.txt"],
@@ -115,6 +118,8 @@ fn what_is_wrong_or_cannot_be_honoured_is_refused_with_its_line() {
         ("-d afternotok:3", "a cell knows afterok"),
         ("-d afterok:3?afterok:4", "a cell knows afterok"),
         ("--begin=now+1hour", ":2: a cell has no --begin"),
+        ("--cpus=2", ":2: --cpus may mean --cpus-per-task or --cpus-per-gpu"),
+        ("--open-mode=new", "expected append or truncate"),
         ("-o %q", "expected one of %j"),
         ("-D /tmp/work", "it has its own"),
         ("-J 'open", "not closed"),
@@ -140,4 +145,46 @@ fn a_job_file_is_no_script_whatever_its_name_and_comments() {
     assert!(!is_script(Path::new("job"), "#!/usr/bin/env -S borgcfg submit\nnmae: a"));
     assert!(!is_script(Path::new("job.sh"), job) && !is_script(Path::new("job.yaml"), "name: a"));
     assert!(is_script(Path::new("-"), "#!/bin/sh\ntrue") && is_script(Path::new("job.sh"), "true"));
+}
+
+#[test]
+fn memory_on_the_command_line_replaces_that_of_the_script() {
+    let text = "#!/bin/sh\n#SBATCH --mem-per-cpu=1G\n";
+    let mut script = Script::read("a", text, &["--mem=2M".to_owned()]).unwrap();
+    assert_eq!(script.take_shape().unwrap().ram_bytes, Some(2 << 20));
+}
+
+#[test]
+fn srun_deals_the_ranks_to_the_nodes() {
+    let ranks = |options: &str| {
+        ["0", "1", "2"].map(|node| {
+            let mut shell = std::process::Command::new("sh");
+            shell.args(["-c", launcher::SRUN, "srun"]).args(options.split_whitespace());
+            shell.envs([("SLURM_NNODES", "3"), ("SLURM_NTASKS", "4"), ("SLURM_NODEID", node)]);
+            let mut said = shell.args(["printenv", "SLURM_PROCID"]).output().unwrap().stdout;
+            said.sort_unstable();
+            String::from_utf8(said).unwrap().trim().to_owned()
+        })
+    };
+    assert_eq!(ranks(""), ["01", "2", "3"]);
+    assert_eq!(ranks("-n 1 -c 2"), ["0", "", ""]);
+    assert_eq!(ranks("--ntasks=4 -N2 -l"), ["01", "23", ""]);
+    assert_eq!(ranks("-n many"), ["", "", ""]);
+}
+
+#[test]
+fn a_directive_needs_no_plain_blank_but_a_script_needs_line_feeds() {
+    let mut script = Script::read("a", "#!/bin/sh\n#SBATCH-c2\n#SBATCH\u{a0}-n3\n", &[]).unwrap();
+    assert_eq!(script.take_shape().unwrap().cpus, 6);
+    assert!(Script::read("a", "#!/bin/sh\rtrue\r", &[]).unwrap_err().starts_with("a:1:"));
+}
+
+#[test]
+fn likely_surprises_get_a_note_and_each_task_of_an_array_its_own_file() {
+    let notes = translated(&["-n 8 -o no-logs/%j"]).unwrap().1;
+    assert!(
+        notes[1].ends_with("one machine with 8 cores") && notes[2].contains("folder no-logs"),
+        "{notes:?}"
+    );
+    assert_eq!(FileName::read("%J", "", "", true), FileName::read("%A_%a", "", "", true));
 }

@@ -67,6 +67,21 @@ fn waiting_ends_when_an_earlier_job_of_the_chain_cannot_finish() {
 }
 
 #[test]
+fn a_name_that_stays_with_an_ended_job_gets_advice_that_another_user_can_follow() {
+    let cell = Cell::alone();
+    let submit = |user, name: &str, after: &str| {
+        let run = format!("{{command: [go], start_after: [{after}]}}");
+        let job = format!("name: {name}\npriority: 50\nlimit: {{cpu: 1}}\nrun: {run}\n");
+        cell.borgcfg(&["submit", &cell.file("job.yaml", &job), "--user", user])
+    };
+    submit("ann", "first", "").out();
+    submit("ann", "second", "first").out();
+    cell.borgcfg(&["kill", "first", "--user", "ann"]).out();
+    let said = submit("bob", "first", "").failure(1);
+    assert!(said.contains("an ended job of ann") && said.contains("choose another name"), "{said}");
+}
+
+#[test]
 fn an_update_is_rolled_out_and_undone() {
     let cell = Cell::alone().with_machines(1);
     cell.borgcfg(&["submit", &example("master/hello.yaml"), "--wait=60s"]).out();

@@ -75,6 +75,7 @@ fn a_batch_script_runs_once_where_it_was_submitted_and_others_follow_its_end() {
     );
     assert!(name.starts_with("first-") && lab.read("then.txt") == format!("{name}\n"));
     assert_eq!(lab.submit("#SBATCH -d afterok:999", &[]).code, Some(2));
+    assert!(said(&mut lab.command(&["kill", &number])).err.contains("is called \"first\""));
 }
 
 #[test]
@@ -96,6 +97,11 @@ fn an_array_has_its_ids_and_files_and_a_job_of_two_nodes_its_ranks() {
     .out();
     lab.cell.wait("ranks", "finished");
     assert_eq!([lab.read("rank-0"), lab.read("rank-1")], ["0/2 0\n", "1/2 1\n"]);
+    // The other machine gives the owner another user id.
+    fs::set_permissions(lab.work.path().join("rank-0"), Permissions::from_mode(0o666)).unwrap();
+    lab.submit("#SBATCH -J more -o rank-0 --open-mode=append\necho more", &[]).out();
+    lab.cell.wait("more", "finished");
+    assert_eq!(lab.read("rank-0"), "0/2 0\nmore\n");
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/sweep.sh");
     let number =
         said(&mut lab.command(&["submit", example, "--json", "--sbatch=-J example -a 12"])).json()
@@ -168,4 +174,22 @@ fn run_has_the_streams_and_the_exit_code_of_its_command_and_frees_the_room_howev
     said(Command::new("kill").args(["-INT", &waits.id().to_string()])).out();
     assert_eq!(until("it has ended", || waits.try_wait().unwrap()).code(), Some(130));
     lab.cell.wait("large", "killed");
+}
+
+#[test]
+fn exported_functions_reach_scripts_and_commands_and_run_names_its_time_limit() {
+    let Some(lab) = Lab::new(1) else { return };
+    let with_module = |words: &[&str]| {
+        said(lab.command(words).env("BASH_FUNC_module%%", "() { echo loaded $1; }"))
+    };
+    fs::write(lab.work.path().join("job.sh"), "#!/bin/bash\n#SBATCH -o out\nmodule a").unwrap();
+    with_module(&["submit", "job.sh"]).out();
+    lab.cell.wait("job.sh", "finished");
+    assert_eq!(lab.read("out"), "loaded a\n");
+    assert_eq!(with_module(&["run", "--", "bash", "-c", "module b"]).out, "loaded b\n");
+    let late = said(&mut lab.command(&["run", "--time", "1s", "--", "sleep", "infinity"]));
+    assert!(late.err.contains("time limit"), "{}", late.err);
+    let crowded =
+        said(lab.command(&["submit", "job.sh"]).envs((0..300).map(|it| (format!("V{it}"), ""))));
+    assert!(crowded.err.contains("--export=NONE"), "{}", crowded.err);
 }
