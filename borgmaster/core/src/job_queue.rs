@@ -237,6 +237,7 @@ impl QueuePass {
                 }
             });
         queue.advance(now.0);
+        queue.set_work_conserving(has_rules_4);
         for (id, runs) in queue.tasks().collect::<Vec<_>>() {
             let old = &before[&id];
             let is_same = |new: &Claim| {
@@ -288,6 +289,7 @@ impl QueuePass {
         if machines != seen.machines {
             queue.machines_changed();
         } else if other_count < seen.other_count
+            || (has_rules_4 && other_count > seen.other_count)
             || (has_rules_4 && rows().zip(&seen.free).any(has_more))
         {
             queue.room_appeared();

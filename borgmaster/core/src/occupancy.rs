@@ -142,6 +142,19 @@ fn build(state: &State, machines: &[MachineId]) -> Occupancy {
             place(&mut occupancy, state, id, row_of);
         }
     }
+    // A task that an update has not restarted yet holds the ports with which it was placed.
+    for (slot, job) in state.jobs().filter(|it| it.1.kind == JobKind::Job) {
+        for (version, ports) in state.old_ports(slot) {
+            let mut before = cell.clone();
+            before.jobs[slot.index()].ports = ports;
+            for (position, _) in (0..).zip(&job.tasks).filter(|it| it.1.version == version) {
+                let id = TaskId { job: slot, position };
+                let Some(at) = occupancy.placement(id) else { continue };
+                occupancy.remove(id);
+                occupancy.place_recorded(&before, id, at.row, Some(at.gpu_devices));
+            }
+        }
+    }
     for (row, &machine) in machines.iter().enumerate() {
         if !state.takes_tasks(machine) {
             occupancy.close(row);

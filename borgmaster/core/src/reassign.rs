@@ -45,7 +45,8 @@ impl ReassignPass {
         let (before, mut tried) = (*cursor, Vec::new());
         let later = state.assigned().filter(|&it| Some(it) > before);
         let in_turn = later.chain(state.assigned().take_while(|&it| Some(it) <= before));
-        let kind = |id: TaskId| (id.job, state.record(id).limit, state.home(id));
+        let kind =
+            |id: TaskId| (id.job, state.record(id).limit, state.home(id), &state.record(id).avoid);
         for id in in_turn {
             if tried.len() == TRIED_COUNT_MAX {
                 break;

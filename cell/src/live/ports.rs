@@ -6,13 +6,14 @@
 //! Tasks without fixed ports cost nothing here. For the others the tasks on the machine are looked through,
 //! of which there are few.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::record::Phase;
 use super::standing::outranks;
 use super::{State, TaskRecord};
 use crate::band::Band;
-use crate::id::{MachineId, TaskId};
+use crate::id::{JobId, MachineId, TaskId};
 
 /// Time for which a port is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +36,51 @@ impl When {
 }
 
 impl State {
+    /// Returns the fixed ports of a task. From version 4 of the rules on, one that an update has not restarted yet has those
+    /// of its own version.
+    ///
+    /// # Panics
+    /// If there is no such task.
+    #[must_use]
+    pub fn ports_of(&self, id: TaskId) -> Cow<'_, [u16]> {
+        let task = self.record(id);
+        let own = || {
+            let spec = self
+                .histories
+                .get(&id.job)?
+                .releases
+                .iter()
+                .rfind(|it| it.version <= task.version)?
+                .spec()?;
+            let mut ports: Vec<u16> =
+                spec.container.iter().flat_map(|it| it.fixed_ports()).map(|it| it.1).collect();
+            ports.sort_unstable();
+            Some(ports)
+        };
+        let is_old =
+            self.has_rules_4() && When::Now.holds(task) && self.job_at(id.job).is_outdated(task);
+        is_old
+            .then(own)
+            .flatten()
+            .map_or(Cow::Borrowed(&self.cell.job(id.job).ports[..]), Cow::Owned)
+    }
+
+    /// Returns the versions of a job whose tasks still hold other fixed ports than its spec has, with these.
+    ///
+    /// # Panics
+    /// If no job has the slot.
+    #[must_use]
+    pub fn old_ports(&self, slot: JobId) -> BTreeMap<u32, Vec<u16>> {
+        let (job, mut all) = (self.job_at(slot), BTreeMap::new());
+        let tasks = (0..).zip(&job.tasks).take_while(|_| job.version > 1);
+        for (position, task) in tasks.filter(|it| job.is_outdated(it.1) && When::Now.holds(it.1)) {
+            all.entry(task.version)
+                .or_insert_with(|| self.ports_of(TaskId { job: slot, position }).into_owned());
+        }
+        all.retain(|_, ports| *ports != self.cell.job(slot).ports);
+        all
+    }
+
     /// Returns whether another task on the machine holds a fixed port that this task needs. Version 1 of
     /// the rules knows no ports.
     pub(super) fn lacks_port(
@@ -51,7 +97,7 @@ impl State {
                 other != id
                     && !(self.has_rules_3() && victims.contains(&other))
                     && when.holds(self.record(other))
-                    && self.cell.job(other.job).ports.iter().any(|port| wanted.contains(port))
+                    && self.ports_of(other).iter().any(|port| wanted.contains(port))
             })
     }
 

@@ -41,6 +41,7 @@
 //!   once it starts.
 //! - In the batch queue a job that no quota pays for ranks as free, and tasks without a time limit end last instead of
 //!   never. A job there preempts allocs and holders of ports of lower bands.
+//! - No task starts in room that a higher band is about to get, and an old version keeps its fixed ports.
 //! - A task does not lift its alloc above the alloc's band.
 //! - The operator can limit times, priorities, preemption and shares of GPUs, and let services queue.
 //! - Jobs may have the fields of [`ExtendedRun`](crate::spec::ExtendedRun).

@@ -32,8 +32,55 @@ impl State {
     pub fn lacks_its_room(&self, id: TaskId) -> bool {
         let Phase::Assigned(place) = self.record(id).phase else { return false };
         let need = self.need(id, place.gpu_devices);
-        self.room_now(id, place.on).is_none_or(|it| it.lacks(&need, &self.size(place.on)).is_some())
-            || self.lacks_port(id, place.machine, super::ports::When::Now, &[])
+        self.room_now(id, place.on).is_none_or(|it| {
+            it.lacks(&need, &self.size(place.on)).is_some()
+                || self.is_kept_for_higher_bands(id, place.on, &it, &need)
+        }) || self.lacks_port(id, place.machine, super::ports::When::Now, &[])
+    }
+
+    /// Returns whether a task would take room from tasks of higher bands that are assigned to a host, and wait there only
+    /// for lower bands to stop. Otherwise one task after the other could step in, each with its grace period.
+    pub(super) fn is_kept_for_higher_bands(
+        &self,
+        id: TaskId,
+        host: Host,
+        present: &Account,
+        need: &Need,
+    ) -> bool {
+        let Host::Machine(machine) = host else { return false };
+        if !self.has_rules_4() || self.assigned.len() < 2 {
+            return false;
+        }
+        let here = |is_wanted: fn(&Phase) -> bool| {
+            self.machine_at(machine).tasks().iter().filter_map(move |&(_, other)| {
+                let phase = &self.record(other).phase;
+                let place = phase.place().filter(|it| it.on == host && is_wanted(phase))?;
+                Some((self.paid_band(other.job), self.need(other, place.gpu_devices)))
+            })
+        };
+        let higher = || {
+            here(|it| matches!(it, Phase::Assigned(_)))
+                .filter(|it| outranks(it.0, self.paid_band(id.job)))
+        };
+        let Some(highest) = higher().map(|it| it.0).max() else { return false };
+        // The second account also has the rest of the task's gang, which must not count against the higher bands.
+        let (mut soon, size, mut has_kept) = (
+            [&self.machine_at(machine).present, present].map(Account::clone),
+            self.size(host),
+            false,
+        );
+        for (_, theirs) in
+            here(|it| matches!(it, Phase::Stopping { .. })).filter(|it| outranks(highest, it.0))
+        {
+            soon.iter_mut().for_each(|it| it.remove(&theirs));
+        }
+        for (_, theirs) in higher() {
+            if soon[0].lacks(&theirs, &size).is_none() {
+                soon.iter_mut().for_each(|it| it.add(&theirs));
+                has_kept = true;
+            }
+        }
+        has_kept && soon[1].lacks(need, &size).is_some()
     }
 
     /// Returns whether an assigned task has waited so long that it may preempt lower bands elsewhere.
@@ -129,7 +176,8 @@ impl State {
                 }
             }
             let holds_port = |it: &TaskId| {
-                self.cell.job(it.job).ports.iter().any(|port| job.ports.contains(port))
+                !job.ports.is_empty()
+                    && self.ports_of(*it).iter().any(|port| job.ports.contains(port))
                     && !victims.contains(it)
                     && !leaving.contains(it)
             };
@@ -139,7 +187,10 @@ impl State {
             };
             let devices = (0..size.gpu_count as usize).filter(has_room).take(gpu.count as usize);
             let need: Need = self.need(id, devices.map(|at| 1 << at).sum());
-            let fits = present.lacks(&need, &size).or(future.lacks(&need, &size)).is_none();
+            let fits = present.lacks(&need, &size).or(future.lacks(&need, &size)).is_none()
+                && (!victims.is_empty()
+                    || !leaving.is_empty()
+                    || !self.is_kept_for_higher_bands(id, host, &present, &need));
             (fits && !near.iter().any(holds_port)).then_some(need.gpu_devices)
         };
         let named = |it: &TaskId| Some((self.key(*it), self.task_place(*it)?.incarnation));

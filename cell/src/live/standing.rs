@@ -79,8 +79,11 @@ impl State {
     #[must_use]
     pub fn yields_ports(&self, holder: JobId, to: JobId) -> bool {
         let wanted = &self.cell.job(to).ports;
+        let overlaps = |ports: &Vec<u16>| ports.iter().any(|port| wanted.contains(port));
         self.has_rules_3()
-            && self.cell.job(holder).ports.iter().any(|port| wanted.contains(port))
+            && !wanted.is_empty()
+            && (overlaps(&self.cell.job(holder).ports)
+                || self.old_ports(holder).values().any(overlaps))
             && outranks(self.paid_band(to), self.paid_band(holder))
     }
 

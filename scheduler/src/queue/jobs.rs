@@ -132,6 +132,7 @@ pub struct JobQueue {
     pub(super) reserve_count: usize,
     pub(super) reserve_count_max: usize,
     has_new_room: bool,
+    pub(super) is_work_conserving: bool,
     /// Starts (true) and ends that the discipline has not heard of.
     news: Vec<(bool, Ticket)>,
 }
@@ -167,6 +168,7 @@ impl JobQueue {
             reserve_count: 0,
             reserve_count_max: usize::MAX,
             has_new_room: false,
+            is_work_conserving: false,
             news: Vec::new(),
         }
     }
@@ -193,6 +195,14 @@ impl JobQueue {
     /// Limits the reservations that a pass makes, which bounds its time. Further jobs are backfilled without one.
     pub fn limit_reservations(&mut self, count_max: usize) {
         self.reserve_count_max = count_max;
+    }
+
+    /// Keeps no room for a job that cannot use it: a reservation ends once its job has no gap at all, and what
+    /// [`Round::hand_out`] gave to a job that did not start goes to the next. A live cell needs that, because services take
+    /// reserved room and tasks avoid machines. This is unstable.
+    #[doc(hidden)]
+    pub fn set_work_conserving(&mut self, is_on: bool) {
+        self.is_work_conserving = is_on;
     }
 
     /// Has to be called when a task that is not of this queue has left its machine.

@@ -30,6 +30,7 @@ impl Round<'_, '_, '_> {
         }
         let kept = self.queue.release(job).filter(|it| self.now_ms() < it.from_ms + LATE_MS_MAX);
         let found = if self.is_possible(job) { self.earliest(job, 0) } else { return None };
+        let kept = kept.filter(|_| found.is_some() || !self.queue.is_work_conserving);
         let best = kept.into_iter().chain(found).rev().min_by_key(|it| it.from_ms);
         self.book(job, best)
     }

@@ -36,7 +36,7 @@ impl Round<'_, '_, '_> {
         let room = |row| (row, held.get(&row).into_iter().copied().fold(own(row), plus));
         let rooms: Rooms = open_rows(snapshot).filter(is_inside).map(room).collect();
         let mut left = rooms.iter().map(|it| it.1).fold([0; 6], plus);
-        let (mut starts, mut stops) = (Vec::new(), Vec::new());
+        let (mut starts, mut stops, mut passed_over) = (Vec::new(), Vec::new(), Vec::new());
         for id in order {
             let (entry, is_running) = (self.queue.entry(id), self.is_running(id));
             let charges =
@@ -50,6 +50,8 @@ impl Round<'_, '_, '_> {
                 starts.extend((!is_running).then_some(id));
             } else if is_running {
                 stops.extend(self.queue.tasks_of(id));
+            } else if self.queue.is_work_conserving {
+                passed_over.push(id);
             }
         }
         for task in stops {
@@ -58,7 +60,10 @@ impl Round<'_, '_, '_> {
             self.requeue(task);
         }
         self.known = Known::default();
-        starts.into_iter().for_each(|id| _ = self.start(id));
+        starts.retain(|&id| !self.start(id));
+        if !starts.is_empty() {
+            passed_over.into_iter().for_each(|id| _ = self.start(id));
+        }
     }
 
     fn count_room(

@@ -94,13 +94,12 @@ fn add_victims(
     for &task in obstacles {
         let Some(at) = before.placement(task) else { continue };
         let machine = before.slot(at.row).machine;
+        // Only an alloc is an obstacle for another reason than a port, which may be one of an old version.
+        let job = cell.job(task.job);
         let shares_port = |it: &&mut Planned| {
             cell.port_host(it.machine) == cell.port_host(machine)
-                && cell
-                    .job(it.task.job)
-                    .ports
-                    .iter()
-                    .any(|port| cell.job(task.job).ports.contains(port))
+                && (job.kind == JobKind::Job
+                    || cell.job(it.task.job).ports.iter().any(|port| job.ports.contains(port)))
         };
         if let Some(assignment) = planned.iter_mut().find(shares_port) {
             assignment.victims.push(task);

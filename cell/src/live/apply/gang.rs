@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Context;
 use crate::id::{JobId, TaskId};
-use crate::live::outcome::{Applied, Change, Refusal};
+use crate::live::outcome::{Change, Refusal};
 use crate::live::queue::has_finished;
 use crate::live::{
     AfterStop, Assignment, Choice, EvictCause, Phase, State, TaskRecord, TaskStep, What,
@@ -25,7 +25,7 @@ impl State {
         assignments: &[(&Assignment, Option<Choice>)],
     ) -> Result<(), Refusal> {
         let mut trial = self.clone();
-        let mut own = Context { applied: Applied::default(), index: context.index };
+        let mut own = Context::new(context.index);
         assignments.iter().try_for_each(|&(it, choice)| trial.assign_one(&mut own, it, choice))?;
         if trial.job_at(slot).is_broken_gang() {
             return Err(Refusal::NotYet);
@@ -34,6 +34,7 @@ impl State {
         *self = trial;
         context.applied.events.append(&mut own.applied.events);
         context.applied.changes.append(&mut own.applied.changes);
+        context.unblocked.append(&mut own.unblocked);
         Ok(())
     }
 

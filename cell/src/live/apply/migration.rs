@@ -10,8 +10,8 @@ use crate::id::{JobId, TaskId};
 use crate::job::Host;
 use crate::live::account::Need;
 use crate::live::{
-    AfterStop, Applied, Change, Choice, EvictCause, GRACE_MS_MAX_IN_THE_WAY, Migration, Phase,
-    Refusal, State, Timestamp,
+    AfterStop, Change, Choice, EvictCause, GRACE_MS_MAX_IN_THE_WAY, Migration, Phase, Refusal,
+    State, Timestamp,
 };
 use crate::spec::{RestartPolicy, SpecError};
 
@@ -81,7 +81,7 @@ impl State {
     pub fn can_migrate(&self, migration: &Migration, now: Timestamp) -> bool {
         let mut trial = self.clone();
         trial.now = self.now.max(now);
-        let mut context = Context { applied: Applied::default(), index: self.index };
+        let mut context = Context::new(self.index);
         trial.migrate_in_steps(&mut context, migration).is_ok()
     }
 
@@ -92,11 +92,12 @@ impl State {
         migration: &Migration,
     ) -> Result<(), SpecError> {
         let mut trial = self.clone();
-        let mut own = Context { applied: Applied::default(), index: context.index };
+        let mut own = Context::new(context.index);
         trial.migrate_in_steps(&mut own, migration).map_err(|it| SpecError::new("migrate", it))?;
         *self = trial;
         context.applied.events.append(&mut own.applied.events);
         context.applied.changes.append(&mut own.applied.changes);
+        context.unblocked.append(&mut own.unblocked);
         Ok(())
     }
 

@@ -42,9 +42,15 @@ use crate::spec::{JobSpec, SpecError, check_name, read_job, read_machine};
 pub(super) struct Context {
     applied: Applied,
     index: u64,
+    /// Machines that may no longer have to keep room for an assigned task, so that others can start there.
+    unblocked: Vec<crate::id::MachineId>,
 }
 
 impl Context {
+    fn new(index: u64) -> Self {
+        Self { applied: Applied::default(), index, unblocked: Vec::new() }
+    }
+
     fn event(&mut self, at: Timestamp, what: What) {
         self.applied.events.push(Event { index: self.index, at, what });
     }
@@ -63,7 +69,7 @@ impl State {
         assert!(index > self.index, "entry {index} after entry {}", self.index);
         self.index = index;
         self.now = self.now.max(entry.at);
-        let mut context = Context { applied: Applied::default(), index };
+        let mut context = Context::new(index);
         for Command { request, op } in &entry.commands {
             let first = (context.applied.changes.len(), context.applied.events.len());
             let outcome = match request {
@@ -72,6 +78,7 @@ impl State {
             };
             if self.has_rules_3() {
                 self.settle_gangs(&mut context, first);
+                self.promote_unblocked(&mut context);
                 // These come all the time, and free quota only by the end of a task.
                 let is_frequent = matches!(
                     op,

@@ -25,7 +25,7 @@ use crate::cow::CowChunks;
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind};
 use crate::live::Settings;
-use crate::live::outcome::{Applied, Change, Done, Outcome, Rejected, What};
+use crate::live::outcome::{Change, Done, Outcome, Rejected, What};
 use crate::live::record::{
     AfterStop, DeathCause, Health, JobRecord, Left, MachineRecord, Phase, Place, TaskRecord,
 };
@@ -168,7 +168,7 @@ impl State {
     /// other machines, or others in the same places.
     fn settle_on_machines(&mut self, index: u64) {
         // Nobody needs the changes one by one, because the whole state is new.
-        let context = &mut Context { applied: Applied::default(), index };
+        let context = &mut Context::new(index);
         for job in self.jobs_on_every_machine() {
             self.grow_to_machines(job);
             for (position, is_taken) in (0..).zip(self.taken(job)) {

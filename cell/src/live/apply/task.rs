@@ -79,6 +79,7 @@ impl State {
         self.count_on_machine(id, machine, 1);
         self.update_view(id, TaskState::Running { on: Some(on) });
         context.change(Change::Placed(id));
+        context.unblocked.extend((self.assigned.len() > 1).then_some(machine));
         self.put_choice(id, choice);
         self.task_event(context, id, choice.map_or(TaskStep::Scheduled, TaskStep::Chosen));
         // The rest of the gang has no places yet.
@@ -120,7 +121,10 @@ impl State {
         let lacks = present.lacks(&need, &size);
         #[cfg(debug_assertions)]
         let lacks = lacks.filter(|_| !self.is_mutated(crate::live::Mutation::SkipRoomCheck));
-        if lacks.is_some() || self.lacks_port(id, place.machine, When::Now, &[]) {
+        if lacks.is_some()
+            || self.lacks_port(id, place.machine, When::Now, &[])
+            || self.is_kept_for_higher_bands(id, place.on, present, &need)
+        {
             return;
         }
         self.accounts_mut(place.on).0.add(&need);
@@ -156,6 +160,16 @@ impl State {
         // A port that the task held may be what a task on another machine of the same computer waits for.
         for machine in self.port_sharers(machine) {
             self.promote_on(context, machine);
+        }
+    }
+
+    /// Starts the tasks that only the room of another assigned task held up. It comes after a whole command, so that no
+    /// task starts between a victim's end and its preemptor's placement.
+    pub(super) fn promote_unblocked(&mut self, context: &mut Context) {
+        let machines =
+            std::collections::BTreeSet::from_iter(std::mem::take(&mut context.unblocked));
+        if self.has_rules_4() {
+            machines.into_iter().for_each(|machine| self.promote_on(context, machine));
         }
     }
 
@@ -314,6 +328,8 @@ impl State {
         let (present, future) = self.accounts_mut(place.on);
         if is_present {
             present.remove(&need);
+        } else {
+            context.unblocked.push(place.machine);
         }
         future.remove(&need);
         self.update_view(id, TaskState::Pending);

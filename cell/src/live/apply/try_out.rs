@@ -2,7 +2,7 @@
 
 use super::Context;
 use crate::id::{JobId, TaskId};
-use crate::live::outcome::{Applied, Outcome};
+use crate::live::outcome::Outcome;
 use crate::live::{AfterStop, EvictCause, Op, Phase, State};
 
 /// A copy of a state that changes outside of the log.
@@ -23,7 +23,7 @@ impl TryOut {
     }
 
     fn context(&self) -> Context {
-        Context { applied: Applied::default(), index: self.0.index }
+        Context::new(self.0.index)
     }
 
     /// Carries out an operation for a user.

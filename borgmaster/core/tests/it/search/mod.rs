@@ -8,7 +8,6 @@ mod invariants;
 mod room;
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 use cell::live::{
     Amounts, ExtendedOp, KnownSpecs, Op, Quota, RULES_NEWEST, ReleaseStep, Settings, State,
@@ -24,6 +23,10 @@ use crate::local::Local;
 
 const STEP_COUNT: usize = 40;
 const TICK_MS: u64 = 500;
+
+/// Seeds that reach rare states: a reservation whose room an alloc took (680), the port of an old version (742), unpaid
+/// tasks that step in one after the other (935, 1966), and tasks of a job that avoid different machines (the others).
+const RARE_SEEDS: [u64; 8] = [680, 742, 935, 1966, 1592, 1854, 3980, 4154];
 
 /// One seed's cell, with what was done to it.
 struct Episode {
@@ -166,10 +169,12 @@ impl Episode {
 }
 
 #[expect(clippy::disallowed_methods, reason = "a developer's choice of seeds")]
-fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("SEARCH_SEEDS") else { return 0..65 };
+fn seeds() -> Vec<u64> {
+    let Ok(text) = std::env::var("SEARCH_SEEDS") else {
+        return (0..65).chain(RARE_SEEDS).collect();
+    };
     let (first, end) = text.split_once("..").expect("SEARCH_SEEDS is FIRST..END");
-    first.parse().unwrap()..end.parse().unwrap()
+    (first.parse().unwrap()..end.parse().unwrap()).collect()
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Whether tasks could start now, worked out from the records alone and with no code of the cell's or the scheduler's.
+//! Whether tasks could start now, worked out from the records and with none of the cell's or the scheduler's checks.
 
 use cell::live::{Phase, State};
 use cell::{Host, JobKind, MachineId, Resources, TaskId};
@@ -80,7 +80,9 @@ fn start_on(
         own().filter(|it| cell.machine(it.machine).domain(kind) == there.domain(kind)).count()
     };
     let has_port = |it: &Tenant| {
-        it.machine == machine && cell.job(it.id.job).ports.iter().any(|it| job.ports.contains(it))
+        it.machine == machine
+            && !job.ports.is_empty()
+            && state.ports_of(it.id).iter().any(|it| job.ports.contains(it))
     };
     let is_allowed = state.machine_at(machine).is_open()
         && job.constraints.iter().all(|it| it.allows(&there.attributes))
@@ -102,11 +104,19 @@ fn start_on(
             (amounts(limit), if limit.gpu.milli_each.0 == 1000 { limit.gpu.count } else { 0 })
         }
     };
+    // Room is not free if a higher band is assigned to it, and gets it once the bands below have stopped.
+    let band = |id: TaskId| state.paid_band(id.job);
+    let is_ahead = |it: &Tenant| !it.is_there[0] && band(it.id) > band(id) && !band(id).is_prod();
+    let ahead = tenants.iter().filter(|it| it.on == on && is_ahead(it)).map(|it| band(it.id)).max();
+    let is_there_then = |it: &&Tenant| {
+        let stays = it.is_there[1] || Some(band(it.id)) >= ahead || band(it.id).is_prod();
+        it.on == on && (is_ahead(it) || (it.is_there[0] && stays))
+    };
     let most = |of: &dyn Fn(&Tenant) -> u64| {
         let sum = |when: usize| {
             tenants.iter().filter(|it| it.on == on && it.is_there[when]).map(of).sum::<u64>()
         };
-        sum(0).max(sum(1))
+        sum(0).max(sum(1)).max(tenants.iter().filter(is_there_then).map(of).sum())
     };
     let is_prod = |id: TaskId| cell.job(id.job).priority.band().is_prod();
     let fits = amounts(task.limit).into_iter().enumerate().all(|(at, asked)| {
