@@ -484,8 +484,12 @@ impl<'a, 'c> Pass<'a, 'c> {
     /// Whether hosts have to be scored one by one, because of preferences or of resources
     /// beside CPU and RAM.
     fn needs_care(&self, class: &Class) -> bool {
-        class.has_preferences
-            || self.snapshot.is_wide
+        class.has_preferences || self.is_wide_for(class)
+    }
+
+    /// Whether resources beside CPU and RAM count for a class.
+    fn is_wide_for(&self, class: &Class) -> bool {
+        self.snapshot.is_wide
             // GPUs are requested although no machine has any.
             || class.demand.gpu.count > 0
     }

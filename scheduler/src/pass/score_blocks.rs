@@ -94,7 +94,8 @@ impl Pass<'_, '_> {
     pub(super) fn begin(&self, class: ClassIndex, bounds: &mut ScoreBounds) {
         let blocks = self.blocks.as_ref().expect("laid out where blocks are kept");
         let layout = Rc::clone(&blocks.layout);
-        if self.needs_care(self.class(class)) {
+        // The terms of preferences are at most 1, so the bounds of a class without any hold for them too.
+        if self.is_wide_for(self.class(class)) {
             bounds.begin_exact(layout, |row| self.key(class, row));
         } else {
             self.scorer.begin(&self.plain(class), (layout, &blocks.facts), bounds);
