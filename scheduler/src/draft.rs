@@ -187,6 +187,8 @@ impl<'c> Draft<'c> {
     fn note_placed(&mut self, task: TaskId, row: usize) {
         if let Some(state) = self.states.get_mut(&task.job) {
             state.add(&self.snapshot, self.snapshot.cell.job(task.job), row);
+            // Only passes read the journal, and a search places without end.
+            state.journal.clear();
         }
     }
 }

@@ -77,6 +77,7 @@ pub mod internal {
     pub use crate::policy::{Abilities, Additions, System};
     pub use crate::session::{Improve, Saved, SavedSearch};
     pub use crate::stage::{Renamed, TaskNumber};
+    pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};
 }
 
 /// Earlier names, kept for programs that use them.

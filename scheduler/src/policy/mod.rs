@@ -203,6 +203,17 @@ impl Policy {
         self.about
     }
 
+    /// Whether the policy keeps just the hard rules that a snapshot checks; a profile may lift or add some. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_usual_filters(&self) -> bool {
+        let Base::Kube(profile) = &self.base else { return true };
+        profile.filters.is_superset(&Profile::v1_36().filters)
+            && profile.ignored_resources.is_empty()
+            && profile.ignored_resource_groups.is_empty()
+            && profile.added_affinity.required.is_none()
+    }
+
     /// Whether the policy models Kubernetes.
     #[must_use]
     pub fn is_kubernetes(&self) -> bool {

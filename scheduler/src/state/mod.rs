@@ -9,6 +9,7 @@
 //! - `feasible`: whether a host can run a task, and all reasons why not, in a fixed order.
 //! - `job_state`: the hosts that a job's own placements forbid (different machines, spread).
 //! - `cluster_rules`: Kubernetes' filters as hard rules of the other policies.
+//! - `rule_summary`: what bounds and searches need to know of the rules beforehand.
 //! - `view`: the snapshot with its past, as hooks see it.
 
 pub(crate) mod accounting;
@@ -21,5 +22,6 @@ mod host;
 pub(crate) mod job_state;
 pub(crate) mod occupancy;
 mod ports;
+pub(crate) mod rule_summary;
 pub(crate) mod snapshot;
 pub mod view;

@@ -18,6 +18,7 @@ use crate::kube::{
     node_affinity, node_name, node_ports, node_unschedulable, taint_toleration, volumes,
 };
 use crate::state::feasible::shortfall;
+use crate::state::rule_summary::Coupling;
 use crate::state::snapshot::{Amounts, Slot, Snapshot};
 
 /// Labels for a machine's failure domains.
@@ -179,6 +180,28 @@ impl ClusterRules {
             || self.nomination(task).is_some()
     }
 
+    pub(crate) fn coupling(&self, task: TaskId) -> Coupling {
+        let (template, Fixed { cluster, tallies, .. }) = (self.template(task), &*self.fixed);
+        let (checks, counted_in) = (&tallies.checks[template], &tallies.counted_in[template]);
+        if checks.iter().any(|it| !matches!(it, Check::Far(_)))
+            || counted_in.iter().any(|&it| !tallies.all[it].is_anti_affinity)
+            || self.nomination(task).is_some()
+        {
+            Coupling::Order
+        } else if !checks.is_empty() || node_ports::wants_any(&cluster.templates[template].pod) {
+            Coupling::Conflicts
+        } else {
+            Coupling::None
+        }
+    }
+
+    /// Whether a pod asks for a disk and the node states none, which the accounting takes for enough.
+    pub(crate) fn lacks_storage(&self, task: TaskId, row: usize) -> bool {
+        let Fixed { cluster, node_of_row, .. } = &*self.fixed;
+        cluster.templates[self.template(task)].ephemeral > 0
+            && cluster.nodes[node_of_row[row]].allocatable.ephemeral == 0
+    }
+
     /// Counts a task that comes to a row (+1) or leaves it (-1).
     pub(crate) fn count(&mut self, task: TaskId, row: usize, sign: i64) {
         let Fixed { tallies, node_of_row, .. } = &*self.fixed;
@@ -246,8 +269,7 @@ impl ClusterRules {
                 return Some(Broken::Resource(cluster.scalar_name(index)));
             }
         }
-        // The accounting takes a machine that states no disk for one with enough.
-        if own.ephemeral > 0 && has.ephemeral == 0 {
+        if self.lacks_storage(task, row) {
             return Some(Broken::Resource("ephemeral-storage"));
         }
         if ahead_count == 0 {

@@ -18,6 +18,7 @@ pub(super) struct Tally {
     pub topology: Arc<Topology>,
     /// Whether each node counts; `None` if all do.
     eligible: Option<Vec<bool>>,
+    pub is_anti_affinity: bool,
 }
 
 impl Tally {
@@ -131,7 +132,11 @@ impl Tallies {
             .entry(key.to_owned())
             .or_insert_with(|| Arc::new(cluster.topology(key).clone()));
         counted.iter().for_each(|&template| self.counted_in[template].push(self.all.len()));
-        self.all.push(Tally { topology: Arc::clone(topology), eligible: None });
+        self.all.push(Tally {
+            topology: Arc::clone(topology),
+            eligible: None,
+            is_anti_affinity: false,
+        });
         self.all.len() - 1
     }
 
@@ -182,6 +187,7 @@ impl Tallies {
             // Anti-affinity is symmetric.
             for (counted, checking) in [(&shunned[..], owners), (owners, &shunned[..])] {
                 let tally = self.add(cluster, &term.topology_key, counted);
+                self.all[tally].is_anti_affinity = true;
                 checking.iter().for_each(|&template| self.checks[template].push(Check::Far(tally)));
             }
         }
