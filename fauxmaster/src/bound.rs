@@ -1,13 +1,14 @@
 //! Lower bound on the number of machines that a workload needs, by volume.
 //!
 //! Machines are taken in a given order. No packing fits on fewer machines than the shortest prefix
-//! whose capacity covers, for each resource by itself, what the tasks are charged. A job that wants
-//! different machines needs as many as it has tasks. Some tasks may stay pending; for each resource
+//! whose capacity covers, for each resource by itself, what the tasks are charged. A job with a limit for each
+//! machine needs its tasks over that limit. Some tasks may stay pending; for each resource
 //! the largest ones in it are left out, so that the bound holds whichever tasks those are.
 
 use std::collections::BTreeMap;
 
 use cell::{Cell, GpuRequest, JobId, Resources, TaskId};
+use scheduler::internal::{ClusterResource, machine_limit};
 use scheduler::{Accounting, Slot};
 
 /// The total that a workload asks for, without the tasks that may stay pending.
@@ -17,9 +18,10 @@ pub(crate) struct Volume {
     charged: [u128; 4],
     /// CPU and RAM limits of production tasks, if the accounting keeps them apart; else 0.
     prod_limits: [u128; 2],
-    /// Number of machines that a job needs because its tasks want different ones; the largest over
-    /// all jobs.
+    /// Number of machines that a job needs because of its limit for each; the largest over all jobs.
     machine_count: usize,
+    /// The further resources of a Kubernetes cluster, with their totals.
+    of_cluster: Vec<(ClusterResource, u128)>,
 }
 
 impl Volume {
@@ -34,7 +36,7 @@ impl Volume {
     ) -> Self {
         let mut charges: Vec<[u64; 4]> = Vec::with_capacity(tasks.len());
         let mut prod: Vec<[u64; 2]> = Vec::with_capacity(tasks.len());
-        let mut on_different: BTreeMap<JobId, usize> = BTreeMap::new();
+        let mut counts: BTreeMap<JobId, usize> = BTreeMap::new();
         for &id in tasks {
             let job = cell.job(id.job);
             let limit = cell.task(id).limit;
@@ -48,8 +50,8 @@ impl Volume {
             let apart = accounting.keeps_limits_apart();
             let promised = on_machine && apart && job.priority.band().is_prod();
             prod.push(if promised { [limit.cpu.0, limit.ram.0] } else { [0; 2] });
-            if job.different_machines && on_machine {
-                *on_different.entry(id.job).or_default() += 1;
+            if on_machine {
+                *counts.entry(id.job).or_default() += 1;
             }
         }
         let may_wait = |index: usize| picky.is_none_or(|picky| picky[index]);
@@ -60,12 +62,23 @@ impl Volume {
             waiting.sort_unstable_by(|a, b| b.cmp(a));
             all - waiting.iter().take(allowed).map(|&amount| u128::from(amount)).sum::<u128>()
         };
+        let with_total = |it: ClusterResource| {
+            let total = sum(&|i| it.asked[i]);
+            (it, total)
+        };
         Self {
+            of_cluster: ClusterResource::all(cell, tasks).into_iter().map(with_total).collect(),
             charged: [0, 1, 2, 3].map(|r| sum(&|i| charges[i][r])),
             prod_limits: [0, 1].map(|r| sum(&|i| prod[i][r])),
-            machine_count: on_different
-                .values()
-                .map(|count| count.saturating_sub(allowed))
+            machine_count: counts
+                .into_iter()
+                .filter_map(|(job, count)| {
+                    Some(
+                        count
+                            .saturating_sub(allowed)
+                            .div_ceil(machine_limit(cell, job)?.max(1) as usize),
+                    )
+                })
                 .max()
                 .unwrap_or(0),
         }
@@ -73,19 +86,37 @@ impl Volume {
 
     /// Leaves out tasks with these limits in all, of which there are at most `count`. No task is charged more than its limit.
     pub(crate) fn without(self, limits: [u128; 4], count: usize) -> Self {
+        let less = |(it, total): (ClusterResource, u128)| {
+            let most = u128::from(it.asked.iter().copied().max().unwrap_or(0));
+            (it, total.saturating_sub(most * count as u128))
+        };
         Self {
+            of_cluster: self.of_cluster.into_iter().map(less).collect(),
             charged: std::array::from_fn(|at| self.charged[at].saturating_sub(limits[at])),
             prod_limits: std::array::from_fn(|at| self.prod_limits[at].saturating_sub(limits[at])),
             machine_count: self.machine_count.saturating_sub(count),
         }
     }
 
+    /// Leaves out what rests on filters, for a policy that lifts some.
+    pub(crate) fn without_filters(self) -> Self {
+        Self { machine_count: 0, of_cluster: Vec::new(), ..self }
+    }
+
     /// Returns how many of these machines, taken in order, the volume needs at least; `None` if all
     /// of them are too few.
     pub(crate) fn machines_needed(&self, cell: &Cell, order: &[Slot]) -> Option<usize> {
-        let mut have = [0_u128; 4];
+        let (mut have, mut least) = ([0_u128; 4], self.machine_count);
+        for (resource, total) in self.of_cluster.iter().filter(|it| it.1 > 0) {
+            let mut sum = 0;
+            let last = order.iter().position(|slot| {
+                sum += u128::from(resource.capacity(slot.machine));
+                sum >= *total
+            });
+            least = least.max(last? + 1);
+        }
         for (index, slot) in order.iter().enumerate() {
-            if self.is_covered(have) && index >= self.machine_count.max(1) {
+            if self.is_covered(have) && index >= least.max(1) {
                 return Some(index);
             }
             let capacity = &cell.machine(slot.machine).capacity;
@@ -95,7 +126,7 @@ impl Volume {
             have[2] += capacity.disk.map_or(u128::from(u64::MAX), |disk| u128::from(disk.0));
             have[3] += u128::from(capacity.gpu_count) * u128::from(cell::GPU_DEVICE.0);
         }
-        (self.is_covered(have) && order.len() >= self.machine_count).then_some(order.len())
+        (self.is_covered(have) && order.len() >= least).then_some(order.len())
     }
 
     fn is_covered(&self, have: [u128; 4]) -> bool {
@@ -159,5 +190,9 @@ mod tests {
         let job = r#""count": 7, "limit": {"cpu": "1m", "ram": 1}, "different_machines": true"#;
         check(&[job], 0, Some(7));
         check(&[job], 2, Some(5));
+        let job =
+            r#""count": 7, "limit": {}, "spread": [{"domain": "machine", "max_per_domain": 2}]"#;
+        check(&[job], 0, Some(4));
+        check(&[job], 1, Some(3));
     }
 }

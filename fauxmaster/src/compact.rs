@@ -240,6 +240,8 @@ impl<'a> Compaction<'a> {
             }
             None => by_task_count(&cell, &tasks, options, &fitting),
         };
+        let volume =
+            if options.policy.has_usual_filters() { volume } else { volume.without_filters() };
         Ok(Self {
             cell,
             tasks,

@@ -14,8 +14,10 @@ pub fn defuse(text: &mut String) {
 }
 
 /// A CSV file in the making. Dropped before [`CsvFile::finish`], it leaves nothing behind, unless a checkpoint refers to it.
+/// This is unstable.
+#[doc(hidden)]
 #[derive(Debug)]
-pub(crate) struct CsvFile {
+pub struct CsvFile {
     path: PathBuf,
     /// `None` for a pipe, a device or a link to one, which a rename would replace.
     draft: Option<PathBuf>,
@@ -33,7 +35,7 @@ fn cannot_write(path: &Path) -> String {
 }
 
 impl CsvFile {
-    pub(crate) fn create(path: &Path) -> anyhow::Result<Self> {
+    pub fn create(path: &Path) -> anyhow::Result<Self> {
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let is_regular = !path.exists() || path.is_file();
         let draft = is_regular.then(|| draft_of(&path));
@@ -73,11 +75,11 @@ impl CsvFile {
         Ok(about.with_context(|| cannot_write(&self.path))?.len())
     }
 
-    pub(crate) fn write(&mut self, row: impl Serialize) -> anyhow::Result<()> {
+    pub fn write(&mut self, row: impl Serialize) -> anyhow::Result<()> {
         self.writer.serialize(row).with_context(|| cannot_write(&self.path))
     }
 
-    pub(crate) fn finish(mut self) -> anyhow::Result<()> {
+    pub fn finish(mut self) -> anyhow::Result<()> {
         let rename = |()| self.draft.as_ref().map_or(Ok(()), |draft| fs::rename(draft, &self.path));
         self.writer.flush().and_then(rename).with_context(|| cannot_write(&self.path))
     }

@@ -19,5 +19,13 @@ pub fn plan<'c>(
     options: &BatchOptions,
     random: &mut impl Rng,
 ) -> Batched<'c> {
-    optimizer_search::batch::plan(start, tasks, objective, options, crate::milp::solve_all, random)
+    optimizer_search::batch::plan(
+        start,
+        tasks,
+        objective,
+        options,
+        crate::milp::solve_all,
+        crate::interrupt::monitor(),
+        random,
+    )
 }

@@ -10,6 +10,7 @@ use traces::Trace;
 use crate::batch::BatchPlan;
 use crate::budget::Budget;
 use crate::objective::BAND_COUNT;
+use crate::placements::Placements;
 use crate::report::{BatchReport, BatchesReport, PlanReport};
 use crate::scene::{Fill, Scene, scene};
 
@@ -24,6 +25,8 @@ pub struct BatchesOptions {
     pub budget: Budget,
     /// Maximum number of running tasks evicted in a batch.
     pub max_victims: Option<usize>,
+    /// Whether the report has the places of all tasks.
+    pub keeps_placements: bool,
 }
 
 /// Plans every batch. Calls `progress` after each with the number of finished batches.
@@ -46,7 +49,7 @@ pub fn run(
         "the recorded state gives only one batch; remove --batches"
     );
     let mut batches = Vec::with_capacity(of.batches);
-    let mut failures = Vec::new();
+    let (mut failures, mut placements) = (Vec::new(), Vec::new());
     let mut machine_count = 0;
     for number in 0..of.batches as u64 {
         let scene = scene(trace, options, of.fill, None, number)?;
@@ -66,10 +69,18 @@ pub fn run(
             improvements: found.improvements,
         });
         failures.extend(found.failures);
+        placements.extend(
+            of.keeps_placements
+                .then(|| Placements::after(&scene.running, &found.plan.end, &scene.arriving)),
+        );
         progress(batches.len());
+        if crate::interrupt::is_interrupted() {
+            break;
+        }
     }
     failures.dedup();
     Ok(BatchesReport {
+        placements,
         policy: options.policy.name().to_owned(),
         accounting: options.accounting.name(),
         seed: options.seed,

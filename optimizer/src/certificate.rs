@@ -12,11 +12,14 @@
 //! The verifier proves each machine's value with multipliers, a price for each unit of each
 //! resource. They reduce the knapsack over all resources to one over a single resource in a coarse
 //! grid, which the verifier solves by dynamic programming. Where the multipliers alone cover the
-//! price of every task, no knapsack is left to solve. All arithmetic is in integers.
+//! price of every task, no knapsack is left to solve. Where few tasks fit on a machine, the verifier goes through its
+//! fillings instead. All arithmetic is in integers.
+
+mod enumeration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Amounts, Model, RESOURCE_COUNT, RESOURCES, UNLIMITED, WorthClass};
+use crate::model::{Amounts, Model, UNLIMITED, WorthClass};
 
 /// A proof that a workload needs at least a certain number of machines. Each certificate has its
 /// own unit of price.
@@ -36,7 +39,7 @@ pub struct Certificate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskPrice {
     /// Charge of each task, by resource: milli-cores, bytes, bytes, milli-GPU, and for production
-    /// milli-cores and bytes.
+    /// milli-cores and bytes; then the further resources of the model.
     pub demand: Amounts,
     /// Hard constraints of the tasks, as text.
     pub constraints: Vec<String>,
@@ -48,19 +51,22 @@ pub struct TaskPrice {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MachineValue {
     /// Capacity by resource; `null` where none is stated.
-    pub capacity: [Option<u64>; RESOURCE_COUNT],
+    pub capacity: Vec<Option<u64>>,
     /// The claimed value: no set of tasks that fits has a higher total price.
     pub value: u64,
     /// Price of each unit of each resource, in units of 2^-denominator_log2.
     pub multipliers: Amounts,
     /// The knapsack that remains to be solved; `None` where the multipliers suffice.
     pub knapsack: Option<Knapsack>,
+    /// If given, the value is proven by enumeration instead, which these weights of the resources prune.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enumeration: Option<Vec<u16>>,
 }
 
 /// A knapsack over one resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Knapsack {
-    /// Position of the resource in [`Amounts`], 0..6.
+    /// Position of the resource in [`Amounts`].
     pub resource: usize,
     /// Size of a unit of the grid. Charges are rounded down to whole units, which only loosens the
     /// bound.
@@ -215,7 +221,9 @@ fn same_model(model: &Model, certificate: &Certificate) -> Result<(), Flaw> {
         return other("machine shapes");
     }
     for (shape, value) in model.machines.iter().zip(&certificate.machines) {
-        if capacity(shape.capacity) != value.capacity {
+        if capacity(&shape.capacity) != value.capacity
+            || value.multipliers.len() != model.resources.len()
+        {
             return other("machine shapes");
         }
     }
@@ -230,8 +238,8 @@ pub(crate) fn constraints(model: &Model, rules: usize) -> Vec<String> {
 
 /// Returns a capacity in the form that certificates use.
 #[must_use]
-pub(crate) fn capacity(amounts: Amounts) -> [Option<u64>; RESOURCE_COUNT] {
-    amounts.map(|amount| (amount != UNLIMITED).then_some(amount))
+pub(crate) fn capacity(amounts: &[u64]) -> Vec<Option<u64>> {
+    amounts.iter().map(|&amount| (amount != UNLIMITED).then_some(amount)).collect()
 }
 
 /// Returns the highest total price of tasks on one machine of this shape, as far as the
@@ -242,19 +250,22 @@ pub(crate) fn proven_value(
     shape: usize,
 ) -> Result<u64, Flaw> {
     let machine = &certificate.machines[shape];
-    let have = model.machines[shape].capacity;
+    if let Some(weights) = &machine.enumeration {
+        return enumeration::highest_price(model, certificate, shape, weights);
+    }
+    let have = &model.machines[shape].capacity;
     let mut covered = 0_i128;
-    for resource in 0..RESOURCE_COUNT {
-        let multiplier = machine.multipliers[resource];
+    for (resource, &multiplier) in machine.multipliers.iter().enumerate() {
         if multiplier == 0 {
             continue;
         }
         if have[resource] == UNLIMITED || multiplier > 1 << 62 {
-            return Err(Flaw::Range(format!("multiplier of {}", RESOURCES[resource])));
+            return Err(Flaw::Range(format!("multiplier of {}", model.resources[resource])));
         }
-        // A machine has at most 2^53 of a resource, at a price of at most 2^62 each: the sum stays
-        // below 2^118.
-        covered += i128::from(multiplier) * i128::from(have[resource]);
+        // No task that fits asks for more, so the sums below cannot overflow either.
+        let paid = covered.checked_add(i128::from(multiplier) * i128::from(have[resource]));
+        covered =
+            paid.filter(|&it| it < 1 << 120).ok_or_else(|| Flaw::Range("value".to_owned()))?;
     }
     let mut left: Vec<(u64, i128, u64)> = Vec::new();
     for (task, (of, price)) in model.tasks.iter().zip(&certificate.tasks).enumerate() {
@@ -264,18 +275,18 @@ pub(crate) fn proven_value(
         if price.price > PRICE_MAX {
             return Err(Flaw::Range("price".to_owned()));
         }
-        let resources = (0..RESOURCE_COUNT)
-            .map(|r| i128::from(machine.multipliers[r]) * i128::from(of.demand[r]));
+        let resources =
+            (0..have.len()).map(|r| i128::from(machine.multipliers[r]) * i128::from(of.demand[r]));
         let reduced =
             (i128::from(price.price) << certificate.denominator_log2) - resources.sum::<i128>();
         if reduced > 0 {
             let size = match &machine.knapsack {
-                Some(Knapsack { resource, unit }) if *resource < RESOURCE_COUNT && *unit > 0 => {
+                Some(Knapsack { resource, unit }) if *resource < have.len() && *unit > 0 => {
                     of.demand[*resource] / unit
                 }
                 _ => 0,
             };
-            left.push((size, reduced, of.count));
+            left.push((size, reduced, of.most));
         }
     }
     let units = match &machine.knapsack {

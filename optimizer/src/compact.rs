@@ -13,8 +13,10 @@ use crate::bound::Effort;
 use crate::budget::Budget;
 use crate::certificate::verify;
 use crate::infeasible::{WorkloadDoesNotFit, blame, check_fits, of_greedy};
-use crate::model::Model;
-use crate::proof::{CertificateFile, Proof, Proofs, model_of};
+use crate::interrupt;
+use crate::model::{Detail, Model};
+use crate::placements::Placements;
+use crate::proof::{CertificateFile, Proof, Proofs, model_of, model_with};
 use crate::report::{
     BoundReport, ImprovedReport, MachinesLowerBound, MethodReport, ParetoPoint, ParetoReport,
 };
@@ -39,10 +41,10 @@ pub fn bound(
 ) -> anyhow::Result<BoundReport> {
     let began = Instant::now();
     let compaction = Compaction::new(trace, options)?;
-    let (model, _) = model_of(&compaction, options.accounting);
+    let (model, _) = model_of(&compaction, options);
     check_fits(trace, options, &compaction, &model)?;
     let proofs = Proofs::search(&model, effort);
-    proofs.save(certificate)?;
+    proofs.save(model.detail, certificate)?;
     report(&compaction, options, &model, proofs, certificate, began)
         .map_err(|none| none.blamed(trace, options, effort))
 }
@@ -59,8 +61,9 @@ pub fn check(
     let began = Instant::now();
     let file = CertificateFile::read(certificate)?;
     let compaction = Compaction::new(trace, options)?;
-    let (model, _) = model_of(&compaction, options.accounting);
-    let mut proofs = Proofs { all: Vec::new(), failures: Vec::new() };
+    let detail = if file.has_rules { Detail::under(&options.policy) } else { Detail::Charges };
+    let (model, _) = model_with(&compaction, options.accounting, detail);
+    let mut proofs = Proofs::default();
     for certificate_found in file.certificates {
         ensure!(
             !certificate_found.method.starts_with("worth"),
@@ -94,7 +97,7 @@ impl NotEnough {
     fn blamed(&self, trace: &Trace, options: &CompactOptions, effort: Effort) -> anyhow::Error {
         let fits = |trace: &Trace, options: &CompactOptions| {
             let Ok(compaction) = Compaction::new(trace, options) else { return Ok(()) };
-            let (model, _) = model_of(&compaction, options.accounting);
+            let (model, _) = model_of(&compaction, options);
             let proofs = Proofs::search(&model, effort);
             let is_within = bounds_on(&compaction, options, &model, &proofs, self.clones).is_some();
             if is_within { Ok(()) } else { Err(Vec::new()) }
@@ -191,6 +194,8 @@ struct Trial {
     steps: u64,
     seconds: f64,
     path: Vec<Waypoint>,
+    placements: Placements,
+    failures: Vec<String>,
 }
 
 /// Compacts the trace's cell by greedy, then improves each trial within the budget, and saves the
@@ -228,9 +233,14 @@ pub(crate) fn improve_greedy(
 ) -> anyhow::Result<ImprovedReport> {
     let options = CompactOptions { clones: Some(greedy.clones), ..options.clone() };
     let compaction = Compaction::new(trace, &options)?;
-    let (model, may_wait) = model_of(&compaction, options.accounting);
-    let proofs = Proofs::search(&model, effort);
-    proofs.save(certificate)?;
+    let (model, may_wait) = model_of(&compaction, &options);
+    let mut proofs = Proofs::search(&model, Effort { rounds: 0, ..effort });
+    let simple =
+        bounds_on(&compaction, &options, &model, &proofs, greedy.clones).unwrap_or_default();
+    if !effort.is_cheap || !simple.contains(&greedy.machines_by_trial) {
+        proofs.add_configuration(&model, effort);
+    }
+    proofs.save(model.detail, certificate)?;
     let proven = report(&compaction, &options, &model, proofs.clone(), certificate, Instant::now())
         .map_err(|none| none.blamed(trace, &options, effort))?;
     let prices = proofs.prices().context("no method found a bound, so the search has no prices")?;
@@ -251,13 +261,21 @@ pub(crate) fn improve_greedy(
             order.truncate(greedy.machines_by_trial[number]);
             let plan = compaction.plan(&order, trial);
             let mut random = generator(options.seed, Purpose::Search, trial);
-            let mut meter = budget.start();
+            let mut meter = interrupt::meter(budget);
             let bound = proven.machines_lower_bound.by_trial[number];
-            let found = shrink(&problem, &plan.end, &order, bound, &mut meter, &mut random);
+            let found = shrink(&problem, &plan.end, &proofs, bound, &mut meter, &mut random);
             let machines = found.end.machine_count();
             progress(done.fetch_add(1, std::sync::atomic::Ordering::Relaxed) + 1);
             let (steps, seconds) = (meter.steps(), meter.elapsed().as_secs_f64());
-            Trial { machines, steps, seconds, path: found.path }
+            let placements = Placements::of(&found.end, compaction.tasks());
+            Trial {
+                machines,
+                steps,
+                seconds,
+                path: found.path,
+                placements,
+                failures: found.failures,
+            }
         })
         .collect();
     let machines_by_trial: Vec<usize> = trials.iter().map(|trial| trial.machines).collect();
@@ -272,6 +290,11 @@ pub(crate) fn improve_greedy(
     let mut gaps = gap_by_trial.clone();
     gaps.sort_by(f64::total_cmp);
     Ok(ImprovedReport {
+        is_optimal_by_trial: machines_by_trial
+            .iter()
+            .zip(&lower_bound_by_trial)
+            .map(|(found, bound)| found <= bound.max(&1))
+            .collect(),
         greedy_by_trial: greedy.machines_by_trial.clone(),
         compact: fauxmaster::report::CompactReport {
             machines_p90: nearest_rank(&sorted, 90),
@@ -289,10 +312,15 @@ pub(crate) fn improve_greedy(
         budget: budget.to_string(),
         steps_by_trial: trials.iter().map(|trial| trial.steps).collect(),
         search_seconds_by_trial: trials.iter().map(|trial| trial.seconds).collect(),
-        path_by_trial: trials.into_iter().map(|trial| trial.path).collect(),
+        path_by_trial: trials.iter().map(|trial| trial.path.clone()).collect(),
+        failures: proven
+            .failures
+            .into_iter()
+            .chain(trials.iter().flat_map(|it| it.failures.clone()))
+            .collect(),
+        placements: trials.into_iter().map(|trial| trial.placements).collect(),
         method: proven.method,
         certificate: proven.certificate,
-        failures: proven.failures,
         held: problem.held_count(),
         against: None,
     })
@@ -374,10 +402,10 @@ pub fn pareto(
     trade_budgets.dedup();
     let mut failures = Vec::new();
     let (mut evictions, mut moves) = (Vec::new(), Vec::new());
-    if trades.evictions {
+    if trades.evictions && !interrupt::is_interrupted() {
         evictions = trade::evictions(trace, options, &trade_budgets, &mut failures)?;
     }
-    if trades.moves {
+    if trades.moves && !interrupt::is_interrupted() {
         moves = trade::moves(trace, options, &trade_budgets, &mut failures)?;
     }
     failures.sort_unstable();

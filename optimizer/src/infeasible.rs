@@ -417,8 +417,10 @@ fn misfit(model: &Model, task: usize, machine: usize) -> BTreeSet<Group> {
     ];
     let (task, machine) = (&model.tasks[task], &model.machines[machine]);
     let is_short = |r: &usize| task.demand[*r] > machine.capacity[*r];
+    let further = |r: usize| Group::Attributes(vec![format!("enough {}", model.resources[r])]);
+    let group = |r: usize| OF_RESOURCE.get(r).cloned().unwrap_or_else(|| further(r));
     let mut groups: BTreeSet<Group> =
-        (0..RESOURCE_COUNT).filter(is_short).map(|r| OF_RESOURCE[r].clone()).collect();
+        (0..model.resources.len()).filter(is_short).map(group).collect();
     if !machine.obeys[task.rules] {
         let texts = model.rules[task.rules].iter().map(ToString::to_string).collect();
         groups.insert(Group::Attributes(texts));
@@ -465,7 +467,7 @@ fn fits_somewhere(compaction: &Compaction<'_>, model: &Model) -> Fits {
 /// Tests whether each task fits on some machine of the cell, but for those that may stay pending.
 fn each_task_fits(trace: &Trace, options: &CompactOptions) -> Fits {
     let Ok(compaction) = Compaction::new(trace, options) else { return Ok(()) };
-    fits_somewhere(&compaction, &model_of(&compaction, options.accounting).0)
+    fits_somewhere(&compaction, &model_of(&compaction, options).0)
 }
 
 /// Converts an error of greedy's compaction. If the workload does not fit, adds the constraints to

@@ -12,13 +12,13 @@
 //! - [`model`]: groups tasks and machines into shapes.
 //! - [`objective`]: how plans are compared, with all weights and units.
 //! - [`disruption`]: remaining evictions and moves under the limits on disruption.
-//! - [`budget`]: limits of a search, as work or as time.
+//! - [`budget`]: limits of a search, as work or as time; `solver` sets those of HiGHS.
 //!
 //! Bounds:
 //!
 //! - [`bound`]: searches for prices, one method a file: by volume, transport and configuration for
 //!   machines, and by worth for what can be placed on given machines.
-//! - `knapsack`: the filling of one machine with the highest total price.
+//! - `fillings`: the fillings of one machine with the highest total price; `knapsack` bounds that price.
 //! - [`certificate`]: what prices prove, and the verifier.
 //! - [`proof`]: the certificates of all methods for the trials of a compaction, with the file that
 //!   keeps them.
@@ -26,8 +26,7 @@
 //!
 //! Packing and compaction:
 //!
-//! - `refill`: the search: empties a few machines and refills each as full as possible.
-//! - [`shrink`]: compaction by refills, one machine less at a time.
+//! - [`shrink`]: the search, one machine less at a time.
 //! - [`compact`]: the trials of a compaction: greedy, search and bounds.
 //! - [`against`]: comparison with other policies on the same trials.
 //! - [`pack`]: packs a workload once.
@@ -49,6 +48,7 @@
 //!
 //! - [`report`]: the fields of the JSON output.
 //! - [`table`]: the same as tables for people.
+//! - [`placements`]: packings and plans as CSV.
 
 pub mod against;
 pub mod batch;
@@ -58,6 +58,7 @@ pub mod certificate;
 pub mod compact;
 pub mod infeasible;
 pub mod pack;
+pub mod placements;
 pub mod preempt;
 pub mod proof;
 pub mod repack;
@@ -69,8 +70,10 @@ pub mod shrink;
 pub mod table;
 pub mod trade;
 
+mod fillings;
 mod knapsack;
 mod milp;
-mod refill;
+mod solver;
 
+use fauxmaster::internal::interrupt;
 pub use optimizer_search::{budget, disruption, model, objective};

@@ -3,23 +3,26 @@
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::slice::from_ref;
 
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use experiments::internal::ReplayDesign;
 use experiments::program::ReportArgs;
 use fauxmaster::args::{CompactShape, PackShape, PolicyArgs, TraceArgs, share, up_to};
+use fauxmaster::internal::CsvFile;
+use fauxmaster::internal::interrupt::{self, is_interrupted};
 use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::{CompactOptions, PackOptions, QueueChoice, arrivals};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
 use optimizer::batches::{self, BatchesOptions};
 use optimizer::bound::Effort;
 use optimizer::budget::Budget;
 use optimizer::compact::Trades;
 use optimizer::infeasible::WorkloadDoesNotFit;
+use optimizer::placements::{Placements, write_moves, write_placements};
 use optimizer::repack::{Goal, Limit, RepackOptions, Start};
-use optimizer::report::BoundReport;
+use optimizer::report::{BoundReport, ImprovedReport, ParetoReport};
 use optimizer::scene::{self, Fill};
 #[cfg(target_os = "linux")]
 use optimizer::serve::{ServeArgs, serve};
@@ -31,7 +34,7 @@ use traces::Trace;
 
 /// Proves how many machines a workload needs, and improves greedy's plans within a budget.
 ///
-/// Exit codes: 0 done, 1 the answer is no, 2 bad input.
+/// Exit codes: 0 done, 1 the answer is no, 2 bad input, 130 ctrl-c, which prints the best result so far.
 #[derive(Debug, Parser)]
 #[command(name = "optimizer", version)]
 struct Cli {
@@ -71,7 +74,7 @@ enum Command {
     /// Example: optimizer preempt --accounting reclaimed --start recorded --arrive
     /// examples/arrivals.yaml
     Preempt(PreemptArgs),
-    /// Plan the moves that free the most machines of a running cell, or the most stranded resources.
+    /// Plan the moves that free the most machines of a running cell, or the most stranded resources, or relieve overloaded machines.
     ///
     /// Example: optimizer repack --start packed --churn 0.1 --max-moves 500
     Repack(RepackArgs),
@@ -120,6 +123,12 @@ struct RepackArgs {
     /// Goal of the moves.
     #[arg(long, value_enum, default_value_t = GoalName::Machines)]
     goal: GoalName,
+    /// Empty these machines and no others. Empty machines then take tasks, too.
+    #[arg(long, value_name = "MACHINES", value_delimiter = ',')]
+    empty: Vec<String>,
+    /// Share of its CPU and RAM above which a machine is overloaded and takes no task; without it, 1.
+    #[arg(long, value_name = "SHARE", allow_negative_numbers = true, value_parser = share)]
+    max_load: Option<f64>,
     /// State to start from.
     #[arg(long, value_enum, default_value_t = RepackStartName::Recorded)]
     start: RepackStartName,
@@ -134,6 +143,11 @@ struct RepackArgs {
     /// File to write all moves to, as JSON.
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
+    /// File to write all moves to, as CSV.
+    #[arg(long, value_name = "FILE")]
+    moves: Option<PathBuf>,
+    #[command(flatten)]
+    placements: PlacementsArgs,
     /// Print JSON instead of a table.
     #[arg(long)]
     json: bool,
@@ -146,6 +160,8 @@ enum GoalName {
     Machines,
     /// Reduce stranded resources: those free on a machine where another resource is used up.
     Stranded,
+    /// Relieve machines that are charged more than they have, or than --max-load.
+    Overload,
 }
 
 /// State that a repacking starts from.
@@ -179,6 +195,8 @@ struct PackArgs {
     /// percentage of the cell's GPUs. Without it, pack the trace's own tasks.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=1000))]
     arrivals: Option<u32>,
+    #[command(flatten)]
+    placements: PlacementsArgs,
     /// Print JSON instead of a table.
     #[arg(long)]
     json: bool,
@@ -225,6 +243,8 @@ struct ArrivalArgs {
     /// (--start empty); without it, 0.97.
     #[arg(long, value_name = "SHARE", allow_negative_numbers = true, value_parser = share)]
     fill: Option<f64>,
+    #[command(flatten)]
+    placements: PlacementsArgs,
     /// Number of threads; without it, one for each core.
     #[arg(long, value_name = "N", value_parser = up_to::<256>)]
     threads: Option<usize>,
@@ -296,6 +316,38 @@ struct VerifyArgs {
 }
 
 #[derive(Args, Debug)]
+struct PlacementsArgs {
+    /// File to write the machine of each task to, as CSV.
+    #[arg(long = "placements", id = "placements", value_name = "FILE")]
+    path: Option<PathBuf>,
+}
+
+impl PlacementsArgs {
+    /// Runs a search and writes the places in its result. A file that cannot be written is refused beforehand.
+    fn around<R>(
+        &self,
+        trace: &Trace,
+        search: impl FnOnce() -> anyhow::Result<R>,
+        of: fn(&R) -> &[Placements],
+    ) -> anyhow::Result<R> {
+        check_writable(self.path.as_deref())?;
+        let result = search()?;
+        if let Some(path) = &self.path {
+            write_placements(CsvFile::create(path)?, &trace.cell, of(&result))?;
+        }
+        Ok(result)
+    }
+}
+
+/// Tries a file without keeping a draft of it, which ctrl-c might leave behind. A pipe can be opened only once.
+fn check_writable(path: Option<&Path>) -> anyhow::Result<()> {
+    path.filter(|it| !it.exists() || it.is_file() || it.is_dir())
+        .map(CsvFile::create)
+        .transpose()
+        .map(drop)
+}
+
+#[derive(Args, Debug)]
 struct CertificateArgs {
     /// File of certificates.
     #[arg(long, value_name = "FILE", default_value = "out/bound/certificate.json")]
@@ -323,9 +375,11 @@ struct SearchArgs {
     #[command(flatten)]
     certificate: CertificateArgs,
     /// Maximum number of rounds of column generation for the bound; 0 leaves out the configuration
-    /// bound.
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    rounds: usize,
+    /// bound. Without it, as many as about a second's work allows.
+    #[arg(long, value_name = "N")]
+    rounds: Option<usize>,
+    #[command(flatten)]
+    placements: PlacementsArgs,
     /// Number of threads; without it, one for each core.
     #[arg(long, value_name = "N", value_parser = up_to::<256>)]
     threads: Option<usize>,
@@ -405,9 +459,12 @@ fn run_bound(
 fn run_compact(args: &CompactArgs) -> anyhow::Result<ExitCode> {
     let policies: Vec<Policy> =
         args.against.iter().map(|name| policy_by_name(name)).collect::<Result<_, _>>()?;
-    let report = args.search.run(|trace, options, effort, file, progress| {
-        against::improve(trace, options, &policies, effort, args.budget, file, progress)
-    })?;
+    let report = args.search.run(
+        |it: &ImprovedReport| &it.placements,
+        |trace, options, effort, file, progress| {
+            against::improve(trace, options, &policies, effort, args.budget, file, progress)
+        },
+    )?;
     answer(args.search.json, &report, &report.failures, table::of_improved)
 }
 
@@ -416,10 +473,13 @@ fn run_preempt(args: &PreemptArgs) -> anyhow::Result<ExitCode> {
     let options = shape.options()?;
     let trace = shape.load(NAME, &options)?;
     let (trace, jobs) = traces::with_arrivals(trace, &args.arrive)?;
-    let report = watched("preempting", *threads, |_| {
-        let scene = scene::scene(&trace, &options, args.arrival.fill(None), Some(&jobs), 0)?;
-        preempt::compare(&trace, &options, &scene, args.budget)
-    })?;
+    let search = || {
+        watched("preempting", *threads, |_| {
+            let scene = scene::scene(&trace, &options, args.arrival.fill(None), Some(&jobs), 0)?;
+            preempt::compare(&trace, &options, &scene, args.budget)
+        })
+    };
+    let report = args.arrival.placements.around(&trace, search, |it| from_ref(&it.placements))?;
     answer(*json, &report, &report.failures, table::of_preempt)
 }
 
@@ -427,11 +487,20 @@ fn run_batch(args: &BatchArgs) -> anyhow::Result<ExitCode> {
     let &BatchArgs { ref arrival, tasks, batches, budget, max_victims } = args;
     let options = arrival.shape.options()?;
     let trace = arrival.shape.load(NAME, &options)?;
-    let of = BatchesOptions { fill: arrival.fill(tasks), batches, budget, max_victims };
-    let report = watched("batches", arrival.threads, |bar| {
-        let progress = |done: usize| bar.set_message(format!("{done}/{batches} batches"));
-        batches::run(&trace, &options, &of, &progress)
-    })?;
+    let of = BatchesOptions {
+        fill: arrival.fill(tasks),
+        batches,
+        budget,
+        max_victims,
+        keeps_placements: arrival.placements.path.is_some(),
+    };
+    let search = || {
+        watched("batches", arrival.threads, |bar| {
+            let progress = |done: usize| bar.set_message(format!("{done}/{batches} batches"));
+            batches::run(&trace, &options, &of, &progress)
+        })
+    };
+    let report = arrival.placements.around(&trace, search, |it| &it.placements)?;
     answer(arrival.json, &report, &report.failures, table::of_batches)
 }
 
@@ -442,9 +511,12 @@ fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
         trace = arrivals(&trace, options.seed, percent)?;
         options.queue = QueueChoice::Order(QueueOrder::Fifo);
     }
-    let report = watched("packing", None, |_| {
-        Ok(pack::pack(&trace, &options, args.budget, &args.certificate.certificate)?.report)
-    })?;
+    let search = || {
+        watched("packing", None, |_| {
+            pack::pack(&trace, &options, args.budget, &args.certificate.certificate)
+        })
+    };
+    let report = args.placements.around(&trace, search, |it| from_ref(&it.placements))?.report;
     answer(args.json, &report, &report.failures, table::of_packed)
 }
 
@@ -455,9 +527,12 @@ fn run_pareto(args: &ParetoArgs) -> anyhow::Result<ExitCode> {
         evictions: args.trade.contains(&TradeName::Evictions),
         moves: args.trade.contains(&TradeName::Moves),
     };
-    let report = args.search.run(|trace, options, effort, file, progress| {
-        compact::pareto(trace, options, effort, &args.budgets, trades, file, progress)
-    })?;
+    let report = args.search.run(
+        |it: &ParetoReport| &it.improved.placements,
+        |trace, options, effort, file, progress| {
+            compact::pareto(trace, options, effort, &args.budgets, trades, file, progress)
+        },
+    )?;
     answer(args.search.json, &report, &report.improved.failures, table::of_pareto)
 }
 
@@ -484,15 +559,31 @@ fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
     let goal = match args.goal {
         GoalName::Machines => Goal::Machines,
         GoalName::Stranded => Goal::Stranded,
+        GoalName::Overload => Goal::Overload,
     };
-    let options = RepackOptions { pack, start, goal, limit, budget: args.budget };
+    let options = RepackOptions {
+        pack,
+        start,
+        goal,
+        limit,
+        budget: args.budget,
+        only: args.empty.clone(),
+        max_load: args.max_load,
+    };
     let trace = args.trace.load_aloud(NAME)?;
-    let report = watched("repacking", None, |_| repack::repack(&trace, &options))?;
+    let search = || watched("repacking", None, |_| repack::repack(&trace, &options));
+    check_writable(args.moves.as_deref())?;
+    let report = args.placements.around(&trace, search, |it| from_ref(&it.placements))?;
+    if let Some(path) = &args.moves {
+        write_moves(CsvFile::create(path)?, &report.moves)?;
+    }
     if let Some(path) = &args.plan {
         repack::save_plan(&report.moves, path)?;
     }
     let done = answer(args.json, &report, &report.failures, table::of_repack)?;
-    let Some(reason) = &report.reason else { return Ok(done) };
+    let Some(reason) = report.reason.as_ref().filter(|_| !is_interrupted()) else {
+        return Ok(done);
+    };
     complain(NAME, &anyhow::anyhow!("{reason}"));
     Ok(ExitCode::from(1))
 }
@@ -502,6 +593,7 @@ impl SearchArgs {
     /// file for certificates, and a function that it calls with the number of finished trials.
     fn run<R: Send>(
         &self,
+        placements: fn(&R) -> &[Placements],
         search: impl FnOnce(
             &Trace,
             &CompactOptions,
@@ -513,26 +605,32 @@ impl SearchArgs {
     ) -> anyhow::Result<R> {
         let options = self.shape.options()?;
         let trace = self.shape.load(NAME, &options)?;
-        watched("trials", self.threads, |bar| {
-            let trials = options.trials;
-            let progress = |done: usize| bar.set_message(format!("{done}/{trials} trials"));
-            let file = &self.certificate.certificate;
-            search(&trace, &options, effort(self.rounds), file, &progress)
-        })
+        let search = || {
+            watched("trials", self.threads, |bar| {
+                let trials = options.trials;
+                let progress = |done: usize| bar.set_message(format!("{done}/{trials} trials"));
+                let file = &self.certificate.certificate;
+                search(
+                    &trace,
+                    &options,
+                    self.rounds.map_or(Effort { is_cheap: true, ..Effort::default() }, effort),
+                    file,
+                    &progress,
+                )
+            })
+        };
+        self.placements.around(&trace, search, placements)
     }
 }
 
-/// Runs `work` on so many threads, or one for each core, with a spinner that shows the elapsed time
+/// Runs `work` on so many threads, or one for each core, with a spinner that shows the progress
 /// if stderr is a terminal.
 fn watched<R: Send>(
     what: &str,
     threads: Option<usize>,
     work: impl FnOnce(&ProgressBar) -> anyhow::Result<R> + Send,
 ) -> anyhow::Result<R> {
-    let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-    bar.set_style(ProgressStyle::with_template("{spinner} {msg}, {elapsed}")?);
-    bar.set_message(what.to_owned());
-    bar.enable_steady_tick(Duration::from_millis(200));
+    let bar = interrupt::spinner(what)?;
     let threads = rayon::ThreadPoolBuilder::new().num_threads(threads.unwrap_or(0)).build()?;
     let done = threads.install(|| work(&bar));
     bar.finish_and_clear();
@@ -551,5 +649,5 @@ fn answer<R: Serialize>(
         complain(NAME, &anyhow::anyhow!("{failure}"));
     }
     say(NAME, &if is_json { json(report)? } else { text(report) });
-    Ok(ExitCode::SUCCESS)
+    Ok(interrupt::exit_code(NAME).unwrap_or(ExitCode::SUCCESS))
 }

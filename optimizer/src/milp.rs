@@ -22,14 +22,14 @@ use std::collections::BTreeMap;
 use cell::JobId;
 use good_lp::{
     Expression, ProblemVariables, ResolutionError, Solution, SolverModel, Variable, constraint,
-    solvers::highs::{HighsSolverType, highs},
-    variable,
+    solvers::highs::highs, variable,
 };
 use optimizer_search::part::{Part, Proposal, SolveLimit};
 use optimizer_search::room::Signed;
 use rayon::prelude::*;
 
 use crate::objective::{BAND_COUNT, ByBand};
+use crate::solver::limited;
 
 /// Maximum factor between a level's weight and the next, so that floats can represent both.
 const LEVEL_FACTOR_MAX: f64 = 1e4;
@@ -118,16 +118,7 @@ fn solve(part: &Part, limit: SolveLimit) -> Result<Option<Proposal>, ResolutionE
         start.push((z, 0.0));
         evicted.push(z);
     }
-    let mut problem = variables
-        .maximise(gain)
-        .using(highs)
-        .set_threads(1)
-        .set_solver(HighsSolverType::Choose)
-        .set_option("mip_max_nodes", limit.nodes)
-        .set_option("random_seed", 1);
-    if let Some(seconds) = limit.seconds {
-        problem = problem.set_time_limit(seconds.max(0.001));
-    }
+    let problem = limited(variables.maximise(gain).using(highs), limit.nodes, limit.seconds);
     let mut problem = good_lp::WithInitialSolution::with_initial_solution(problem, start);
     for of_item in &placed {
         let once: Expression = of_item.iter().map(|&(_, x)| x).sum();

@@ -19,13 +19,15 @@ use traces::Trace;
 
 use crate::batch::{self, BatchOptions, BatchPlan};
 use crate::bound::{self, classes};
-use crate::budget::{Budget, Meter};
+use crate::budget::Budget;
 use crate::certificate::{Certificate, verify};
-use crate::model::{Model, RESOURCES, WorthClass};
+use crate::interrupt;
+use crate::model::{Detail, Model, RESOURCES, WorthClass};
 use crate::objective::{BAND_COUNT, ByBand, Objective, Score};
+use crate::placements::Placements;
 use crate::proof::save;
 use crate::report::{LevelGap, PackedReport};
-use crate::shrink::{Problem, REACH, Search};
+use crate::shrink::{Problem, fill};
 use crate::trade::net_bound;
 
 /// An improved packing.
@@ -35,6 +37,8 @@ pub struct Improved<'t> {
     pub packing: Packing<'t>,
     /// Figures of the packing.
     pub report: PackedReport,
+    /// The places of its tasks.
+    pub placements: Placements,
 }
 
 /// Packs by greedy, then improves the packing within the budget, and saves the certificates of the
@@ -68,7 +72,12 @@ pub fn pack<'t>(
         Some(plan) => greedy.with_plan(trace, options, plan, began.elapsed().as_secs_f64()),
         None => greedy,
     };
-    save(&found.certificates, certificate)?;
+    let detail = if options.start == Start::Empty {
+        Detail::under(&options.policy)
+    } else {
+        Detail::Charges
+    };
+    save(&found.certificates, detail, certificate)?;
     let last = found.gaps.last();
     let report = PackedReport {
         pack: packing.report.clone(),
@@ -84,7 +93,10 @@ pub fn pack<'t>(
         certificate: certificate.display().to_string(),
         failures: found.failures,
     };
-    Ok(Improved { packing, report })
+    let start = (options.start == Start::Recorded)
+        .then(|| Snapshot::recorded(cell, &slots, options.accounting));
+    let placements = Placements::new(start.as_ref(), &packing.plan.end, &packing.tasks);
+    Ok(Improved { packing, report, placements })
 }
 
 /// Result of a search.
@@ -111,10 +123,10 @@ fn from_scratch<'c>(
     let tasks = &greedy.tasks;
     let end = &greedy.plan.end;
     let (cell, accounting) = (end.cell(), options.accounting);
-    let model = Model::of(cell, tasks, accounting, 0, &|_| false);
+    let model = Model::of(cell, tasks, accounting, 0, &|_| false, Detail::under(&options.policy));
     let mix = model.mix(slots);
     let (of_classes, in_allocs) = classes(&model, objective, tasks);
-    let mut meter = budget.start();
+    let mut meter = interrupt::meter(budget);
     let mut found = Found::default();
     let start = Snapshot::empty(cell, slots, accounting);
     let had = objective.score(&start, end, tasks, &[]);
@@ -124,7 +136,7 @@ fn from_scratch<'c>(
             let may_wait = vec![true; tasks.len()];
             let problem = Problem::new(cell, tasks, accounting, &model, &prices, &may_wait)
                 .by_worth(objective);
-            let end = refill(&problem, end, slots, &mut meter, random);
+            let end = fill(&problem, end, &mut meter, random);
             let plan = fill_up(&end, tasks, options);
             let score = objective.score(&start, &plan.end, tasks, &[]);
             if score > had {
@@ -216,23 +228,6 @@ fn assignments(end: &Snapshot<'_>, tasks: &[TaskId]) -> Vec<Assignment> {
         Some(Assignment { task, row, gpu_devices, victims: Vec::new() })
     };
     tasks.iter().filter_map(place).collect()
-}
-
-/// Refills machines until nothing waits or the budget is spent.
-fn refill<'c>(
-    problem: &Problem<'_, 'c>,
-    greedy: &Snapshot<'c>,
-    slots: &[Slot],
-    meter: &mut Meter,
-    random: &mut impl Rng,
-) -> Snapshot<'c> {
-    let mut board = problem.board(greedy, slots);
-    let mut search = Search::default();
-    while !board.waiting.is_empty() && meter.step() {
-        let bins = search.bins(&board, slots.len(), meter.steps(), random);
-        board.refill(&bins, REACH, random);
-    }
-    problem.rebuild(greedy, slots, &board.bins)
 }
 
 /// Places the tasks that still wait by the policy, if they fit.

@@ -28,6 +28,7 @@ use crate::batches::plan_report;
 use crate::budget::Budget;
 use crate::infeasible::rules_out;
 use crate::objective::Objective;
+use crate::placements::Placements;
 use crate::report::{PreemptPlanReport, PreemptReport};
 use crate::scene::Scene;
 
@@ -86,6 +87,7 @@ pub fn compare(
         }
     }
     Ok(PreemptReport {
+        placements: Placements::after(&scene.running, &found.plan.end, &scene.arriving),
         policy: options.policy.name().to_owned(),
         accounting: options.accounting.name(),
         seed: options.seed,

@@ -6,18 +6,29 @@ use std::time::Instant;
 
 use anyhow::Context;
 use cell::TaskId;
-use fauxmaster::Compaction;
+use fauxmaster::{CompactOptions, Compaction};
 use scheduler::{Accounting, Slot};
 use serde::{Deserialize, Serialize};
 
-use crate::bound::{BoundError, Effort, configuration, transport, volume};
+use crate::bound::{BoundError, Effort, configuration, has_few_fillings, transport, volume};
 use crate::certificate::{Certificate, Verified, verify};
-use crate::model::Model;
+use crate::fillings::Column;
+use crate::model::{Detail, Model};
+
+const VERSION: u32 = 2;
 
 /// Groups a compaction's workload into shapes. Also returns whether each of its tasks may stay
 /// pending, in the order of the tasks.
 #[must_use]
-pub fn model_of(compaction: &Compaction<'_>, accounting: Accounting) -> (Model, Vec<bool>) {
+pub fn model_of(compaction: &Compaction<'_>, options: &CompactOptions) -> (Model, Vec<bool>) {
+    model_with(compaction, options.accounting, Detail::under(&options.policy))
+}
+
+pub(crate) fn model_with(
+    compaction: &Compaction<'_>,
+    accounting: Accounting,
+    detail: Detail,
+) -> (Model, Vec<bool>) {
     let may_wait = may_wait(compaction);
     let by_task: std::collections::BTreeMap<TaskId, bool> =
         compaction.tasks().iter().copied().zip(may_wait.iter().copied()).collect();
@@ -27,6 +38,7 @@ pub fn model_of(compaction: &Compaction<'_>, accounting: Accounting) -> (Model, 
         accounting,
         compaction.pending_allowed() as u64,
         &|task| by_task[&task],
+        detail,
     );
     (model, may_wait)
 }
@@ -40,12 +52,14 @@ fn may_wait(compaction: &Compaction<'_>) -> Vec<bool> {
 }
 
 /// Verified certificates of several methods.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Proofs {
     /// The certificates.
     pub all: Vec<Proof>,
     /// Error messages of solvers that failed and of certificates that were wrong.
     pub failures: Vec<String>,
+    /// The fillings of the configuration bound.
+    pub(crate) columns: Vec<Column>,
 }
 
 /// A verified certificate.
@@ -61,44 +75,53 @@ pub struct Proof {
 
 impl Proofs {
     /// Searches for a certificate by every method, for machines in the cell's mix; leaves out the
-    /// configuration bound if `effort` allows no round. A certificate that does not pass the
+    /// configuration bound if `effort` is too little for it. A certificate that does not pass the
     /// verifier is dropped and reported in `failures`.
     #[must_use]
     pub fn search(model: &Model, effort: Effort) -> Self {
-        let mix: Vec<u64> = model.machines.iter().map(|machine| machine.count).collect();
-        let mut proofs = Self { all: Vec::new(), failures: Vec::new() };
-        let mut add = |found: Result<Vec<Certificate>, BoundError>, began: Instant| {
-            let seconds = began.elapsed().as_secs_f64();
-            match found {
-                Err(error) => proofs.failures.push(error.to_string()),
-                Ok(certificates) => {
-                    for certificate in certificates {
-                        match verify(model, &certificate) {
-                            Ok(verified) => {
-                                proofs.all.push(Proof { certificate, verified, seconds })
-                            }
-                            Err(flaw) => {
-                                proofs
-                                    .failures
-                                    .push(format!("{} bound dropped: {flaw}", certificate.method));
-                            }
-                        }
-                    }
+        let mut proofs = Self::default();
+        proofs.add(model, |_| Ok(volume(model)));
+        proofs.add(model, |mix| Ok(vec![transport(model, mix)?]));
+        proofs.add_configuration(model, effort);
+        proofs
+    }
+
+    /// Adds the configuration bound, if there is a transport bound to start from and the effort allows it.
+    pub(crate) fn add_configuration(&mut self, model: &Model, effort: Effort) {
+        let is_wanted = effort.rounds > 0 && (!effort.is_cheap || has_few_fillings(model));
+        let Some(start) = self.prices().filter(|it| is_wanted && it.method == "transport").cloned()
+        else {
+            return;
+        };
+        let mut columns = Vec::new();
+        self.add(model, |mix| {
+            let certificate;
+            (certificate, columns) = configuration(model, mix, &start, effort)?;
+            Ok(vec![certificate])
+        });
+        self.columns = columns;
+    }
+
+    /// Runs a method on the cell's mix of machines, and keeps the certificates that pass the verifier.
+    fn add(
+        &mut self,
+        model: &Model,
+        method: impl FnOnce(&[u64]) -> Result<Vec<Certificate>, BoundError>,
+    ) {
+        let (began, mix) = (
+            Instant::now(),
+            model.machines.iter().map(|machine| machine.count).collect::<Vec<_>>(),
+        );
+        let found = method(&mix).map_err(|error| self.failures.push(error.to_string()));
+        let seconds = began.elapsed().as_secs_f64();
+        for certificate in found.unwrap_or_default() {
+            match verify(model, &certificate) {
+                Ok(verified) => self.all.push(Proof { certificate, verified, seconds }),
+                Err(flaw) => {
+                    self.failures.push(format!("{} bound dropped: {flaw}", certificate.method))
                 }
             }
-        };
-        let began = Instant::now();
-        add(Ok(volume(model)), began);
-        let began = Instant::now();
-        let fluid = transport(model, &mix);
-        let start = fluid.as_ref().ok().cloned();
-        add(fluid.map(|certificate| vec![certificate]), began);
-        if let Some(start) = start.filter(|_| effort.rounds > 0) {
-            let began = Instant::now();
-            let found = configuration(model, &mix, &start, effort);
-            add(found.map(|certificate| vec![certificate]), began);
         }
-        proofs
     }
 
     /// Returns the certificate whose prices balance the resources best, among those whose
@@ -107,7 +130,11 @@ impl Proofs {
     #[must_use]
     pub fn prices(&self) -> Option<&Certificate> {
         let covers = |proof: &&Proof| {
-            proof.certificate.machines.iter().all(|machine| machine.knapsack.is_none())
+            proof
+                .certificate
+                .machines
+                .iter()
+                .all(|machine| machine.knapsack.is_none() && machine.enumeration.is_none())
         };
         self.all.iter().rfind(covers).map(|proof| &proof.certificate)
     }
@@ -131,9 +158,9 @@ impl Proofs {
     }
 
     /// Writes the certificates to a file, see [`save`].
-    pub fn save(&self, path: &Path) -> anyhow::Result<()> {
+    pub fn save(&self, detail: Detail, path: &Path) -> anyhow::Result<()> {
         let all: Vec<Certificate> = self.all.iter().map(|of| of.certificate.clone()).collect();
-        save(&all, path)
+        save(&all, detail, path)
     }
 }
 
@@ -141,14 +168,18 @@ impl Proofs {
 ///
 /// # Errors
 /// If the file cannot be written.
-pub fn save(certificates: &[Certificate], path: &Path) -> anyhow::Result<()> {
-    let file = CertificateFile { version: 1, certificates: certificates.to_vec() };
+pub fn save(certificates: &[Certificate], detail: Detail, path: &Path) -> anyhow::Result<()> {
+    let file = CertificateFile {
+        version: VERSION,
+        has_rules: detail == Detail::Rules,
+        certificates: certificates.to_vec(),
+    };
     let failed = || format!("cannot write {}", path.display());
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = folder.unwrap_or(Path::new("."));
     std::fs::create_dir_all(folder).with_context(failed)?;
-    let mut temporary = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
-    serde_json::to_writer(&mut temporary, &file).with_context(failed)?;
+    let temporary = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
+    std::fs::write(&temporary, serde_json::to_vec(&file)?).with_context(failed)?;
     temporary.persist(path).with_context(failed)?;
     Ok(())
 }
@@ -156,8 +187,11 @@ pub fn save(certificates: &[Certificate], path: &Path) -> anyhow::Result<()> {
 /// A file of certificates.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CertificateFile {
-    /// Version of the format: 1.
+    /// Version of the format. Version 2 adds `has_rules` and enumerations.
     pub version: u32,
+    /// Whether the shapes are those of [`Detail::Rules`].
+    #[serde(default)]
+    pub has_rules: bool,
     /// The certificates, all of one workload.
     pub certificates: Vec<Certificate>,
 }
@@ -172,8 +206,8 @@ impl CertificateFile {
         let text = std::fs::read_to_string(path).with_context(failed)?;
         let file: Self = serde_json::from_str(&text).with_context(failed)?;
         anyhow::ensure!(
-            file.version == 1,
-            "{}: unsupported version {}; expected version 1",
+            (1..=VERSION).contains(&file.version),
+            "{}: unsupported version {}; expected version 1 or {VERSION}",
             path.display(),
             file.version
         );

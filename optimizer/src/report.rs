@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use fauxmaster::report::{ByResource, CompactReport, PackReport};
 use serde::Serialize;
 
+use crate::placements::Placements;
 use crate::shrink::{HeldCount, Waypoint};
 
 /// A proven lower bound on the machines that a workload needs.
@@ -64,6 +65,11 @@ pub struct ImprovedReport {
     pub compact: CompactReport,
     /// Machines that greedy needed in each trial.
     pub greedy_by_trial: Vec<usize>,
+    /// Whether each trial meets its lower bound.
+    pub is_optimal_by_trial: Vec<bool>,
+    /// The packing of each trial.
+    #[serde(skip)]
+    pub placements: Vec<Placements>,
     /// Gap of each trial: machines divided by the trial's lower bound, less 1.
     pub gap_by_trial: Vec<f64>,
     /// Median of the gaps (nearest rank).
@@ -238,6 +244,9 @@ pub struct LevelGap {
 /// Batches placed into running cells.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct BatchesReport {
+    /// The cell after each batch, if that was asked for.
+    #[serde(skip)]
+    pub placements: Vec<Placements>,
     /// Name of the policy that greedy follows.
     pub policy: String,
     /// Name of the accounting.
@@ -304,7 +313,10 @@ pub struct PlanReport {
 /// A plan of moves and its gain.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RepackReport {
-    /// Goal of the moves: `machines` or `stranded`.
+    /// The places of all tasks before and after the moves.
+    #[serde(skip)]
+    pub placements: Placements,
+    /// Goal of the moves: `machines`, `stranded` or `overload`.
     pub goal: &'static str,
     /// State that the plan starts from: `recorded` or `packed`.
     pub start: &'static str,
@@ -316,6 +328,8 @@ pub struct RepackReport {
     pub accounting: &'static str,
     /// The seed of everything random.
     pub seed: u64,
+    /// Share of its CPU and RAM up to which a machine may be charged.
+    pub max_load: Option<f64>,
     /// Maximum number of moves.
     pub max_moves: Option<usize>,
     /// Maximum total cost of the moves, in mean machines.
@@ -350,9 +364,9 @@ pub struct RepackReport {
     /// Share of the upper bound that is not gained, 0..=1.
     pub gap: f64,
     /// Number of machines still in use, by the first group of constraints that keeps each from
-    /// being emptied; only for the goal `machines`.
+    /// being emptied; or those still overloaded. Empty for the goal `stranded`.
     pub blocked: BTreeMap<&'static str, usize>,
-    /// Reason for which there are no moves, if there are none.
+    /// Reason for which there are no moves, or none for some of the given or overloaded machines.
     pub reason: Option<String>,
     /// The moves, in an order in which every step fits.
     pub moves: Vec<MoveReport>,
@@ -360,7 +374,7 @@ pub struct RepackReport {
     pub steps: u64,
     /// Wall time, without reading the trace.
     pub seconds: f64,
-    /// Error messages of solvers that failed or ran out of time; the other results are valid.
+    /// Error messages of solvers that failed; the other results are valid.
     pub failures: Vec<String>,
 }
 
@@ -392,6 +406,9 @@ pub struct MoveReport {
 /// Preemption for arriving jobs, by greedy and improved.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PreemptReport {
+    /// The cell after the improved plan.
+    #[serde(skip)]
+    pub placements: Placements,
     /// Name of the policy that greedy follows.
     pub policy: String,
     /// Name of the accounting.

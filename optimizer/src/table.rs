@@ -70,7 +70,11 @@ pub fn of_improved(report: &ImprovedReport) -> String {
             grouped(report.greedy_by_trial[trial]),
             grouped(compact.machines_by_trial[trial]),
             grouped(compact.lower_bound_by_trial[trial]),
-            percent(report.gap_by_trial[trial]),
+            if report.is_optimal_by_trial[trial] {
+                "optimal".to_owned()
+            } else {
+                percent(report.gap_by_trial[trial])
+            },
             grouped(report.steps_by_trial[trial]),
             format!("{:.1}", report.search_seconds_by_trial[trial]),
         ]);
@@ -343,7 +347,12 @@ pub fn of_repack(report: &RepackReport) -> String {
         let now = after.stranding.get(resource).copied().unwrap_or(0.0);
         states.add_row([format!("{resource} stranded"), percent(*share), percent(now)]);
     }
-    let goal = if report.goal == "machines" { "freed" } else { "no longer stranded" };
+    let goal = match report.goal {
+        "machines" => "freed",
+        "overload" => "relieved",
+        _ => "no longer stranded",
+    };
+    let left = if report.goal == "overload" { "still overloaded" } else { "still in use" };
     let bounds: Vec<String> =
         report.upper_bounds.iter().map(|(name, bound)| format!("{name} {bound:.1}")).collect();
     let mut facts = vec![
@@ -368,7 +377,7 @@ pub fn of_repack(report: &RepackReport) -> String {
     ];
     let blocked = report.blocked.iter();
     facts.extend(blocked.map(|(group, &count)| {
-        ("still in use", format!("{} blocked by {group}", counted(count, "machine")))
+        (left, format!("{} blocked by {group}", counted(count, "machine")))
     }));
     let over = grouped(report.machines_overcommitted);
     facts.extend([
@@ -383,13 +392,11 @@ pub fn of_repack(report: &RepackReport) -> String {
 
 /// Formats the number of tasks that the search could not move, by reason; empty if there are none.
 fn held(held: HeldCount) -> String {
-    let HeldCount { spread, allocs, tied, kubernetes, avoiding } = held;
+    let HeldCount { allocs, tied, kubernetes, .. } = held;
     let reasons = [
-        (spread, "with limits on spread"),
         (allocs, "allocs or in allocs"),
         (tied, "tied to machines"),
-        (kubernetes, "in a Kubernetes cluster"),
-        (avoiding, "that crashed on some machine"),
+        (kubernetes, "under a profile that changes the filters"),
     ];
     let some = reasons.into_iter().filter(|&(count, _)| count > 0);
     some.map(|(count, why)| format!("{} {why}", grouped(count))).collect::<Vec<_>>().join(", ")

@@ -14,7 +14,7 @@ use traces::Trace;
 use crate::bound::{self, classes};
 use crate::budget::Budget;
 use crate::certificate::{Certificate, verify};
-use crate::model::{MachineShape, Model, RESOURCE_COUNT, UNLIMITED};
+use crate::model::{Detail, MachineShape, Model, RESOURCE_COUNT, UNLIMITED};
 use crate::objective::Objective;
 use crate::repack::{Goal, Limit, RepackOptions, Start, repack};
 use crate::report::{EvictionPoint, MovePoint};
@@ -109,8 +109,8 @@ pub(crate) fn net_bound(
         }
     }
     let tasks: Vec<TaskId> = arriving.iter().chain(&evictable).copied().collect();
-    let mut model = Model::of(cell, &tasks, running.accounting(), 0, &|_| false);
-    let mut have = [0; RESOURCE_COUNT];
+    let mut model = Model::of(cell, &tasks, running.accounting(), 0, &|_| false, Detail::Charges);
+    let mut have = vec![0; RESOURCE_COUNT];
     for r in 0..RESOURCE_COUNT {
         have[r] = match is_unlimited[r] {
             true => UNLIMITED,
@@ -149,6 +149,8 @@ pub fn moves(
                 goal: Goal::Machines,
                 limit: Limit::Moves(max_moves),
                 budget,
+                only: Vec::new(),
+                max_load: None,
             };
             let report = repack(trace, &of)?;
             point.greedy_freed = report.greedy_gain;

@@ -7,11 +7,11 @@ mod plan;
 
 use std::time::Duration;
 
-use cell::live::Rejected;
 use cell::live::view::{Filter, PhaseKind, TaskStatus};
+use cell::live::{Rejected, State};
 use clap::{ArgGroup, Args, ValueEnum};
 use client::{Client, Error, Log, Session};
-use optimizer_search::repack::Goal;
+use optimizer_search::repack::{Goal, Scope};
 use serde::Serialize;
 use terminal::counted;
 use tokio::time::{Instant, sleep};
@@ -39,6 +39,12 @@ pub(crate) struct RepackArgs {
     /// Goal of the moves
     #[arg(long, value_enum, default_value_t = Free::Machines)]
     free: Free,
+    /// Free these machines and no others; empty machines then take tasks, too
+    #[arg(long, value_name = "MACHINES", value_delimiter = ',')]
+    empty: Vec<String>,
+    /// Share of its CPU and RAM, by limits, above which a machine is overloaded and takes no task [default: 1]
+    #[arg(long, value_name = "SHARE")]
+    max_load: Option<f64>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum, Serialize)]
@@ -48,6 +54,8 @@ enum Free {
     Machines,
     /// Resources that are free on a machine where another one is used up
     Stranded,
+    /// Machines from their overload: see --max-load
+    Overload,
 }
 
 /// The moves and what came of them, in JSON.
@@ -70,11 +78,25 @@ pub(crate) async fn run(
     let goal = match args.free {
         Free::Machines => Goal::Machines,
         Free::Stranded => Goal::Stranded,
+        Free::Overload => Goal::Overload,
     };
-    let (stages, reason) = match plan::plan(&state, goal, args.max_moves as usize) {
+    let scope =
+        Scope::asked(state.cell(), goal, &args.empty, args.max_load).map_err(Failure::BadInput)?;
+    let (stages, reason) = match plan::plan(&state, goal, scope, args.max_moves as usize) {
         Ok(stages) => (stages, None),
         Err(reason) => (Vec::new(), Some(reason)),
     };
+    let stays = |name: &&str| {
+        !stages.iter().any(|it| it.frees.as_deref() == Some(*name)) && !is_free(&state, name)
+    };
+    let left: Vec<&str> = args.empty.iter().map(String::as_str).filter(stays).collect();
+    if !left.is_empty() {
+        let reason = reason.unwrap_or_else(|| "the others can be freed".to_owned());
+        return Err(Failure::Failed(format!(
+            "no plan was found that frees {}, so nothing moves; {reason}",
+            left.join(", ")
+        )));
+    }
     let mut report = Report { index: state.index(), free: args.free, stages, reason };
     if args.plan || report.stages.is_empty() {
         return output::answer(options.json, &report, Report::as_plan);
@@ -128,18 +150,17 @@ async fn apply(
 /// Notes which stages have had their effect: a machine may have got new tasks since its own ones left.
 async fn confirm(stages: &mut [Stage], client: &mut Client) -> Result<(), Failure> {
     let (state, _) = Log::begin(client).await?;
-    let is_free = |machine| {
-        state
-            .machine_at(machine)
-            .tasks()
-            .iter()
-            .all(|(_, id)| state.job_at(id.job).is_on_every_machine())
-    };
     for stage in stages {
-        let machine = stage.frees.as_ref().and_then(|name| state.machine(name));
-        stage.is_done = stage.moves.iter().all(|it| it.is_done) && machine.is_none_or(is_free);
+        stage.is_done = stage.moves.iter().all(|it| it.is_done)
+            && stage.frees.as_ref().is_none_or(|name| is_free(&state, name));
     }
     Ok(())
+}
+
+fn is_free(state: &State, name: &str) -> bool {
+    let mut tasks =
+        state.machine(name).into_iter().flat_map(|machine| state.machine_at(machine).tasks());
+    tasks.all(|(_, id)| state.job_at(id.job).is_on_every_machine())
 }
 
 /// Waits until a moved task has run well for as long as an update would wait, and returns its machine; `None` if the
@@ -185,6 +206,7 @@ impl Report {
     fn gain<'a>(&self, stages: impl Iterator<Item = &'a Stage>) -> String {
         match self.free {
             Free::Machines => counted(stages.count(), "machine"),
+            Free::Overload => format!("{} from overload", counted(stages.count(), "machine")),
             Free::Stranded => format!(
                 "stranded resources worth {:.2} machines",
                 stages.fold(0.0, |sum, it| sum + it.gain)
@@ -202,9 +224,10 @@ impl Report {
         }
         let mut lines = Vec::new();
         for stage in &self.stages {
-            lines.push(match &stage.frees {
-                Some(machine) => format!("to free {machine}:"),
-                None => format!("to free resources worth {:.2} machines:", stage.gain),
+            lines.push(match (&stage.frees, &stage.relieves) {
+                (Some(machine), _) => format!("to free {machine}:"),
+                (_, Some(machine)) => format!("to relieve {machine}:"),
+                (None, None) => format!("to free resources worth {:.2} machines:", stage.gain),
             });
             lines.extend(
                 stage.moves.iter().map(|it| format!("  {} from {} to {}", it.task, it.from, it.to)),

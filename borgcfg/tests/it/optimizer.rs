@@ -123,12 +123,23 @@ fn repack_frees_machines_one_task_at_a_time() {
             .contains("1 move would free 1 machine")
     );
     until_tasks_can_move(&cell, "web", 2);
+    let machine = |task| {
+        cell.borgcfg(&["why", task, "--json"]).json()["machine"].as_str().unwrap().to_owned()
+    };
+    let empty = |name: &str| cell.borgcfg(&["repack", "--plan", "--empty", name]);
+    let of_one = empty(&machine("web/1")).out();
+    assert!(of_one.contains("web/1 from") && of_one.contains("1 move would free"), "{of_one}");
+    assert!(empty(&machine("fixed/0")).failure(1).contains("disruption limits"));
+    assert!(empty("none").failure(2).contains("no machine is called"));
     let done = cell.borgcfg(&["repack", "--apply"]).out();
     assert!(done.contains("made 2 of 2 moves, which freed 2 machines"), "{done}");
     let [fixed, moved] =
         ["fixed/0", "web/1"].map(|task| cell.borgcfg(&["why", task, "--json"]).json());
     assert_eq!((&moved["machine"], &moved["phase"]), (&fixed["machine"], &json!("running")));
     assert!(moved["text"].as_str().unwrap().contains("`borgcfg repack` placed it"));
+    // 30 of 32 cores are above the load, and 20 are not.
+    let relieve = ["repack", "--plan", "--free", "overload", "--max-load", "0.7"];
+    until_it_says(&cell, &relieve, "1 move would free 1 machine from overload");
 }
 
 #[test]

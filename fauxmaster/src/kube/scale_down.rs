@@ -2,21 +2,28 @@
 //!
 //! Nodes are drained by trial, the least allocated first, as the Cluster Autoscaler does. Nobody is preempted, no
 //! pod moves twice, and all evictions together stay within the disruption budgets, so the plan holds at any pace.
-//! It is greedy: another order may free more nodes.
+//! The search of `optimizer repack` then looks for a plan that frees more nodes, perhaps by moving pods between nodes that
+//! stay. The policy's filters and the Eviction API's rules check each of its moves again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::kube::Objects;
 use cell::{Cell, TaskId};
-use scheduler::{Accounting, Policy, Session, Slot, Snapshot, Step};
+use optimizer_search::budget::Budget;
+use optimizer_search::repack::{self, Goal, Limit, Scope, Stage};
+use scheduler::{Accounting, PassOptions, Policy, Session, Slot, Snapshot, Step};
 use serde::Serialize;
 
 use super::capacity::ruled_out;
 use super::pod_name;
+use crate::internal::interrupt;
 use crate::{PackOptions, workload};
 
 const CONTROL_PLANE: [&str; 2] =
     ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
+
+/// Steps of the search, as in `fauxmaster removable` by default.
+const SEARCH_STEPS: u64 = 20;
 
 /// The nodes that can go together, and those that cannot.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -26,7 +33,10 @@ pub struct ScaleDown {
     pub policy: String,
     /// The nodes that could be removed, in the order of their drains.
     pub removable: Vec<String>,
-    /// The moves that empty them.
+    /// If the search chose the new places: the numbers of nodes and of moves in the policy's own plan. The policy may
+    /// choose other places, so the pods have to be steered there.
+    pub without_search: Option<(usize, usize)>,
+    /// The moves that empty them, in their order.
     pub moves: Vec<Move>,
     /// The other nodes, each with the reason.
     pub kept: Vec<(String, String)>,
@@ -40,7 +50,9 @@ pub struct ScaleDown {
 pub struct Move {
     /// `NAMESPACE/NAME`.
     pub pod: String,
-    /// The node that is drained.
+    /// The node that the move helps to empty.
+    pub frees: String,
+    /// The node that the pod leaves: that one, or one on which it makes room.
     pub from: String,
     /// The node that has room.
     pub to: String,
@@ -52,44 +64,38 @@ pub struct Move {
 /// If the cell is not a Kubernetes cluster.
 #[must_use]
 pub fn scale_down(cell: &Cell, policy: &Policy, seed: u64, moves_bare_pods: bool) -> ScaleDown {
-    let cell = &super::without_preemption(cell);
-    let kube = cell.kube.as_deref().expect("it is a cluster");
-    let snapshot = Snapshot::recorded(cell, &Slot::all(cell), Accounting::Limits);
-    let pending_count = workload::waiting(&snapshot).len();
-    let mut plan =
-        ScaleDown { policy: policy.name().to_owned(), pending_count, ..ScaleDown::default() };
-    let free = |row: usize| snapshot.free_fractions(row).into_iter().flatten().fold(1.0, f64::min);
-    let mut rows: Vec<usize> = (0..cell.machines.len()).collect();
-    rows.sort_by(|&a, &b| free(b).total_cmp(&free(a)));
-    let options = PackOptions::new(policy.clone(), seed).pass(seed);
-    let mut drains = Drains {
-        session: Session::new(snapshot, &options),
-        cell,
-        kube,
-        policy,
-        moves_bare_pods,
-        allowed: kube.budgets.iter().map(|budget| budget.allowed).collect(),
-        receiving: kube.live.pods.values().filter_map(|pod| Some(pod.nominated?.index())).collect(),
-    };
-    for row in rows {
-        let name = |row: usize| cell.machines[row].name.clone();
-        match drains.drain(row) {
-            Ok(moves) => {
-                plan.removable.push(name(row));
-                plan.moves.extend(moves.into_iter().map(|(task, to)| Move {
-                    pod: drains.name(task),
-                    from: name(row),
-                    to: name(to),
-                }));
-            }
-            Err(reason) => plan.kept.push((name(row), reason)),
-        }
-    }
-    plan.kept.sort();
-    plan
+    scale_down_within(cell, policy, seed, moves_bare_pods, Budget::Steps(SEARCH_STEPS))
 }
 
-struct Drains<'a> {
+pub(crate) fn scale_down_within(
+    cell: &Cell,
+    policy: &Policy,
+    seed: u64,
+    moves_bare_pods: bool,
+    budget: Budget,
+) -> ScaleDown {
+    let cell = &super::without_preemption(cell);
+    let snapshot = Snapshot::recorded(cell, &Slot::all(cell), Accounting::Limits);
+    let options = PackOptions::new(policy.clone(), seed).pass(seed);
+    let begin = || Drains::new(snapshot.clone(), &options, moves_bare_pods);
+    let greedy = begin().plan(&[]);
+    if budget.is_zero() {
+        return greedy;
+    }
+    let drains = begin();
+    let stages = repack::plan(
+        snapshot.clone(),
+        Goal::Machines,
+        Limit::Moves(usize::MAX),
+        drains.scope(),
+        &mut interrupt::meter(budget),
+    );
+    let without_search = Some((greedy.removable.len(), greedy.moves.len()));
+    let searched = stages.ok().map(|stages| ScaleDown { without_search, ..drains.plan(&stages) });
+    searched.filter(|it| it.removable.len() > greedy.removable.len()).unwrap_or(greedy)
+}
+
+pub(crate) struct Drains<'a> {
     session: Session<'a, 'a>,
     cell: &'a Cell,
     kube: &'a Objects,
@@ -101,14 +107,141 @@ struct Drains<'a> {
     receiving: BTreeSet<usize>,
 }
 
-impl Drains<'_> {
+impl<'a> Drains<'a> {
+    pub(crate) fn new(
+        snapshot: Snapshot<'a>,
+        options: &'a PassOptions<'a>,
+        moves_bare_pods: bool,
+    ) -> Self {
+        let cell = snapshot.cell();
+        let kube = cell.kube.as_deref().expect("it is a cluster");
+        Self {
+            session: Session::new(snapshot, options),
+            cell,
+            kube,
+            policy: &options.policy,
+            moves_bare_pods,
+            allowed: kube.budgets.iter().map(|budget| budget.allowed).collect(),
+            receiving: kube
+                .live
+                .pods
+                .values()
+                .filter_map(|pod| Some(pod.nominated?.index()))
+                .collect(),
+        }
+    }
+
+    /// Carries out the search's stages as far as they hold, and then drains each other node by trial.
+    fn plan(mut self, stages: &[Stage]) -> ScaleDown {
+        let (snapshot, cell) = (self.session.snapshot(), self.cell);
+        let (policy, pending_count) =
+            (self.policy.name().to_owned(), workload::waiting(snapshot).len());
+        let mut plan = ScaleDown { policy, pending_count, ..ScaleDown::default() };
+        let free =
+            |row: usize| snapshot.free_fractions(row).into_iter().flatten().fold(1.0, f64::min);
+        let mut rows: Vec<usize> = (0..cell.machines.len()).collect();
+        rows.sort_by(|&a, &b| free(b).total_cmp(&free(a)));
+        let mut drained: Vec<(usize, Vec<_>)> = Vec::new();
+        for (row, stage) in stages.iter().filter_map(|it| Some((it.machine?, it))) {
+            if self.follow(row, stage) {
+                drained.push((
+                    row,
+                    stage.moves.iter().map(|it| (it.task, it.from, it.to.row)).collect(),
+                ));
+                rows.retain(|&it| it != row);
+            }
+        }
+        let name = |row: usize| cell.machines[row].name.clone();
+        for row in rows {
+            match self.drain(row) {
+                Ok(moves) => drained
+                    .push((row, moves.into_iter().map(|(task, to)| (task, row, to)).collect())),
+                Err(reason) => plan.kept.push((name(row), reason)),
+            }
+        }
+        for (row, moves) in drained {
+            plan.removable.push(name(row));
+            let describe = |(task, from, to)| Move {
+                pod: self.name(task),
+                frees: name(row),
+                from: name(from),
+                to: name(to),
+            };
+            plan.moves.extend(moves.into_iter().map(describe));
+        }
+        plan.kept.sort();
+        plan
+    }
+
+    pub(crate) fn scope(&self) -> Scope {
+        let tasks = || self.cell.tasks().map(|it| it.0);
+        let mut scope = Scope {
+            kept: self.receiving.clone(),
+            pinned: tasks().filter(|&it| self.after_evicting(&[it]).is_err()).collect(),
+            resident: tasks().filter(|&it| self.goes_with_node(it)).collect(),
+            ..Scope::default()
+        };
+        scope.kept.extend((0..self.cell.machines.len()).filter(|&row| self.is_control_plane(row)));
+        scope
+    }
+
+    /// Makes the moves of a stage and removes its node, or changes nothing. Returns which.
+    fn follow(&mut self, row: usize, stage: &Stage) -> bool {
+        let movers: Vec<TaskId> = stage.moves.iter().map(|it| it.task).collect();
+        let snapshot = self.session.snapshot();
+        let is_emptied = snapshot
+            .tasks_on(row)
+            .iter()
+            .all(|&it| movers.contains(&it) || self.goes_with_node(it));
+        let Some(allowed) = self.after_evicting(&movers).ok().filter(|_| is_emptied) else {
+            return false;
+        };
+        let touched = snapshot.tasks_on(row).iter().chain(&movers);
+        let before: BTreeMap<_, _> =
+            touched.filter_map(|&it| Some((it, snapshot.placement(it)?))).collect();
+        let session = &mut self.session;
+        let lift = |session: &mut Session<'a, 'a>, task| {
+            drop(session.snapshot().placement(task).map(|_| session.remove(task)))
+        };
+        session.set_open(row, false, 0);
+        before.iter().filter(|it| it.1.row == row).for_each(|it| lift(session, *it.0));
+        let is_done = stage.moves.iter().all(|it| {
+            lift(session, it.task);
+            session
+                .admits(it.task, it.to)
+                .then(|| session.put(it.task, it.to.row, Some(it.to.gpu_devices), 0))
+                .is_some()
+        });
+        if is_done {
+            self.allowed = allowed;
+            self.receiving.extend(stage.moves.iter().map(|it| it.to.row));
+        } else {
+            before.keys().for_each(|&task| lift(session, task));
+            before
+                .into_iter()
+                .for_each(|(task, at)| session.put(task, at.row, Some(at.gpu_devices), 0));
+            session.set_open(row, true, 0);
+        }
+        is_done
+    }
+
+    fn is_control_plane(&self, row: usize) -> bool {
+        CONTROL_PLANE.iter().any(|role| self.kube.nodes[row].labels.contains_key(*role))
+    }
+
+    fn goes_with_node(&self, task: TaskId) -> bool {
+        self.kube.live.pods.get(&task).is_some_and(|it| it.is_daemon)
+            || self.cell.is_tied(task)
+            || self.session.snapshot().is_terminating(task)
+    }
+
     fn name(&self, task: TaskId) -> String {
         pod_name(self.cell, task).unwrap_or_else(|| self.cell.task_name(task))
     }
 
     /// Empties a node and returns the moves, or changes nothing and says why.
     fn drain(&mut self, row: usize) -> Result<Vec<(TaskId, usize)>, String> {
-        if CONTROL_PLANE.iter().any(|role| self.kube.nodes[row].labels.contains_key(*role)) {
+        if self.is_control_plane(row) {
             return Err("it is part of the control plane".to_owned());
         }
         if self.receiving.contains(&row) {
@@ -121,10 +254,7 @@ impl Drains<'_> {
             .map(|&it| (it, snapshot.placement(it).map(|at| at.gpu_devices)))
             .collect();
         let mut movers = snapshot.tasks_on(row).to_vec();
-        let is_daemon = |task| self.kube.live.pods.get(&task).is_some_and(|it| it.is_daemon);
-        movers.retain(|&task| {
-            !is_daemon(task) && !self.cell.is_tied(task) && !snapshot.is_terminating(task)
-        });
+        movers.retain(|&task| !self.goes_with_node(task));
         movers.sort_by_key(|&task| std::cmp::Reverse(snapshot.charged(task)));
         let allowed = self.after_evicting(&movers)?;
 

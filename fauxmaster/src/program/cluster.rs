@@ -1,18 +1,22 @@
 //! `fauxmaster fits` and `fauxmaster removable`: questions about a Kubernetes cluster as it stands in its dump.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use optimizer_search::budget::Budget;
 use scheduler::Policy;
 use terminal::{counted, grouped, table};
 use traces::{ReadOptions, Trace};
 
 use super::NAME;
 use crate::cli::{json, say};
+use crate::internal::interrupt;
 use crate::kube::capacity::capacity;
 use crate::kube::config::policy_by_name;
 use crate::kube::release_of;
-use crate::kube::scale_down::scale_down;
+use crate::kube::scale_down::scale_down_within;
+use crate::records::{CsvFile, defuse};
 use crate::table::table_of_reasons;
 use crate::{Start, notes};
 
@@ -55,6 +59,12 @@ pub(super) struct RemovableArgs {
     /// Also move pods without a controller, which you would have to create again.
     #[arg(long)]
     force: bool,
+    /// Budget of the search for a plan that frees more nodes: time (10s), or work (20steps); 0 keeps the policy's plan.
+    #[arg(long, value_name = "BUDGET", default_value = "20steps")]
+    budget: Budget,
+    /// File to write the moves to, as CSV.
+    #[arg(long, value_name = "FILE")]
+    moves: Option<PathBuf>,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -106,13 +116,30 @@ pub(super) fn fits(FitsArgs { pod, policy, cluster }: &FitsArgs) -> anyhow::Resu
 }
 
 pub(super) fn removable(
-    RemovableArgs { policy, force, cluster }: &RemovableArgs,
+    RemovableArgs { policy, force, budget, moves, cluster }: &RemovableArgs,
 ) -> anyhow::Result<ExitCode> {
     let trace = traces::load(
         &format!("manifests:{}", cluster.manifests),
         ReadOptions { lenient: cluster.lenient },
     )?;
-    let plan = scale_down(&trace.cell, &cluster.policy(policy, &trace)?, cluster.seed, *force);
+    let (placer, bar) = (cluster.policy(policy, &trace)?, interrupt::spinner("draining")?);
+    let plan = scale_down_within(&trace.cell, &placer, cluster.seed, *force, *budget);
+    bar.finish_and_clear();
+    if let Some(mut file) = moves.as_deref().map(CsvFile::create).transpose()? {
+        file.write(["pod", "from", "to", "frees"])?;
+        for it in &plan.moves {
+            let mut names = [&it.pod, &it.from, &it.to, &it.frees].map(String::clone);
+            names.iter_mut().for_each(defuse);
+            file.write(names)?;
+        }
+        file.finish()?;
+    }
+    let policy = plan.without_search.map_or(policy.clone(), |(nodes, moves)| {
+        let own = format!("{} with {}", counted(nodes, "node"), counted(moves, "move"));
+        format!(
+            "the search, whose pods have to be steered; {policy} alone (--budget 0) frees {own}"
+        )
+    });
     let mut text = format!(
         "{} of {} could be removed, with {} by {policy}",
         grouped(plan.removable.len()),
@@ -121,14 +148,14 @@ pub(super) fn removable(
     );
     for node in &plan.removable {
         text += &format!("\nremove {node}");
-        text.extend(
-            plan.moves
-                .iter()
-                .filter(|it| it.from == *node)
-                .map(|it| format!("\n    {} to {}", it.pod, it.to)),
-        );
+        text.extend(plan.moves.iter().filter(|it| it.frees == *node).map(|it| {
+            match it.from == *node {
+                true => format!("\n    {} to {}", it.pod, it.to),
+                false => format!("\n    {} from {} to {}, to make room", it.pod, it.from, it.to),
+            }
+        }));
     }
     text.extend(plan.kept.iter().map(|(node, reason)| format!("\nkeep {node}: {reason}")));
     say(NAME, &if cluster.json { json(&plan)? } else { text + &of_pending(plan.pending_count) });
-    Ok(ExitCode::from(u8::from(plan.removable.is_empty())))
+    Ok(interrupt::exit_code(NAME).unwrap_or(ExitCode::from(u8::from(plan.removable.is_empty()))))
 }

@@ -264,12 +264,15 @@ fn the_moves_of_a_scale_down_pass_the_filters_in_their_order() {
             let pods =
                 filters.cluster.pods_on(filters.cluster.node_by_name(node).unwrap()).to_vec();
             pods.iter().for_each(|&pod| filters.cluster.unbind(pod));
-            for it in plan.moves.iter().filter(|it| it.from == *node) {
+            for it in plan.moves.iter().filter(|it| it.frees == *node) {
                 let task = *filters
                     .pods
                     .keys()
                     .find(|&&task| fauxmaster::kube::pod_name(&cell, task).unwrap() == it.pod)
                     .unwrap();
+                if it.from != *node {
+                    filters.cluster.unbind(filters.pods[&task]);
+                }
                 let row = cell.machines.iter().position(|machine| machine.name == it.to).unwrap();
                 assert!(
                     filters.feasible(task).contains(&row) && !plan.removable.contains(&it.to),
@@ -378,7 +381,10 @@ fn removable_keeps_to_disruption_budgets_and_bare_pods() {
     };
     assert_eq!(plan(four_nodes(2, true), &[])["removable"], json!(["d", "a", "b"]));
     let limited = plan(four_nodes(1, true), &[]);
-    assert_eq!(limited["moves"], json!([{"pod": "default/on-a", "from": "a", "to": "c"}]));
+    assert_eq!(
+        limited["moves"],
+        json!([{"pod": "default/on-a", "frees": "a", "from": "a", "to": "c"}])
+    );
     assert_eq!(limited["kept"][0], json!(["b", "default/on-b would exceed its disruption budget"]));
     assert_eq!(plan(four_nodes(2, false), &[])["removable"], json!(["d"]));
     assert_eq!(plan(four_nodes(2, false), &["--force"])["removable"], json!(["d", "a", "b"]));

@@ -1,262 +1,237 @@
 //! The configuration bound: an LP over complete fillings of a machine, solved by column generation.
 //!
-//! The master LP minimises z. Variable x(t, f) is the number of machines of shape t with filling f.
-//! All tasks are in some filling, and at most z times the mix's machines of each shape are filled.
-//! New columns are the fillings with the highest total price at the duals (Gilmore and Gomory
-//! 1961), found by [`knapsack`](crate::knapsack). The prices used lie between the best so far and
-//! the duals (Wentges 1997), which keeps them from oscillating. Any prices give a bound, so the
-//! search may stop at any time.
-
-use std::collections::BTreeSet;
-
-use good_lp::{
-    DualValues, Expression, ProblemVariables, Solution, SolutionWithDual, SolverModel, constraint,
-    solvers::highs::highs, variable,
-};
+//! New columns are the fillings with the highest total price at the duals (Gilmore and Gomory 1961). The prices used lie
+//! between the best so far and the duals (Wentges 1997), which keeps them from oscillating. Any prices give a bound, so
+//! the search may stop at any time.
 
 use super::BoundError;
-use super::round::{Prices, certificate};
+use super::master::{Duals, Master};
+use super::round::{Prices, ValueProof, certificate};
 use crate::certificate::Certificate;
-use crate::knapsack::{Filling, Relaxed, relax, search};
-use crate::model::{Model, RESOURCE_COUNT};
+use crate::fillings::{Column, Fillings, weights};
+use crate::interrupt;
+use crate::knapsack::relax;
+use crate::model::Model;
 
 /// Limits of the search for prices.
 #[derive(Clone, Copy, Debug)]
 pub struct Effort {
     /// Maximum number of rounds of column generation.
     pub rounds: usize,
-    /// Maximum number of nodes in each search for a filling.
-    pub nodes: u32,
-    /// Relative gap at which the search ends: between the bound and what the known fillings need.
-    pub tolerance: f64,
+    /// Whether the search ends after about a second's work, and is left out where that cannot be enough.
+    pub is_cheap: bool,
 }
 
 impl Default for Effort {
     fn default() -> Self {
-        Self { rounds: 60, nodes: 20_000, tolerance: 1e-4 }
+        Self { rounds: 60, is_cheap: false }
     }
 }
 
-/// Maximum number of fillings that the search adds for each machine shape in a round.
-const FILLINGS_A_ROUND: usize = 8;
+/// All work of a cheap search, and that of each round of another, in looks at a task.
+const WORK: u64 = 120_000_000;
 
-/// Maximum number of columns in the master LP; the most expensive at the duals are dropped first.
-const COLUMNS_MAX: usize = 8000;
+/// Work of a round for finding columns, and for proving that there is no better one.
+const FINDING_WORK: u64 = 2_000_000;
+const PROVING_WORK: u64 = 20_000_000;
 
-/// A filling of a machine of one shape.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Column {
-    shape: usize,
-    filling: Filling,
+/// Work of a relaxed knapsack for each task shape: about the cells of its table.
+const KNAPSACK_WORK: u64 = 30_000;
+
+/// Most columns that a round adds.
+const COLUMNS_A_ROUND: usize = 400;
+
+/// Relative gap at which the search ends: between the bound and what the known fillings need.
+const TOLERANCE: f64 = 1e-4;
+
+/// Returns whether a model has few enough fillings to work with: few shapes, or few tasks on a machine. Our choice.
+pub(crate) fn has_few_fillings(model: &Model) -> bool {
+    let tasks: u64 = model.tasks.iter().map(|it| it.count).sum();
+    let machines: u64 = model.machines.iter().map(|it| it.count).sum();
+    let filled = model.loads().into_iter().fold(0.0, f64::max) * machines as f64;
+    let size = model.tasks.len() * model.machines.len();
+    size <= 64 || (size <= 1200 && tasks as f64 <= 5.0 * filled)
 }
 
-/// Duals of the master LP: prices by task shape, values by machine shape, and the objective.
-struct Duals {
-    prices: Vec<f64>,
-    values: Vec<f64>,
-    z: f64,
-}
-
-/// Returns the certificate for a mix of machines. It is never worse than `start`, whose prices the
-/// search begins with.
+/// Returns the certificate for a mix of machines, and the columns that were found. It is never worse than `start`, whose
+/// prices the search begins with.
 ///
 /// # Errors
 /// If the solver fails, as it does if a task fits on no machine of the mix.
-pub fn configuration(
+pub(crate) fn configuration(
     model: &Model,
     mix: &[u64],
     start: &Certificate,
     effort: Effort,
-) -> Result<Certificate, BoundError> {
-    let shapes: Vec<usize> = (0..mix.len()).filter(|&shape| mix[shape] > 0).collect();
-    let dearest = start.tasks.iter().map(|task| task.price).max().unwrap_or(1).max(1);
-    let mut best_prices: Vec<f64> =
-        start.tasks.iter().map(|task| float(task.price) / float(dearest)).collect();
-    let mut best = evaluate(model, mix, &best_prices);
-    let mut columns = first_columns(model, &shapes);
-    add_fillings(model, &shapes, &best_prices, &best.relaxed, effort, &mut columns);
-    let mut share_of_best = 0.5;
+) -> Result<(Certificate, Vec<Column>), BoundError> {
+    interrupt::monitor();
+    let shares: Vec<f64> =
+        mix.iter().map(|&it| it as f64 / mix.iter().sum::<u64>() as f64).collect();
+    let work_left = if effort.is_cheap { WORK } else { WORK.saturating_mul(effort.rounds as u64) };
+    let mut search = Search {
+        model,
+        master: Master::new(model, &shares),
+        shares,
+        work_left,
+        has_new_columns: false,
+    };
+    let (mut best, mut proven, mut share_of_best) = (search.scaled(duals_of(start)), None, 0.5);
     for _ in 0..effort.rounds {
-        let duals = master(model, mix, &columns)?;
-        if duals.z <= best.ratio * (1.0 + effort.tolerance) {
+        let solved = search.master.solve(&mut search.work_left);
+        let Some(duals) =
+            solved.map_err(|source| BoundError::of(model, mix, "configuration", source))?
+        else {
+            break;
+        };
+        let (least, most) = (search.total(&best), search.total(&duals));
+        let is_whole_number = mix.len() == 1 && model.pending_allowed == 0;
+        let is_settled = is_whole_number && most <= (least - TOLERANCE).ceil() + TOLERANCE;
+        if is_settled
+            || most <= least * (1.0 + TOLERANCE)
+            || search.work_left == 0
+            || interrupt::is_interrupted()
+        {
             break;
         }
-        let of_best: f64 = total(model, &best_prices);
-        let of_duals: f64 = total(model, &duals.prices);
-        let prices: Vec<f64> = best_prices
+        let between = |old: &[f64], new: &[f64]| {
+            old.iter()
+                .zip(new)
+                .map(|(old, new)| share_of_best * old + (1.0 - share_of_best) * new)
+                .collect()
+        };
+        let smoothed = Duals {
+            prices: between(&best.prices, &duals.prices),
+            values: between(&best.values, &duals.values),
+        };
+        if let Some((better, prices)) = search.price(smoothed, least) {
+            (best, proven) = (better, Some(prices));
+        }
+        share_of_best = match std::mem::take(&mut search.has_new_columns) {
+            true => 0.5,
+            false if share_of_best > 0.0 => 0.0,
+            false => break,
+        };
+    }
+    let method = "configuration";
+    let machines = |it: &Certificate| search.total(&search.scaled(duals_of(it)));
+    let found = proven
+        .map(|prices| certificate(model, method, &prices))
+        .filter(|it| machines(it) >= machines(start));
+    let found = found.unwrap_or_else(|| Certificate { method: method.to_owned(), ..start.clone() });
+    Ok((found, search.master.into_columns()))
+}
+
+fn duals_of(certificate: &Certificate) -> Duals {
+    Duals {
+        prices: certificate.tasks.iter().map(|it| it.price as f64).collect(),
+        values: certificate.machines.iter().map(|it| it.value as f64).collect(),
+    }
+}
+
+struct Search<'a> {
+    model: &'a Model,
+    /// The share of each shape among the machines.
+    shares: Vec<f64>,
+    master: Master,
+    work_left: u64,
+    has_new_columns: bool,
+}
+
+impl Search<'_> {
+    /// Scales duals so that the mean machine has the value 1.
+    fn scaled(&self, mut duals: Duals) -> Duals {
+        let mean: f64 =
+            duals.values.iter().zip(&self.shares).map(|(value, share)| value * share).sum();
+        duals
+            .prices
+            .iter_mut()
+            .chain(&mut duals.values)
+            .for_each(|it| *it = if mean > 0.0 { *it / mean } else { 0.0 });
+        duals
+    }
+
+    /// Returns the price of all tasks: for scaled duals, the machines that they need.
+    fn total(&self, duals: &Duals) -> f64 {
+        self.model
+            .tasks
             .iter()
             .zip(&duals.prices)
-            // Both price vectors are scaled to the same total price of all tasks.
-            .map(|(old, new)| {
-                share_of_best * old / of_best.max(f64::MIN_POSITIVE)
-                    + (1.0 - share_of_best) * new / of_duals.max(f64::MIN_POSITIVE)
-            })
-            .collect();
-        let found = evaluate(model, mix, &prices);
-        let count = columns.len();
-        add_fillings(model, &shapes, &prices, &found.relaxed, effort, &mut columns);
-        if columns.len() == count && share_of_best == 0.0 {
-            break;
-        }
-        if found.ratio > best.ratio {
-            (best, best_prices, share_of_best) = (found, prices, 0.5);
-        } else {
-            // Moves towards the duals, and in the end uses them alone.
-            share_of_best = if share_of_best < 0.05 { 0.0 } else { share_of_best / 2.0 };
-        }
-        thin_out(&mut columns, &duals);
+            .map(|(task, price)| task.count as f64 * price)
+            .sum()
     }
-    let prices = Prices {
-        tasks: best_prices,
-        multipliers: best.relaxed.iter().map(|relaxed| relaxed.multipliers).collect(),
-        knapsacks: best.relaxed.into_iter().map(|relaxed| relaxed.knapsack).collect(),
-    };
-    let found = certificate(model, "configuration", &prices);
-    // A knapsack in a coarse grid may be looser than the multipliers of `start`.
-    if ratio(model, mix, &found) >= ratio(model, mix, start) {
-        Ok(found)
-    } else {
-        Ok(Certificate { method: found.method, ..start.clone() })
-    }
-}
 
-/// Returns the share of a mix of machines that is needed at least by a certificate's values.
-fn ratio(model: &Model, mix: &[u64], certificate: &Certificate) -> f64 {
-    let prices = model.tasks.iter().zip(&certificate.tasks);
-    let total: f64 = prices.map(|(task, of)| float(task.count) * float(of.price)).sum();
-    let values = certificate.machines.iter().zip(mix);
-    let have: f64 = values.map(|(machine, &count)| float(machine.value) * float(count)).sum();
-    if have > 0.0 { total / have } else { 0.0 }
-}
-
-/// Bound that prices prove for a mix.
-struct Evaluated {
-    /// Relaxed knapsack of each machine shape.
-    relaxed: Vec<Relaxed>,
-    /// Share of the mix that is needed at least.
-    ratio: f64,
-}
-
-fn evaluate(model: &Model, mix: &[u64], prices: &[f64]) -> Evaluated {
-    let relaxed: Vec<Relaxed> = (0..mix.len()).map(|shape| relax(model, shape, prices)).collect();
-    let have: f64 = relaxed.iter().zip(mix).map(|(of, &count)| of.worth * float(count)).sum();
-    let ratio = if have > 0.0 { total(model, prices) / have } else { 0.0 };
-    Evaluated { relaxed, ratio }
-}
-
-fn total(model: &Model, prices: &[f64]) -> f64 {
-    model.tasks.iter().zip(prices).map(|(task, price)| float(task.count) * price).sum()
-}
-
-/// Returns fillings of a single task shape each, which give the master LP a solution.
-fn first_columns(model: &Model, shapes: &[usize]) -> BTreeSet<Column> {
-    let mut columns = BTreeSet::new();
-    for task in 0..model.tasks.len() {
-        let of = &model.tasks[task];
-        for &shape in shapes.iter().filter(|&&shape| model.fits(task, shape)) {
-            let capacity = model.machines[shape].capacity;
-            let fit = (0..RESOURCE_COUNT)
-                .filter(|&r| of.demand[r] > 0)
-                .map(|r| capacity[r] / of.demand[r])
-                .min()
-                .unwrap_or(of.count);
-            columns.insert(Column { shape, filling: vec![(task, fit.min(of.count))] });
-        }
-    }
-    columns
-}
-
-/// Adds fillings with a high total price: the relaxation's, if it fits on the machine, and several
-/// from the search, each without the task shapes of those before.
-fn add_fillings(
-    model: &Model,
-    shapes: &[usize],
-    prices: &[f64],
-    relaxed: &[Relaxed],
-    effort: Effort,
-    columns: &mut BTreeSet<Column>,
-) {
-    let all: Vec<u64> = model.tasks.iter().map(|task| task.count).collect();
-    for &shape in shapes {
-        let mut add = |mut filling: Filling| {
-            filling.sort_unstable();
-            if !filling.is_empty() {
-                columns.insert(Column { shape, filling });
-            }
+    /// Adds fillings whose price is above their machine's value. Returns the duals with the true values and their
+    /// proofs, if they need more machines than `to_beat`.
+    fn price(&mut self, mut duals: Duals, to_beat: f64) -> Option<(Duals, Prices)> {
+        let (model, shape_count) = (self.model, self.shares.len());
+        let are_exact: Vec<bool> =
+            (0..shape_count).map(|shape| self.find_columns(shape, &mut duals)).collect();
+        let mut prices = Prices {
+            tasks: duals.prices.clone(),
+            multipliers: vec![vec![0.0; model.resources.len()]; shape_count],
+            proofs: (0..shape_count)
+                .map(|shape| ValueProof::Enumeration(weights(model, shape)))
+                .collect(),
         };
-        if let Some(filling) = relaxed[shape].filling.clone() {
-            add(filling);
-        }
-        let mut left = all.clone();
-        for _ in 0..FILLINGS_A_ROUND {
-            let (_, filling) =
-                search(model, shape, prices, &left, &relaxed[shape].weights, effort.nodes);
-            for &(task, _) in &filling {
-                left[task] = 0;
+        for shape in (0..shape_count).filter(|&shape| !are_exact[shape]) {
+            if self.total(&self.scaled(duals.clone())) <= to_beat {
+                return None;
             }
-            add(filling);
+            if !self.find_best(shape, &mut duals) {
+                self.work_left =
+                    self.work_left.saturating_sub(KNAPSACK_WORK * model.tasks.len() as u64);
+                let relaxed = relax(model, shape, &duals.prices);
+                (duals.values[shape], prices.multipliers[shape]) =
+                    (relaxed.worth, relaxed.multipliers);
+                prices.proofs[shape] =
+                    relaxed.knapsack.map_or(ValueProof::Multipliers, ValueProof::Knapsack);
+                if let Some(mut filling) = relaxed.filling {
+                    filling.sort_unstable();
+                    self.has_new_columns |= self.master.add(Column { shape, filling });
+                }
+            }
         }
+        let duals = self.scaled(duals);
+        (self.total(&duals) > to_beat).then_some((duals, prices))
     }
-}
 
-fn master(model: &Model, mix: &[u64], columns: &BTreeSet<Column>) -> Result<Duals, BoundError> {
-    let mut variables = ProblemVariables::new();
-    let z = variables.add(variable().min(0));
-    let mut placed: Vec<Expression> = vec![Expression::default(); model.tasks.len()];
-    let mut filled: Vec<Expression> = vec![Expression::default(); mix.len()];
-    for Column { shape, filling } in columns {
-        // Variables are shares of the mix's machines of that shape.
-        let share = variables.add(variable().min(0));
-        filled[*shape].add_mul(1.0, share);
-        for &(task, count) in filling {
-            let of = float(count) * float(mix[*shape]) / float(model.tasks[task].count);
-            placed[task].add_mul(of, share);
+    /// Adds the best filling of each branch, so that the new columns differ, and raises the shape's value to the best
+    /// of all. Returns whether there is no better one.
+    fn find_columns(&mut self, shape: usize, duals: &mut Duals) -> bool {
+        let mut fillings = Fillings::new(self.model, shape, &duals.prices);
+        let count = fillings.branches().len();
+        let work = (FINDING_WORK / (count * self.shares.len()).max(1) as u64).max(8 * count as u64);
+        let (floor, mut found, mut is_exact) =
+            (duals.values[shape] * (1.0 + 1e-7), Vec::new(), true);
+        for branch in fillings.branches() {
+            let mut best = None;
+            is_exact &= fillings.visit(branch..branch + 1, floor, work, &mut |price, filling| {
+                best.insert((price, filling)).0
+            });
+            found.extend(best);
         }
+        self.work_left = self.work_left.saturating_sub(fillings.work);
+        found.sort_by(|a, b| b.0.total_cmp(&a.0));
+        for (price, filling) in found.into_iter().take(COLUMNS_A_ROUND.div_ceil(self.shares.len()))
+        {
+            duals.values[shape] = duals.values[shape].max(price);
+            self.has_new_columns |= self.master.add(Column { shape, filling });
+        }
+        is_exact
     }
-    let mut problem = variables.minimise(z).using(highs).set_threads(1);
-    let placed: Vec<_> =
-        placed.into_iter().map(|shares| problem.add_constraint(constraint!(shares >= 1))).collect();
-    let filled: Vec<_> =
-        filled.into_iter().map(|shares| problem.add_constraint(constraint!(shares <= z))).collect();
-    let solved = problem.solve();
-    let mut solution =
-        solved.map_err(|source| BoundError::of(model, mix, "configuration", source))?;
-    let z = solution.value(z);
-    let duals = solution.compute_dual();
-    Ok(Duals {
-        prices: placed
-            .into_iter()
-            .zip(&model.tasks)
-            .map(|(row, task)| duals.dual(row).max(0.0) / float(task.count))
-            .collect(),
-        values: filled
-            .into_iter()
-            .zip(mix)
-            .map(|(row, &count)| -duals.dual(row) / float(count.max(1)))
-            .collect(),
-        z,
-    })
-}
 
-/// Drops the columns that are most expensive at the duals, if there are too many.
-fn thin_out(columns: &mut BTreeSet<Column>, duals: &Duals) {
-    if columns.len() <= COLUMNS_MAX {
-        return;
+    /// Does the same with more work, for the best filling alone.
+    fn find_best(&mut self, shape: usize, duals: &mut Duals) -> bool {
+        let (mut fillings, mut best) = (Fillings::new(self.model, shape, &duals.prices), None);
+        let (floor, work) = (duals.values[shape], PROVING_WORK / self.shares.len() as u64);
+        let is_exact = fillings.visit(fillings.branches(), floor, work, &mut |price, filling| {
+            best.insert((price, filling)).0
+        });
+        self.work_left = self.work_left.saturating_sub(fillings.work);
+        if let Some((price, filling)) = best {
+            duals.values[shape] = price;
+            self.has_new_columns |= self.master.add(Column { shape, filling });
+        }
+        is_exact
     }
-    let cost = |column: &Column| {
-        let worth: f64 =
-            column.filling.iter().map(|&(task, count)| duals.prices[task] * float(count)).sum();
-        duals.values[column.shape] - worth
-    };
-    let mut by_cost: Vec<Column> = std::mem::take(columns).into_iter().collect();
-    by_cost.sort_by(|a, b| cost(a).total_cmp(&cost(b)).then_with(|| a.cmp(b)));
-    // Columns with a single task shape keep the master LP solvable.
-    let (cheap, dear) = by_cost.split_at(COLUMNS_MAX / 2);
-    columns.extend(cheap.iter().cloned());
-    columns.extend(dear.iter().filter(|column| column.filling.len() == 1).cloned());
-}
-
-#[expect(clippy::cast_precision_loss, reason = "a solver computes in floats")]
-fn float(amount: u64) -> f64 {
-    amount as f64
 }

@@ -9,12 +9,14 @@
 //! - *worth*: bounds how much worth can be placed on given machines, not the number of machines.
 
 mod configuration;
+mod master;
 mod round;
 mod transport;
 mod volume;
 mod worth;
 
-pub use configuration::{Effort, configuration};
+pub use configuration::Effort;
+pub(crate) use configuration::{configuration, has_few_fillings};
 pub use transport::transport;
 pub use volume::volume;
 pub use worth::{classes, worth};

@@ -3,7 +3,7 @@
 use crate::certificate::{
     Certificate, Knapsack, MachineValue, PRICE_MAX, TaskPrice, capacity, constraints, proven_value,
 };
-use crate::model::{Amounts, Model, RESOURCE_COUNT, UNLIMITED};
+use crate::model::{Amounts, Model, UNLIMITED};
 
 /// The highest price of a task is scaled to 2^PRICE_LOG2.
 const PRICE_LOG2: u32 = 36;
@@ -17,13 +17,22 @@ pub(crate) struct Prices {
     /// Price of each task shape, not negative.
     pub tasks: Vec<f64>,
     /// Price of each unit of each resource on each machine shape, not negative.
-    pub multipliers: Vec<[f64; RESOURCE_COUNT]>,
-    /// Knapsack that the verifier has to solve for each machine shape, if any.
-    pub knapsacks: Vec<Option<Knapsack>>,
+    pub multipliers: Vec<Vec<f64>>,
+    /// The proof for each machine shape.
+    pub proofs: Vec<ValueProof>,
+}
+
+/// How the verifier proves the value of a machine shape.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ValueProof {
+    Multipliers,
+    Knapsack(Knapsack),
+    /// With the weights of the resources.
+    Enumeration(Vec<u16>),
 }
 
 /// Rounds prices to a certificate and computes the machine values that they prove. On machine
-/// shapes without a knapsack, each price is lowered to what the multipliers cover.
+/// shapes with multipliers alone, each price is lowered to what the multipliers cover.
 pub(crate) fn certificate(model: &Model, method: &str, prices: &Prices) -> Certificate {
     let dearest = prices.tasks.iter().copied().fold(f64::MIN_POSITIVE, f64::max);
     debug_assert_eq!(PRICE_LOG2, 36);
@@ -44,8 +53,8 @@ pub(crate) fn certificate_in(
         .iter()
         .zip(&prices.multipliers)
         .map(|(machine, of)| {
-            let mut rounded = [0; RESOURCE_COUNT];
-            for r in 0..RESOURCE_COUNT {
+            let mut rounded = vec![0; of.len()];
+            for r in 0..of.len() {
                 if machine.capacity[r] != UNLIMITED {
                     rounded[r] = whole(of[r].max(0.0) * scale * unit).min(1 << 62);
                 }
@@ -61,7 +70,7 @@ pub(crate) fn certificate_in(
             .iter()
             .zip(&prices.tasks)
             .map(|(task, price)| TaskPrice {
-                demand: task.demand,
+                demand: task.demand.clone(),
                 constraints: constraints(model, task.rules),
                 price: whole(price.max(0.0) * scale).min(PRICE_MAX),
             })
@@ -70,34 +79,44 @@ pub(crate) fn certificate_in(
             .machines
             .iter()
             .zip(multipliers)
-            .zip(&prices.knapsacks)
-            .map(|((machine, multipliers), knapsack)| MachineValue {
-                capacity: capacity(machine.capacity),
+            .zip(&prices.proofs)
+            .map(|((machine, multipliers), proof)| MachineValue {
+                capacity: capacity(&machine.capacity),
                 value: u64::MAX,
                 multipliers,
-                knapsack: knapsack.clone(),
+                knapsack: if let ValueProof::Knapsack(it) = proof {
+                    Some(it.clone())
+                } else {
+                    None
+                },
+                enumeration: if let ValueProof::Enumeration(it) = proof {
+                    Some(it.clone())
+                } else {
+                    None
+                },
             })
             .collect(),
     };
-    for (shape, knapsack) in prices.knapsacks.iter().enumerate() {
-        if knapsack.is_none() {
+    for (shape, proof) in prices.proofs.iter().enumerate() {
+        if *proof == ValueProof::Multipliers {
             lower_prices(model, &mut certificate, shape);
         }
     }
     for shape in 0..model.machines.len() {
+        // An enumeration that is too long for the verifier proves nothing.
         certificate.machines[shape].value =
-            proven_value(model, &certificate, shape).expect("rounded to its ranges");
+            proven_value(model, &certificate, shape).unwrap_or(u64::MAX);
     }
     certificate
 }
 
 /// Lowers task prices to what the multipliers of a machine shape cover.
 fn lower_prices(model: &Model, certificate: &mut Certificate, shape: usize) {
-    let multipliers = certificate.machines[shape].multipliers;
+    let multipliers = &certificate.machines[shape].multipliers;
     for task in (0..model.tasks.len()).filter(|&task| model.fits(task, shape)) {
-        let demand = model.tasks[task].demand;
+        let demand = &model.tasks[task].demand;
         let covered: u128 =
-            (0..RESOURCE_COUNT).map(|r| u128::from(multipliers[r]) * u128::from(demand[r])).sum();
+            (0..demand.len()).map(|r| u128::from(multipliers[r]) * u128::from(demand[r])).sum();
         let most = u64::try_from(covered >> DENOMINATOR_LOG2).unwrap_or(u64::MAX);
         let price = &mut certificate.tasks[task].price;
         *price = (*price).min(most);

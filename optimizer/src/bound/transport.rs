@@ -10,9 +10,9 @@ use good_lp::{
 };
 
 use super::BoundError;
-use super::round::{Prices, certificate};
+use super::round::{Prices, ValueProof, certificate};
 use crate::certificate::Certificate;
-use crate::model::{Model, RESOURCE_COUNT, UNLIMITED};
+use crate::model::{Model, UNLIMITED};
 
 /// Returns the certificate for a mix of machines (a count for each shape). It is tightest for this
 /// mix and holds for any.
@@ -24,8 +24,7 @@ pub fn transport(model: &Model, mix: &[u64]) -> Result<Certificate, BoundError> 
     let z = variables.add(variable().min(0));
     let machines: Vec<usize> = (0..mix.len()).filter(|&t| mix[t] > 0).collect();
     let mut placed: Vec<Expression> = vec![Expression::default(); model.tasks.len()];
-    let mut used: Vec<[Expression; RESOURCE_COUNT]> =
-        mix.iter().map(|_| std::array::from_fn(|_| Expression::default())).collect();
+    let mut used = vec![vec![Expression::default(); model.resources.len()]; mix.len()];
     // Amounts are fractions of what the machines of a shape have, and tasks are fractions of their
     // shape, so that all coefficients are near 1.
     for (s, task) in model.tasks.iter().enumerate() {
@@ -61,8 +60,8 @@ pub fn transport(model: &Model, mix: &[u64]) -> Result<Certificate, BoundError> 
             .zip(&model.tasks)
             .map(|(row, task)| duals.dual(row) / float(task.count))
             .collect(),
-        multipliers: vec![[0.0; RESOURCE_COUNT]; mix.len()],
-        knapsacks: vec![None; mix.len()],
+        multipliers: vec![vec![0.0; model.resources.len()]; mix.len()],
+        proofs: vec![ValueProof::Multipliers; mix.len()],
     };
     for (t, r, row) in capacities {
         let have = float(model.machines[t].capacity[r]) * float(mix[t]);
@@ -75,8 +74,8 @@ pub fn transport(model: &Model, mix: &[u64]) -> Result<Certificate, BoundError> 
 
 /// Returns the resources of which a machine shape states a positive amount.
 pub(super) fn constrained(model: &Model, machine: usize) -> impl Iterator<Item = usize> {
-    let capacity = model.machines[machine].capacity;
-    (0..RESOURCE_COUNT).filter(move |&r| capacity[r] != UNLIMITED && capacity[r] > 0)
+    let capacity = &model.machines[machine].capacity;
+    (0..capacity.len()).filter(move |&r| capacity[r] != UNLIMITED && capacity[r] > 0)
 }
 
 /// Sets the multipliers of machine shapes that the mix lacks, so that the certificate holds for any

@@ -17,10 +17,10 @@ use good_lp::{
 };
 
 use super::BoundError;
-use super::round::{Prices, certificate_in};
+use super::round::{Prices, ValueProof, certificate_in};
 use super::transport::constrained;
 use crate::certificate::{Certificate, WORTH_LOG2};
-use crate::model::{Model, RESOURCE_COUNT, WorthClass};
+use crate::model::{Model, WorthClass};
 use crate::objective::{BAND_COUNT, Objective, level};
 
 /// Groups tasks into classes of equal shape and worth. `tasks` are those that the model was made
@@ -83,8 +83,7 @@ pub fn worth(
         placed[class.shape].add_mul(of_shape, share);
         total.add_mul(float(class.count) * value(class) / most, share);
     }
-    let mut used: Vec<[Expression; RESOURCE_COUNT]> =
-        mix.iter().map(|_| std::array::from_fn(|_| Expression::default())).collect();
+    let mut used = vec![vec![Expression::default(); model.resources.len()]; mix.len()];
     for (s, task) in model.tasks.iter().enumerate() {
         for &t in machines.iter().filter(|&&t| model.fits(s, t)) {
             let share = variables.add(variable().min(0));
@@ -118,8 +117,8 @@ pub fn worth(
             .zip(&model.tasks)
             .map(|(row, task)| duals.dual(row).abs() * most / float(task.count))
             .collect(),
-        multipliers: vec![[0.0; RESOURCE_COUNT]; mix.len()],
-        knapsacks: vec![None; mix.len()],
+        multipliers: vec![vec![0.0; model.resources.len()]; mix.len()],
+        proofs: vec![ValueProof::Multipliers; mix.len()],
     };
     for (t, r, row) in capacities {
         let have = float(model.machines[t].capacity[r]) * float(mix[t]);

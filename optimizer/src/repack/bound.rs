@@ -56,6 +56,9 @@ pub(crate) fn bounds(board: &Board<'_>, candidates: &[(u64, usize)]) -> Bounds {
         })
         .count();
     let mut failures = Vec::new();
+    if board.opens_machines() {
+        return Bounds { by_moves, by_volume: None, by_prices: None, failures };
+    }
     let by_prices = by_prices(board, candidates).map_or_else(
         |error| {
             failures.push(error.to_string());
@@ -68,7 +71,12 @@ pub(crate) fn bounds(board: &Board<'_>, candidates: &[(u64, usize)]) -> Bounds {
 
 fn by_volume(board: &Board<'_>) -> Option<usize> {
     let rows = 0..board.row_count();
-    if rows.clone().any(|row| board.free(row).iter().any(|&free| free < 0)) {
+    // Pods that go with their node need no room, and a node that is kept takes pods although it has none.
+    if rows.clone().any(|row| {
+        board.tasks_on(row).count() < board.snapshot().tasks_on(row).len()
+            || board.receives(row) != board.is_in_use(row)
+    }) || rows.clone().any(|row| board.is_overloaded(row))
+    {
         return None;
     }
     let in_use = rows.filter(|&row| board.is_in_use(row)).count();
@@ -95,7 +103,7 @@ fn rows(board: &Board<'_>, candidates: &[(u64, usize)]) -> Vec<Row> {
         amounts: candidates.iter().map(|&(weight, _)| weight).collect(),
         most: u128::from(board.limit_left()),
     }];
-    let in_use: Vec<usize> = (0..board.row_count()).filter(|&row| board.is_in_use(row)).collect();
+    let in_use: Vec<usize> = (0..board.row_count()).filter(|&row| board.receives(row)).collect();
     for r in 0..RESOURCE_COUNT {
         let free = |row: usize| u64::try_from(board.free(row)[r]).unwrap_or(0);
         // A machine that does not state the resource takes any amount.
@@ -103,8 +111,10 @@ fn rows(board: &Board<'_>, candidates: &[(u64, usize)]) -> Vec<Row> {
             continue;
         }
         let used = |row: usize| -> u64 {
-            let on = board.snapshot().tasks_on(row).iter();
-            on.map(|&task| u64::try_from(board.info(task).demand[r]).unwrap_or(0)).sum()
+            board
+                .tasks_on(row)
+                .map(|task| u64::try_from(board.info(task).demand[r]).unwrap_or(0))
+                .sum()
         };
         if in_use.iter().all(|&row| used(row) == 0) {
             continue;

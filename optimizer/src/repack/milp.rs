@@ -19,14 +19,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{JobId, TaskId};
 use good_lp::{
-    Expression, ProblemVariables, ResolutionError, Solution, SolutionStatus, SolverModel, Variable,
-    constraint, solvers::highs::highs, variable,
+    Expression, ProblemVariables, ResolutionError, Solution, SolverModel, Variable, constraint,
+    solvers::highs::highs, variable,
 };
 use optimizer_search::repack::board::{Board, float};
-use optimizer_search::repack::empty::{Choice, Group, Neighbourhood};
+use optimizer_search::repack::empty::{Choice, Group, Neighbourhood, together};
 use rand::{Rng, RngExt};
 
 use crate::model::RESOURCE_COUNT;
+use crate::solver::limited;
 
 /// Number of machines offered to each kind because they are the fullest that take it. Our guess,
 /// like the next.
@@ -38,6 +39,9 @@ const RANDOM: usize = 3;
 /// Maximum number of branch-and-bound nodes. This limits work, not time, so that the answer is the
 /// same everywhere.
 const NODES: i32 = 200;
+
+/// Maximum size of a program, which bounds the work at each node. Greedy takes the place of a larger one.
+const VARIABLES_MAX: usize = 600;
 
 /// Kind of a task: its shape, and also its job if that has rules on placement or limits on
 /// disruption. The program treats all tasks of a kind alike.
@@ -78,6 +82,9 @@ pub(crate) fn solve(
             }
         }
     }
+    if flows.len() > VARIABLES_MAX {
+        return Ok(together(board, of.rows, random));
+    }
     let weights: BTreeMap<usize, u64> =
         of.rows.iter().map(|&row| (row, board.weight_of_row(row))).collect();
     // All weights together count less than one machine.
@@ -86,15 +93,7 @@ pub(crate) fn solve(
     for (row, &emptied) in &emptied {
         objective.add_mul(1.0 - part * unsigned(weights[row]), emptied);
     }
-    let mut problem = variables
-        .maximise(objective)
-        .using(highs)
-        .set_threads(1)
-        .set_option("mip_max_nodes", NODES)
-        .set_option("random_seed", 1);
-    if let Some(seconds) = of.seconds {
-        problem = problem.set_time_limit(seconds.max(0.01));
-    }
+    let mut problem = limited(variables.maximise(objective).using(highs), NODES, of.seconds);
 
     for (&kind, by_row) in &tasks {
         let mut balance = Expression::default();
@@ -117,7 +116,10 @@ pub(crate) fn solve(
     problem.add_constraint(constraint!(spent <= most + 1e-9));
     add_disruptions(board, &mut problem, of.rows, &emptied);
 
-    let solution = problem.solve()?;
+    let solution = match problem.solve() {
+        Err(ResolutionError::Other("NoSolutionFound")) => return Ok(Choice::default()),
+        solved => solved?,
+    };
     let chosen: Vec<usize> = emptied
         .iter()
         .filter(|&(_, &emptied)| solution.value(emptied) > 0.5)
@@ -140,7 +142,7 @@ pub(crate) fn solve(
             }
         }
     }
-    Ok(Choice { groups, is_cut_short: matches!(solution.status(), SolutionStatus::TimeLimit) })
+    Ok(Choice { groups })
 }
 
 /// Adds the constraints on room: on each offered machine, and that an emptied machine takes no
@@ -237,7 +239,7 @@ fn hosts(
     let info = *board.info(task);
     let from = board.snapshot().placement(task).map(|placement| placement.row);
     let mut will_do: Vec<usize> = (0..board.row_count())
-        .filter(|&row| board.may_fit(&info, row) && board.is_in_use(row))
+        .filter(|&row| board.may_fit(&info, row) && board.receives(row))
         .collect();
     // Another task of the kind may go to the machine of the first task, unless they must be on
     // different machines.
@@ -251,7 +253,7 @@ fn hosts(
     }
     let mut chosen: BTreeSet<usize> = BTreeSet::new();
     for &host in of.hosts {
-        if board.may_fit(&info, host) && board.is_in_use(host) && takes(board, host) {
+        if board.may_fit(&info, host) && board.receives(host) && takes(board, host) {
             chosen.insert(host);
         }
     }

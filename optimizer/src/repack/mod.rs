@@ -1,11 +1,12 @@
 //! Defragments a running cell: plans the migrations that free the most whole machines or the most
-//! stranded resources.
+//! stranded resources, or relieve overloaded machines.
 //!
 //! In: a state of a cell (recorded, or packed from scratch), and a limit on the number or cost of
 //! moves. Out: moves, and bounds on the gain of any plan. The moves are in an order in which every
 //! step fits while the task is still at its old place, so that it may be started at the new one
 //! first. No task moves twice, limits on disruption count the whole plan as a single moment, and an
-//! empty machine takes nothing. Allocs, tasks in them, tasks tied to their machine and tasks on
+//! empty machine takes tasks only from given or overloaded ones.
+//! Allocs, tasks in them, tasks tied to their machine and tasks on
 //! unknown machines stay. A recorded state may be over-committed: its machines may be emptied too,
 //! but they only take what fits.
 //!
@@ -20,16 +21,19 @@ use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use cell::{JobKind, TaskId};
+use fauxmaster::internal::drain_scope;
 use fauxmaster::workload::{Purpose, generator};
 use fauxmaster::{PackOptions, pack, stranding};
 use optimizer_search::repack::board::Board;
 pub use optimizer_search::repack::{Goal, Limit};
-use optimizer_search::repack::{blocked, empty, reason, strand};
+use optimizer_search::repack::{Scope, blocked, empty, reason, relieve, strand};
 use rand::seq::SliceRandom;
 use scheduler::{Draft, Slot, Snapshot};
 use traces::Trace;
 
 use crate::budget::Budget;
+use crate::interrupt;
+use crate::placements::Placements;
 use crate::report::{MoveReport, RepackReport, StateReport};
 
 /// State to start from.
@@ -57,6 +61,10 @@ pub struct RepackOptions {
     pub limit: Limit,
     /// Budget for improving greedy's plan.
     pub budget: Budget,
+    /// If there are any: the names of the only machines to empty.
+    pub only: Vec<String>,
+    /// Share of its CPU and RAM above which a machine is overloaded and takes no task.
+    pub max_load: Option<f64>,
 }
 
 /// Returns the state that a repacking starts from.
@@ -100,11 +108,23 @@ pub fn start<'t>(trace: &'t Trace, options: &RepackOptions) -> anyhow::Result<Sn
 /// from.
 pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackReport> {
     let began = Instant::now();
+    let mut scope = Scope::asked(&trace.cell, options.goal, &options.only, options.max_load)
+        .map_err(anyhow::Error::msg)?;
     let start = start(trace, options)?;
+    scope.only = (0..start.machine_count())
+        .filter(|&row| scope.only.contains(&start.slot(row).machine.index()))
+        .collect();
+    let scope = Scope {
+        only: scope.only,
+        headroom: scope.headroom,
+        ..drain_scope(&start, &options.pack.pass(options.pack.seed))
+    };
     let mut report = describe(&start, options);
-    let mut board = Board::new(start.clone(), options.limit);
+    let mut board = Board::new(start.clone(), options.goal, options.limit, scope.clone());
+    report.before.machines_empty = empty_count(&board);
     let gains = match options.goal {
         Goal::Machines => free_machines(&mut board, options, &mut report),
+        Goal::Overload => relieve_machines(&mut board, options, &mut report),
         Goal::Stranded => {
             let most = machines(strand::most_to_gain(&board));
             let gains = strand::descend(&mut board);
@@ -116,7 +136,11 @@ pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackRe
     };
     check(&start, &board);
     let end = board.snapshot();
-    report.after = state(end);
+    report.after = StateReport { machines_empty: empty_count(&board), ..state(end) };
+    if trace.cell.kube.is_some() && !options.pack.policy.has_usual_filters() {
+        report.failures.push("the moves keep Kubernetes' usual filters, not the profile's; `fauxmaster removable` keeps both".to_owned());
+    }
+    report.placements = Placements::after(&start, end, &[]);
     report.upper_bound = report.upper_bounds.values().copied().fold(f64::INFINITY, f64::min);
     report.gap =
         if report.upper_bound > 0.0 { 1.0 - report.gain / report.upper_bound } else { 0.0 };
@@ -135,15 +159,26 @@ pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackRe
     report.move_count = report.moves.len();
     report.cost = thousandths(board.cost());
     report.gain_per_move = report.gain / count(report.move_count.max(1));
-    if options.goal == Goal::Machines {
-        report.blocked = blocked::blocked(&mut board);
+    let groups = blocked::blocked(&mut board, options.goal);
+    let left: Vec<String> = scope
+        .only
+        .iter()
+        .filter(|&&row| board.is_in_use(row))
+        .map(|&row| name(&start, row))
+        .collect();
+    let is_reached = board.opens_machines() && groups.is_empty();
+    if report.moves.is_empty() && !is_reached {
+        report.reason = Some(reason(options.goal, groups.clone()));
+    } else if options.goal == Goal::Overload && !is_reached {
+        report.reason = Some(format!(
+            "the plan leaves {} overloaded",
+            terminal::counted(groups.values().sum::<usize>(), "machine")
+        ));
+    } else if !left.is_empty() {
+        report.reason = Some(format!("no plan was found that also empties {}", left.join(", ")));
     }
-    if report.moves.is_empty() {
-        let groups = match options.goal {
-            Goal::Machines => report.blocked.clone(),
-            Goal::Stranded => blocked::blocked_tasks(&board),
-        };
-        report.reason = Some(reason(options.goal, groups));
+    if options.goal != Goal::Stranded {
+        report.blocked = groups;
     }
     report.seconds = began.elapsed().as_secs_f64();
     Ok(report)
@@ -159,7 +194,7 @@ fn free_machines(
     let bounds = bound::bounds(board, &candidates);
     let greedy = empty::greedy(board, &candidates);
     let greedy_count = greedy.len();
-    let mut meter = options.budget.start();
+    let mut meter = interrupt::meter(options.budget);
     let mut random = generator(options.pack.seed, Purpose::Search, 0);
     let most = bounds.least();
     let solve: empty::Solve<_> =
@@ -177,8 +212,29 @@ fn free_machines(
     for (name, bound) in others {
         report.upper_bounds.extend(bound.map(|bound| (name, count(bound))));
     }
-    let mut gains = Vec::with_capacity(board.steps().len());
-    for group in &found.groups {
+    gains(&found.groups)
+}
+
+/// Plans the moves that relieve overloaded machines; returns the gain of each move.
+fn relieve_machines(
+    board: &mut Board<'_>,
+    options: &RepackOptions,
+    report: &mut RepackReport,
+) -> Vec<f64> {
+    report.upper_bounds.insert("overloaded", count(relieve::overloaded(board).len()));
+    report.upper_bounds.extend(report.max_moves.map(|most| ("moves", count(most))));
+    let mut groups = relieve::greedy(board);
+    report.greedy_gain = count(groups.len());
+    let mut meter = interrupt::meter(options.budget);
+    groups.extend(relieve::search(board, &mut meter));
+    (report.gain, report.steps) = (count(groups.len()), meter.steps());
+    gains(&groups)
+}
+
+/// Returns the gain of each move: 1 for the last of a group.
+fn gains(groups: &[empty::Group]) -> Vec<f64> {
+    let mut gains = Vec::new();
+    for group in groups {
         gains.extend(std::iter::repeat_n(0.0, group.moves.len().saturating_sub(1)));
         gains.extend((!group.moves.is_empty()).then_some(1.0));
     }
@@ -224,6 +280,8 @@ fn describe(start: &Snapshot<'_>, options: &RepackOptions) -> RepackReport {
         churn,
         accounting: options.pack.accounting.name(),
         seed: options.pack.seed,
+        placements: Placements::default(),
+        max_load: options.max_load,
         max_moves,
         max_move_cost,
         budget: options.budget.to_string(),
@@ -247,6 +305,11 @@ fn describe(start: &Snapshot<'_>, options: &RepackOptions) -> RepackReport {
         seconds: 0.0,
         failures: Vec::new(),
     }
+}
+
+/// Counts the machines without tasks, but for pods that go with their node.
+fn empty_count(board: &Board<'_>) -> usize {
+    (0..board.row_count()).filter(|&row| !board.is_in_use(row)).count()
 }
 
 fn state(of: &Snapshot<'_>) -> StateReport {

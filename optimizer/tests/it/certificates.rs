@@ -2,7 +2,7 @@
 
 use optimizer::bound::Effort;
 use optimizer::certificate::{Certificate, Flaw, Knapsack, verify};
-use optimizer::model::Model;
+use optimizer::model::{Detail, Model};
 use optimizer::proof::Proofs;
 use proptest::prelude::{any, prop_assert, prop_assert_eq};
 use proptest::{prop_assume, proptest};
@@ -14,7 +14,7 @@ use crate::small::{cases, trace, traces};
 
 fn model(trace: &Trace) -> Model {
     let tasks: Vec<cell::TaskId> = trace.cell.tasks().map(|(id, _, _)| id).collect();
-    Model::of(&trace.cell, &tasks, Accounting::Limits, 0, &|_| true)
+    Model::of(&trace.cell, &tasks, Accounting::Limits, 0, &|_| true, Detail::Rules)
 }
 
 fn small() -> Model {
@@ -101,6 +101,7 @@ fn numbers_out_of_range_are_found_out() {
     check(&|other| other.denominator_log2 = 63);
     check(&|other| other.tasks[0].price = u64::MAX);
     check(&|other| other.machines[0].multipliers[0] = u64::MAX);
+    check(&|other| other.machines[0].enumeration = Some(vec![1]));
     // A machine that states no disk has an unlimited amount of it.
     check(&|other| other.machines[0].multipliers[2] = 1);
     check(&|other| other.machines[0].knapsack = Some(Knapsack { resource: 6, unit: 1 }));
@@ -130,7 +131,8 @@ proptest! {
             certificate.machines.iter_mut().zip(multipliers.chunks(6).zip(knapsacks))
         {
             // Machines state no disk and have no GPU.
-            machine.multipliers = [of[0], of[1] * 1000, 0, of[3], of[4], of[5]];
+            machine.multipliers = vec![of[0], of[1] * 1000, 0, of[3], of[4], of[5]];
+            machine.multipliers.resize(model.resources.len(), of[2]);
             machine.knapsack = knapsack.map(|is_ram| Knapsack {
                 resource: usize::from(is_ram),
                 unit: if is_ram { 1 } else { 700 },
@@ -153,6 +155,16 @@ proptest! {
             certificate.machines[shape].value = u64::MAX;
         }
         prop_assert_eq!(verify(&model, &certificate).err(), None);
+        // An enumeration proves the true value, whatever its weights.
+        for shape in 0..model.machines.len() {
+            let truth = dearest(&model, &certificate, shape);
+            let weights = multipliers[..model.resources.len()].iter().map(|&it| u16::try_from(1 + it * 9).unwrap());
+            certificate.machines[shape].enumeration = Some(weights.collect());
+            for value in truth.saturating_sub(1)..=truth {
+                certificate.machines[shape].value = value;
+                prop_assert_eq!(verify(&model, &certificate).is_ok(), value == truth);
+            }
+        }
     }
 }
 
@@ -163,23 +175,23 @@ fn dearest(model: &Model, certificate: &Certificate, shape: usize) -> u64 {
         certificate: &Certificate,
         shape: usize,
         task: usize,
-        free: [u64; 6],
+        free: &[u64],
     ) -> u64 {
         if task == model.tasks.len() {
             return 0;
         }
         let mut best = 0;
-        let mut free = free;
+        let mut free = free.to_vec();
         for count in 0..=model.tasks[task].count {
             let price = certificate.tasks[task].price * count;
-            best = best.max(price + most(model, certificate, shape, task + 1, free));
-            let demand = model.tasks[task].demand;
-            if !model.fits(task, shape) || (0..6).any(|r| demand[r] > free[r]) {
+            best = best.max(price + most(model, certificate, shape, task + 1, &free));
+            let demand = &model.tasks[task].demand;
+            if !model.fits(task, shape) || (0..free.len()).any(|r| demand[r] > free[r]) {
                 break;
             }
-            (0..6).for_each(|r| free[r] -= demand[r]);
+            (0..free.len()).for_each(|r| free[r] -= demand[r]);
         }
         best
     }
-    most(model, certificate, shape, 0, model.machines[shape].capacity)
+    most(model, certificate, shape, 0, &model.machines[shape].capacity)
 }

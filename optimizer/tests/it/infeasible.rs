@@ -237,7 +237,7 @@ fn an_lp_without_a_solution_names_the_blocking_constraints() {
     let trace = trace(&machines, &[], &[job("j", 2, json!({"limit": {"cpu": 3}}))]);
     let options = options(Accounting::Limits, 0.0);
     let compaction = Compaction::new(&trace, &options).unwrap();
-    let (model, _) = model_of(&compaction, options.accounting);
+    let (model, _) = model_of(&compaction, &options);
     let count_of = |of: &dyn Fn(u64) -> bool| -> Vec<u64> {
         model.machines.iter().map(|m| if of(m.capacity[0]) { m.count } else { 0 }).collect()
     };

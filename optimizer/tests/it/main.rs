@@ -4,9 +4,13 @@
 #![expect(clippy::unwrap_used, reason = "tests, but for their helpers, may anyway")]
 
 mod batch;
+mod budgets;
 mod certificates;
+mod checker;
+mod hard_cases;
 mod infeasible;
 mod installed;
+mod outside;
 mod pack;
 mod preempt;
 mod program;

@@ -18,7 +18,7 @@ fn examples() -> String {
     format!("cell:{}/../examples/constraints", env!("CARGO_MANIFEST_DIR"))
 }
 
-fn json(output: &Output) -> Value {
+pub(crate) fn json(output: &Output) -> Value {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
@@ -43,6 +43,15 @@ fn bad_input_is_refused_in_one_line() {
     check_refused(&["bound", "--pending-allowance", "1.5"], "at least 0 and below 1");
     check_refused(&["bound", "--trace", "nowhere"], "nowhere");
     check_refused(&["compact", "--against", "best-fit,worst"], "worst");
+    let repack = ["repack", "--trace", &examples(), "--quiet", "--max-moves", "5"];
+    for (more, part) in [
+        (&["--empty", "none", "--placements", "a.csv"][..], "no machine is called \"none\""),
+        (&["--empty", "m", "--goal", "overload"], "does not go with"),
+        (&["--max-load", "0"], "above 0"),
+        (&["--moves", "no/folder.csv"], "cannot write"),
+    ] {
+        check_refused(&[&repack, more].concat(), part);
+    }
     check_refused(&["serve", "--cell", "nowhere"], "HOST:PORT");
     check_refused(&["serve", "--budget", "1s", "--patience", "1s"], "--patience is 2s to 60s");
     check_refused(&["replay", "--budget", "500ms"], "500steps");
@@ -69,8 +78,8 @@ fn verify_refuses_foreign_and_damaged_certificates() {
     assert!(optimizer(folder.path(), &[&["verify"], &google[..]].concat()).status.success());
     check(&["--trace", &examples()], "another workload");
     let text = std::fs::read_to_string(&file).unwrap();
-    std::fs::write(&file, text.replacen("\"version\":1", "\"version\":2", 1)).unwrap();
-    check(&[], "version 2");
+    std::fs::write(&file, text.replacen("\"version\":2", "\"version\":3", 1)).unwrap();
+    check(&[], "version 3");
     let mut lowered: Value = serde_json::from_str(&text).unwrap();
     let value = &mut lowered["certificates"][0]["machines"][4]["value"];
     *value = (value.as_u64().unwrap() - 1).into();

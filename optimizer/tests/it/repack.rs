@@ -31,6 +31,8 @@ fn options(goal: Goal, limit: Limit, budget: Budget) -> RepackOptions {
         goal,
         limit,
         budget,
+        only: Vec::new(),
+        max_load: None,
     }
 }
 

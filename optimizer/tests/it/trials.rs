@@ -36,7 +36,7 @@ fn check_trials(trace: &Trace, pending_allowance: f64) -> Result<Option<usize>, 
     };
     let options = options(pending_allowance, Some(greedy.clones));
     let compaction = Compaction::new(trace, &options).unwrap();
-    let (model, may_wait) = model_of(&compaction, options.accounting);
+    let (model, may_wait) = model_of(&compaction, &options);
     let proofs = Proofs::search(&model, Effort::default());
     prop_assert_eq!(&proofs.failures, &Vec::<String>::new());
     let mut off = 0;
@@ -61,7 +61,7 @@ fn check_trials(trace: &Trace, pending_allowance: f64) -> Result<Option<usize>, 
             Problem::new(cell, compaction.tasks(), options.accounting, &model, prices, &may_wait);
         let mut meter = Budget::Steps(3000).start();
         let mut random = generator(1, Purpose::Search, trial);
-        let end = shrink(&problem, &plan.end, machines, 0, &mut meter, &mut random).end;
+        let end = shrink(&problem, &plan.end, &proofs, 0, &mut meter, &mut random).end;
         let found = end.machine_count();
         prop_assert!(truth <= found && found <= greedy_machines);
         prop_assert_eq!(end.check_sums(), None);
@@ -95,6 +95,7 @@ proptest! {
     fn bounds_hold_with_a_quarter_of_the_tasks_pending(trace in traces()) {
         let off = check_trials(&trace, 0.25)?;
         prop_assume!(off.is_some());
+        prop_assert_eq!(off, Some(0));
     }
 }
 
@@ -118,7 +119,7 @@ fn the_search_finds_what_greedy_does_not() {
 fn bounds(trace: &Trace) -> Vec<(String, Option<usize>)> {
     let options = options(0.0, Some(1));
     let compaction = Compaction::new(trace, &options).unwrap();
-    let (model, _) = model_of(&compaction, options.accounting);
+    let (model, _) = model_of(&compaction, &options);
     let order = Slot::all(compaction.cell());
     let proofs = Proofs::search(&model, Effort::default());
     assert_eq!(proofs.failures, Vec::<String>::new());
@@ -164,7 +165,7 @@ proptest! {
         // of machines either may prove more.
         let options = options(0.0, Some(1));
         let compaction = Compaction::new(&trace, &options).unwrap();
-        let (model, _) = model_of(&compaction, options.accounting);
+        let (model, _) = model_of(&compaction, &options);
         let mix: Vec<u64> = model.machines.iter().map(|machine| machine.count).collect();
         let proofs = Proofs::search(&model, Effort::default());
         let ratio = |wanted: &str| {
@@ -198,13 +199,13 @@ fn tasks_that_no_refill_may_move_are_counted_by_reason() {
     let trace = crate::infeasible::trace(&machines, &sets, &jobs);
     let options = options(0.0, Some(1));
     let compaction = Compaction::new(&trace, &options).unwrap();
-    let (model, may_wait) = model_of(&compaction, options.accounting);
+    let (model, may_wait) = model_of(&compaction, &options);
     let proofs = Proofs::search(&model, Effort::default());
     let (tasks, prices) = (compaction.tasks(), proofs.prices().unwrap());
     let cell = compaction.cell();
     let problem = Problem::new(cell, tasks, options.accounting, &model, prices, &may_wait);
     // A compaction leaves out tied tasks.
-    let expected = HeldCount { spread: 2, allocs: 4, ..HeldCount::default() };
+    let expected = HeldCount { allocs: 4, ..HeldCount::default() };
     assert_eq!(problem.held_count(), expected);
     let held: Vec<(&str, Option<Held>)> = cell
         .tasks()
@@ -214,7 +215,7 @@ fn tasks_that_no_refill_may_move_are_counted_by_reason() {
     let expected = [
         ("set", Some(Held::Allocs)),
         ("free", None),
-        ("spread", Some(Held::Spread)),
+        ("spread", None),
         ("in-allocs", Some(Held::Allocs)),
         ("tied", Some(Held::Tied)),
         ("gpu", None),

@@ -13,7 +13,7 @@ use cell::TaskId;
 use rand::Rng;
 use scheduler::{Draft, PassOptions, Plan, Snapshot, pass};
 
-use crate::budget::Budget;
+use crate::budget::{Budget, Monitor};
 use crate::objective::{Objective, Score};
 use crate::part::Solver;
 use crate::search::Search;
@@ -77,9 +77,10 @@ pub fn plan<'c>(
     objective: &Objective<'c>,
     options: &BatchOptions,
     solver: Solver,
+    monitor: &'static Monitor,
     random: &mut impl Rng,
 ) -> Batched<'c> {
-    let mut meter = options.budget.start();
+    let mut meter = options.budget.start().monitored(monitor);
     let greedy_pass = pass(start, tasks, &options.pass);
     let greedy_end = match options.max_victims {
         Some(max) => carried_out(start, &greedy_pass, max),
@@ -87,6 +88,7 @@ pub fn plan<'c>(
     };
     let greedy_seconds = meter.elapsed().as_secs_f64();
     let mut state = State::between(start, greedy_end, objective.clone());
+    state.knows_rules = start.cell().kube.is_none() || options.pass.policy.has_usual_filters();
     let plan_of = |state: &State<'c>| {
         let end = state.snapshot().clone();
         let victims: Vec<TaskId> = state.evicted().iter().copied().collect();
@@ -112,6 +114,7 @@ pub fn plan<'c>(
     let mut search = Search::new(&mut state, tasks);
     search.max_victims = options.max_victims;
     search.state.spare(None);
+    search.pack_anew(&mut meter);
     search.roam(&mut meter, solver, random);
     let mut plan = plan_of(search.state);
     let Search { solves, unsolved, improvements, failures, .. } = search;

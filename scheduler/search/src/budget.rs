@@ -1,6 +1,8 @@
 //! Limits for a search: as work, which gives the same result everywhere, or as time.
 
 use std::str::FromStr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Limit for a search.
@@ -29,7 +31,7 @@ impl Budget {
         reason = "under a budget of steps the time decides nothing"
     )]
     pub fn start(self) -> Meter {
-        Meter { budget: self, steps: 0, began: Instant::now() }
+        Meter { budget: self, steps: 0, began: Instant::now(), monitor: None }
     }
 }
 
@@ -62,23 +64,61 @@ impl FromStr for Budget {
     }
 }
 
+/// What searches share with the program around them.
+#[derive(Debug, Default)]
+pub struct Monitor {
+    /// Ends every search as if its budget were spent.
+    pub is_stopped: Arc<AtomicBool>,
+    /// Steps of all searches together.
+    pub steps: AtomicU64,
+    /// The latest best result of a search, in its own unit; 0 before the first.
+    pub best: AtomicU64,
+}
+
 /// Steps and time spent from a budget.
 #[derive(Clone, Copy, Debug)]
 pub struct Meter {
     budget: Budget,
     steps: u64,
     began: Instant,
+    monitor: Option<&'static Monitor>,
 }
 
 impl Meter {
+    /// Lets a monitor follow the search, and stop it.
+    #[must_use]
+    pub fn monitored(self, monitor: &'static Monitor) -> Self {
+        Self { monitor: Some(monitor), ..self }
+    }
+
     /// Counts a step if the budget allows one more; returns whether it does.
     pub fn step(&mut self) -> bool {
-        let may = match self.budget {
-            Budget::Steps(most) => self.steps < most,
-            Budget::Time(most) => self.began.elapsed() < most,
-        };
-        self.steps += u64::from(may);
+        self.spend(1)
+    }
+
+    /// Counts work of several steps if the budget allows all of them; returns whether it does.
+    pub fn spend(&mut self, steps: u64) -> bool {
+        let may = !self.is_cut_off()
+            && !matches!(self.budget, Budget::Steps(most) if most - self.steps < steps);
+        if may {
+            self.steps += steps;
+            self.monitor.map(|it| it.steps.fetch_add(steps, Ordering::Relaxed));
+        }
         may
+    }
+
+    /// Returns whether even a step that has begun has to end: the time is over, or the search was stopped.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        self.monitor.is_some_and(|it| it.is_stopped.load(Ordering::Relaxed))
+            || self.time_left() == Some(Duration::ZERO)
+    }
+
+    /// Tells the monitor of a better result.
+    pub fn report(&self, best: usize) {
+        if let Some(monitor) = self.monitor {
+            monitor.best.store(best as u64, Ordering::Relaxed);
+        }
     }
 
     /// Returns the number of steps taken.

@@ -17,6 +17,7 @@
 //! - `stage`: improves each pass of a scheduler that stays while its cell changes.
 //! - `search`: the trials by which all three improve a plan.
 //! - `state`: a plan that is changed by trial, with its evictions.
+//! - `first_fit`: the quick packing that a search may start from instead.
 //! - `insert`: the place where one task costs least.
 //! - [`part`]: a few tasks that compete with each other, for a solver.
 //!
@@ -35,6 +36,7 @@ pub mod repack;
 pub mod room;
 
 mod compat;
+mod first_fit;
 mod insert;
 mod search;
 mod stage;

@@ -72,6 +72,15 @@ impl Rooms {
         [0, 1].map(|r| (amounts[r].max(0) as f64 / self.mean[r].max(1.0)) as f32)
     }
 
+    /// Returns the first open machine with room for a charge, from a row on.
+    pub(crate) fn first_with(&self, charge: &Signed, from: usize) -> Option<usize> {
+        let asked = self.fractions(charge).map(|it| it * ROUNDING);
+        (from..self.rooms.len()).find(|&row| {
+            let ([cpu, ram], lane) = (&self.columns[row / LANE_COUNT], row % LANE_COUNT);
+            (cpu[lane] >= asked[0]) & (ram[lane] >= asked[1]) && fits(charge, &self.rooms[row].free)
+        })
+    }
+
     /// Visits the open machines that lack at most a fraction `lack` of the mean machine's CPU and RAM for a charge,
     /// and perhaps a few more. Each visit returns the `lack` for the rest of the scan.
     pub(crate) fn scan(

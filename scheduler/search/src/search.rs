@@ -12,6 +12,7 @@ use rand::seq::SliceRandom;
 use rand::{Rng, RngExt};
 
 use crate::budget::Meter;
+use crate::first_fit::first_fit_decreasing;
 use crate::insert::insertions;
 use crate::objective::level;
 use crate::part::{DomainLimit, Evictable, Item, Part, Proposal, SolveLimit, Solver};
@@ -79,6 +80,7 @@ impl<'a, 'c> Search<'a, 'c> {
     /// machine that the plan could have given to a waiting task.
     pub(crate) fn sweep(&mut self, meter: &mut Meter) {
         self.state.spare(None);
+        self.pack_anew(meter);
         let mut newcomers = self.state.newcomers();
         newcomers.retain(|&(task, row)| self.state.is_free(task) && self.state.has_victims(row));
         newcomers.sort_by_cached_key(|&(task, _)| self.rank(task));
@@ -91,6 +93,32 @@ impl<'a, 'c> Search<'a, 'c> {
         let mut waiting = self.waiting();
         for row in rows.range(..self.state.snapshot().machine_count()) {
             self.make_way(*row, &mut waiting, meter);
+        }
+    }
+
+    /// If tasks wait, packs them anew with those that evicted nobody, by first fit decreasing.
+    pub(crate) fn pack_anew(&mut self, meter: &mut Meter) {
+        let mut placed = self.state.newcomers();
+        placed.retain(|&(task, row)| {
+            self.state.is_free(task)
+                && !self.state.has_victims(row)
+                && !self.state.evicted().contains(&task)
+        });
+        let waiting = self
+            .tasks
+            .iter()
+            .copied()
+            .filter(|&it| self.state.now(it).is_none() && self.state.is_free(it));
+        let waiting: Vec<TaskId> = waiting.collect();
+        if placed.is_empty() || waiting.is_empty() || !meter.step() {
+            return;
+        }
+        self.state.begin();
+        first_fit_decreasing(self.state, &placed, waiting);
+        // The policy's choice of machines is given up only for more work that runs.
+        match self.state.compared() {
+            (had, has) if has.net > had.net => _ = self.judge(),
+            _ => self.state.take_back(),
         }
     }
 

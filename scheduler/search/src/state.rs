@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Bytes, JobKind, MilliCpu, TaskId};
+use scheduler::internal::{Coupling, PodFilters};
 use scheduler::{Assignment, Draft, Placement, Snapshot};
 
 use crate::disruption::Disruptions;
@@ -19,6 +20,8 @@ use crate::room::{Room, Rooms, Signed, fits, give_back};
 pub(crate) struct State<'c> {
     pub(crate) objective: Objective<'c>,
     pub(crate) rooms: Rooms,
+    /// Whether the draft's rules are those of the policy. If not, the search moves nothing.
+    pub(crate) knows_rules: bool,
     draft: Draft<'c>,
     /// Waiting tasks that had a place at some time of the search.
     arrived: BTreeSet<TaskId>,
@@ -67,6 +70,7 @@ impl<'c> State<'c> {
         let mut state = Self {
             rooms: Rooms::new(machine_count, objective.mean()),
             objective,
+            knows_rules: true,
             arrived: BTreeSet::new(),
             homes: BTreeMap::new(),
             evicted: BTreeSet::new(),
@@ -207,15 +211,20 @@ impl<'c> State<'c> {
     /// Returns whether the search may move a task.
     pub(crate) fn is_free(&self, task: TaskId) -> bool {
         let job = self.snapshot().cell().job(task.job);
-        // The search does not know the further rules of a Kubernetes cluster; only greedy does.
-        self.snapshot().cell().kube.is_none()
+        // A trial does not check again the pods whose affinity or spread rests on this one.
+        self.knows_rules
+            && PodFilters(self.snapshot(), task).coupling() < Coupling::Order
+            && !self.snapshot().is_terminating(task)
             && job.kind == JobKind::Job
             && job.alloc_set.is_none()
             && !self.snapshot().cell().is_tied(task)
     }
 
     fn is_evictable(&self, task: TaskId) -> bool {
-        !self.objective.priority(task).band().is_prod() && self.is_free(task)
+        // Who may preempt whom in a Kubernetes cluster, only greedy knows.
+        self.snapshot().cell().kube.is_none()
+            && !self.objective.priority(task).band().is_prod()
+            && self.is_free(task)
     }
 
     /// Returns whether a task of priority `by` may preempt this task.

@@ -7,7 +7,7 @@ use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{Destination, Op, State};
 use cell::{Cell, Host, MachineId};
 use optimizer_search::budget::Budget;
-use optimizer_search::repack::{self, Goal, Limit};
+use optimizer_search::repack::{self, Goal, Limit, Scope};
 use scheduler::{Accounting, Slot, Snapshot};
 use serde::Serialize;
 
@@ -19,6 +19,8 @@ const BUDGET: Budget = Budget::Steps(20);
 pub(super) struct Stage {
     /// Machine that they empty.
     pub frees: Option<String>,
+    /// Machine that is no longer overloaded after them.
+    pub relieves: Option<String>,
     /// Gain in machines.
     pub gain: f64,
     pub is_done: bool,
@@ -58,7 +60,12 @@ impl Move {
 }
 
 /// Plans by limits, because a moved task begins with its limit again. The error says why no move gains anything.
-pub(super) fn plan(state: &State, goal: Goal, max_moves: usize) -> Result<Vec<Stage>, String> {
+pub(super) fn plan(
+    state: &State,
+    goal: Goal,
+    scope: Scope,
+    max_moves: usize,
+) -> Result<Vec<Stage>, String> {
     let cell = movable(state);
     let mut start = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Limits);
     for (machine, record) in state.machines() {
@@ -97,9 +104,10 @@ pub(super) fn plan(state: &State, goal: Goal, max_moves: usize) -> Result<Vec<St
             settles_in: Duration::from_secs(run.healthy_seconds.into()),
         })
     };
-    let stages = repack::plan(start, goal, Limit::Moves(max_moves), BUDGET)?;
+    let stages = repack::plan(start, goal, Limit::Moves(max_moves), scope, &mut BUDGET.start())?;
     let stage = |it: repack::Stage| Stage {
-        frees: it.empties.map(name),
+        frees: it.machine.map(name).filter(|_| goal == Goal::Machines),
+        relieves: it.machine.map(name).filter(|_| goal == Goal::Overload),
         gain: it.gain,
         is_done: false,
         moves: it.moves.into_iter().filter_map(describe).collect(),

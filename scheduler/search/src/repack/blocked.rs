@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 
 use cell::TaskId;
 
-use super::Limit;
 use super::board::Board;
-use super::empty::{Chains, evacuate};
-use crate::model::RESOURCE_COUNT;
+use super::chain::Chains;
+use super::empty::evacuate;
+use super::{Goal, Limit};
+use crate::model::{GPU, RESOURCE_COUNT};
+use crate::room::give_back;
 
 /// Groups for a lack of each resource, in the order of [`crate::model::RESOURCES`].
 const LACK: [&str; RESOURCE_COUNT] = [
@@ -19,14 +21,45 @@ const LACK: [&str; RESOURCE_COUNT] = [
     "no room (production ram)",
 ];
 
+/// Counts what a plan has not reached, by the constraint in its way: machines, or for stranded resources tasks.
+pub fn blocked(board: &mut Board<'_>, goal: Goal) -> BTreeMap<&'static str, usize> {
+    match goal {
+        Goal::Machines => blocked_machines(board),
+        Goal::Stranded => blocked_tasks(board),
+        Goal::Overload => still_overloaded(board),
+    }
+}
+
+fn still_overloaded(board: &Board<'_>) -> BTreeMap<&'static str, usize> {
+    let mut counts = BTreeMap::new();
+    for row in (0..board.row_count()).filter(|&row| board.is_overloaded(row)) {
+        let movable = || {
+            board
+                .tasks_on(row)
+                .filter(|&it| !board.is_fixed(it) && board.disruptions().left(it.job) > 0)
+        };
+        let mut room = *board.free(row);
+        movable().for_each(|it| give_back(&mut room, &board.info(it).demand));
+        let group = if room.iter().any(|&it| it < 0) {
+            "tasks that may not move"
+        } else if movable().all(|it| !board.may_move(it)) {
+            "the limit"
+        } else {
+            "no room elsewhere within the limit"
+        };
+        *counts.entry(group).or_default() += 1;
+    }
+    counts
+}
+
 /// Counts the machines still in use after the plan by the constraint that keeps each from being
 /// emptied. A machine counts for the first that applies: allocs and tied tasks; tasks that the plan
 /// moved there; disruption limits; the constraint that keeps its largest stuck task off all other
 /// machines; the limit on moves or their cost.
-pub fn blocked(board: &mut Board<'_>) -> BTreeMap<&'static str, usize> {
+fn blocked_machines(board: &mut Board<'_>) -> BTreeMap<&'static str, usize> {
     let mut counts = BTreeMap::new();
     for row in 0..board.row_count() {
-        if board.is_in_use(row) {
+        if board.is_to_empty(row) {
             *counts.entry(reason(board, row)).or_default() += 1;
         }
     }
@@ -35,7 +68,7 @@ pub fn blocked(board: &mut Board<'_>) -> BTreeMap<&'static str, usize> {
 
 /// Counts, for the goal of stranded resources, the tasks by the constraint that keeps each from
 /// moving, or from gaining anything by a move.
-pub fn blocked_tasks(board: &Board<'_>) -> BTreeMap<&'static str, usize> {
+fn blocked_tasks(board: &Board<'_>) -> BTreeMap<&'static str, usize> {
     let mut counts = BTreeMap::new();
     for row in 0..board.row_count() {
         for &task in board.snapshot().tasks_on(row) {
@@ -55,7 +88,7 @@ pub fn blocked_tasks(board: &Board<'_>) -> BTreeMap<&'static str, usize> {
 }
 
 fn reason(board: &mut Board<'_>, row: usize) -> &'static str {
-    let tasks = board.snapshot().tasks_on(row).to_vec();
+    let tasks: Vec<TaskId> = board.tasks_on(row).collect();
     if tasks.iter().any(|&task| board.is_fixed(task)) {
         return "allocs and tied tasks";
     }
@@ -89,7 +122,7 @@ fn spread_out(board: &mut Board<'_>, from: usize) -> bool {
         let to = (0..board.row_count()).find(|&row| {
             row != from
                 && board.may_fit(&info, row)
-                && board.is_in_use(row)
+                && board.receives(row)
                 && board.takes(task, row)
         });
         let Some(to) = to else { return false };
@@ -103,7 +136,7 @@ fn lack(board: &mut Board<'_>, task: TaskId, from: usize) -> &'static str {
     let info = *board.info(task);
     let mut short = [0_usize; RESOURCE_COUNT];
     let (mut others, mut obeying, mut roomy) = (0_usize, 0_usize, 0_usize);
-    for row in (0..board.row_count()).filter(|&row| row != from && board.is_in_use(row)) {
+    for row in (0..board.row_count()).filter(|&row| row != from && board.receives(row)) {
         others += 1;
         if !board.obeys(info.shape, row) {
             continue;
@@ -127,6 +160,10 @@ fn lack(board: &mut Board<'_>, task: TaskId, from: usize) -> &'static str {
         "machines it crashed on"
     } else if roomy > 0 && !job.spread.is_empty() {
         "limits on spread"
+    } else if roomy > 0 && board.cell.kube.is_some() {
+        "rules of the cluster"
+    } else if roomy > 0 && info.demand[GPU] == 0 {
+        "ports, or machines that take nothing new"
     } else {
         // Names the resource that most machines lack. If amounts would fit, the free GPU devices
         // are too scattered, so it is GPU.

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use cell::{Cell, JobKind, TaskId};
 use scheduler::{Accounting, Draft, Placement, Snapshot};
 
-use super::Limit;
+use super::{Goal, Limit, Scope};
 use crate::disruption::Disruptions;
-use crate::model::{Model, RESOURCE_COUNT};
+use crate::model::{Detail, Model, RESOURCE_COUNT};
 use crate::objective::Objective;
 
 /// Figures of a task that searches need.
@@ -55,7 +55,7 @@ pub struct Board<'c> {
     infos: Vec<Option<Info>>,
     /// Position in `infos` of each job's first task.
     offsets: Vec<usize>,
-    /// Free room on each machine, as in [`scheduler::Occupancy::free`].
+    /// Free room on each machine, as in [`scheduler::Occupancy::free`], less [`Scope::headroom`].
     free: Vec<[i64; RESOURCE_COUNT]>,
     /// Sum of the free room on each machine, each resource as a fraction of the mean machine.
     left: Vec<f64>,
@@ -66,6 +66,11 @@ pub struct Board<'c> {
     /// state.
     per_mean: [f64; RESOURCE_COUNT],
     disruptions: Disruptions,
+    scope: Scope,
+    /// Whether empty machines take tasks.
+    opens_machines: bool,
+    /// Number of the tasks on each machine that keep it in use.
+    counts: Vec<usize>,
     limit: Limit,
     steps: Vec<Step>,
     cost: u64,
@@ -73,7 +78,7 @@ pub struct Board<'c> {
 
 impl<'c> Board<'c> {
     /// Begins without moves.
-    pub fn new(start: Snapshot<'c>, limit: Limit) -> Self {
+    pub fn new(start: Snapshot<'c>, goal: Goal, limit: Limit, scope: Scope) -> Self {
         let cell = start.cell();
         let accounting = start.accounting();
         let placed: Vec<TaskId> = cell
@@ -81,7 +86,7 @@ impl<'c> Board<'c> {
             .map(|(id, _, _)| id)
             .filter(|&task| start.placement(task).is_some())
             .collect();
-        let model = Model::of(cell, &placed, accounting, 0, &|_| false);
+        let model = Model::of(cell, &placed, accounting, 0, &|_| false, Detail::Charges);
         let mut offsets = Vec::with_capacity(cell.jobs.len());
         let mut count = 0;
         for job in &cell.jobs {
@@ -99,6 +104,9 @@ impl<'c> Board<'c> {
             shape_of_row: (0..rows).map(|row| model.machine_shape(start.slot(row))).collect(),
             per_mean: per_mean(&start),
             disruptions: Disruptions::of(cell),
+            opens_machines: goal == Goal::Overload || !scope.only.is_empty(),
+            scope,
+            counts: vec![0; rows],
             limit,
             steps: Vec::new(),
             cost: 0,
@@ -122,7 +130,9 @@ impl<'c> Board<'c> {
                 size: (0..4).map(|r| float(demand[r]) * self.per_mean[r]).sum(),
                 is_fixed: shape.is_none()
                     || job.kind == JobKind::AllocSet
-                    || self.cell.is_tied(task),
+                    || self.cell.is_tied(task)
+                    || self.scope.pinned.contains(&task)
+                    || self.scope.resident.contains(&task),
                 shape: shape.unwrap_or(0),
                 is_moved: false,
             };
@@ -184,7 +194,7 @@ impl<'c> Board<'c> {
 
     /// Returns how much of the limit it takes to empty a machine.
     pub fn weight_of_row(&self, row: usize) -> u64 {
-        self.snapshot().tasks_on(row).iter().map(|&task| self.weight(task)).sum()
+        self.tasks_on(row).map(|task| self.weight(task)).sum()
     }
 
     /// Returns the figures of a task.
@@ -220,10 +230,39 @@ impl<'c> Board<'c> {
         counts.into_iter().all(|(limit, count)| count <= self.disruptions.all_left()[limit])
     }
 
-    /// Returns whether a machine has tasks. Empty machines take none, so that no whole machine is
-    /// broken up.
+    /// Iterates over the tasks that keep a machine in use.
+    pub fn tasks_on(&self, row: usize) -> impl Iterator<Item = TaskId> {
+        self.snapshot().tasks_on(row).iter().copied().filter(|it| !self.scope.resident.contains(it))
+    }
+
+    /// Returns whether a machine has such tasks.
     pub fn is_in_use(&self, row: usize) -> bool {
-        !self.snapshot().tasks_on(row).is_empty()
+        self.counts[row] > 0
+    }
+
+    /// Returns whether the plan is to empty a machine, if it can.
+    pub fn is_to_empty(&self, row: usize) -> bool {
+        let Scope { only, kept, .. } = &self.scope;
+        self.is_in_use(row)
+            && if only.is_empty() { !kept.contains(&row) } else { only.contains(&row) }
+    }
+
+    /// Returns whether empty machines take tasks. They do not where the goal is whole machines, whichever they are.
+    pub fn opens_machines(&self) -> bool {
+        self.opens_machines
+    }
+
+    /// Returns whether tasks may move to a machine.
+    pub fn receives(&self, row: usize) -> bool {
+        match self.opens_machines {
+            true => !self.scope.only.contains(&row),
+            false => self.is_in_use(row) || self.scope.kept.contains(&row),
+        }
+    }
+
+    /// Returns whether a machine is charged more than it may be.
+    pub fn is_overloaded(&self, row: usize) -> bool {
+        self.free[row].iter().any(|&free| free < 0)
     }
 
     /// Returns the free room of a machine.
@@ -262,6 +301,7 @@ impl<'c> Board<'c> {
     pub fn takes(&mut self, task: TaskId, row: usize) -> bool {
         let from = self.snapshot().placement(task).map(|placement| placement.row);
         from != Some(row)
+            && has_room(&self.info(task).demand, &self.free[row])
             && self.draft.has_room(task, row, &[])
             && self.draft.obeys_rules(task, row)
     }
@@ -271,7 +311,7 @@ impl<'c> Board<'c> {
         self.draft.has_room(task, row, &[without]) && self.draft.obeys_rules(task, row)
     }
 
-    /// Returns the fullest machine in use that passes `is_wanted` and can take a task; the first
+    /// Returns the fullest machine that passes `is_wanted` and can take a task; the first
     /// among equals.
     pub(crate) fn best_fit(
         &mut self,
@@ -283,7 +323,7 @@ impl<'c> Board<'c> {
         for row in 0..self.row_count() {
             if best.is_none_or(|best| self.left[row] < self.left[best])
                 && self.may_fit(&info, row)
-                && self.is_in_use(row)
+                && self.receives(row)
                 && is_wanted(self, row)
                 && self.takes(task, row)
             {
@@ -326,7 +366,7 @@ impl<'c> Board<'c> {
 
     /// Returns the tasks on a machine, the largest first.
     pub(crate) fn largest_first(&self, row: usize) -> Vec<TaskId> {
-        let mut tasks = self.snapshot().tasks_on(row).to_vec();
+        let mut tasks: Vec<TaskId> = self.tasks_on(row).collect();
         tasks.sort_by(|&a, &b| {
             self.info(b).size.total_cmp(&self.info(a).size).then_with(|| a.cmp(&b))
         });
@@ -341,7 +381,10 @@ impl<'c> Board<'c> {
     }
 
     fn refresh(&mut self, row: usize) {
-        let free = self.snapshot().free(row);
+        let mut free = self.snapshot().free(row);
+        let headroom = self.scope.headroom.get(self.snapshot().slot(row).machine.index());
+        free.iter_mut().zip(headroom.into_iter().flatten()).for_each(|(free, kept)| *free -= kept);
+        self.counts[row] = self.tasks_on(row).count();
         self.free[row] = free;
         self.left[row] = (0..4).map(|r| float(free[r]) * self.per_mean[r]).sum();
     }

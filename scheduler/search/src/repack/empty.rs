@@ -4,7 +4,8 @@
 //! largest first, to the fullest machines that take them, or leaves the machine as it was. The
 //! search first repeats greedy, but may also move a task on to make room for another. Then, in each
 //! step, it undoes the emptying of a few machines and empties others instead, alternately by a
-//! small integer program, if the caller has a solver, and by greedy in another order. It keeps a plan that
+//! small integer program, if the caller has a solver, and by greedy in another order. Where room is short
+//! and not moves, other steps balance machines first (`balance`). It keeps a plan that
 //! frees more machines, or as many within no more of the limit. All placements are checked on the
 //! exact state.
 
@@ -15,8 +16,11 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, RngExt};
 
 use super::Limit;
-use super::board::{Board, has_room};
+use super::balance;
+use super::board::Board;
+use super::chain::{Chains, relocate};
 use crate::budget::Meter;
+use crate::model::RESOURCE_COUNT;
 
 /// Maximum number of emptied machines that a step restores. Our guess, like the next ones.
 const BACK_MAX: usize = 6;
@@ -28,10 +32,7 @@ const CANDIDATES: usize = 16;
 /// Maximum number of machines that a greedy step tries to empty.
 const TRIED: usize = 24;
 
-/// Maximum number of tasks that are tried when one has to move on to make room for another.
-const CHAINS_TRIED: usize = 12;
-
-/// A machine that a plan empties, with the moves for it.
+/// A machine that a plan empties or relieves, with the moves for it.
 #[derive(Clone, Debug)]
 pub struct Group {
     /// The machine.
@@ -40,6 +41,15 @@ pub struct Group {
     pub weight: u64,
     /// Tasks with their new rows.
     pub moves: Vec<(TaskId, usize)>,
+}
+
+impl Group {
+    /// Makes a group of the moves after the first `count`.
+    pub(super) fn since(board: &Board<'_>, count: usize, row: usize) -> Self {
+        let steps = &board.steps()[count..];
+        let weight = steps.iter().map(|step| board.weight(step.task)).sum();
+        Self { row, weight, moves: steps.iter().map(|step| (step.task, step.to)).collect() }
+    }
 }
 
 /// The machines of an integer program.
@@ -54,23 +64,14 @@ pub struct Neighbourhood<'a> {
 }
 
 /// Solution of the program: machines to empty, and the moves to try.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Choice {
     /// Machines to empty.
     pub groups: Vec<Group>,
-    /// Whether the solver ran out of time before it could prove the solution optimal.
-    pub is_cut_short: bool,
 }
 
 /// Solves the integer program of a neighbourhood, or returns an error message.
 pub type Solve<R> = fn(&mut Board<'_>, &Neighbourhood<'_>, &mut R) -> Result<Choice, String>;
-
-/// Whether another task may be moved on to make room for a task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Chains {
-    None,
-    OfOne,
-}
 
 /// Returns the machines that may be emptied, each after the part of the limit that it takes; the
 /// cheapest first.
@@ -85,12 +86,30 @@ pub fn candidates(board: &mut Board<'_>) -> Vec<(u64, usize)> {
     found
 }
 
+/// Returns how many candidates the free room allows to empty at most, by one resource at a time.
+pub(super) fn most_by_room(board: &Board<'_>, candidates: &[(u64, usize)]) -> usize {
+    let by_resource = |r: usize| {
+        let room = |row: usize| {
+            if board.receives(row) { i128::from(board.free(row)[r].max(0)) } else { 0 }
+        };
+        let need = |row: usize| {
+            room(row)
+                + board.tasks_on(row).map(|it| i128::from(board.info(it).demand[r])).sum::<i128>()
+        };
+        let mut needs: Vec<i128> = candidates.iter().map(|it| need(it.1)).collect();
+        needs.sort_unstable();
+        let all: i128 = (0..board.row_count()).map(room).sum();
+        needs.into_iter().scan(all, |left, need| (need <= *left).then(|| *left -= need)).count()
+    };
+    (0..RESOURCE_COUNT).map(by_resource).min().unwrap_or(0)
+}
+
 /// Returns whether all tasks on a machine may move at once.
-fn is_candidate(board: &Board<'_>, row: usize) -> bool {
-    let tasks = board.snapshot().tasks_on(row);
-    !tasks.is_empty()
+pub(super) fn is_candidate(board: &Board<'_>, row: usize) -> bool {
+    let tasks: Vec<TaskId> = board.tasks_on(row).collect();
+    board.is_to_empty(row)
         && tasks.iter().all(|&task| !board.is_fixed(task) && !board.is_moved(task))
-        && board.may_disrupt(tasks)
+        && board.may_disrupt(&tasks)
 }
 
 /// Moves all tasks off a machine: each to the machine in `hints` if it fits there, otherwise to the
@@ -109,52 +128,14 @@ pub(crate) fn evacuate(
             return Err(task);
         }
         let hint = hints.iter().find(|&&(hinted, _)| hinted == task).map(|&(_, to)| to);
-        let hint = hint.filter(|&to| to != row && board.is_in_use(to) && board.takes(task, to));
-        let to = hint.or_else(|| board.best_fit(task, &|_, to| to != row));
-        match to {
+        let hint = hint.filter(|&to| to != row && board.receives(to) && board.takes(task, to));
+        match hint {
             Some(to) => board.go(task, to),
-            None if chains == Chains::OfOne && make_room(board, task, row) => {}
+            None if relocate(board, task, &|to| to != row, chains) => {}
             None => return Err(task),
         }
     }
     Ok(())
-}
-
-/// Moves a task of another machine on, and the given task into the room that it leaves. Returns
-/// whether that was possible.
-fn make_room(board: &mut Board<'_>, task: TaskId, row: usize) -> bool {
-    let info = *board.info(task);
-    let mut ways: Vec<(u64, f64, usize, TaskId)> = Vec::new();
-    for via in (0..board.row_count()).filter(|&via| via != row) {
-        if !board.is_in_use(via) || !board.obeys(info.shape, via) {
-            continue;
-        }
-        for &other in board.snapshot().tasks_on(via) {
-            let theirs = &board.info(other).demand;
-            let mut free = *board.free(via);
-            (0..free.len()).for_each(|r| free[r] = free[r].saturating_add(theirs[r]));
-            if has_room(&info.demand, &free) && board.may_move(other) {
-                ways.push((board.weight(other), board.info(other).size, via, other));
-            }
-        }
-    }
-    // Among tasks that take the same part of the limit, small ones are more likely to find another
-    // place.
-    ways.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)).then((a.2, a.3).cmp(&(b.2, b.3))));
-    let count = board.steps().len();
-    for (_, _, via, other) in ways.into_iter().take(CHAINS_TRIED) {
-        if !board.takes_without(task, via, other) {
-            continue;
-        }
-        let Some(to) = board.best_fit(other, &|_, to| to != row && to != via) else { continue };
-        board.go(other, to);
-        if board.may_move(task) && board.takes(task, via) {
-            board.go(task, via);
-            return true;
-        }
-        board.undo_to(count);
-    }
-    false
 }
 
 /// Empties a machine, or leaves everything as it was and returns `None`.
@@ -172,10 +153,7 @@ fn empty(
         board.undo_to(count);
         return None;
     }
-    let steps = &board.steps()[count..];
-    let weight = steps.iter().map(|step| board.weight(step.task)).sum();
-    let moves = steps.iter().map(|step| (step.task, step.to)).collect();
-    Some(Group { row, weight, moves })
+    Some(Group::since(board, count, row))
 }
 
 /// Empties these machines in order, as far as that is possible.
@@ -193,12 +171,16 @@ pub fn greedy(board: &mut Board<'_>, candidates: &[(u64, usize)]) -> Vec<Group> 
 
 /// Does the same as [`greedy`], but tries a machine that cannot be emptied a second time, and then
 /// moves other tasks on to make room. The second attempt comes in the order of its higher cost.
-fn greedy_with_chains(board: &mut Board<'_>, candidates: &[(u64, usize)]) -> Vec<Group> {
+fn greedy_with_chains(
+    board: &mut Board<'_>,
+    candidates: &[(u64, usize)],
+    meter: &Meter,
+) -> Vec<Group> {
     let mut queue: BTreeSet<(u64, Chains, usize)> =
         candidates.iter().map(|&(weight, row)| (weight, Chains::None, row)).collect();
     let mut groups = Vec::new();
     while let Some((weight, chains, row)) = queue.pop_first() {
-        if weight > board.limit_left() {
+        if weight > board.limit_left() || meter.is_cut_off() {
             break;
         }
         match (empty(board, row, &[], chains), chains) {
@@ -212,7 +194,7 @@ fn greedy_with_chains(board: &mut Board<'_>, candidates: &[(u64, usize)]) -> Vec
                 };
                 queue.insert((weight + more, Chains::OfOne, row));
             }
-            (None, Chains::OfOne) => {}
+            (None, Chains::OfOne | Chains::OfMany) => {}
         }
     }
     groups
@@ -220,7 +202,7 @@ fn greedy_with_chains(board: &mut Board<'_>, candidates: &[(u64, usize)]) -> Vec
 
 /// Takes the place of the integer program: empties some of the machines onto others than these. Greedy may move a
 /// task to a machine that could be emptied too, and a task moves only once. The board is left as it was.
-pub(crate) fn together(board: &mut Board<'_>, rows: &[usize], random: &mut impl Rng) -> Choice {
+pub fn together(board: &mut Board<'_>, rows: &[usize], random: &mut impl Rng) -> Choice {
     let mut leaving = rows.to_vec();
     leaving.shuffle(random);
     leaving.truncate(random.random_range(rows.len() / 2..=rows.len()));
@@ -240,7 +222,7 @@ pub(crate) fn together(board: &mut Board<'_>, rows: &[usize], random: &mut impl 
         }
     }
     board.undo_to(start);
-    Choice { groups, is_cut_short: false }
+    Choice { groups }
 }
 
 /// Result of a search.
@@ -265,53 +247,81 @@ pub fn improve<R: Rng>(
 ) -> Improvement {
     let mut best = Improvement { groups: greedy, failures: Vec::new() };
     let mut best_left = board.limit_left();
-    let mut solver = Solver { solve, failures: 0, timeouts: 0, message: String::new() };
+    let mut solver = Solver { solve, failures: 0, message: String::new() };
+    let mut owes_to_balance = false;
     while best.groups.len() < bound && meter.step() {
+        meter.report(best.groups.len());
         let is_small = board.row_count() <= CANDIDATES;
         let back = take_back(&best.groups, if is_small { usize::MAX } else { BACK_MAX }, random);
-        let mut groups = if meter.steps() == 1 {
-            board.undo_to(0);
-            greedy_with_chains(board, candidates)
-        } else {
-            replay(board, &best.groups, &back)
+        let has_moves_left = !open(board, candidates, &[]).is_empty();
+        let balances = match owes_to_balance {
+            true => !meter.steps().is_multiple_of(8),
+            false => has_moves_left && meter.steps() % 2 == 1,
         };
-        // If the limit is nearly used up, only machines that take no more of it than the restored
-        // ones can help.
-        let dearest = back.iter().map(|&position| best.groups[position].weight).max();
-        let dearest = dearest.filter(|&dearest| best_left < dearest).unwrap_or(u64::MAX);
-        let open: Vec<(u64, usize)> =
-            candidates.iter().copied().take_while(|&(weight, _)| weight <= dearest).collect();
-        if meter.steps().is_multiple_of(2) && solver.failures == 0 {
-            let seconds = meter.time_left().map(|left| left.as_secs_f64());
-            program(board, &mut groups, &best.groups, &back, &open, seconds, &mut solver, random);
+        let mut groups = Vec::new();
+        if meter.steps() == 1 {
+            board.undo_to(0);
+            groups = greedy_with_chains(board, candidates, meter);
+        } else if balances && balance::takes_whole(board) {
+            board.undo_to(0);
+        } else {
+            groups = replay(board, &best.groups, &back);
         }
-        fill(board, &mut groups, &best.groups, &back, &open, random);
+        if balances && meter.steps() > 1 {
+            let wanted = best.groups.len() + 1 - groups.len()..=bound - groups.len();
+            groups.extend(balance::balance(board, wanted, meter, random));
+            owes_to_balance |= groups.len() > best.groups.len() + 1;
+        } else {
+            // If the limit is nearly used up, only machines that take no more of it than the restored
+            // ones can help.
+            let dearest = back.iter().map(|&position| best.groups[position].weight).max();
+            let dearest = dearest.filter(|&dearest| best_left < dearest).unwrap_or(u64::MAX);
+            let open: Vec<(u64, usize)> =
+                candidates.iter().copied().take_while(|&(weight, _)| weight <= dearest).collect();
+            if meter.steps().is_multiple_of(2) && solver.failures == 0 {
+                let seconds = meter.time_left().map(|left| left.as_secs_f64());
+                program(
+                    board,
+                    &mut groups,
+                    &best.groups,
+                    &back,
+                    &open,
+                    seconds,
+                    &mut solver,
+                    random,
+                );
+            }
+            fill(board, &mut groups, &best.groups, &back, &open, random);
+        }
         let left = board.limit_left();
         if (groups.len(), left) >= (best.groups.len(), best_left) {
             best_left = left;
             best.groups = groups;
         } else {
-            // Restores the best plan, move by move in its order.
-            board.undo_to(0);
-            for &(task, to) in best.groups.iter().flat_map(|group| &group.moves) {
-                board.go(task, to);
-            }
+            restore(board, &best.groups);
         }
+    }
+    let leaner = balance::without_needless_moves(board, &best.groups);
+    match replay(board, &leaner, &[]) {
+        kept if kept.len() == best.groups.len() => best.groups = kept,
+        // A move was needed for a rule, and not for room.
+        _ => restore(board, &best.groups),
     }
     if solver.failures > 0 {
         best.failures.push(format!("the solver failed on a part of the cell: {}", solver.message));
     }
-    if solver.timeouts > 0 {
-        best.failures
-            .push(format!("the solver ran out of time on {} parts of the cell", solver.timeouts));
-    }
     best
+}
+
+/// Makes a plan's moves again, in their order.
+fn restore(board: &mut Board<'_>, groups: &[Group]) {
+    board.undo_to(0);
+    groups.iter().flat_map(|group| &group.moves).for_each(|&(task, to)| board.go(task, to));
 }
 
 struct Solver<R> {
     solve: Solve<R>,
     failures: usize,
-    timeouts: usize,
     message: String,
 }
 
@@ -330,21 +340,22 @@ fn replay(board: &mut Board<'_>, groups: &[Group], back: &[usize]) -> Vec<Group>
     board.undo_to(0);
     let mut kept = Vec::with_capacity(groups.len());
     for (position, group) in groups.iter().enumerate() {
-        if back.binary_search(&position).is_ok() {
+        if back.binary_search(&position).is_ok() || !board.is_in_use(group.row) {
             continue;
         }
         let count = board.steps().len();
         let mut is_whole = true;
         for &(task, to) in &group.moves {
-            is_whole = board.may_move(task) && board.is_in_use(to) && board.takes(task, to);
+            is_whole = board.may_move(task) && board.receives(to) && board.takes(task, to);
             if !is_whole {
-                board.undo_to(count);
                 break;
             }
             board.go(task, to);
         }
-        if is_whole {
-            kept.push(group.clone());
+        // An earlier group may have moved a task off this machine, too.
+        match is_whole && !board.is_in_use(group.row) {
+            true => kept.push(Group::since(board, count, group.row)),
+            false => board.undo_to(count),
         }
     }
     kept
@@ -375,7 +386,6 @@ fn program<R: Rng>(
     let neighbourhood = Neighbourhood { rows: &rows, hosts: &hosts, seconds };
     match (solver.solve)(board, &neighbourhood, random) {
         Ok(choice) => {
-            solver.timeouts += usize::from(choice.is_cut_short);
             for chosen in choice.groups {
                 groups.extend(empty(board, chosen.row, &chosen.moves, Chains::OfOne));
             }

@@ -81,7 +81,7 @@ pub fn descend(board: &mut Board<'_>) -> Vec<i64> {
         .tasks
         .iter()
         .map(|task| Shape {
-            demand: task.demand.map(|amount| i64::try_from(amount).unwrap_or(i64::MAX)),
+            demand: std::array::from_fn(|r| i64::try_from(task.demand[r]).unwrap_or(i64::MAX)),
             sources: BTreeSet::new(),
             targets: Vec::new(),
             rest: i64::MIN,
