@@ -167,6 +167,25 @@ def test_a_task_without_a_cpu_limit_is_shown_with_none(cell, visit):
     cell("kill", "unbounded", "--user", "ann", "--wait")
 
 
+@pytest.mark.parametrize("path", ["/job/new-job", "/task/new-task/0", "/machine/new-machine"])
+def test_what_was_just_added_has_a_page_at_once(cell, tmp_path, path):
+    token, (kind, name) = cell.token("ann"), path.split("/")[1:3]
+    # This also leaves the server with a snapshot that is fresh, and lacks the name.
+    assert fetch(cell.origin + path, token)[0] == 404
+    if kind == "machine":
+        (tmp_path / "new.json").write_text(
+            json.dumps({"machines": [{"name": name, "cpu": 1, "ram": "1GiB"}]})
+        )
+        cell("machines", "add", tmp_path / "new.json", "--address", "127.0.0.1:1")
+        undo = ["machines", "remove", name]
+    else:
+        cell.submit(name, run={"restart": "always"})
+        undo = ["kill", name, "--user", "ann", "--wait"]
+    status = fetch(cell.origin + path, token)[0]
+    cell(*undo)
+    assert status == 200
+
+
 def test_an_alloc_lists_its_tasks_and_a_removed_machine_its_events(cell, visit, tmp_path):
     limit = {"cpu": "50m", "ram": "64MiB"}
     alloc_sets = {"alloc_sets": [{"name": "pod", "priority": 50, "limit": limit}]}

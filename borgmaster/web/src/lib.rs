@@ -1,8 +1,8 @@
 //! The web page of a live cell, rendered, sorted, filtered and paged on the server.
 //!
 //! In: HTTP requests, and copies of the state from a [`Replica`]. Out: HTML. The crate never changes the cell, and
-//! costs the replica's thread one copy a second however many people look. Templates are `maud` macros, which escape
-//! every value.
+//! costs the replica's thread one copy a second however many people look, or up to four while they ask for what the copy
+//! lacks. Templates are `maud` macros, which escape every value.
 //!
 //! - `site`: routes, and who may see them. `login`: one-time codes.
 //! - `snapshot`: the copy that all viewers share, with its `event_log` and its `summary`. `history`: totals over time.

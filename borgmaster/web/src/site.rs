@@ -4,6 +4,7 @@
 //! ports, and so would hand a login to any task whose own page the user opens.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use callers::{Bearer, Caller, Connector, Scope, Trust};
 use cell::live::view::{Queue, Why};
@@ -155,16 +156,34 @@ impl Site {
     }
 
     async fn page(&self, request: &Request) -> Response {
-        let refused = || http::unauthorized("this needs a login: run `borgcfg web`");
+        let asked_at = Instant::now();
         let bearer = http::token(request).and_then(|token| self.trust.bearer(token, show::now()));
         let Some(Bearer { caller, user, scope: Scope::Page { .. } }) = bearer else {
             return refused();
         };
         let Some(snapshot) = self.snapshot().await else { return stopping() };
+        let response = self.page_from(&snapshot, request, &caller, &user).await;
+        if response.status() != StatusCode::NOT_FOUND {
+            return response;
+        }
+        // A miss is revalidated, because what the address names may be newer than the snapshot.
+        let Some(snapshot) = self.snapshots.since(&*self.replica, asked_at).await else {
+            return stopping();
+        };
+        self.page_from(&snapshot, request, &caller, &user).await
+    }
+
+    async fn page_from(
+        &self,
+        snapshot: &Arc<Snapshot>,
+        request: &Request,
+        caller: &Caller,
+        user: &str,
+    ) -> Response {
         // An administrator who acts as another user may have ceased to be one since the login.
         let admins = &snapshot.state.settings().admins;
-        let is_admin = matches!(&caller, Caller::User(own) if admins.contains(own));
-        if !is_admin && caller.speaks_for(&user).is_err() {
+        let is_admin = matches!(caller, Caller::User(own) if admins.contains(own));
+        if !is_admin && caller.speaks_for(user).is_err() {
             return refused();
         }
         let segments = request.uri.path().split('/').filter(|it| !it.is_empty());
@@ -172,7 +191,7 @@ impl Site {
             segments.map(|it| percent_decode_str(it).decode_utf8_lossy()).collect();
         let segments: Vec<&str> = segments.iter().map(|it| it.trim()).collect();
         let query = Query::new(request.uri.query().unwrap_or_default());
-        let view = View { site: self, snapshot: &snapshot, user: &user, query, now: show::now() };
+        let view = View { site: self, snapshot, user, query, now: show::now() };
         let (status, page) = pages::route(&view, &segments).await;
         let others = self.other_pages();
         let whole = layout::whole(&view, &page, self.replica.leadership(), &others);
@@ -191,6 +210,10 @@ impl Site {
         };
         self.replica.other_pages().into_iter().filter(is_source).collect()
     }
+}
+
+fn refused() -> Response {
+    http::unauthorized("this needs a login: run `borgcfg web`")
 }
 
 fn stopping() -> Response {

@@ -22,6 +22,10 @@ const FRESH_MAX: Duration = Duration::from_secs(3);
 /// A snapshot serves this many times as long as it took to make, so that a busy replica makes fewer.
 const FRESH_FACTOR: u32 = 50;
 
+/// Misses renew a snapshot at most this many times as often. Waiting for it to expire would come close to the time
+/// after which a browser fails over.
+const MISS_FACTOR: u32 = 4;
+
 /// The cell at one moment.
 #[derive(Debug)]
 pub struct Snapshot {
@@ -55,17 +59,49 @@ impl Snapshot {
     }
 }
 
-/// The newest snapshot, and until when it serves. The lock is held while the next is made, so only one is.
+/// The newest snapshot. The lock is held while the next is made, so only one is.
 #[derive(Debug, Default)]
-pub(crate) struct Snapshots(Mutex<Option<(Arc<Snapshot>, Instant)>>);
+pub(crate) struct Snapshots(Mutex<Option<Cached>>);
+
+#[derive(Debug)]
+struct Cached {
+    snapshot: Arc<Snapshot>,
+    /// The snapshot has all that the replica had applied by this time.
+    began: Instant,
+    /// Earliest time at which a miss may renew it.
+    renewable_at: Instant,
+    expires_at: Instant,
+}
 
 impl Snapshots {
     pub(crate) async fn get(&self, replica: &dyn Replica) -> Option<Arc<Snapshot>> {
+        self.get_or_renew(replica, |it| Instant::now() < it.expires_at).await
+    }
+
+    /// Returns a snapshot that was begun at `time` or later. Callers that wait together share it.
+    pub(crate) async fn since(
+        &self,
+        replica: &dyn Replica,
+        time: Instant,
+    ) -> Option<Arc<Snapshot>> {
+        let serves = |it: &Cached| it.began >= time;
+        let due = self.0.lock().await.as_ref().filter(|it| !serves(it)).map(|it| it.renewable_at);
+        if let Some(due) = due {
+            tokio::time::sleep_until(due.into()).await;
+        }
+        self.get_or_renew(replica, serves).await
+    }
+
+    async fn get_or_renew(
+        &self,
+        replica: &dyn Replica,
+        serves: impl Fn(&Cached) -> bool,
+    ) -> Option<Arc<Snapshot>> {
         let mut newest = self.0.lock().await;
         let began = Instant::now();
         let last = match &*newest {
-            Some((snapshot, until)) if began < *until => return Some(Arc::clone(snapshot)),
-            other => other.as_ref().map(|(snapshot, _)| snapshot),
+            Some(cached) if serves(cached) => return Some(Arc::clone(&cached.snapshot)),
+            other => other.as_ref().map(|it| &it.snapshot),
         };
         let (at, leadership) = (show::now(), replica.leadership());
         let Reading { state, policy, events: newer, oldest_event_index, usage } =
@@ -76,7 +112,13 @@ impl Snapshots {
         let current_at = leadership.current_at.unwrap_or(state.now());
         let snapshot = Arc::new(Snapshot { state, summary, at, current_at, policy, events, usage });
         let fresh = (began.elapsed() * FRESH_FACTOR).clamp(FRESH_MIN, FRESH_MAX);
-        *newest = Some((Arc::clone(&snapshot), Instant::now() + fresh));
+        let made = Instant::now();
+        *newest = Some(Cached {
+            snapshot: Arc::clone(&snapshot),
+            began,
+            renewable_at: made + fresh / MISS_FACTOR,
+            expires_at: made + fresh,
+        });
         Some(snapshot)
     }
 }
