@@ -326,6 +326,8 @@ def test_the_page_is_off_until_asked_for_and_survives_a_failover(browser, tmp_pa
         assert fetch(f"http://127.0.0.1:{cell.port + 10}")[0] == 0
         cell("dev", "up", "--web")
         leader = cell.leader()
+        # Until a restarted replica knows that its state is current, its page moves to one that does.
+        until(lambda: fetch(f"http://127.0.0.1:{cell.port + 9 + leader}/healthz")[0] == 200)
         page = browser.new_page()
         page.goto(cell.link("ann", "--cell", cell.described()["masters"][leader - 1]))
         expect(page.locator("body")).to_have_attribute("data-replicas", re.compile(r"\S+ \S+"))

@@ -39,6 +39,9 @@ pub use site::Site;
 pub use snapshot::Snapshot;
 pub use summary::{BandSummary, Load, Summary};
 
+/// Age up to which a state counts as current: longer than an election.
+const CURRENT_MS: u64 = 3_000;
+
 /// The replica whose page is served.
 pub trait Replica: std::fmt::Debug + Send + Sync {
     /// Copies the state, with the events from a log index on; `None` if the replica is stopping.
@@ -62,6 +65,12 @@ pub struct Leadership {
     pub current_at: Option<Timestamp>,
     /// Time of the last failover that this replica saw.
     pub changed_at: Option<Timestamp>,
+}
+
+impl Leadership {
+    fn is_current(&self, now: Timestamp) -> bool {
+        self.current_at.is_some_and(|at| now.since_ms(at) < CURRENT_MS)
+    }
 }
 
 /// A copy of what a replica knows.

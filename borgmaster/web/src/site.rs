@@ -38,9 +38,6 @@ const SCRIPT: &str = concat!(
 /// Maximum number of borglets that are asked for logs at the same time.
 const OUTPUT_COUNT_MAX: usize = 8;
 
-/// Age up to which a state counts as current: longer than an election.
-const CURRENT_MS: u64 = 3_000;
-
 /// The web page of one replica.
 #[derive(Debug)]
 pub struct Site {
@@ -140,8 +137,7 @@ impl Site {
     }
 
     fn is_current(&self) -> bool {
-        let current_at = self.replica.leadership().current_at;
-        current_at.is_some_and(|at| show::now().since_ms(at) < CURRENT_MS)
+        self.replica.leadership().is_current(show::now())
     }
 
     /// Tells whether this replica's state is current. The pages of other replicas ask that before they fail over.

@@ -71,11 +71,15 @@ struct Cached {
     /// Earliest time at which a miss may renew it.
     renewable_at: Instant,
     expires_at: Instant,
+    was_current: bool,
 }
 
 impl Snapshots {
     pub(crate) async fn get(&self, replica: &dyn Replica) -> Option<Arc<Snapshot>> {
-        self.get_or_renew(replica, |it| Instant::now() < it.expires_at).await
+        // The age of a snapshot from before the replica caught up would make browsers leave a healthy replica.
+        let has_caught_up =
+            |it: &Cached| !it.was_current && replica.leadership().is_current(show::now());
+        self.get_or_renew(replica, |it| Instant::now() < it.expires_at && !has_caught_up(it)).await
     }
 
     /// Returns a snapshot that was begun at `time` or later. Callers that wait together share it.
@@ -118,7 +122,57 @@ impl Snapshots {
             began,
             renewable_at: made + fresh / MISS_FACTOR,
             expires_at: made + fresh,
+            was_current: leadership.is_current(at),
         });
         Some(snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+
+    use super::*;
+    use crate::Leadership;
+
+    /// A replica of an empty cell.
+    #[derive(Debug)]
+    struct Fake {
+        is_current: bool,
+    }
+
+    impl Replica for Fake {
+        fn read(&self, _: u64) -> Pin<Box<dyn Future<Output = Option<Reading>> + Send + '_>> {
+            let (state, policy) = (State::default(), Policy::by_name("best-fit").unwrap());
+            let reading =
+                Reading { state, policy, events: Vec::new(), oldest_event_index: 0, usage: None };
+            Box::pin(async { Some(reading) })
+        }
+
+        fn leadership(&self) -> Leadership {
+            Leadership { current_at: self.is_current.then(show::now), ..Leadership::default() }
+        }
+
+        fn other_pages(&self) -> Vec<String> {
+            Vec::new()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_replica_that_has_caught_up_is_not_shown_as_behind() {
+        let snapshots = Snapshots::default();
+        let behind = snapshots.get(&Fake { is_current: false }).await.unwrap();
+        let current = snapshots.get(&Fake { is_current: true }).await.unwrap();
+        assert!(behind.current_at < behind.at && behind.at <= current.current_at);
+    }
+
+    #[tokio::test]
+    async fn misses_that_wait_together_share_one_new_snapshot() {
+        let (snapshots, replica) = (Snapshots::default(), Fake { is_current: true });
+        let old = snapshots.get(&replica).await.unwrap();
+        let asked_at = Instant::now();
+        let miss = async || snapshots.since(&replica, asked_at).await.unwrap();
+        let (first, second) = tokio::join!(miss(), miss());
+        assert!(Arc::ptr_eq(&first, &second) && !Arc::ptr_eq(&first, &old));
     }
 }
