@@ -5,13 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde::Serialize;
-
-/// Puts `'` before a text that a spreadsheet would take for a formula.
-pub fn defuse(text: &mut String) {
-    if text.starts_with(['=', '+', '-', '@', '\t', '\r']) {
-        text.insert(0, '\'');
-    }
-}
+pub use terminal::table::defuse;
 
 /// A CSV file in the making. Dropped before [`CsvFile::finish`], it leaves nothing behind, unless a checkpoint refers to it.
 /// This is unstable.

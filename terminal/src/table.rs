@@ -53,6 +53,13 @@ fn draw(
     lines.join("\n")
 }
 
+/// Puts `'` before a text that a spreadsheet would take for a formula.
+pub fn defuse(text: &mut String) {
+    if text.starts_with(['=', '+', '-', '@', '\t', '\r']) {
+        text.insert(0, '\'');
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
