@@ -14,6 +14,7 @@ use client::{Client, Error, Log, Session};
 use optimizer_search::repack::{Goal, Scope};
 use serde::Serialize;
 use terminal::counted;
+use terminal::table::defuse;
 use tokio::time::{Instant, sleep};
 
 use self::plan::{Move, Stage};
@@ -45,6 +46,9 @@ pub(crate) struct RepackArgs {
     /// Share of its CPU and RAM, by limits, above which a machine is overloaded and takes no task [default: 1]
     #[arg(long, value_name = "SHARE")]
     max_load: Option<f64>,
+    /// Print the moves of --plan as CSV, in their order
+    #[arg(long, conflicts_with = "apply")]
+    csv: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum, Serialize)]
@@ -74,6 +78,9 @@ pub(crate) async fn run(
     options: &Options,
     client: &mut Client,
 ) -> Result<(), Failure> {
+    if args.csv && options.json {
+        return Err(Failure::BadInput("--csv does not go with --json".to_owned()));
+    }
     let (state, _) = Log::begin(client).await?;
     let goal = match args.free {
         Free::Machines => Goal::Machines,
@@ -98,6 +105,13 @@ pub(crate) async fn run(
         )));
     }
     let mut report = Report { index: state.index(), free: args.free, stages, reason };
+    if args.csv {
+        if let Some(reason) = &report.reason {
+            output::note(reason);
+        }
+        let text = report.as_csv().map_err(|error| Failure::Failed(error.to_string()))?;
+        return output::say(text.trim_end_matches('\n'));
+    }
     if args.plan || report.stages.is_empty() {
         return output::answer(options.json, &report, Report::as_plan);
     }
@@ -238,6 +252,18 @@ impl Report {
             "{}\n{moves} would free {gain}; --apply moves the tasks, each of which starts anew",
             lines.join("\n")
         )
+    }
+
+    fn as_csv(&self) -> csv::Result<String> {
+        let mut writer = csv::Writer::from_writer(Vec::new());
+        writer.write_record(["task", "from", "to"])?;
+        for it in self.moves() {
+            let mut names = [&it.task, &it.from, &it.to].map(String::clone);
+            names.iter_mut().for_each(defuse);
+            writer.write_record(names)?;
+        }
+        writer.flush()?;
+        Ok(String::from_utf8_lossy(writer.get_ref()).into_owned())
     }
 
     fn as_result(&self) -> String {

@@ -106,6 +106,27 @@ fn the_master_takes_over_from_a_killed_optimiser() {
 }
 
 #[test]
+fn repack_prints_its_plan_as_csv_in_which_names_stay_text() {
+    let cell = Cell::alone().with_machines(2);
+    for (name, count, cpu) in [("large", 2, 22), ("fixed", 1, 10), ("=a,b", 1, 10)] {
+        submit(&cell, name, count, cpu);
+        cell.borgcfg(&["wait", name, "--for", "running"]).out();
+    }
+    let plan = ["repack", "--plan", "--csv"];
+    let none = cell.borgcfg(&plan);
+    assert_eq!((none.code, &*none.out), (Some(0), "task,from,to\n"));
+    assert!(none.err.contains("no machine can be freed"), "{}", none.err);
+    cell.borgcfg(&["kill", "large"]).out();
+    let [from, to] = ["=a,b/0", "fixed/0"].map(|task| {
+        cell.borgcfg(&["why", task, "--json"]).json()["machine"].as_str().unwrap().to_owned()
+    });
+    until_it_says(&cell, &plan, &format!("task,from,to\n\"'=a,b/0\",{from},{to}\n"));
+    for words in [&["repack", "--apply", "--csv"][..], &["repack", "--plan", "--csv", "--json"]] {
+        assert_eq!(cell.borgcfg(words).code, Some(2));
+    }
+}
+
+#[test]
 fn repack_frees_machines_one_task_at_a_time() {
     let cell = Cell::alone().with_machines(3);
     assert_eq!(cell.borgcfg(&["repack"]).code, Some(2));
