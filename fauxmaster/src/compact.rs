@@ -174,7 +174,7 @@ pub(crate) fn compact_by(
     progress: &(dyn Fn(usize) + Sync),
 ) -> Result<(CompactReport, Costs), CompactError> {
     let began = Instant::now();
-    let problem = Compaction::of(&trace.cell, workload::from_scratch(trace), options, rules)?;
+    let problem = Compaction::with_rules(trace, options, rules)?;
     let (clones, trials) = match options.clones {
         Some(clones) => (clones, problem.trials(clones, progress)?),
         None => problem.trials_on_enough(progress)?,
@@ -202,7 +202,19 @@ impl<'a> Compaction<'a> {
     /// # Errors
     /// If there is nothing to compact, or the options make no sense.
     pub fn new(trace: &'a Trace, options: &'a CompactOptions) -> Result<Self, CompactError> {
-        Self::of(&trace.cell, workload::from_scratch(trace), options, CompactRules::default())
+        Self::with_rules(trace, options, CompactRules::default())
+    }
+
+    /// Does the same by other rules.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new) does.
+    pub fn with_rules(
+        trace: &'a Trace,
+        options: &'a CompactOptions,
+        rules: CompactRules,
+    ) -> Result<Self, CompactError> {
+        Self::of(&trace.cell, workload::from_scratch(trace), options, rules)
     }
 
     /// Checks that there is something to compact, and that the options make sense.
@@ -260,6 +272,12 @@ impl<'a> Compaction<'a> {
     #[must_use]
     pub fn cell(&self) -> &Cell {
         &self.cell
+    }
+
+    /// Returns where the compaction departs from the paper's method.
+    #[must_use]
+    pub fn rules(&self) -> CompactRules {
+        self.rules
     }
 
     /// Returns the tasks and allocs to pack, in the order of their submission.
@@ -526,7 +544,7 @@ fn count_tasks(cell: &Cell, tasks: &[TaskId]) -> usize {
 
 /// Makes the hard rules of jobs larger than half the cell soft (Borg §5.1). Returns the cell and
 /// the number of these jobs.
-fn soften_large_jobs<'a>(cell: &'a Cell, tasks: &[TaskId]) -> (Cow<'a, Cell>, usize) {
+pub(crate) fn soften_large_jobs<'a>(cell: &'a Cell, tasks: &[TaskId]) -> (Cow<'a, Cell>, usize) {
     let mut packed: BTreeMap<cell::JobId, usize> = BTreeMap::new();
     for task in tasks {
         *packed.entry(task.job).or_default() += 1;

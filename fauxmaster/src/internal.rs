@@ -4,7 +4,9 @@ pub mod interrupt;
 
 use optimizer_search::repack::Scope;
 use scheduler::{PassOptions, Policy, Snapshot, UnknownPolicy};
+use traces::Trace;
 
+use crate::compact::{self, CompactError, CompactOptions, CompactRules};
 pub use crate::focus::{AGAINST_RECORD, Focus, Measure};
 use crate::kube::config::policy_by_name;
 use crate::kube::scale_down::Drains;
@@ -12,7 +14,9 @@ pub use crate::measure::names::title;
 use crate::measure::{Input, Setup};
 pub use crate::ordered::Ordered;
 pub use crate::records::CsvFile;
+use crate::report::CompactReport;
 pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};
+use crate::workload;
 
 /// Does the same as [`policy_by_name`], for the released errors that hold an [`UnknownPolicy`].
 ///
@@ -43,4 +47,22 @@ pub fn drain_scope(start: &Snapshot<'_>, options: &PassOptions<'_>) -> Scope {
         .as_ref()
         .map(|_| Drains::new(start.clone(), options, true).scope())
         .unwrap_or_default()
+}
+
+/// Compacts a trace's cell by some rules.
+///
+/// # Errors
+/// If the options make no sense, or the workload does not fit.
+pub fn compact_by(
+    trace: &Trace,
+    options: &CompactOptions,
+    rules: CompactRules,
+) -> Result<CompactReport, CompactError> {
+    Ok(compact::compact_by(trace, options, rules, &|_| {})?.0)
+}
+
+/// Returns the number of jobs whose hard rules a compaction makes soft, unless it keeps constraints.
+#[must_use]
+pub fn softened_job_count(trace: &Trace) -> usize {
+    compact::soften_large_jobs(&trace.cell, &workload::from_scratch(trace)).1
 }

@@ -9,15 +9,16 @@
 use std::path::Path;
 use std::time::Instant;
 
+use fauxmaster::internal::compact_by;
 use fauxmaster::report::CompactReport;
 use fauxmaster::stats::fewer_percent;
-use fauxmaster::{CompactError, CompactOptions, compact};
+use fauxmaster::{CompactError, CompactOptions};
 use scheduler::Policy;
 use traces::Trace;
 
 use crate::bound::Effort;
 use crate::budget::Budget;
-use crate::compact::improve_greedy;
+use crate::compact::{Setup, improve_greedy};
 use crate::infeasible::of_greedy;
 use crate::report::{AgainstReport, Fewer, ImprovedReport, PolicyReport};
 
@@ -26,27 +27,28 @@ use crate::report::{AgainstReport, Fewer, ImprovedReport, PolicyReport};
 ///
 /// # Errors
 /// As in [`compact::improve`](crate::compact::improve), for any of the policies.
-pub fn improve(
+pub fn improve<'a>(
     trace: &Trace,
-    options: &CompactOptions,
+    setup: impl Into<Setup<'a>>,
     against: &[Policy],
     effort: Effort,
     budget: Budget,
     certificate: &Path,
     progress: &(dyn Fn(usize) + Sync),
 ) -> anyhow::Result<ImprovedReport> {
+    let setup @ Setup { options, rules } = setup.into();
     let began = Instant::now();
     let all: Vec<CompactOptions> = std::iter::once(&options.policy)
         .chain(against)
         .map(|policy| CompactOptions { policy: policy.clone(), ..options.clone() })
         .collect();
     let Paired { mut reports, clones_needed_by } =
-        compact_paired(&all, &|options| compact(trace, options, &|_| {}))
-            .map_err(|(index, error)| of_greedy(trace, &all[index], error))?;
+        compact_paired(&all, &|options| compact_by(trace, options, rules))
+            .map_err(|(index, error)| of_greedy(trace, &all[index], rules, error))?;
     let others = reports.split_off(1);
     let greedy = reports.swap_remove(0);
     let mut improved =
-        improve_greedy(trace, options, greedy, began, effort, budget, certificate, progress)?;
+        improve_greedy(trace, setup, greedy, began, effort, budget, certificate, progress)?;
     if !others.is_empty() {
         let against = others.into_iter().map(|other| compared(other, &improved)).collect();
         improved.against = Some(AgainstReport { clones_needed_by, against });

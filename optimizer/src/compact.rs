@@ -4,8 +4,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
+use fauxmaster::internal::compact_by;
 use fauxmaster::workload::{Purpose, generator};
-use fauxmaster::{CompactOptions, Compaction, compact, nearest_rank};
+use fauxmaster::{CompactOptions, CompactRules, Compaction, nearest_rank};
 use rayon::prelude::*;
 use traces::Trace;
 
@@ -28,39 +29,63 @@ use crate::trade;
 /// Maximum number of copies of a cell that a bound considers, as in compaction.
 const CLONES_MAX: usize = 64;
 
+/// The options of a compaction, with those of its rules that bounds and search support.
+#[derive(Clone, Copy, Debug)]
+pub struct Setup<'a> {
+    pub(crate) options: &'a CompactOptions,
+    pub(crate) rules: CompactRules,
+}
+
+impl<'a> From<&'a CompactOptions> for Setup<'a> {
+    fn from(options: &'a CompactOptions) -> Self {
+        Self { options, rules: CompactRules::default() }
+    }
+}
+
+impl Setup<'_> {
+    /// Sets whether jobs larger than half the cell keep their hard rules.
+    #[must_use]
+    pub fn keep_constraints(mut self, keeps: bool) -> Self {
+        self.rules.keep_constraints = keeps;
+        self
+    }
+}
+
 /// Proves how many machines each trial of a compaction needs at least, and saves the certificates.
 ///
 /// # Errors
 /// If the options are invalid, no number of copies of the cell is enough ([`WorkloadDoesNotFit`]), or the
 /// file cannot be written.
-pub fn bound(
+pub fn bound<'a>(
     trace: &Trace,
-    options: &CompactOptions,
+    setup: impl Into<Setup<'a>>,
     effort: Effort,
     certificate: &Path,
 ) -> anyhow::Result<BoundReport> {
+    let setup @ Setup { options, rules } = setup.into();
     let began = Instant::now();
-    let compaction = Compaction::new(trace, options)?;
+    let compaction = Compaction::with_rules(trace, options, rules)?;
     let (model, _) = model_of(&compaction, options);
     check_fits(trace, options, &compaction, &model)?;
     let proofs = Proofs::search(&model, effort);
     proofs.save(model.detail, certificate)?;
     report(&compaction, options, &model, proofs, certificate, began)
-        .map_err(|none| none.blamed(trace, options, effort))
+        .map_err(|none| none.blamed(trace, setup, effort))
 }
 
 /// Verifies saved certificates against a trace, and reports what they prove.
 ///
 /// # Errors
 /// If a certificate is wrong or belongs to another workload; otherwise as in [`bound`].
-pub fn check(
+pub fn check<'a>(
     trace: &Trace,
-    options: &CompactOptions,
+    setup: impl Into<Setup<'a>>,
     certificate: &Path,
 ) -> anyhow::Result<BoundReport> {
+    let setup @ Setup { options, rules } = setup.into();
     let began = Instant::now();
     let file = CertificateFile::read(certificate)?;
-    let compaction = Compaction::new(trace, options)?;
+    let compaction = Compaction::with_rules(trace, options, rules)?;
     let detail = if file.has_rules { Detail::under(&options.policy) } else { Detail::Charges };
     let (model, _) = model_with(&compaction, options.accounting, detail);
     let mut proofs = Proofs::default();
@@ -82,7 +107,7 @@ pub fn check(
     // needs new ones.
     let effort = Effort { rounds: 0, ..Effort::default() };
     report(&compaction, options, &model, proofs, certificate, began)
-        .map_err(|none| none.blamed(trace, options, effort))
+        .map_err(|none| none.blamed(trace, setup, effort))
 }
 
 /// Error: a trial needs more machines than this number of copies of the cell has.
@@ -94,9 +119,16 @@ struct NotEnough {
 impl NotEnough {
     /// Converts the error and adds the constraints to blame, as far as bounds of this effort show
     /// them.
-    fn blamed(&self, trace: &Trace, options: &CompactOptions, effort: Effort) -> anyhow::Error {
+    fn blamed(
+        &self,
+        trace: &Trace,
+        Setup { options, rules }: Setup<'_>,
+        effort: Effort,
+    ) -> anyhow::Error {
         let fits = |trace: &Trace, options: &CompactOptions| {
-            let Ok(compaction) = Compaction::new(trace, options) else { return Ok(()) };
+            let Ok(compaction) = Compaction::with_rules(trace, options, rules) else {
+                return Ok(());
+            };
             let (model, _) = model_of(&compaction, options);
             let proofs = Proofs::search(&model, effort);
             let is_within = bounds_on(&compaction, options, &model, &proofs, self.clones).is_some();
@@ -205,25 +237,26 @@ struct Trial {
 /// # Errors
 /// As in [`fauxmaster::compact`], but [`WorkloadDoesNotFit`] if the workload does not fit; or if the
 /// certificates cannot be written.
-pub fn improve(
+pub fn improve<'a>(
     trace: &Trace,
-    options: &CompactOptions,
+    setup: impl Into<Setup<'a>>,
     effort: Effort,
     budget: Budget,
     certificate: &Path,
     progress: &(dyn Fn(usize) + Sync),
 ) -> anyhow::Result<ImprovedReport> {
+    let setup @ Setup { options, rules } = setup.into();
     let began = Instant::now();
-    let greedy =
-        compact(trace, options, &|_| {}).map_err(|error| of_greedy(trace, options, error))?;
-    improve_greedy(trace, options, greedy, began, effort, budget, certificate, progress)
+    let greedy = compact_by(trace, options, rules)
+        .map_err(|error| of_greedy(trace, options, rules, error))?;
+    improve_greedy(trace, setup, greedy, began, effort, budget, certificate, progress)
 }
 
 /// Does the same as [`improve`], starting from greedy's compaction of the same trials.
 #[expect(clippy::too_many_arguments, reason = "those of `improve` and its first results")]
 pub(crate) fn improve_greedy(
     trace: &Trace,
-    options: &CompactOptions,
+    Setup { options, rules }: Setup<'_>,
     greedy: fauxmaster::report::CompactReport,
     began: Instant,
     effort: Effort,
@@ -232,7 +265,7 @@ pub(crate) fn improve_greedy(
     progress: &(dyn Fn(usize) + Sync),
 ) -> anyhow::Result<ImprovedReport> {
     let options = CompactOptions { clones: Some(greedy.clones), ..options.clone() };
-    let compaction = Compaction::new(trace, &options)?;
+    let compaction = Compaction::with_rules(trace, &options, rules)?;
     let (model, may_wait) = model_of(&compaction, &options);
     let mut proofs = Proofs::search(&model, Effort { rounds: 0, ..effort });
     let simple =
@@ -242,7 +275,7 @@ pub(crate) fn improve_greedy(
     }
     proofs.save(model.detail, certificate)?;
     let proven = report(&compaction, &options, &model, proofs.clone(), certificate, Instant::now())
-        .map_err(|none| none.blamed(trace, &options, effort))?;
+        .map_err(|none| none.blamed(trace, Setup { options: &options, rules }, effort))?;
     let prices = proofs.prices().context("no method found a bound, so the search has no prices")?;
     let problem = Problem::new(
         compaction.cell(),
@@ -340,15 +373,17 @@ pub struct Trades {
 ///
 /// # Errors
 /// As in [`improve`]; or if there is no budget, or some limit steps and others time.
-pub fn pareto(
+pub fn pareto<'a>(
     trace: &Trace,
-    options: &CompactOptions,
+    setup: impl Into<Setup<'a>>,
     effort: Effort,
     budgets: &[Budget],
     trades: Trades,
     certificate: &Path,
     progress: &(dyn Fn(usize) + Sync),
 ) -> anyhow::Result<ParetoReport> {
+    let setup = setup.into();
+    let options = setup.options;
     let kind = |budget: &Budget| matches!(budget, Budget::Time(_));
     ensure!(
         budgets.iter().all(|budget| kind(budget) == kind(&budgets[0])),
@@ -360,7 +395,7 @@ pub fn pareto(
         Budget::Time(time) => time.as_nanos(),
     });
     let largest = budgets.last().copied().context("no budget")?;
-    let improved = improve(trace, options, effort, largest, certificate, progress)?;
+    let improved = improve(trace, setup, effort, largest, certificate, progress)?;
     let point = |name: String, budget: Budget| {
         let by_trial: Vec<usize> = improved
             .path_by_trial

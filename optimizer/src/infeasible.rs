@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use cell::{Attributes, Capacity, Cell, GpuRequest, Job, JobId, MilliCpu, TaskId};
-use fauxmaster::{CompactError, CompactOptions, Compaction, PENDING_ALLOWANCE};
+use fauxmaster::{CompactError, CompactOptions, CompactRules, Compaction, PENDING_ALLOWANCE};
 use scheduler::feasible::Infeasible;
 use scheduler::{Accounting, Slot, Snapshot, why};
 use traces::Trace;
@@ -445,7 +445,10 @@ pub fn check_fits(
         hopeless.len(),
         model.pending_allowed
     );
-    Err(WorkloadDoesNotFit { what, blame: blame(trace, options, &each_task_fits) })
+    Err(WorkloadDoesNotFit {
+        what,
+        blame: blame(trace, options, &each_task_fits(compaction.rules())),
+    })
 }
 
 /// Returns as an error the tasks that fit on no machine of the cell, if they are more than may stay
@@ -464,10 +467,12 @@ fn fits_somewhere(compaction: &Compaction<'_>, model: &Model) -> Fits {
     if left_over.len() as u64 <= model.pending_allowed { Ok(()) } else { Err(left_over) }
 }
 
-/// Tests whether each task fits on some machine of the cell, but for those that may stay pending.
-fn each_task_fits(trace: &Trace, options: &CompactOptions) -> Fits {
-    let Ok(compaction) = Compaction::new(trace, options) else { return Ok(()) };
-    fits_somewhere(&compaction, &model_of(&compaction, options).0)
+/// Returns a test whether each task fits on some machine of the cell, but for those that may stay pending.
+fn each_task_fits(rules: CompactRules) -> impl Fn(&Trace, &CompactOptions) -> Fits {
+    move |trace, options| {
+        let Ok(compaction) = Compaction::with_rules(trace, options, rules) else { return Ok(()) };
+        fits_somewhere(&compaction, &model_of(&compaction, options).0)
+    }
 }
 
 /// Converts an error of greedy's compaction. If the workload does not fit, adds the constraints to
@@ -476,6 +481,7 @@ fn each_task_fits(trace: &Trace, options: &CompactOptions) -> Fits {
 pub(crate) fn of_greedy(
     trace: &Trace,
     options: &CompactOptions,
+    rules: CompactRules,
     error: CompactError,
 ) -> anyhow::Error {
     let CompactError::DoesNotFit { clones, .. } = &error else { return error.into() };
@@ -483,12 +489,14 @@ pub(crate) fn of_greedy(
     // Only the first trial that does not fit is examined, as each lifted group costs a packing.
     let in_trial = |trial: u64| {
         move |trace: &Trace, options: &CompactOptions| {
-            let Ok(compaction) = Compaction::new(trace, options) else { return Ok(()) };
+            let Ok(compaction) = Compaction::with_rules(trace, options, rules) else {
+                return Ok(());
+            };
             let plan = compaction.plan(&compaction.order(clones, trial), trial);
             if plan.is_complete { Ok(()) } else { Err(plan.pending) }
         }
     };
-    let blame = blame(trace, options, &each_task_fits).or_else(|| {
+    let blame = blame(trace, options, &each_task_fits(rules)).or_else(|| {
         let failing =
             (0..options.trials as u64).find(|&trial| in_trial(trial)(trace, options).is_err())?;
         blame(trace, options, &in_trial(failing))

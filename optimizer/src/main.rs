@@ -10,15 +10,15 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use experiments::internal::ReplayDesign;
 use experiments::program::ReportArgs;
 use fauxmaster::args::{CompactShape, PackShape, PolicyArgs, TraceArgs, share, up_to};
-use fauxmaster::internal::CsvFile;
 use fauxmaster::internal::interrupt::{self, is_interrupted};
+use fauxmaster::internal::{CsvFile, softened_job_count};
 use fauxmaster::kube::config::policy_by_name;
-use fauxmaster::{CompactOptions, PackOptions, QueueChoice, arrivals};
+use fauxmaster::{PackOptions, QueueChoice, arrivals};
 use indicatif::ProgressBar;
 use optimizer::batches::{self, BatchesOptions};
 use optimizer::bound::Effort;
 use optimizer::budget::Budget;
-use optimizer::compact::Trades;
+use optimizer::compact::{Setup, Trades};
 use optimizer::infeasible::WorkloadDoesNotFit;
 use optimizer::placements::{Placements, write_moves, write_placements};
 use optimizer::repack::{Goal, Limit, RepackOptions, Start};
@@ -29,7 +29,7 @@ use optimizer::serve::{ServeArgs, serve};
 use optimizer::{against, compact, pack, preempt, repack, table};
 use scheduler::{Policy, QueueOrder};
 use serde::Serialize;
-use terminal::{complain, json, say};
+use terminal::{complain, counted, json, note, say};
 use traces::Trace;
 
 /// Proves how many machines a workload needs, and improves greedy's plans within a budget.
@@ -307,12 +307,45 @@ struct BoundArgs {
 #[derive(Args, Debug)]
 struct VerifyArgs {
     #[command(flatten)]
-    shape: CompactShape,
+    workload: WorkloadArgs,
     #[command(flatten)]
     certificate: CertificateArgs,
     /// Print JSON instead of a table.
     #[arg(long)]
     json: bool,
+}
+
+/// The workload of a compaction or of its bound.
+#[derive(Args, Debug)]
+struct WorkloadArgs {
+    #[command(flatten)]
+    shape: CompactShape,
+    /// Keep the hard rules of jobs that are larger than half the cell, which the paper makes soft.
+    #[arg(long)]
+    keep_constraints: bool,
+}
+
+impl WorkloadArgs {
+    /// Works on the trace, and says if the result is for softened rules.
+    fn run<R>(
+        &self,
+        work: impl FnOnce(&Trace, Setup<'_>) -> anyhow::Result<R>,
+    ) -> anyhow::Result<R> {
+        let options = self.shape.options()?;
+        let trace = self.shape.load(NAME, &options)?;
+        let result = work(&trace, Setup::from(&options).keep_constraints(self.keep_constraints))?;
+        if !self.keep_constraints
+            && !self.shape.trace.quiet
+            && let count @ 1.. = softened_job_count(&trace)
+        {
+            let jobs = format!("{} larger than half the cell", counted(count, "job"));
+            note(
+                NAME,
+                &format!("the rules of {jobs} were made soft; --keep-constraints keeps them"),
+            );
+        }
+        Ok(result)
+    }
 }
 
 #[derive(Args, Debug)]
@@ -371,7 +404,7 @@ struct CompactArgs {
 #[derive(Args, Debug)]
 struct SearchArgs {
     #[command(flatten)]
-    shape: CompactShape,
+    workload: WorkloadArgs,
     #[command(flatten)]
     certificate: CertificateArgs,
     /// Maximum number of rounds of column generation for the bound; 0 leaves out the configuration
@@ -420,7 +453,9 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Bound(args) => run_bound(&args.verify, |trace, options, certificate| {
             compact::bound(trace, options, effort(args.rounds), certificate)
         }),
-        Command::Verify(args) => run_bound(&args, compact::check),
+        Command::Verify(args) => {
+            run_bound(&args, |trace, setup, file| compact::check(trace, setup, file))
+        }
         Command::Compact(args) => run_compact(&args),
         Command::Batch(args) => run_batch(&args),
         Command::Pack(args) => run_pack(&args),
@@ -447,12 +482,12 @@ fn effort(rounds: usize) -> Effort {
 
 fn run_bound(
     args: &VerifyArgs,
-    prove: impl Fn(&Trace, &CompactOptions, &Path) -> anyhow::Result<BoundReport> + Sync,
+    prove: impl Fn(&Trace, Setup<'_>, &Path) -> anyhow::Result<BoundReport> + Sync,
 ) -> anyhow::Result<ExitCode> {
-    let options = args.shape.options()?;
-    let trace = args.shape.load(NAME, &options)?;
     let certificate = &args.certificate.certificate;
-    let report = watched("proving", None, |_| prove(&trace, &options, certificate))?;
+    let report = args
+        .workload
+        .run(|trace, setup| watched("proving", None, |_| prove(trace, setup, certificate)))?;
     answer(args.json, &report, &report.failures, table::of_bound)
 }
 
@@ -596,30 +631,30 @@ impl SearchArgs {
         placements: fn(&R) -> &[Placements],
         search: impl FnOnce(
             &Trace,
-            &CompactOptions,
+            Setup<'_>,
             Effort,
             &Path,
             &(dyn Fn(usize) + Sync),
         ) -> anyhow::Result<R>
         + Send,
     ) -> anyhow::Result<R> {
-        let options = self.shape.options()?;
-        let trace = self.shape.load(NAME, &options)?;
-        let search = || {
-            watched("trials", self.threads, |bar| {
-                let trials = options.trials;
-                let progress = |done: usize| bar.set_message(format!("{done}/{trials} trials"));
-                let file = &self.certificate.certificate;
-                search(
-                    &trace,
-                    &options,
-                    self.rounds.map_or(Effort { is_cheap: true, ..Effort::default() }, effort),
-                    file,
-                    &progress,
-                )
-            })
-        };
-        self.placements.around(&trace, search, placements)
+        self.workload.run(|trace, setup| {
+            let search = || {
+                watched("trials", self.threads, |bar| {
+                    let trials = self.workload.shape.trials;
+                    let progress = |done: usize| bar.set_message(format!("{done}/{trials} trials"));
+                    let file = &self.certificate.certificate;
+                    search(
+                        trace,
+                        setup,
+                        self.rounds.map_or(Effort { is_cheap: true, ..Effort::default() }, effort),
+                        file,
+                        &progress,
+                    )
+                })
+            };
+            self.placements.around(trace, search, placements)
+        })
     }
 }
 

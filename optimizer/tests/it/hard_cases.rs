@@ -64,6 +64,29 @@ fn each_is_solved() {
 }
 
 #[test]
+fn the_limit_of_a_job_larger_than_half_the_cell_is_kept_or_said_to_be_soft() {
+    let folder = tempfile::tempdir().unwrap();
+    let job = json!({"name": "j", "user": "u", "priority": 0, "count": 5, "limit": {"cpu": 1}, "different_machines": true});
+    let cell = json!({"version": 1, "machines": [{"name": "m", "count": 6, "cpu": 4, "ram": "8GiB"}], "jobs": [job]});
+    std::fs::write(folder.path().join("cell.json"), cell.to_string()).unwrap();
+    for (option, machines) in [("", 2), (" --keep-constraints", 5)] {
+        for (verb, key) in [
+            ("bound", "/machines_lower_bound/median"),
+            ("verify", "/machines_lower_bound/median"),
+            ("compact --budget 99steps", "/machines_median"),
+            ("compact --budget 0 --against best-fit", "/against/0/machines_median"),
+            ("pareto --budgets 99steps --trade none", "/points/1/machines_median"),
+        ] {
+            let line = format!("optimizer {verb} --trace cell:cell.json --json{option}");
+            let said = command(&line).current_dir(&folder).output().unwrap();
+            assert_eq!(json(&said).pointer(key), Some(&json!(machines)), "{line}");
+            let is_told = String::from_utf8_lossy(&said.stderr).contains("1 job larger than half");
+            assert_eq!(is_told, option.is_empty(), "{line}");
+        }
+    }
+}
+
+#[test]
 fn a_certificate_of_version_1_proves_what_it_did_without_the_limits_of_jobs() {
     let folder = tempfile::tempdir().unwrap();
     let job = json!({"name": "j", "user": "u", "priority": 0, "count": 5, "limit": {"cpu": 1}, "different_machines": true});
