@@ -248,7 +248,7 @@ def cp_sat(instance: Instance, start: Packing, seconds: float) -> Row:
 
 def compact(instance: Instance, args: argparse.Namespace) -> Row:
     """Return the machines that each method needs."""
-    words = "compact --pending-allowance 0 --trials 1 --threads 1 --placements"
+    words = "compact --keep-constraints --pending-allowance 0 --trials 1 --threads 1 --placements"
     (report, rows, seconds), packing = optimizer(instance, args, words), Packing(instance)
     wanted = [(at, index) for at, job in enumerate(instance.jobs) for index in range(job.count)]
     require(sorted(task_of(row) for row in rows if row["machine"]) == wanted, "not each task has one place")

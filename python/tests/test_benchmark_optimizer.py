@@ -38,3 +38,19 @@ def test_a_running_cluster_is_repacked(tmp_path):
     (tmp_path / "three.json").write_text(json.dumps(cluster))
     row = first_row(run(tmp_path, "--budget", "20steps"))
     assert [row[it] for it in ("bound", "optimizer", "moves")] == ["1", "1", "1"]
+
+
+def test_vm_placement_counts_both_resources(tmp_path):
+    (tmp_path / "three.vmp").write_text("three\n3\n10\n20\n3\n" + "1 8 0\n" * 3)
+    row = first_row(run(tmp_path, "--budget", "20steps"))
+    assert [row[it] for it in ("bound", "optimizer", "ffd")] == ["2"] * 3
+
+
+def test_tianchi_counts_daily_peaks_and_limits_for_each_machine(tmp_path):
+    (tmp_path / "instance_deploy.csv").write_text("".join(f"i{it},a,\n" for it in range(48)))
+    # A machine takes 16 containers of 4 cores, or 12 if each allows 11 further ones.
+    (tmp_path / "app_resources.csv").write_text("a,1|3.5,1|1\n")
+    for rule, machines in [("a,b,0", "3"), ("a,a,11", "4")]:
+        (tmp_path / "app_interference.csv").write_text(rule)
+        row = first_row(run(tmp_path, "--budget", "20steps"))
+        assert [row[it] for it in ("bound", "optimizer", "ffd")] == [machines] * 3
