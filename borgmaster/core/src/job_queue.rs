@@ -19,14 +19,8 @@ use crate::live_pass::{Planned, without_budgets_below};
 
 mod obstacles;
 
-/// Most waiting tasks of one job that a pass sees, and most reservations that it makes, so that no job holds the others
-/// up. The second is Slurm's default.
+/// Most waiting tasks of one job that a pass sees, so that no job holds the others up.
 const OFFERED_COUNT_MAX: usize = 5000;
-const RESERVATION_COUNT_MAX: usize = 500;
-
-/// Time that a task without a limit takes in a plan: a century. It then ends after all others, so the job at the head
-/// still gets a reservation, and no such task is backfilled onto that.
-const ENDLESS_MS: u64 = 100 * 365 * 86_400_000;
 
 /// A task that the queue should have.
 #[derive(Clone, Copy, Debug)]
@@ -105,7 +99,7 @@ fn ticket(state: &State, slot: JobId) -> Ticket {
         || job.spec.max_disrupted.is_some()
         || !state.preempts_within_band();
     if state.rules() >= 4 {
-        ticket.left_ms = ticket.left_ms.or(Some(ENDLESS_MS));
+        ticket.left_ms = ticket.left_ms.or(Some(JobQueue::LIVE_ENDLESS_MS));
         ticket.rank = (state.paid_band(slot) < priority.band()).then_some(Priority::FREE_MAX);
     }
     ticket.gang = run.gang.then(|| {
@@ -227,7 +221,7 @@ impl QueuePass {
             kept.filter(|it| it.settings == settings).unwrap_or_else(|| {
                 let named = discipline_of(&settings).unwrap_or(&DISCIPLINES[0]);
                 let mut queue = JobQueue::new((named.make)(&settings), settings.clone());
-                queue.limit_reservations(RESERVATION_COUNT_MAX);
+                queue.limit_reservations(JobQueue::LIVE_RESERVATION_COUNT_MAX);
                 Kept {
                     settings: settings.clone(),
                     queue,
@@ -393,7 +387,7 @@ impl QueuePass {
         session.set_job_queue(queue);
         let mut all = session.forecast();
         for forecast in &mut all {
-            forecast.start_ms.take_if(|at_ms| *at_ms > now.0 + ENDLESS_MS / 2);
+            forecast.start_ms.take_if(|at_ms| *at_ms > now.0 + JobQueue::LIVE_ENDLESS_MS / 2);
         }
         all
     }

@@ -1,5 +1,7 @@
 //! kube-scheduler as it runs beside a changing cluster, for [`crate::Session`].
 
+use std::collections::BTreeMap;
+
 use cell::TaskId;
 
 use super::extender::Extensions;
@@ -24,6 +26,8 @@ pub(crate) struct Standing<'a, 'c> {
     sorts: Option<QueueOrder>,
     /// The tasks for which the last pass found neither room nor victims.
     refused: Vec<TaskId>,
+    /// Under the master's rules, the turn of each task.
+    turns: BTreeMap<TaskId, u64>,
 }
 
 impl<'a, 'c> Standing<'a, 'c> {
@@ -35,7 +39,14 @@ impl<'a, 'c> Standing<'a, 'c> {
     ) -> Self {
         let world =
             World { extensions, ..World::new(model, snapshot, options.seed, options.speed) };
-        Self { options, world, gone: Gone::new(), sorts: None, refused: Vec::new() }
+        Self {
+            options,
+            world,
+            gone: Gone::new(),
+            sorts: None,
+            refused: Vec::new(),
+            turns: BTreeMap::new(),
+        }
     }
 
     /// Orders the pods as a `QueueSort` plugin would. It has to see all that an event may help.
@@ -86,6 +97,16 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         true
     }
 
+    fn follow_master(&mut self) {
+        (self.world.requeues, self.options.is_by_submission) = (false, true);
+        self.sort_by(self.options.queue);
+    }
+
+    fn submit_in_turn(&mut self, task: TaskId, turn: u64, now_ms: u64) {
+        self.turns.insert(task, turn);
+        self.submit(task, now_ms);
+    }
+
     fn speed(&self) -> Speed {
         self.options.speed
     }
@@ -129,8 +150,9 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     fn save(&self) -> SavedPlace {
         let (start, decision_count) = self.world.scheduler.position();
         let kube = self.world.save(&self.gone);
-        let waiting = kube.queue.iter().map(|it| kube.tasks[it.pod]).collect();
-        SavedPlace { waiting, start, decision_count, pass: None, kube: Some(kube) }
+        let waiting: Vec<TaskId> = kube.queue.iter().map(|it| kube.tasks[it.pod]).collect();
+        let turns = waiting.iter().filter_map(|it| Some((*it, *self.turns.get(it)?))).collect();
+        SavedPlace { waiting, turns, start, decision_count, pass: None, kube: Some(kube) }
     }
 
     fn prepare(&mut self, saved: &SavedPlace, renamed: Renamed<'_>) {
@@ -139,6 +161,7 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
 
     fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, now_ms: u64) {
         self.world.scheduler.set_position((saved.start, saved.decision_count));
+        self.turns = saved.turns.iter().filter_map(|it| Some((renamed(it.0)?, it.1))).collect();
         match saved.kube {
             Some(kube) => self.gone = self.world.restore(kube, renamed),
             None => {
@@ -174,7 +197,9 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
             let mut ready: Vec<PodIndex> =
                 std::iter::successors(Some(pod), |_| scheduler.pop(now_ms)).collect();
             if self.options.is_by_submission {
-                ready.sort_unstable_by_key(|&pod| scheduler.queue().turn(pod));
+                ready.sort_unstable_by_key(|&pod| {
+                    (self.turns.get(&task_of[pod]), scheduler.queue().turn(pod))
+                });
             }
             let tasks: Vec<TaskId> = ready.into_iter().map(|pod| task_of[pod]).collect();
             let mut queue = Queue::new(snapshot.cell, &tasks, order);

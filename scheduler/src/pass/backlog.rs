@@ -103,6 +103,15 @@ fn holds(room: [i64; 2], charge: [i64; 2]) -> bool {
     room[0] >= charge[0] && room[1] >= charge[1]
 }
 
+/// Adds an item to the sorted list of a lane. Nearly all go to its end.
+fn insert<T: Ord>(lanes: &mut BTreeMap<Lane, VecDeque<T>>, lane: Lane, item: T) {
+    let items = lanes.entry(lane).or_default();
+    match items.back() {
+        Some(last) if *last > item => items.insert(items.partition_point(|it| *it < item), item),
+        Some(_) | None => items.push_back(item),
+    }
+}
+
 /// Removes an item from the sorted list of a lane, and the list if that empties it.
 fn remove<T: Ord>(lanes: &mut BTreeMap<Lane, VecDeque<T>>, lane: Lane, item: &T) {
     let items = lanes.get_mut(&lane).expect("the task waits");
@@ -113,7 +122,7 @@ fn remove<T: Ord>(lanes: &mut BTreeMap<Lane, VecDeque<T>>, lane: Lane, item: &T)
 }
 
 impl Pass<'_, '_> {
-    /// Adds a task behind all others, or takes it out.
+    /// Adds a task in its turn, or takes it out.
     pub(super) fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool) {
         let (class, job) = (self.class_of(task), self.snapshot.cell.job(task.job));
         let lane = (self.options.queue == QueueOrder::RoundRobin).then_some(job.user);
@@ -122,8 +131,8 @@ impl Pass<'_, '_> {
         let group = level.groups.entry(class).or_default();
         if waits {
             level.task_count += 1;
-            level.lanes.entry(lane).or_default().push_back((turn, task, class));
-            group.tasks.entry(lane).or_default().push_back((turn, task));
+            insert(&mut level.lanes, lane, (turn, task, class));
+            insert(&mut group.tasks, lane, (turn, task));
             group.charge = [charge.cpu, charge.ram];
             return;
         }
@@ -160,7 +169,7 @@ impl Pass<'_, '_> {
             freed.map(|rows| rows.iter().map(|&row| (row, self.room(row, priority))).collect());
         let mut turn = Turn { rooms, failed: BTreeSet::new(), spared: BTreeSet::new() };
         // Victims of this pass come behind all others.
-        let victims = decisions.evicted.iter().map(|it| it.1);
+        let victims = decisions.evicted.iter().map(|it| it.1).filter(|_| self.requeues);
         let victims: Vec<TaskId> =
             victims.filter(|it| self.snapshot.cell.job(it.job).priority == priority).collect();
         let before = self.decision_count;

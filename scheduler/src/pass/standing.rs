@@ -28,12 +28,17 @@ pub(super) struct Standing<'a, 'c> {
     turn_count: u64,
     /// Whether the pass keeps the queue too; `None` before the first pass.
     has_backlog: Option<bool>,
+    /// Whether a batch queue places tasks too.
+    has_job_queue: bool,
 }
+
+/// Under the master's rules, turns below this one are the owner's.
+const FIRST_OWN_TURN: u64 = 1 << 62;
 
 impl<'a, 'c> Standing<'a, 'c> {
     pub(super) fn new(pass: Pass<'a, 'c>) -> Self {
         let (waiting, turn_of) = Default::default();
-        Self { pass, waiting, turn_of, turn_count: 0, has_backlog: None }
+        Self { pass, waiting, turn_of, turn_count: 0, has_backlog: None, has_job_queue: false }
     }
 
     /// Decides about tasks that all arrive now.
@@ -48,7 +53,7 @@ impl<'a, 'c> Standing<'a, 'c> {
     /// Prepares the pass for its first decision, and returns whether it keeps the queue.
     fn stand(&mut self) -> bool {
         *self.has_backlog.get_or_insert_with(|| {
-            let has_backlog = self.pass.stand();
+            let has_backlog = self.pass.stand() && !self.has_job_queue;
             for (&turn, &task) in self.waiting.iter().filter(|_| has_backlog) {
                 self.pass.set_waiting(turn, task, true);
             }
@@ -77,15 +82,23 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         &self.pass.snapshot
     }
 
-    fn submit(&mut self, task: TaskId, _now_ms: u64) {
+    fn submit(&mut self, task: TaskId, now_ms: u64) {
         self.turn_count += 1;
-        self.waiting.insert(self.turn_count, task);
-        self.turn_of.insert(task, self.turn_count);
+        self.submit_in_turn(task, self.turn_count, now_ms);
+    }
+
+    fn follow_master(&mut self) {
+        (self.pass.requeues, self.turn_count) = (false, FIRST_OWN_TURN);
+    }
+
+    fn submit_in_turn(&mut self, task: TaskId, turn: u64, _now_ms: u64) {
+        self.waiting.insert(turn, task);
+        self.turn_of.insert(task, turn);
         // A victim is submitted after the pass, in which it may have found a place already.
         let waits = self.pass.traits.learns && self.pass.snapshot.placement(task).is_none();
         self.pass.learn_waiting(task, waits);
         if self.has_backlog == Some(true) {
-            self.pass.set_waiting(self.turn_count, task, true);
+            self.pass.set_waiting(turn, task, true);
         }
     }
 
@@ -154,11 +167,21 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         self.pass.save_shuffle(&mut pass);
         pass.learner = self.pass.learner.as_ref().map(|it| it.save());
         let (waiting, decision_count) = (self.waiting(), *decision_count);
-        SavedPlace { waiting, decision_count, pass: Some(pass), ..SavedPlace::default() }
+        let given =
+            self.waiting.range(..FIRST_OWN_TURN).take_while(|_| self.turn_count >= FIRST_OWN_TURN);
+        let turns = given.map(|(&turn, &task)| (task, turn)).collect();
+        SavedPlace { waiting, turns, decision_count, pass: Some(pass), ..SavedPlace::default() }
     }
 
     fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, now_ms: u64) {
-        saved.waiting.into_iter().filter_map(renamed).for_each(|task| self.submit(task, now_ms));
+        let turns = BTreeMap::from_iter(saved.turns);
+        for old in saved.waiting {
+            match (renamed(old), turns.get(&old)) {
+                (Some(task), Some(&turn)) => self.submit_in_turn(task, turn, now_ms),
+                (Some(task), None) => self.submit(task, now_ms),
+                (None, _) => {}
+            }
+        }
         let (pass, own) = (&mut self.pass, saved.pass.unwrap_or_default());
         pass.decision_count = saved.decision_count;
         pass.restore_shuffle(&own);
@@ -196,7 +219,7 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     }
 
     fn keep_victims_out(&mut self) -> bool {
-        self.pass.requeues = false;
+        (self.pass.requeues, self.has_job_queue) = (false, true);
         self.has_backlog = self.has_backlog.map(|_| false);
         true
     }
@@ -275,7 +298,7 @@ impl Pass<'_, '_> {
         let draws = matches!(self.examine, Examine::Shuffled(_));
         let plans =
             self.traits.judge.as_ref().is_some_and(|it| matches!(it.asked(), Asked::Queue(_)));
-        self.has_local_rules && self.requeues && !plans && (self.shuffle.is_restored || !draws)
+        self.has_local_rules && !plans && (self.shuffle.is_restored || !draws)
     }
 
     /// Decides about a queue of tasks, or else the backlog, as a new pass would.

@@ -4,6 +4,7 @@
 //! Waiting jobs that nothing but their submission tells apart form a class, and a pass visits only the first of each.
 //! So its cost follows the number of classes, not the length of the queue.
 
+mod live;
 pub(super) mod saved;
 
 use std::cmp::Reverse;
@@ -133,6 +134,8 @@ pub struct JobQueue {
     pub(super) reserve_count_max: usize,
     has_new_room: bool,
     pub(super) is_work_conserving: bool,
+    /// Victims that have not stopped yet, if stopping takes time. Their jobs are in no queue.
+    stopping: Option<BTreeSet<TaskId>>,
     /// Starts (true) and ends that the discipline has not heard of.
     news: Vec<(bool, Ticket)>,
 }
@@ -169,6 +172,7 @@ impl JobQueue {
             reserve_count_max: usize::MAX,
             has_new_room: false,
             is_work_conserving: false,
+            stopping: None,
             news: Vec::new(),
         }
     }
@@ -231,6 +235,7 @@ impl JobQueue {
     pub fn forget(&mut self, task: TaskId) -> Option<Ticket> {
         self.leave(task, false)?;
         self.loose.remove(&task);
+        self.mark_stopping(task, false);
         let ticket = self.members.remove(&task)?.ticket;
         // The rest of the gang may be whole now.
         let other = ticket.gang.and_then(|_| self.members_of(task.job).next().map(|it| it.0));
@@ -485,6 +490,7 @@ impl JobQueue {
     }
 
     fn begin_run(&mut self, snapshot: &Snapshot<'_>, task: TaskId, since_ms: u64) {
+        self.mark_stopping(task, false);
         let row = snapshot.placement(task).expect("the task has a place").row;
         let cell::Job { priority, user, .. } = *snapshot.cell.job(task.job);
         let member = self.members.get_mut(&task).expect("the task is in the queue");
@@ -519,6 +525,9 @@ impl JobQueue {
     /// Ends a task's run, if it has one, and takes it out of its job.
     fn leave(&mut self, task: TaskId, is_preempted: bool) -> Option<()> {
         let run = self.end_run(task);
+        if is_preempted && run.is_some() {
+            self.mark_stopping(task, true);
+        }
         let member = self.members.get_mut(&task)?;
         if let Some(run) = run {
             member.ticket =
@@ -640,6 +649,7 @@ impl JobQueue {
         });
         match started_ms {
             Some(_) => _ = self.levels.entry(level).or_default().running.insert(id),
+            None if self.is_stopping(id) => {}
             None => self.set_waiting(id, true),
         }
     }

@@ -41,7 +41,7 @@ pub trait Improve<'c> {
     fn restore(&mut self, saved: SavedSearch, renamed: Renamed<'_>);
 }
 
-impl<'a, 'c> Session<'a, 'c> {
+impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Adds the stage that improves passes. This is unstable.
     #[doc(hidden)]
     pub fn improve_by(&mut self, stage: impl Improve<'c> + 'a) {
@@ -83,7 +83,7 @@ impl<'a, 'c> Session<'a, 'c> {
     /// Adds a task to the queue again that was admitted before. This is unstable.
     #[doc(hidden)]
     pub fn put_back(&mut self, task: TaskId, now_ms: u64) {
-        self.placer.submit(task, now_ms);
+        self.join_queue(task, now_ms);
     }
 
     pub(super) fn changed(&mut self, task: TaskId) {

@@ -14,6 +14,7 @@ mod dispatch;
 mod events;
 mod improve;
 mod maintenance;
+mod master;
 mod saved;
 mod unlimited;
 
@@ -21,6 +22,7 @@ use cell::{Bytes, MilliCpu, TaskId};
 
 use self::admission::{Admission, Held};
 pub use self::improve::{Improve, SavedSearch};
+use self::master::MasterRules;
 pub use self::saved::Saved;
 use self::unlimited::Unlimited;
 use crate::policy::{Additions, PassOptions, Stages};
@@ -38,6 +40,7 @@ pub struct Session<'a, 'c> {
     /// Number of submissions so far, if every job is a gang.
     gang_turn: Option<u64>,
     admission: Admission,
+    master: Option<MasterRules>,
     /// Events of which the stages have not heard yet.
     events: Vec<Event>,
     now_ms: u64,
@@ -70,6 +73,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             jobs: None,
             gang_turn: None,
             admission: Admission::default(),
+            master: None,
         }
     }
 
@@ -186,7 +190,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             self.placer.learn(task);
             return match self.needs_admission(task) {
                 true => self.admission.hold(task, None),
-                false => self.placer.submit(task, now_ms),
+                false => self.join_queue(task, now_ms),
             };
         };
         *turn += 1;
@@ -205,8 +209,10 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// # Panics
     /// If the task is not in the queue.
     pub fn withdraw(&mut self, task: TaskId) {
+        let was_stopping = self.master.as_mut().is_some_and(|it| it.withdraw(task));
         if !self.admission.withdraw(task)
             && self.jobs.as_mut().and_then(|jobs| jobs.forget(task)).is_none()
+            && !was_stopping
         {
             self.placer.withdraw(task);
         }
@@ -277,6 +283,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             .into_iter()
             .chain(self.job_queue().and_then(JobQueue::wakes_at_ms))
             .chain(self.admission.wakes_at_ms())
+            .chain(self.master.as_ref().and_then(MasterRules::wakes_at_ms))
             .min()
     }
 
@@ -300,13 +307,14 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Tries to place the tasks in the queue. Those that find no place stay in it.
     pub fn pass(&mut self, now_ms: u64) -> Vec<Step> {
         self.flush_events();
+        self.requeue_stopped(now_ms);
         if let Some(admit) = &self.stages.admit {
             for Held { task, ticket, .. } in
                 self.admission.release(&**admit, self.placer.snapshot(), now_ms)
             {
                 match self.jobs.as_mut().zip(ticket) {
                     Some((jobs, ticket)) => jobs.enqueue(task, ticket),
-                    None => self.placer.submit(task, now_ms),
+                    None => self.join_queue(task, now_ms),
                 }
             }
         }
@@ -332,22 +340,24 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Makes a pass without the stages that admit and improve. This is unstable.
     #[doc(hidden)]
     pub fn place_admitted(&mut self, now_ms: u64) -> Vec<Step> {
-        let Some(jobs) = &mut self.jobs else { return self.placer.pass(now_ms) };
-        jobs.advance(now_ms);
+        if self.jobs.is_none() && self.master.is_none() {
+            return self.placer.pass(now_ms);
+        }
+        self.jobs.iter_mut().for_each(|jobs| jobs.advance(now_ms));
         let (mut steps, mut known) = (self.placer.pass(now_ms), 0);
         while known < steps.len() {
             let mut waits = false;
             for step in &steps[std::mem::replace(&mut known, steps.len())..] {
                 if let Step::Evicted { task, .. } = *step
-                    && !jobs.preempted(task)
+                    && !self.jobs.as_mut().is_some_and(|jobs| jobs.preempted(task))
                 {
                     self.placer.submit(task, now_ms);
-                    waits = true;
+                    waits = self.master.is_none();
                 }
             }
             steps.extend(waits.then(|| self.placer.pass(now_ms)).into_iter().flatten());
         }
-        jobs.pass(&mut *self.placer, &mut steps);
+        self.jobs.iter_mut().for_each(|jobs| jobs.pass(&mut *self.placer, &mut steps));
         steps
     }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Session;
 use super::admission::{Admission, SavedAdmission};
 use super::improve::SavedSearch;
+use super::master::{MasterRules, SavedMasterRules};
 use crate::maintain::Autoscaler;
 use crate::queue::SavedQueue;
 use crate::stage::{Renamed, SavedPlace};
@@ -21,6 +22,8 @@ pub struct Saved {
     gang_turn: Option<u64>,
     search: Option<SavedSearch>,
     autoscaler: Option<Autoscaler>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    master: Option<SavedMasterRules>,
 }
 
 /// A task, its row, its GPU devices, and its CPU and RAM if a reservation has changed its charge.
@@ -48,6 +51,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             place: self.placer.save(),
             admission: self.admission.save(),
             jobs: self.jobs.as_ref().map(|it| it.save()),
+            master: self.master.as_ref().map(MasterRules::save),
             gang_turn: self.gang_turn,
             search: self.improve.as_ref().map(|it| it.save()),
             autoscaler: self.stages.maintain.iter().find_map(|it| it.autoscaler()).cloned(),
@@ -72,6 +76,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         if let Some((jobs, saved)) = self.jobs.as_mut().zip(saved.jobs) {
             jobs.restore(saved, self.placer.snapshot(), renamed);
         }
+        saved.master.into_iter().for_each(|it| self.restore_master(it, renamed));
         if let Some((search, saved)) = self.improve.as_mut().zip(saved.search) {
             search.restore(saved, renamed);
         }

@@ -97,6 +97,14 @@ pub(crate) trait Place<'c> {
     /// Leaves victims to the batch queue, which knows where they wait. Returns whether there can be such a queue.
     fn keep_victims_out(&mut self) -> bool;
 
+    /// Orders the queue by the turns of [`Place::submit_in_turn`] alone, and leaves victims to the session.
+    fn follow_master(&mut self) {}
+
+    /// Adds a task to the queue ahead of all with later turns. No two have the same, and each is below 2^62.
+    fn submit_in_turn(&mut self, task: TaskId, _turn: u64, now_ms: u64) {
+        self.submit(task, now_ms);
+    }
+
     /// Begins a pass of the batch queue, in which all evictions together stay within the disruption budgets.
     fn renew_budgets(&mut self) {}
 

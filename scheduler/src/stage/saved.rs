@@ -18,6 +18,9 @@ pub type Renamed<'r> = &'r dyn Fn(TaskId) -> Option<TaskId>;
 pub(crate) struct SavedPlace {
     /// The queue of single tasks, in its order.
     pub waiting: Vec<TaskId>,
+    /// Under the master's rules, the turn of each of these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub turns: Vec<(TaskId, u64)>,
     /// The row at which the next search starts.
     pub start: usize,
     /// Number of decisions so far, from which each gets its random numbers.
