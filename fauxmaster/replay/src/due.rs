@@ -30,6 +30,10 @@ pub(crate) enum DueKind {
     Submits,
     /// The task waits for a place again.
     Return,
+    /// The room that the task waits for may be free.
+    Vacated,
+    /// The task's start delay is over.
+    Start,
 }
 
 impl Due {
@@ -38,6 +42,7 @@ impl Due {
             DueKind::End => 1,
             DueKind::Kill => 2,
             DueKind::Submits | DueKind::Return => 6,
+            DueKind::Vacated | DueKind::Start => 7,
         };
         (kind, self.task)
     }

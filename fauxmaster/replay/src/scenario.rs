@@ -125,6 +125,13 @@ pub struct Scenario {
     pub migration: Option<Migration>,
     /// What a [search for the fewest machines](crate::fewest) asks of this replay.
     pub probe: Option<Probe>,
+    /// Whether tasks queue as in a live cell: a victim is away while it stops and keeps its turn, time limits always hold, no
+    /// discipline knows a true run time unasked, and without a discipline only gangs wait in the batch queue.
+    pub has_master_rules: bool,
+    /// Time for which a task keeps its room after a preemption, or at its time limit.
+    pub grace_us: u64,
+    /// Time from a task's having its room to its start.
+    pub start_delay_us: u64,
 }
 
 impl Scenario {

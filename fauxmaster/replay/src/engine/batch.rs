@@ -1,5 +1,6 @@
 //! The batch queue of a replay: which tasks wait there, what it is told about them, and their time limits.
 
+use cell::JobId;
 use cell::queue::Account;
 use scheduler::Session;
 use scheduler::queue::{Gang, JobQueue, Named, Ticket, discipline_of};
@@ -64,8 +65,38 @@ impl Engine<'_, '_> {
         self.show(number);
         match self.ticket(number) {
             Some(ticket) => self.session.enqueue(id, ticket, since_us / 1000),
-            None => self.session.submit(id, since_us / 1000),
+            None => {
+                self.session.submit_in_turn(id, self.tasks[number as usize].turn, since_us / 1000)
+            }
         }
+    }
+
+    pub(super) fn take_turn(&mut self, number: TaskNumber) {
+        self.record.turn_count += 1;
+        self.tasks[number as usize].turn = self.record.turn_count;
+    }
+
+    /// Lets a task wait again that had ended. The master's batch queue takes it for a new one.
+    pub(super) fn come_back(&mut self, number: TaskNumber) {
+        if self.is_queued(number) {
+            self.take_turn(number);
+        }
+        self.submit(number);
+    }
+
+    pub(super) fn is_gang(&self, job: JobId) -> bool {
+        self.history.gangs && self.history.cell.job(job).tasks.len() > 1
+    }
+
+    /// Whether a task waits in the batch queue. A service does not, which is an endless task of production.
+    fn is_queued(&self, number: TaskNumber) -> bool {
+        let job = self.id(number).job;
+        let is_service = || self.tasks[number as usize].band.is_prod() && !self.is_finite(number);
+        let takes_all =
+            || !self.scenario.has_master_rules || has_discipline(self.options, &self.scenario);
+        self.session.job_queue().is_some()
+            && !self.history.cell.job(job).tied_to_machines
+            && (self.is_gang(job) || takes_all() && !is_service())
     }
 
     /// Tells the batch queue of a running task that it has not placed itself.
@@ -78,15 +109,13 @@ impl Engine<'_, '_> {
         }
     }
 
-    /// Returns a task's ticket; `None` for a service, which is an endless task of production and does not queue.
+    /// Returns a task's ticket, if it waits in the batch queue.
     fn ticket(&mut self, number: TaskNumber) -> Option<Ticket> {
-        self.session.job_queue()?;
-        let (task, life) = (&self.tasks[number as usize], &self.history.lives[number as usize]);
-        let job = self.history.cell.job(self.id(number).job);
-        let is_gang = self.history.gangs && job.tasks.len() > 1;
-        if job.tied_to_machines || !is_gang && task.band.is_prod() && !self.is_finite(number) {
+        if !self.is_queued(number) {
             return None;
         }
+        let (task, life) = (&self.tasks[number as usize], &self.history.lives[number as usize]);
+        let job = self.id(number).job;
         let queueing = &self.scenario.queueing;
         let mut ticket = Ticket::default();
         (ticket.submitted, ticket.submitted_ms) = (task.arrived_us, task.arrived_us / 1000);
@@ -97,12 +126,22 @@ impl Engine<'_, '_> {
         ticket.ran_ms = task.progress.ran_in_all_us / 1000;
         ticket.restarts = self.options.after_eviction == AfterEviction::Restart;
         ticket.preemption_ms = queueing.preemption_us / 1000;
-        ticket.gang = is_gang.then(|| {
+        ticket.gang = self.is_gang(job).then(|| {
             let mut gang = Gang::default();
             gang.rack = queueing.rack;
             gang
         });
-        if self.discipline.reads_times {
+        let has_master_rules = self.scenario.has_master_rules;
+        if has_master_rules {
+            ticket.submitted = task.turn;
+            ticket.is_protected =
+                task.band.is_prod() || self.history.cell.job(job).max_disrupted.is_some();
+        }
+        if self.discipline.reads_times && has_master_rules && !queueing.is_oracle {
+            let requested_us = self.limit_us(number).map(|it| task.progress.left_of(it));
+            ticket.left_ms =
+                Some(requested_us.map_or(JobQueue::LIVE_ENDLESS_MS, |us| us.div_ceil(1000)));
+        } else if self.discipline.reads_times {
             let limit_us = self.limit_us(number);
             let requested_us =
                 limit_us.filter(|_| !queueing.is_oracle).map(|it| task.progress.left_of(it));
@@ -117,9 +156,10 @@ impl Engine<'_, '_> {
         Some(ticket)
     }
 
-    /// Returns the time limit of a task's acts: its requested time, under a discipline.
+    /// Returns the time limit of a task's acts: its requested time, under a discipline or the master's rules.
     pub(super) fn limit_us(&self, number: TaskNumber) -> Option<u64> {
-        has_discipline(self.options, &self.scenario).then(|| self.requested_us(number))?
+        (self.scenario.has_master_rules || has_discipline(self.options, &self.scenario))
+            .then(|| self.requested_us(number))?
     }
 
     pub(super) fn requested_us(&self, number: TaskNumber) -> Option<u64> {

@@ -116,7 +116,10 @@ impl<'a, 'w> Engine<'a, 'w> {
         engine.charged = [0; 6];
         for (number, task) in tasks {
             engine.charge(number, 1);
-            if matches!(task.phase, Phase::Running { .. } | Phase::Waiting { .. }) {
+            if matches!(
+                task.phase,
+                Phase::Running { .. } | Phase::Waiting { .. } | Phase::Starting { .. }
+            ) {
                 engine.show(number);
             }
         }
@@ -143,7 +146,9 @@ impl<'a, 'w> Engine<'a, 'w> {
         for &(number, task) in tasks {
             match task.phase {
                 Phase::Running { since, on } => running.push((since, number, on)),
-                Phase::Waiting { since } => waiting.push((since, number)),
+                Phase::Waiting { since } | Phase::Starting { since, .. } => {
+                    waiting.push((since, number))
+                }
                 Phase::Stranded { on } => self.stranded.entry(on).or_default().push(number),
                 Phase::Absent | Phase::Held | Phase::Between | Phase::Gone => {}
             }
@@ -224,6 +229,7 @@ impl<'a, 'w> Engine<'a, 'w> {
                 failure_count: 0,
                 reserved: [0; 2],
                 start_index: 0,
+                turn: 0,
                 is_undecided: false,
                 is_blocked: false,
                 log: Default::default(),
@@ -240,12 +246,18 @@ impl<'a, 'w> Engine<'a, 'w> {
         }
         super::batch::set_up(&mut session, history, (options, scenario));
         session.add_stages(super::dispatch::additions(history, options, scenario));
+        let mut scenario = scenario.clone();
+        scenario.has_master_rules &= !scenario.is_recorded;
+        if options.is_unlimited || scenario.is_recorded {
+            (scenario.grace_us, scenario.start_delay_us) = (0, 0);
+        } else if scenario.has_master_rules {
+            session.follow_master();
+        }
         session.advance(history.begin_us / 1000);
         let budget = Budget::Steps(options.search_steps.unwrap_or(0));
         optimizer_search::internal::add_search(&mut session, budget);
         let mut engine = Self {
-            scenario: scenario.clone(),
-            discipline: super::batch::named(scenario),
+            discipline: super::batch::named(&scenario),
             pool: Pool::of(&history.nodes),
             decision_count: 0,
             knows_machines: !scenario.is_recorded || super::recorded::knows_machines(history),
@@ -255,6 +267,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             charged: [0; 6],
             drain: Default::default(),
             dependencies: Default::default(),
+            scenario,
             hooks,
             timeline,
             history,
@@ -306,6 +319,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             if lives[number as usize].arrival != Arrival::AtBeginning {
                 continue;
             }
+            self.take_turn(number);
             let on = match task.state {
                 TaskState::Running { on: Some(Host::Machine(on)) } => {
                     (self.scenario.start == Start::Recorded).then_some(on)

@@ -75,12 +75,16 @@ impl Engine<'_, '_> {
         for task in resized {
             let id = self.id(task);
             self.session.resized(id, self.now_ms());
-            if self.options.reclaim.is_some() && self.session.snapshot().placement(id).is_some() {
+            if self.options.reclaim.is_some()
+                && matches!(self.tasks[task as usize].phase, Phase::Running { .. })
+            {
                 self.reserve(task, self.tasks[task as usize].reserved);
             }
             match self.tasks[task as usize].phase {
                 Phase::Running { .. } => self.count(task, TaskEventKind::UpdateRunning, None),
-                Phase::Waiting { .. } => self.count(task, TaskEventKind::UpdatePending, None),
+                Phase::Waiting { .. } | Phase::Starting { .. } => {
+                    self.count(task, TaskEventKind::UpdatePending, None)
+                }
                 Phase::Absent
                 | Phase::Held
                 | Phase::Stranded { .. }

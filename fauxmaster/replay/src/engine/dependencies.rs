@@ -54,6 +54,9 @@ impl Engine<'_, '_> {
         }
         let job = self.history.lives[number as usize].key.job;
         let is_blocked = self.is_blocked(job);
+        if !self.tasks[number as usize].is_blocked {
+            self.take_turn(number);
+        }
         self.tasks[number as usize].is_blocked = is_blocked;
         match is_blocked {
             true => self.dependencies.blocked.entry(job).or_default().push(number),

@@ -72,7 +72,12 @@ impl Engine<'_, '_> {
         match due.what {
             DueKind::Kill => task.phase != Phase::Gone,
             DueKind::Submits => task.stamp == due.stamp,
-            DueKind::End | DueKind::Return => task.stamp == due.stamp && self.is_finite(due.task),
+            DueKind::Vacated | DueKind::Start if task.log.started_us.is_none() => {
+                task.stamp == due.stamp
+            }
+            DueKind::End | DueKind::Return | DueKind::Vacated | DueKind::Start => {
+                task.stamp == due.stamp && self.is_finite(due.task)
+            }
         }
     }
 
@@ -182,7 +187,7 @@ impl Engine<'_, '_> {
         let is_fifo = self.history.gangs
             || self.scenario.queueing.settings.discipline.is_some()
             || self.options.queue == QueueOrder::Fifo
-            || self.options.policy.abilities().has_own_queue;
+            || self.options.policy.abilities().has_own_queue && !self.scenario.has_master_rules;
         if self.scenario.is_recorded {
             Scenario::RECORDED
         } else if self.hooks.is_some_and(|it| it.first_of(&["order", "schedule"]).is_some()) {
@@ -203,7 +208,7 @@ impl Engine<'_, '_> {
             match task.phase {
                 Phase::Absent | Phase::Between | Phase::Gone => {}
                 Phase::Held | Phase::Stranded { .. } => found.held += task.load.count,
-                Phase::Waiting { .. } => found.waiting += task.load.count,
+                Phase::Waiting { .. } | Phase::Starting { .. } => found.waiting += task.load.count,
                 Phase::Running { .. } => found.running += task.load.count,
             }
         }

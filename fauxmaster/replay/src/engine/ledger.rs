@@ -257,10 +257,11 @@ impl Engine<'_, '_> {
     /// Censors all tasks and jobs that have not ended.
     pub(super) fn close_all(&mut self) {
         for number in (0..).take(self.tasks.len()) {
+            self.unassign(number);
             let state = match self.tasks[number as usize].phase {
                 Phase::Absent | Phase::Gone => continue,
                 Phase::Running { .. } => FinalState::Running,
-                Phase::Waiting { since } => {
+                Phase::Waiting { since } | Phase::Starting { since, .. } => {
                     self.log_wait(number, since, false);
                     FinalState::Waiting
                 }

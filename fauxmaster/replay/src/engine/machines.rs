@@ -38,6 +38,9 @@ impl Engine<'_, '_> {
 
     /// Puts a machine of another capacity in the place of a machine. Its tasks stay.
     pub(super) fn resize(&mut self, from: MachineId, to: MachineId) {
+        for id in self.session.snapshot().tasks_on(from.index()).to_vec() {
+            self.requeue_unstarted(self.number(id));
+        }
         let jobs = std::mem::take(&mut self.index.on_machine[from.index()]);
         for (job, count) in jobs {
             (0..count).for_each(|_| _ = self.index.add(job, to));

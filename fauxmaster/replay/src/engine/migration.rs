@@ -93,6 +93,10 @@ impl Engine<'_, '_> {
     /// Traces have no event for a migration, so it is an eviction, a submission and a start in one instant.
     pub(super) fn migrate(&mut self, number: TaskNumber, to: Placement, cost_us: u64) {
         let (id, on) = (self.id(number), MachineId::from_index(to.row));
+        if self.unassign(number).is_some() {
+            self.session.rearrange(&[(id, to)], self.now_ms());
+            return self.placed(number, to.row);
+        }
         let from = self.stop(number, Stop::Migrated { cost_us });
         // The batch queue keeps a gang as one job; a single task gets a new ticket with the cost in it.
         if self.history.gangs && self.history.cell.job(id.job).tasks.len() > 1 {

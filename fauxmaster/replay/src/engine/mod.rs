@@ -1,12 +1,12 @@
 //! The events of a replay, in their order, and what follows from each.
 //!
 //! Events of one time happen in this order: ends of acts, kills, machines that leave, machines that
-//! join or change, updates of tasks, submissions, decisions, a scheduling pass. So an end and a start in one
+//! join or change, updates of tasks, submissions, delayed starts, decisions, a scheduling pass. So an end and a start in one
 //! instant never overlap.
 //!
 //! - `tasks`: a task arrives, waits, runs and ends. `machines`, `dependencies`: what else makes it do so.
 //! - `dispatch`, `batch`, `passes`: hand it to the scheduler's session, and follow up its decisions. `recorded`: the trace's own.
-//!   `migration`: makes room after a pass.
+//!   `migration`: makes room after a pass. `starts`: the time from a placement to the start.
 //! - `reclaim`, `autoscale`, `timer`: what happens at regular times. `timeline`: the past that hooks see.
 //! - `ledger`, `job_log`: the records of tasks and jobs. `finish`: the drain, and the report.
 //! - `begin`, `stretches`, `carried`, `released`: the first state, and pauses.
@@ -26,6 +26,7 @@ mod passes;
 mod reclaim;
 mod recorded;
 mod released;
+mod starts;
 mod stretches;
 mod tasks;
 mod timeline;
@@ -223,6 +224,9 @@ struct Record {
     finished: Vec<FinishedJob>,
     collectors: Collectors,
     migration: migration::Spent,
+    handover: starts::Handover,
+    /// Number of turns in the queue that tasks have got.
+    turn_count: u64,
 }
 
 /// What has ended when the engine stops.
@@ -249,6 +253,7 @@ impl<'a> Engine<'a, '_> {
         let is_last = self.end_us >= self.history.end_us;
         let drains = self.scenario.drains && (is_last || is_whole);
         loop {
+            self.hand_over_room();
             let next = self.next_event();
             let event_at = next.map_or(u64::MAX, |(at, _)| at);
             let pass_at = self.pass_at.unwrap_or(u64::MAX);
@@ -411,7 +416,9 @@ impl<'a> Engine<'a, '_> {
         }
         match due.what {
             DueKind::End => self.end_act(number),
-            DueKind::Return => self.submit(number),
+            DueKind::Return => self.come_back(number),
+            DueKind::Vacated => self.look_for_room(number),
+            DueKind::Start => self.start_now(number),
             DueKind::Submits => {
                 let ran_us = self.tasks[number as usize].ran_in_all_us(self.now_us);
                 self.submit_children(number, ran_us);

@@ -1,6 +1,6 @@
 //! Scheduling passes: when one is wanted, and what follows from it.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use cell::MachineId;
 use scheduler::Step;
@@ -33,25 +33,38 @@ impl Engine<'_, '_> {
         }
         self.pass_at = None;
         self.watch.passes(self.now_us);
-        let mut victims = BTreeSet::new();
+        // The victims without a new place, each with its time to stop.
+        let mut victims = BTreeMap::new();
         for step in self.session.pass(self.now_ms()) {
             match step {
                 Step::Evicted { task, by } => {
                     let number = self.number(task);
+                    if self.unassign(number).is_some() {
+                        victims.insert(task, None);
+                        continue;
+                    }
                     let on = self.stop(number, Stop::Preempted);
                     self.count(number, TaskEventKind::Evict, Some(on));
                     self.watch.preempted(task, by, on, self.history);
                     self.waits_again(number);
-                    victims.insert(task);
+                    victims.insert(task, Some(self.scenario.grace_us));
                 }
                 Step::Placed { task, row } => {
                     let number = self.number(task);
-                    if victims.contains(&task) {
+                    if victims.remove(&task).flatten().is_some() {
                         self.note_task(number, TaskEvent::Moved);
                     }
                     self.placed(number, row);
                 }
             }
+        }
+        for (task, stop_us) in victims {
+            let turn = self.tasks[self.number(task) as usize].turn;
+            self.session.hold_victim(
+                task,
+                turn,
+                (self.now_us + stop_us.unwrap_or(0)).div_ceil(1000),
+            );
         }
         self.make_room();
         if let Some(wakes_ms) = self.session.wakes_at_ms() {
@@ -76,7 +89,8 @@ impl Engine<'_, '_> {
         self.show(number);
     }
 
-    pub(super) fn placed(&mut self, number: TaskNumber, row: usize) {
+    /// Ends the wait of a task that the scheduler has placed.
+    pub(super) fn start(&mut self, number: TaskNumber, on: MachineId) {
         let task = &mut self.tasks[number as usize];
         let Phase::Waiting { since } = task.phase else {
             unreachable!("the scheduler places what waits");
@@ -86,7 +100,6 @@ impl Engine<'_, '_> {
         tally.waiting -= task.load;
         self.note_task(number, TaskEvent::Placed);
         self.log_wait(number, since, true);
-        let on = MachineId::from_index(row);
         self.count(number, TaskEventKind::Schedule, Some(on));
         self.runs(number, on);
     }

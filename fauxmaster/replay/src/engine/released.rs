@@ -37,6 +37,10 @@ pub(super) struct StoredRecord {
     collectors: Option<Collectors>,
     #[serde(default)]
     migration: super::migration::Spent,
+    #[serde(default)]
+    handover: super::starts::Handover,
+    #[serde(default)]
+    turn_count: u64,
     capacity_us: Option<[u128; 2]>,
     gpu_capacity_us: Option<u128>,
     charged_us: Option<[u128; 6]>,
@@ -95,6 +99,8 @@ impl From<StoredRecord> for Record {
             refused_moves: stored.refused_moves,
             finished: stored.finished,
             migration: stored.migration,
+            handover: stored.handover,
+            turn_count: stored.turn_count,
         }
     }
 }

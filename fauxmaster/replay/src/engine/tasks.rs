@@ -7,6 +7,7 @@ use traces::history::{Act, ActEnd, TaskNumber};
 
 use super::Engine;
 use super::ledger::TaskLog;
+use super::starts::Awaited;
 use crate::due::{Due, DueKind};
 pub(super) use crate::metrics::event::Stop;
 use crate::metrics::event::TaskEvent;
@@ -25,6 +26,13 @@ pub(super) enum Phase {
     Held,
     Waiting {
         since: u64,
+    },
+    /// The task has a place, and still waits for its start.
+    Starting {
+        since: u64,
+        placed_us: u64,
+        on: MachineId,
+        awaits: Awaited,
     },
     Running {
         since: u64,
@@ -67,6 +75,9 @@ pub(super) struct Task {
     /// Position of its last start among all starts.
     #[serde(default)]
     pub(super) start_index: u64,
+    /// Its position in the order of submission, from 1, by which it waits under the master's rules.
+    #[serde(default)]
+    pub(super) turn: u64,
     /// Whether it waits for its decision time, and so is not yet in the policy's queue.
     #[serde(default)]
     pub(super) is_undecided: bool,
@@ -132,6 +143,9 @@ impl Engine<'_, '_> {
 
     /// Evicts a task outside of a pass, and lets it wait again.
     pub(super) fn evict(&mut self, number: TaskNumber, why: Stop) {
+        if self.requeue_unstarted(number) {
+            return;
+        }
         let on = self.stop(number, why);
         self.session.remove(self.id(number));
         self.count(number, TaskEventKind::Evict, Some(on));
@@ -192,7 +206,8 @@ impl Engine<'_, '_> {
     /// Foresees the end of a running task's act, and its next submissions.
     fn foresee(&mut self, number: TaskNumber) {
         let (task, life) = (&self.tasks[number as usize], &self.history.lives[number as usize]);
-        let left_us = task.progress.left_within(life, &self.history.acts, self.limit_us(number));
+        let stops_us = self.limit_us(number).map(|us| us.saturating_add(self.scenario.grace_us));
+        let left_us = task.progress.left_within(life, &self.history.acts, stops_us);
         if let (Phase::Running { since, .. }, Some(left_us)) = (task.phase, left_us) {
             let time_us = since + left_us;
             self.due.push(Due { time_us, what: DueKind::End, task: number, stamp: task.stamp });
@@ -203,6 +218,7 @@ impl Engine<'_, '_> {
 
     /// Adds running time to a task that stays where it is.
     pub(super) fn delay(&mut self, number: TaskNumber, us: u64) {
+        self.start_now(number);
         let task = &mut self.tasks[number as usize];
         task.progress.added_us += us;
         task.log.lost_us += us;
@@ -272,6 +288,10 @@ impl Engine<'_, '_> {
             self.note_task(number, TaskEvent::LostWork(lost_us));
         }
         self.log_stop(number, on);
+        match why == Stop::Preempted {
+            true => self.give_notice(number, on),
+            false => self.vacated(on),
+        }
         self.submit_children(number, ran_us);
         on
     }
@@ -336,6 +356,7 @@ impl Engine<'_, '_> {
         let task = &mut self.tasks[number as usize];
         task.phase = Phase::Gone;
         task.stamp += 1;
+        self.session.forget_turn(self.id(number));
         self.release_dependents(number);
         let Some(family) = self.history.lives[number as usize].parent_in else { return };
         let left = &mut self.parents_left[family as usize];
@@ -357,6 +378,7 @@ impl Engine<'_, '_> {
 
     /// Ends a task's run or wait as a kill does. The caller gives it its next phase.
     pub(super) fn take_away(&mut self, number: TaskNumber) {
+        self.requeue_unstarted(number);
         let id = self.id(number);
         let task = self.tasks[number as usize];
         let tally = &mut self.record.tallies[task.band];
@@ -370,13 +392,17 @@ impl Engine<'_, '_> {
                 tally.held -= task.load;
                 self.stranded.entry(on).or_default().retain(|&other| other != number);
             }
-            Phase::Waiting { since } => {
+            Phase::Waiting { since } | Phase::Starting { since, .. } => {
                 tally.waiting -= task.load;
                 self.note_task(number, TaskEvent::KilledWaiting);
                 self.log_wait(number, since, false);
                 self.hide(number);
                 if !std::mem::take(&mut self.tasks[number as usize].is_undecided) {
                     self.session.withdraw(id);
+                }
+                // It may have blocked its queue.
+                if self.scenario.has_master_rules {
+                    self.frees_room();
                 }
             }
             Phase::Running { .. } => {
@@ -392,6 +418,7 @@ impl Engine<'_, '_> {
 
     /// Gives a task other limits or another priority: those of its version `to`.
     pub(super) fn update(&mut self, number: TaskNumber, to: TaskNumber) {
+        self.requeue_unstarted(number);
         let old = self.id(number);
         self.hide(number);
         self.charge(number, -1);
@@ -411,7 +438,7 @@ impl Engine<'_, '_> {
                 self.record.tallies[band].held += load;
                 TaskEventKind::UpdatePending
             }
-            Phase::Waiting { .. } => {
+            Phase::Waiting { .. } | Phase::Starting { .. } => {
                 if self.waits_initially(number) {
                     self.record.tallies[was.band].initial_waiting -= 1;
                     self.record.tallies[band].initial_waiting += 1;

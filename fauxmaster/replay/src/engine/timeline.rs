@@ -61,7 +61,9 @@ impl Engine<'_, '_> {
         }
         let mut past = Past::default();
         past.submitted = seconds(task.arrived_us);
-        if let Phase::Running { since, on } = task.phase {
+        if let Phase::Running { since, on } | Phase::Starting { placed_us: since, on, .. } =
+            task.phase
+        {
             past.start = Some((seconds(since), on.index()));
         }
         past.has_run = task.log.started_us.is_some();

@@ -24,7 +24,12 @@ pub(super) fn down_count(
     let numbers =
         positions.map(|position| first_of[history.number(TaskId { job, position }) as usize]);
     let tasks = numbers.map(|number| &tasks[number as usize]);
-    tasks.filter(|it| it.log.evictions > 0 && matches!(it.phase, Phase::Waiting { .. })).count()
+    tasks
+        .filter(|it| {
+            it.log.evictions > 0
+                && matches!(it.phase, Phase::Waiting { .. } | Phase::Starting { .. })
+        })
+        .count()
 }
 
 impl Engine<'_, '_> {

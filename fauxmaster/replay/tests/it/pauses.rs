@@ -148,12 +148,13 @@ fn setting() -> impl Strategy<Value = (Options, Scenario)> {
 }
 
 proptest! {
-    #![proptest_config(seeded(400))]
+    #![proptest_config(seeded(600))]
 
     #[test]
     fn a_pause_changes_no_decision_and_no_metric(
         drawn in drawn_of(60),
-        setting in setting(),
+        mut setting in setting(),
+        rules in prop::option::of((any::<bool>(), select(vec![0, 25]), select(vec![0, 8]))),
         has_gangs in prop::bool::weighted(0.2),
         every_us in 7 * SECOND..150 * SECOND,
     ) {
@@ -162,6 +163,9 @@ proptest! {
         drawn.relate(folder.path());
         let mut history = read(folder.path());
         history.gangs = has_gangs;
+        let (has_master_rules, grace_s, start_s) = rules.unwrap_or_default();
+        setting.1.has_master_rules = has_master_rules;
+        (setting.1.grace_us, setting.1.start_delay_us) = (grace_s * SECOND, start_s * SECOND);
         check(&history, &setting, every_us);
     }
 }

@@ -71,7 +71,9 @@ impl Engine<'_, '_> {
         if limit == self.limit_of(number) {
             return;
         }
-        if let Phase::Running { on, .. } = self.tasks[number as usize].phase {
+        if let Phase::Running { on, .. } | Phase::Starting { on, .. } =
+            self.tasks[number as usize].phase
+        {
             limit = self.claim(number, limit, &mut free[on.index()]);
         }
         if limit != self.limit_of(number) {
@@ -85,7 +87,7 @@ impl Engine<'_, '_> {
         let change = |sum: &mut Load| *sum = *sum - old + new;
         match task.phase {
             Phase::Running { .. } => change(&mut tally.running),
-            Phase::Waiting { .. } => change(&mut tally.waiting),
+            Phase::Waiting { .. } | Phase::Starting { .. } => change(&mut tally.waiting),
             Phase::Held | Phase::Stranded { .. } => change(&mut tally.held),
             Phase::Absent | Phase::Between | Phase::Gone => {}
         }
