@@ -110,7 +110,7 @@ impl From<ReplaySettings> for ReplayDesign {
             seed: flags.seed,
             accounting: Some(flags.accounting),
             usage_ratio: Some(RatioArg(flags.usage_ratio.get())),
-            queue: queue.map(|it| it.get_name().to_owned()).unwrap_or_default(),
+            queue: queue.map(|it| it.get_name().to_owned()),
             ..(&flags.replay).into()
         });
         Self {

@@ -102,7 +102,7 @@ impl From<&RunConfig> for ReplayArgs {
     fn from(config: &RunConfig) -> Self {
         Self {
             until: config.until,
-            after_eviction: config.after_eviction,
+            after_eviction: config.after_eviction(),
             never_ran: config.never_ran,
             children: config.children,
             back_off: config.back_off,
@@ -112,7 +112,7 @@ impl From<&RunConfig> for ReplayArgs {
             load: config.load,
             cells: config.cells,
             machines_fail: config.machines_fail,
-            pass_every: config.pass_every,
+            pass_every: config.pass_every(),
             budget: unless(config.budget, Options::SEARCH_STEPS),
             master_away: config.master_away,
             warm_up: config.warm_up.unwrap_or(HOUR),
@@ -126,7 +126,7 @@ impl From<&ReplayArgs> for RunConfig {
     fn from(args: &ReplayArgs) -> Self {
         Self {
             until: args.until,
-            after_eviction: args.after_eviction,
+            after_eviction: Some(args.after_eviction),
             never_ran: args.never_ran,
             children: args.children,
             back_off: args.back_off,
@@ -136,7 +136,7 @@ impl From<&ReplayArgs> for RunConfig {
             load: args.load,
             cells: args.cells,
             machines_fail: args.machines_fail,
-            pass_every: args.pass_every,
+            pass_every: Some(args.pass_every),
             budget: args.budget.unwrap_or(Options::SEARCH_STEPS),
             master_away: args.master_away,
             warm_up: Some(args.warm_up),
@@ -299,9 +299,9 @@ impl From<&RunConfig> for ScenarioArgs {
             batch: QueueArgs {
                 discipline: DisciplineArg(config.discipline().map(str::to_owned)),
                 oracle: config.oracle,
-                preemption_cost: unless(config.preemption_cost, default.preemption_cost),
+                preemption_cost: unless(config.preemption_cost, default.preemption_cost).flatten(),
                 weights: config.weights.clone(),
-                half_life: unless(config.half_life, default.half_life),
+                half_life: unless(config.half_life, default.half_life).flatten(),
                 thresholds: unless(config.thresholds.clone(), default.thresholds)
                     .unwrap_or_default(),
                 gang_rack: config.gang_rack,
@@ -330,11 +330,11 @@ impl ScenarioArgs {
             spread: self.spread,
             band_ratio: self.band_ratio.clone(),
             preset: self.preset,
-            queue: batch.discipline.0.clone().unwrap_or(rest.queue),
+            queue: batch.discipline.0.clone().or(rest.queue),
             oracle: batch.oracle,
-            preemption_cost: batch.preemption_cost.unwrap_or(rest.preemption_cost),
+            preemption_cost: batch.preemption_cost.or(rest.preemption_cost),
             weights: batch.weights.clone(),
-            half_life: batch.half_life.unwrap_or(rest.half_life),
+            half_life: batch.half_life.or(rest.half_life),
             thresholds: unless(batch.thresholds.clone(), Vec::new()).unwrap_or(rest.thresholds),
             gang_rack: batch.gang_rack,
             schedulers: schedulers.schedulers,
@@ -352,7 +352,7 @@ impl ScenarioArgs {
             policy: Some(args.policy.clone()),
             accounting: Some(args.accounting),
             usage_ratio: Some(args.usage_ratio),
-            queue: name_of(&args.queue),
+            queue: Some(name_of(&args.queue)),
             seed: args.seed,
             sample: args.sample,
             no_equivalence: args.no_equivalence,
@@ -406,7 +406,7 @@ impl ScenarioArgs {
     ) -> anyhow::Result<Options> {
         let order = QueueName::value_variants().iter().find(|&&it| QueueChoice::from(it) == queue);
         let name = name_of(order.unwrap_or(&QueueName::Policy));
-        let run = run_of(self.over(RunConfig { queue: name, ..RunConfig::default() }));
+        let run = run_of(self.over(RunConfig { queue: Some(name), ..RunConfig::default() }));
         run.check_policy(&options, work)?;
         // Turns there are a setting of the work's scenario, which this cannot change.
         let is_fifo = work.recording.gangs || options.policy.abilities().has_own_queue;

@@ -18,7 +18,7 @@ use serde_json::{Map, Value};
     mut_arg("recorded", |arg| arg.hide(true)),
     mut_arg("fewest_machines", |arg| arg.hide(true)),
     mut_arg("seed", |arg| arg.help("Seed of all random numbers; each resample derives its own from it")),
-    mut_arg("queue", |arg| arg.value_name("NAMES").value_parser(Queues).help("Orders of the queue within a priority, or disciplines of the batch queue; several are compared with the first, such as fcfs,easy,fair-share")),
+    mut_arg("queue", |arg| arg.value_name("NAMES").value_parser(Queues).help("Orders of the queue within a priority, or disciplines of the batch queue; several are compared with the first, such as fcfs,easy,fair-share [default: policy]")),
     mut_arg("sample_every", |arg| arg.default_value("5m"))
 )]
 pub struct ReplayDesign {
@@ -83,7 +83,7 @@ impl ReplayDesign {
         );
         // The page has a map of the machines.
         self.config.per_processor |= self.explore;
-        let mut queues: Vec<String> = self.config.queue.split(',').map(str::to_owned).collect();
+        let mut queues: Vec<String> = self.config.queue().split(',').map(str::to_owned).collect();
         if let Some(at) = (0..queues.len()).find(|&at| queues[..at].contains(&queues[at])) {
             bail!("--queue names {} twice", queues[at]);
         }
@@ -91,7 +91,7 @@ impl ReplayDesign {
             let count = if queues.len() > 1 { 1 } else { POLICIES.len() };
             self.policies = POLICIES[..count].iter().map(|&it| it.to_owned()).collect();
         }
-        self.config.queue.clone_from(&queues[0]);
+        self.config.queue = Some(queues[0].clone());
         let run = self.config.resolve_among(&self.policies, &queues)?;
         queues.truncate(if queues.len() > 1 { queues.len() } else { 0 });
         Ok(Self { config: RunConfig { policy: None, ..RunConfig::clone(&run) }, queues, ..self })
@@ -105,8 +105,11 @@ impl ReplayDesign {
             ("seeds", self.seeds.to_string()),
             ("sample-every", self.config.sample_every.to_string()),
         ];
-        let queue =
-            if self.queues.is_empty() { self.config.queue.clone() } else { self.queues.join(",") };
+        let queue = if self.queues.is_empty() {
+            self.config.queue.clone()
+        } else {
+            Some(self.queues.join(","))
+        };
         let shared = RunConfig { queue, ..self.config.clone() }
             .arguments()
             .into_iter()

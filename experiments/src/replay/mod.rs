@@ -162,8 +162,8 @@ impl ReplayPlan {
             self.at(run, load).prepare_for(&mut work, &options)?;
             let name = |options: &Options| match (self.queues.len(), count) {
                 (1, _) => options.name(),
-                (_, 1) => run.queue.clone(),
-                _ => format!("{}/{}", options.name(), run.queue),
+                (_, 1) => run.queue().to_owned(),
+                _ => format!("{}/{}", options.name(), run.queue()),
             };
             Ok((work, options.into_iter().map(|it| (name(&it), it)).collect()))
         };

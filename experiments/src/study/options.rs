@@ -1,6 +1,7 @@
 //! The options of a study's command, as its parser knows them.
 
-use clap::{Arg, ArgAction};
+use clap::{Arg, ArgAction, Args, FromArgMatches};
+use fauxmaster::internal::RunConfig;
 use serde_json::{Value, json};
 
 use super::file::{Mistake, Run, hint, mistake};
@@ -50,7 +51,7 @@ impl Known {
         })
     }
 
-    /// Returns the value that an option has with these arguments; `None` for a default that depends on others.
+    /// Returns the value that an option has with these arguments; `None` if it has none.
     pub(super) fn value(&self, name: &str, arguments: &[String]) -> Option<String> {
         let (long, arg) = self.find(name)?;
         let given =
@@ -62,7 +63,20 @@ impl Known {
             });
         let given: Vec<&str> = given.collect();
         let default = || Some(arg.get_default_values().first()?.to_string_lossy().into_owned());
-        if given.is_empty() { default() } else { Some(given.join(" ")) }
+        if given.is_empty() {
+            default().or_else(|| self.resolved(arg, arguments))
+        } else {
+            Some(given.join(" "))
+        }
+    }
+
+    /// Returns a default of a replay that depends on other options.
+    fn resolved(&self, arg: &Arg, arguments: &[String]) -> Option<String> {
+        let parser = RunConfig::augment_args(clap::Command::new("replay")).no_binary_name(true);
+        let matches =
+            parser.try_get_matches_from(arguments).ok().filter(|_| self.run == Run::Replay)?;
+        let run = RunConfig::from_arg_matches(&matches).ok()?.resolve().ok()?;
+        written(run.to_json().get(arg.get_id().as_str())?).filter(|it| !it.is_empty())
     }
 
     /// Says why a name is no option.

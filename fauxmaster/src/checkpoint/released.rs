@@ -40,7 +40,7 @@ pub(super) fn config(stored: &Value, ours: &Run) -> anyhow::Result<RunConfig> {
     let base = ours.policy_name().trim_end_matches(replay::Options::OPTIMISED);
     let is_own_order =
         ours.order() == QueueName::Policy && policy_by_name(base).is_ok_and(|it| it.queue == order);
-    let queue = if is_own_order { ours.queue.clone() } else { name.to_owned() };
+    let queue = if is_own_order { ours.queue.clone() } else { Some(name.to_owned()) };
     Ok(RunConfig {
         accounting,
         usage_ratio,

@@ -46,9 +46,10 @@ impl Run {
     /// Refuses options that exclude each other, or that would have no effect under these policies.
     pub(crate) fn check(&self, policies: &[String]) -> anyhow::Result<()> {
         self.queueing()?;
-        self.check_read_by(std::slice::from_ref(&self.queue))?;
+        self.check_read_by(&[self.queue().to_owned()])?;
         ensure!(
-            self.preemption_cost.0.is_zero() || self.after_eviction == AfterEvictionName::Continue,
+            self.preemption_cost == DEFAULT.preemption_cost
+                || self.after_eviction() == AfterEvictionName::Continue,
             "--preemption-cost needs --after-eviction continue"
         );
         policies.iter().try_for_each(|name| exclude(&self.features(name)))?;
@@ -72,6 +73,14 @@ impl Run {
             self.migrate.is_none_or(|it| it.0 <= Duration::from_hours(24)),
             "--migrate: a move costs at most 24h"
         );
+        for (option, time) in
+            [("grace-period", self.grace_period), ("start-delay", self.start_delay)]
+        {
+            ensure!(
+                time.is_none_or(|it| it.0 <= Duration::from_hours(24)),
+                "--{option} is at most 24h"
+            );
+        }
         if self.is_recorded() && policies.len() == 1 {
             self.check_unchanged()?;
         }
@@ -135,7 +144,7 @@ impl Run {
     pub(super) fn check_times(&self) -> anyhow::Result<()> {
         ensure!(self.sample_every.0 >= Duration::from_secs(1), "--sample-every is below 1s");
         let has_pass = |Away { for_us, every_us }: Away| {
-            for_us.saturating_add(self.pass_every.micros()) <= every_us
+            for_us.saturating_add(self.pass_every().micros()) <= every_us
         };
         ensure!(
             self.master_away.is_none_or(|it| has_pass(it.into())),
@@ -188,7 +197,7 @@ impl Run {
             "--gang-rack needs a trace with gangs, whose machines name their racks"
         );
         let weights = self.queueing()?.settings.weights;
-        let accounts = if self.queue == "slurm" { &*history.log.accounts } else { &[] };
+        let accounts = if self.queue() == "slurm" { &*history.log.accounts } else { &[] };
         if let Some(name) =
             weights.keys().find(|it| !history.cell.users.contains(it) && !accounts.contains(it))
         {
@@ -199,7 +208,7 @@ impl Run {
         }
         let fair_share_weight = history.log.slurm.as_ref().map_or(0, |it| it.fair_share_weight);
         ensure!(
-            self.queue != "slurm" || weights.is_empty() || fair_share_weight > 0,
+            self.queue() != "slurm" || weights.is_empty() || fair_share_weight > 0,
             "--weights has no effect under --queue slurm without a --slurm-conf that has PriorityWeightFairshare"
         );
         let is_cut = !work.is_generated() && history.end_us >= self.until_us();

@@ -110,3 +110,14 @@ pub enum CommitName {
     /// Nothing.
     AllOrNothing,
 }
+
+/// The rules by which tasks queue, stop and start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum RulesName {
+    /// A victim goes to the back of its queue, and nothing takes time.
+    Replay,
+    /// Those of a live cell.
+    Master,
+}

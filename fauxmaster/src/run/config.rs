@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::choices::{
     AfterEvictionName, ChildrenName, CommitName, ConflictsName, InitialState, NeverRanName, Preset,
-    RackName, ReclaimName,
+    RackName, ReclaimName, RulesName,
 };
 use super::queues;
 use super::values::{
@@ -118,23 +118,23 @@ pub struct RunConfig {
     #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "autopilot")]
     pub auto_limits: Option<LimitsName>,
 
-    /// Order of the queue within a priority, or a discipline of the batch queue.
-    #[arg(long, value_parser = queues(), default_value = "policy")]
-    pub queue: String,
+    /// Order of the queue within a priority, or a discipline of the batch queue [default: policy]
+    #[arg(long, value_parser = queues())]
+    pub queue: Option<String>,
     /// Show the queue discipline true run times instead of requested ones.
     #[arg(long)]
     pub oracle: bool,
-    /// Running time that each preemption adds to a task, such as 40s.
-    #[arg(long, value_name = "TIME", default_value = "0s")]
-    pub preemption_cost: TimeArg,
+    /// Running time that each preemption adds to a task, such as 40s [default: 0s]
+    #[arg(long, value_name = "TIME")]
+    pub preemption_cost: Option<TimeArg>,
     /// Weights of users under drf and fair-share, and shares of users and accounts under slurm; others have 1.
     #[arg(long, value_name = "USER=N", value_delimiter = ',')]
     pub weights: Vec<String>,
-    /// Time in which past usage halves under fair-share.
-    #[arg(long, value_name = "TIME", default_value = "168h")]
-    pub half_life: TimeArg,
-    /// GPU time, or CPU time for a job without GPUs, after which a job leaves each queue of tiresias.
-    #[arg(long, value_name = "TIME", value_delimiter = ',', default_value = "5h")]
+    /// Time in which past usage halves under fair-share [default: 168h]
+    #[arg(long, value_name = "TIME")]
+    pub half_life: Option<TimeArg>,
+    /// GPU time, or CPU time for a job without GPUs, after which a job leaves each queue of tiresias [default: 5h]
+    #[arg(long, value_name = "TIME", value_delimiter = ',')]
     pub thresholds: Vec<TimeArg>,
     /// Let every gang go to one rack.
     #[arg(long, value_enum)]
@@ -150,9 +150,23 @@ pub struct RunConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration_budget: Option<u64>,
 
-    /// Time between two scheduling passes; 0s for a pass after each event.
-    #[arg(long, visible_alias = "scheduling-interval", value_name = "TIME", default_value = "1s")]
-    pub pass_every: TimeArg,
+    /// `master` predicts a live cell: a victim keeps its place in the queue, time limits hold, and the defaults are
+    /// --after-eviction restart --pass-every 0s --grace-period 10s --start-delay 100ms [default: replay]
+    #[arg(long, value_enum)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rules: Option<RulesName>,
+    /// Time for which a task keeps its room after a preemption, or at its time limit. A task that needs the room waits
+    /// [default: 0s]
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grace_period: Option<TimeArg>,
+    /// Time from a task's having its room to its start [default: 0s]
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_delay: Option<TimeArg>,
+    /// Time between two scheduling passes; 0s for a pass after each event [default: 1s]
+    #[arg(long, visible_alias = "scheduling-interval", value_name = "TIME")]
+    pub pass_every: Option<TimeArg>,
     /// Simulated time that the scheduler takes for each job and for each of its new tasks, one job
     /// at a time: job=0.1s,task=5ms.
     #[arg(long, value_name = "job=TIME,task=TIME")]
@@ -175,9 +189,9 @@ pub struct RunConfig {
     #[arg(long, value_enum)]
     pub commit: Option<CommitName>,
 
-    /// Effect of an eviction on the work of a task.
-    #[arg(long, value_enum, default_value_t = AfterEvictionName::Continue)]
-    pub after_eviction: AfterEvictionName,
+    /// Effect of an eviction on the work of a task [default: continue]
+    #[arg(long, value_enum)]
+    pub after_eviction: Option<AfterEvictionName>,
     /// Treatment of tasks that never ran in the trace.
     #[arg(long, value_enum, default_value_t = NeverRanName::Hold)]
     pub never_ran: NeverRanName,
@@ -223,10 +237,14 @@ static PARSER: LazyLock<Command> =
     LazyLock::new(|| RunConfig::augment_args(Command::new("replay")));
 
 /// The options of an empty command line.
-pub(super) static DEFAULT: LazyLock<RunConfig> = LazyLock::new(|| {
+pub(super) static UNSTATED: LazyLock<RunConfig> = LazyLock::new(|| {
     let matches = PARSER.clone().get_matches_from(["replay"]);
     RunConfig::from_arg_matches(&matches).expect("every option has a default")
 });
+
+/// The same with the defaults that only `--rules` and an export change.
+pub(super) static DEFAULT: LazyLock<RunConfig> =
+    LazyLock::new(|| UNSTATED.clone().with_defaults_of_rules());
 
 impl Default for RunConfig {
     fn default() -> Self {
@@ -248,18 +266,18 @@ impl RunConfig {
     /// Returns the discipline that `--queue` names, if it names one and not an order.
     #[must_use]
     pub fn discipline(&self) -> Option<&str> {
-        orders().all(|it| it.get_name() != self.queue).then_some(&self.queue)
+        orders().all(|it| it.get_name() != self.queue()).then_some(self.queue())
     }
 
     /// Returns the order of the tasks that no discipline orders.
     #[must_use]
     pub fn order(&self) -> QueueName {
-        QueueName::from_str(&self.queue, false).unwrap_or(QueueName::Fifo)
+        QueueName::from_str(self.queue(), false).unwrap_or(QueueName::Fifo)
     }
 
     /// Returns the order that `--queue` gives every policy, if it names one.
     pub(super) fn ordering(&self) -> Option<Ordering> {
-        match &*self.queue {
+        match self.queue() {
             LARGEST_FIRST => Some(Ordering::LargestFirst),
             "fifo" => Some(Ordering::Submission),
             _ => None,
@@ -285,7 +303,7 @@ impl RunConfig {
     /// Returns the options that differ from an empty command line, without `--`, each with its value unless it is a flag.
     #[must_use]
     pub fn arguments(&self) -> Vec<(String, Option<String>)> {
-        let mut all = self.differences(&DEFAULT);
+        let mut all = self.differences(&self.baseline());
         all.retain(|it| {
             it.0 != "accounting"
                 || self.reclaim.is_none()

@@ -11,7 +11,7 @@
 //! Only values count, never whether the user wrote them, so writing a default changes nothing.
 //!
 //! - `config`: the options. `choices` and `values`: their types. `queues`: those of disciplines.
-//! - `resolve`: the defaults. `exclusions`: features that do not combine. `check`: all other refusals.
+//! - `resolve` and `rules`: the defaults. `exclusions`: features that do not combine. `check`: all other refusals.
 //! - `settings` and `workload`: what the options mean to the engine and to the trace.
 
 mod check;
@@ -20,6 +20,7 @@ mod config;
 mod exclusions;
 mod queues;
 mod resolve;
+mod rules;
 mod settings;
 pub(crate) mod values;
 mod workload;

@@ -71,7 +71,7 @@ impl RunConfig {
     /// # Errors
     /// As [`RunConfig::resolve`].
     pub fn resolve_for(self, policies: &[String]) -> anyhow::Result<Run> {
-        let queue = self.queue.clone();
+        let queue = self.queue().to_owned();
         self.resolve_among(policies, &[queue])
     }
 
@@ -115,6 +115,7 @@ impl RunConfig {
         if let Some(Preset::Google2011) = self.preset.take() {
             self.apply_google_2011();
         }
+        self = self.with_defaults_of_rules();
         self.usage_ratio.get_or_insert(RatioArg(UsageRatio::GOOGLE_2011_SAMPLE));
         if self.schedulers.is_some() {
             self.decision_time.get_or_insert(constant(OMEGA_DECISION_TIME));
@@ -169,6 +170,7 @@ impl RunConfig {
         chooses_nodes(self.policy_name())
             || self.sample.is_some()
             || self.spread
+            || self.has_master_rules()
             || self.accounting != Some(AccountingName::Limits)
             || self.autoscaling().is_some()
             || self.gang_rack.is_some()

@@ -7,15 +7,20 @@ use replay::{
     Scenario, Schedulers, Start,
 };
 use scheduler::queue::{Rack, discipline_of};
-use scheduler::{Accounting, Policy, Speed};
+use scheduler::{Accounting, Policy, QueueOrder, Speed};
 
 use super::Run;
 use super::choices::{
     AfterEvictionName, CommitName, ConflictsName, InitialState, NeverRanName, RackName,
 };
+use super::values::TimeArg;
 use crate::QueueChoice;
 use crate::args::{QueueName, choose_policy};
 use crate::kube::real::RealScheduler;
+
+fn micros(time: Option<TimeArg>) -> u64 {
+    time.map_or(0, TimeArg::micros)
+}
 
 impl Run {
     /// Starts the real kube-scheduler, if the policy names one. Its [policy](RealScheduler::policy) then is a custom one.
@@ -74,8 +79,8 @@ impl Run {
                 hold_ms: master.reservation_hold_ms,
                 margin_permille: reclaim.margin_permille(),
             }),
-            pass_every_us: self.pass_every.micros(),
-            after_eviction: match self.after_eviction {
+            pass_every_us: self.pass_every().micros(),
+            after_eviction: match self.after_eviction() {
                 AfterEvictionName::Continue => AfterEviction::Continue,
                 AfterEvictionName::Restart => AfterEviction::Restart,
             },
@@ -99,6 +104,11 @@ impl Run {
     /// Sets the order of the queue, and charges tasks their own reservations if they have any.
     pub(crate) fn ordered_and_charged(&self, mut options: Options) -> Options {
         options.queue = QueueChoice::from(self.order()).for_policy(&options.policy);
+        // The master lets users take turns under every built-in policy, and whatever its discipline.
+        let has_no_order = self.order() == QueueName::Policy || self.discipline().is_some();
+        if self.has_master_rules() && has_no_order && !options.policy.is_own() {
+            options.queue = QueueOrder::RoundRobin;
+        }
         if let Some(ordering) = self.ordering() {
             options.policy = options.policy.in_order(ordering);
         }
@@ -120,6 +130,9 @@ impl Run {
         scenario.start = self.initial_state();
         scenario.drains = self.drain;
         scenario.decision_time = self.decision_time.map(Into::into).unwrap_or_default();
+        scenario.has_master_rules = self.has_master_rules();
+        (scenario.grace_us, scenario.start_delay_us) =
+            (micros(self.grace_period), micros(self.start_delay));
         scenario.schedulers = self.omega();
         scenario.queueing = self.queueing()?;
         scenario.migration = self.migrate.map(|cost| {
@@ -158,14 +171,14 @@ impl Run {
                 "--weights names {user} twice"
             );
         }
-        settings.half_life_ms = self.half_life.micros() / 1000;
+        settings.half_life_ms = micros(self.half_life) / 1000;
         settings.thresholds_ms = self.thresholds.iter().map(|it| it.micros() / 1000).collect();
         if let Err(error) = settings.check() {
             bail!("--{}: {}", error.field.trim_end_matches("_ms").replace('_', "-"), error.problem);
         }
         queueing.takes_turns = self.order() == QueueName::RoundRobin;
         queueing.is_oracle = self.oracle;
-        queueing.preemption_us = self.preemption_cost.micros();
+        queueing.preemption_us = micros(self.preemption_cost);
         ensure!(queueing.preemption_us <= 86_400_000_000, "--preemption-cost is at most 24h");
         queueing.rack = self.gang_rack.map(|name| match name {
             RackName::Required => Rack::Required,

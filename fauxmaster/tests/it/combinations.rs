@@ -14,7 +14,8 @@ use scheduler::own::{Hooks, View};
 use crate::tables::Site;
 
 /// Options by the feature that they are of. Two of one feature are no pair.
-const OPTIONS: [(&str, &str); 15] = [
+const OPTIONS: [(&str, &str); 16] = [
+    ("rules", "--rules master"),
     ("scale", "--scale"),
     ("limits", "--auto-limits"),
     ("reclaim", "--reclaim medium"),

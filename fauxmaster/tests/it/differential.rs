@@ -2,8 +2,7 @@
 //!
 //! Both have to run the same tasks on the same machines between any two events. The two break ties by
 //! different random numbers, so workloads have either one machine, or machines and priorities that
-//! all differ. Only the latter preempt, because the two requeue a victim at different places among its
-//! equals. `docs/validation.md` lists all differences.
+//! all differ. The replay has the master's rules; `docs/validation.md` lists the differences that are left.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +18,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use replay::{AfterEviction, BandReport, Options, Report, Scenario, Watch, Whole};
 use scheduler::queue::DISCIPLINES;
-use scheduler::{Accounting, Policy};
+use scheduler::{Accounting, Policy, QueueOrder};
 use serde_json::{from_value, json};
 use traces::events::{Happened, TaskEventKind, priority};
 use traces::history::{History, HistoryOptions};
@@ -39,6 +38,8 @@ struct Workload {
     checks_s: Vec<u64>,
     /// Under a discipline all jobs are gangs, and ask for 50 s more than they need.
     queue: QueueSettings,
+    /// Time that a victim takes to stop.
+    grace_s: u64,
 }
 
 /// Starts on a machine, and ends: the time in seconds, the job and the index.
@@ -95,12 +96,15 @@ impl Workload {
         history.end_us = self.end_s() * 1_000_000;
         let options = Options {
             warm_up_us: 0,
+            pass_every_us: 0,
+            queue: QueueOrder::RoundRobin,
             after_eviction: AfterEviction::Restart,
             reclaim: self.rise_s.map(|_| Estimator { hold_ms: 300_000, margin_permille: 0 }),
             ..Options::new(Policy::by_name(self.policy).unwrap(), Accounting::Recorded)
         };
         let mut moves = Moves::default();
         let mut scenario = Scenario::default();
+        (scenario.has_master_rules, scenario.grace_us) = (true, self.grace_s * 1_000_000);
         scenario.queueing.settings = self.queue.clone();
         history.gangs = self.queue.discipline.is_some();
         let requested = (0..)
@@ -117,7 +121,7 @@ impl Workload {
             from_value(json!({ "name": id.to_string(), "cpu": cores, "ram": format!("{gib}GiB") }))
                 .unwrap()
         });
-        let jobs = self.jobs.clone();
+        let (jobs, after_ms) = (self.jobs.clone(), 1 + self.grace_s * 1000);
         let behaviour = move |task: &WantedTask| Behaviour {
             start_up_ms: 0,
             runtime_ms: jobs[task.name.split('/').next().unwrap().parse::<usize>().unwrap()]
@@ -126,7 +130,7 @@ impl Workload {
             exit: ExitCause::Finished,
             usage: usage(1000),
             is_healthy: true,
-            on_sigterm: OnSigterm::Ends { after_ms: 1 },
+            on_sigterm: OnSigterm::Ends { after_ms },
         };
         // Estimates decay in whole milli-cores, so they stop short of the usage if polls are frequent.
         let poll_interval_ms = self.rise_s.map_or(500, |_| 20_000);
@@ -172,13 +176,14 @@ impl Workload {
                 if let What::Task { job, task, machine, step, .. } = &event.what
                     && matches!(
                         step,
-                        TaskStep::Scheduled
+                        TaskStep::Started
+                            | TaskStep::Notified(_)
                             | TaskStep::Evicted(_)
                             | TaskStep::Died(_)
                             | TaskStep::Unassigned
                     )
                 {
-                    let on = machine.filter(|_| *step == TaskStep::Scheduled);
+                    let on = machine.filter(|_| *step == TaskStep::Started);
                     moves.0.push((now_s, (job.parse().unwrap(), task.index), on));
                 }
             }
@@ -257,6 +262,30 @@ fn users_take_the_same_turns_when_a_large_task_ends() {
 }
 
 #[test]
+fn victims_stop_in_the_same_time_and_come_back_in_the_same_order() {
+    // One task runs at a time, so that the choice of victims has no ties.
+    let bands = compare(30, |random| {
+        let jobs = (0..10).map(|at: u32| Job {
+            user: ["ann", "ben"][random.random_range(0..2)],
+            priority: if at % 3 == 2 { 9 } else { 0 },
+            ..Job::new(
+                620 + 100 * u64::from(at),
+                100 * random.random_range(1..5) + 37,
+                2.0 + f64::from(at) / 8.0,
+            )
+        });
+        Workload {
+            machines: vec![(4.0, 64.0)],
+            jobs: jobs.collect(),
+            grace_s: 8,
+            checks_s: (600..2400).collect(),
+            ..Workload::default()
+        }
+    });
+    assert!(bands.iter().map(|it| it.preempted).sum::<u64>() > 20);
+}
+
+#[test]
 fn reclaimed_room_goes_to_the_same_tasks_and_is_taken_from_the_same() {
     // The master leaves a reservation up to 5 % of its limit too high, for which the machine has slack.
     let bands = compare(6, |random| Workload {
@@ -278,7 +307,7 @@ fn disciplines_start_the_same_jobs() {
     // The cycles of Slurm's backfilling follow the clock, which the two do not share.
     let disciplines = DISCIPLINES.iter().filter(|it| it.name != "slurm");
     for (seed, discipline) in (0..30).zip(disciplines.cycle()) {
-        // Its order is its own memory, from which a victim is absent during its grace period.
+        // Each pass reorders its queues, and the master makes one every second.
         if discipline.name == "tiresias-nsdi" {
             continue;
         }

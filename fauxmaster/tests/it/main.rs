@@ -15,6 +15,7 @@ mod kube;
 #[cfg(feature = "kube-binary")]
 mod kube_binary;
 mod kube_dumps;
+mod master_rules;
 mod openb;
 mod options;
 mod outputs;

@@ -9,11 +9,13 @@ use crate::tables::{Job, Site};
 const POLICIES: [&str; 4] = ["borg-hybrid", "kube-default", "random-fit", "best-fit+optimizer"];
 
 /// Each option with the policies and formats where the right result is the same as without it.
-const OPTIONS: [(&str, &[&str]); 25] = [
+const OPTIONS: [(&str, &[&str]); 28] = [
     ("--accounting right-sized", &[]),
     ("--reclaim medium", &[]),
     ("--preset google-2011", &[]),
     ("--decision-time job=3s", &[]),
+    ("--rules master", &[]),
+    ("--start-delay 2s", &[]),
     ("--pass-every 7s", &[]),
     ("--master-away 2m/5m", &[]),
     ("--offered-load 0.5", &[]),
@@ -39,6 +41,7 @@ const OPTIONS: [(&str, &[&str]); 25] = [
     // These formats have no initial tasks, no second priority and no machine failures.
     ("--start empty", &["swf", "openb", "alibaba-2017"]),
     ("--after-eviction restart", &["swf", "openb", "alibaba-2017"]),
+    ("--grace-period 20s", &["swf", "openb", "alibaba-2017"]),
     ("--machines-fail 3x", &["swf", "openb", "alibaba-2017"]),
 ];
 
