@@ -3,10 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cell::queue::SlurmSettings;
+use cell::JobId;
+use cell::queue::{Rack, SlurmSettings};
 use serde::{Deserialize, Serialize};
 
+use crate::events::TaskKey;
 use crate::history::{Decision, DecisionKind, History};
+
+/// Distance between the ids of a job and of its copies. The ids of recorded jobs are far below.
+pub const JOB_IDS: u64 = 1 << 48;
+
+/// Returns the id of the job that one is a copy of, or else its own.
+#[must_use]
+pub const fn original_job(job: u64) -> u64 {
+    job % JOB_IDS
+}
 
 /// The recorded schedule, the accounts and the scheduler's settings. Jobs are named by their ids in the history.
 ///
@@ -22,6 +33,29 @@ pub struct BatchLog {
     pub account_of: Arc<BTreeMap<u64, u32>>,
     /// The settings of `--slurm-conf`.
     pub slurm: Option<Arc<SlurmSettings>>,
+    /// How each job queued, if it ran in a live cell.
+    #[serde(default)]
+    pub terms: Arc<BTreeMap<u64, JobTerms>>,
+    /// The time and the task of each recorded eviction that cost work, ascending, with that work. No act contains it.
+    #[serde(default)]
+    pub(crate) losses: Arc<[(u64, TaskKey, u64)]>,
+    /// Whether jobs arrive when they were submitted, also those that then waited for others.
+    #[serde(default)]
+    pub has_early_submissions: bool,
+}
+
+/// How a job of a live cell queues.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobTerms {
+    /// Whether its tasks form a gang.
+    pub is_gang: bool,
+    /// Number of these that is enough to start; `None`: all.
+    pub gang_min: Option<u32>,
+    /// The gang's wish for one rack.
+    pub gang_rack: Option<Rack>,
+    /// Whether it passes by a discipline's queue.
+    pub is_service: bool,
 }
 
 /// The recorded start of a job.
@@ -43,6 +77,13 @@ impl BatchLog {
         self.starts.binary_search_by_key(&job, |it| it.job).ok().map(|at| &self.starts[at])
     }
 
+    /// Returns the work that a recorded eviction cost, if the trace tells it.
+    #[must_use]
+    pub fn lost_us(&self, time_us: u64, task: TaskKey) -> Option<u64> {
+        let at = self.losses.binary_search_by_key(&(time_us, task), |it| (it.0, it.1)).ok()?;
+        Some(self.losses[at].2)
+    }
+
     /// Whether a stored one is as a reader makes it.
     pub(crate) fn is_sound(&self) -> bool {
         let is_in_range = |it: &Arc<SlurmSettings>| {
@@ -52,6 +93,7 @@ impl BatchLog {
         self.starts.is_sorted_by_key(|it| it.job)
             && self.starts.iter().all(|it| it.at_us.max(it.waited_us) < 1 << 56)
             && self.account_of.values().all(|&at| (at as usize) < self.accounts.len())
+            && self.losses.iter().all(|it| it.2 < 1 << 56)
             && self.slurm.iter().all(is_in_range)
     }
 
@@ -77,6 +119,28 @@ impl BatchLog {
 }
 
 impl History {
+    /// Returns how a job queued, if it ran in a live cell.
+    #[must_use]
+    pub fn terms(&self, job: JobId) -> Option<&JobTerms> {
+        let first = self.first_numbers.get(job.index()).filter(|_| !self.log.terms.is_empty())?;
+        self.log.terms.get(&original_job(self.lives.get(*first as usize)?.key.job))
+    }
+
+    /// Whether the tasks of a job start together.
+    #[must_use]
+    pub fn is_gang(&self, job: JobId) -> bool {
+        self.gangs && self.terms(job).map_or(self.cell.job(job).tasks.len() > 1, |it| it.is_gang)
+    }
+
+    /// Makes a job of each task that is in no gang, for schedulers that take every job for one. This is unstable.
+    #[doc(hidden)]
+    pub fn split_beside_gangs(&mut self) {
+        let terms = Arc::clone(&self.log.terms);
+        if self.gangs && !terms.is_empty() {
+            self.split_jobs(|id| terms.get(&original_job(id)).is_some_and(|it| !it.is_gang));
+        }
+    }
+
     /// Whether it has the schedule of its own scheduler, as decisions or as starts.
     #[must_use]
     pub fn has_recorded_schedule(&self) -> bool {

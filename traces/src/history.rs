@@ -16,7 +16,7 @@ use cell::{Cell, JobId, MachineId, TaskId};
 use serde::{Deserialize, Serialize};
 
 use crate::Doctor;
-pub use crate::batch_log::{BatchLog, Start};
+pub use crate::batch_log::{BatchLog, JobTerms, Start};
 use crate::google_2011::{Kinship, TaskKey, Usage};
 
 /// Number of a task in a history: its position in [`Cell::tasks`].
@@ -69,7 +69,7 @@ pub struct History {
     pub kinship: Kinship,
     /// Usage of tasks, if it was read.
     pub usage: Option<Arc<Usage>>,
-    /// Whether all tasks of a job get places at once or not at all.
+    /// Whether all tasks of a job get places at once or not at all, unless its [terms](History::terms) say otherwise.
     pub gangs: bool,
     /// The real nodes, if the cell has one machine for all their processors, and one task for each job: see
     /// [`pooled_history`](crate::pooled_history).

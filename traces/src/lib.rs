@@ -594,8 +594,11 @@ fn finish(
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::batch_log::{JOB_IDS, original_job};
     pub use crate::cache::use_cache;
+    pub use crate::export::replay::RunEnd;
     pub use crate::export::replay::SavedExport;
+    pub use crate::export::settings::ExportSettings;
     pub use crate::google_2011::write::{SavedTables, cut};
     pub use crate::streamed::{Followed, follow_until};
 }

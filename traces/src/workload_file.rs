@@ -61,10 +61,10 @@ impl Header {
             scale,
             gangs: history.gangs,
             is_mixed: history.gangs
-                && history
-                    .first_numbers
-                    .iter()
-                    .any(|&it| history.lives.get(it as usize).is_some_and(|it| it.key.index > 0)),
+                && (history.log.terms.values().any(|it| !it.is_gang)
+                    || history.first_numbers.iter().any(|&it| {
+                        history.lives.get(it as usize).is_some_and(|it| it.key.index > 0)
+                    })),
             is_google_2011: traits.is_google_2011,
             is_job_table: traits.is_job_table,
             generator: None,

@@ -253,7 +253,8 @@ fn an_export_follows_the_cell_and_has_no_commands() {
     for file in std::fs::read_dir(&followed).unwrap().map(|it| it.unwrap().path()) {
         let bytes = std::fs::read(&file).unwrap();
         assert!(
-            bytes.ends_with(b"PAR1") && !bytes.windows(6).any(|it| it == b"s3cret"),
+            (bytes.ends_with(b"PAR1") || file.ends_with("settings.json"))
+                && !bytes.windows(6).any(|it| it == b"s3cret"),
             "{file:?}"
         );
     }

@@ -107,18 +107,23 @@ impl State {
     /// If no job has the slot.
     #[must_use]
     pub fn is_queued(&self, slot: JobId) -> bool {
+        self.job_at(slot).spec.run.gang
+            || self.queue.settings.discipline.is_some() && self.obeys_discipline(slot)
+    }
+
+    /// Returns whether a job that is no gang waits there once the queue has a discipline.
+    #[must_use]
+    pub fn obeys_discipline(&self, slot: JobId) -> bool {
         let (record, job) = (self.job_at(slot), self.cell.job(slot));
         let is_service = || {
             record.spec.run.restart == RestartPolicy::Always
                 || !job.ports.is_empty()
                 || job.tied_to_machines
         };
-        record.spec.run.gang
-            || self.queue.settings.discipline.is_some()
-                && job.kind == JobKind::Job
-                && job.alloc_set.is_none()
-                && (!is_service()
-                    || (self.extended.settings.services_queue && !job.priority.band().is_prod()))
+        job.kind == JobKind::Job
+            && job.alloc_set.is_none()
+            && (!is_service()
+                || (self.extended.settings.services_queue && !job.priority.band().is_prod()))
     }
 
     /// Returns whether the job with this number waits for quota.

@@ -15,10 +15,13 @@ use cell::live::{
 };
 use cell::{Host, JobId, Machine, MachineId, Resources};
 
+use super::live_settings::Observed;
 use super::tables::{Collection, Instance, Stamp, Tables, machine_id};
 use super::{ExportOptions, Exported};
 use crate::events::{BEGIN_US, MachineEventKind, TaskKey};
 use crate::google_2019::rows::Kind;
+use crate::google_2019::runs::{TIME_LIMIT, UNASSIGNED};
+use crate::history::JobTerms;
 
 /// The export of a cell in the making.
 #[derive(Debug)]
@@ -37,6 +40,7 @@ struct Rows {
     stamp: Stamp,
     machines: BTreeMap<MachineId, Machine>,
     jobs: BTreeMap<u64, JobSoFar>,
+    observed: Observed,
 }
 
 #[derive(Debug)]
@@ -54,6 +58,15 @@ struct TaskSoFar {
     machine: Option<MachineId>,
     /// For a task that is held back: since when, and until when as far as is known.
     queued_us: Option<(u64, u64)>,
+    run: Option<RunSoFar>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct RunSoFar {
+    placed_us: u64,
+    waits_for_room: bool,
+    started_us: Option<u64>,
+    notified_us: Option<u64>,
 }
 
 impl CellExport {
@@ -74,6 +87,7 @@ impl CellExport {
             stamp: Stamp::default(),
             machines: BTreeMap::new(),
             jobs: BTreeMap::new(),
+            observed: Observed::default(),
         };
         let gaps =
             (file.first_index() > 0).then_some([1, file.first_index()]).into_iter().collect();
@@ -119,6 +133,9 @@ impl CellExport {
         if applied.changes.contains(&Change::Restored) {
             self.compare_all();
             return self.rows.tables.flush_if_full();
+        }
+        if applied.changes.iter().any(|it| matches!(it, Change::Placed(_))) {
+            self.rows.observed.note_placement(&self.state, self.rows.stamp.time_us);
         }
         // Whole jobs, and single tasks, that may have changed.
         let (mut jobs, mut tasks) = (BTreeSet::new(), BTreeSet::new());
@@ -219,9 +236,22 @@ impl CellExport {
         if let Some(known) = jobs.get_mut(&record.uid) {
             known.job.priority = of.priority.get();
         } else if record.ended.is_none() {
+            let run = &record.spec.run;
+            // Under another policy, a job that had ended by now may not have.
+            let named = run.predecessors().filter_map(|name| Some(self.state.job(&name)?.uid));
+            let named: BTreeSet<u64> = named.filter(|&uid| uid < record.uid).collect();
             let job = Collection {
+                is_gang: run.gang,
+                terms: Some(JobTerms {
+                    is_gang: run.gang,
+                    gang_min: run.gang_min,
+                    gang_rack: run.gang_rack,
+                    is_service: !self.state.obeys_discipline(slot),
+                }),
+                time_limit_us: run.time_limit_seconds.map(|it| u64::from(it) * 1_000_000),
+                max_disrupted: record.spec.max_disrupted,
                 alloc_set: record.alloc_set,
-                after: record.waits_for.iter().copied().collect(),
+                after: record.waits_for.union(&named).copied().collect(),
                 ..Collection::of(record.uid, of, &record.spec.user)
             };
             [Kind::Submit, Kind::Enable]
@@ -307,6 +337,7 @@ impl CellExport {
     /// # Errors
     /// If a file cannot be written.
     pub fn flush(&mut self) -> io::Result<Exported> {
+        self.rows.tables.write_settings(self.rows.observed.settings(&self.state))?;
         self.rows.tables.flush()?;
         Ok(Exported { gaps: self.gaps.clone(), ..self.rows.tables.exported() })
     }
@@ -324,7 +355,12 @@ impl Rows {
         kind: Kind,
         more: (Option<u32>, Option<&'static str>),
     ) {
-        let Some(&mut TaskSoFar { limit, machine, .. }) = self.task(task) else { return };
+        let Some(&mut TaskSoFar { limit, machine, run, .. }) = self.task(task) else { return };
+        let run = run.filter(|_| kind.is_end());
+        let began_us = |run: RunSoFar| match more.1 {
+            Some(UNASSIGNED) => stamp.time_us,
+            Some(_) | None => run.started_us.unwrap_or(run.placed_us).max(BEGIN_US),
+        };
         let row = Instance {
             task,
             kind,
@@ -332,6 +368,10 @@ impl Rows {
             machine: machine.map(machine_id),
             alloc_index: more.0,
             cause: more.1,
+            started_us: run.and_then(|it| it.started_us),
+            lost_us: run
+                .filter(|_| kind == Kind::Evict)
+                .map(|it| stamp.time_us.saturating_sub(began_us(it))),
         };
         self.tables.instance(stamp, row, &self.jobs[&task.job].job);
     }
@@ -349,7 +389,7 @@ impl Rows {
         let queued_us = held_until_us.map(|until_us| (now_us, until_us));
         job.tasks.insert(
             task.index,
-            TaskSoFar { limit, priority: job.job.priority, machine: None, queued_us },
+            TaskSoFar { limit, priority: job.job.priority, machine: None, queued_us, run: None },
         );
         self.write(stamp, task, Kind::Submit, (None, None));
         self.write(
@@ -383,16 +423,34 @@ impl Rows {
         machine: Option<MachineId>,
         record: Option<&TaskRecord>,
     ) {
+        self.time(task, step);
         let (kind, cause) = match step {
             TaskStep::Scheduled | TaskStep::Chosen(_) => return self.place(task, machine, record),
             TaskStep::Started | TaskStep::Notified(_) | TaskStep::Health(_) => return,
             TaskStep::Evicted(cause) => (Kind::Evict, Some(eviction(*cause))),
-            TaskStep::Unassigned => (Kind::Evict, Some("unassigned")),
+            TaskStep::Unassigned => (Kind::Evict, Some(UNASSIGNED)),
             TaskStep::Exited(cause) | TaskStep::Died(DeathCause::Failed(cause)) => exit(cause),
             TaskStep::Died(DeathCause::Finished) => (Kind::Finish, None),
             TaskStep::Died(DeathCause::Killed) => (Kind::Kill, None),
         };
         self.end(task, kind, cause);
+    }
+
+    /// Notes how long starts and stops take.
+    fn time(&mut self, task: TaskKey, step: &TaskStep) {
+        let known = self.jobs.get_mut(&task.job).and_then(|it| it.tasks.get_mut(&task.index));
+        let Some(run) = known.and_then(|it| it.run.as_mut()) else { return };
+        let now_us = self.stamp.time_us;
+        if *step == TaskStep::Started && run.started_us.is_none() && run.placed_us > 0 {
+            run.started_us = Some(now_us);
+            if !run.waits_for_room {
+                self.observed.starts.add_us(now_us.saturating_sub(run.placed_us));
+            }
+        } else if *step == TaskStep::Notified(EvictCause::Preempted) {
+            run.notified_us = Some(now_us);
+        } else if let (TaskStep::Evicted(_), Some(notified_us)) = (step, run.notified_us) {
+            self.observed.stops.add_us(now_us.saturating_sub(notified_us));
+        }
     }
 
     fn place(&mut self, task: TaskKey, machine: Option<MachineId>, record: Option<&TaskRecord>) {
@@ -402,7 +460,9 @@ impl Rows {
             let time_us = until_us.min(stamp.time_us).max(since_us);
             self.write(Stamp { time_us, ..stamp }, task, Kind::Enable, (None, None));
         }
-        self.task(task).into_iter().for_each(|it| it.machine = machine);
+        let waits_for_room = record.is_some_and(|it| matches!(it.phase, Phase::Assigned(_)));
+        let run = RunSoFar { placed_us: stamp.time_us, waits_for_room, ..RunSoFar::default() };
+        self.task(task).into_iter().for_each(|it| (it.machine, it.run) = (machine, Some(run)));
         let on = record.and_then(|it| it.phase.place()).map(|place| place.on);
         let alloc_index =
             if let Some(Host::Alloc(alloc)) = on { Some(alloc.position) } else { None };
@@ -437,7 +497,7 @@ const fn exit(cause: &ExitCause) -> (Kind, Option<&'static str>) {
         ExitCause::OutOfMemory => (Kind::Fail, Some("out-of-memory")),
         ExitCause::Unhealthy => (Kind::Fail, Some("unhealthy")),
         ExitCause::StartFailed { .. } => (Kind::Fail, Some("start-failed")),
-        ExitCause::Stopped => (Kind::Evict, Some("stopped")),
+        ExitCause::Stopped => (Kind::Fail, Some(TIME_LIMIT)),
         ExitCause::Disconnected => (Kind::Evict, Some("disconnected")),
     }
 }

@@ -5,10 +5,13 @@
 //! - `tables`: the schema, and rows in it.
 //! - `parquet`: writes whole files.
 //! - `live`, `replay`: make the rows.
+//! - `settings`: how the cell or the replay scheduled. `live_settings`: the same from the log of a cell.
 
 mod live;
+mod live_settings;
 mod parquet;
 pub(crate) mod replay;
+pub(crate) mod settings;
 mod tables;
 
 pub use self::live::CellExport;

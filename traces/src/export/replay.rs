@@ -1,16 +1,19 @@
-//! Exports a replay. Jobs that came after others in it arrive at their times.
+//! Exports a replay.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use cell::MachineId;
+use cell::{JobId, MachineId};
 use serde::{Deserialize, Serialize};
 
+use super::settings::ExportSettings;
 use super::tables::{Collection, Instance, SavedTables, Stamp, Tables, machine_id};
 use super::{ExportOptions, Exported};
-use crate::events::{BEGIN_US, Happened, MachineEventKind};
+use crate::batch_log::original_job;
+use crate::events::{BEGIN_US, Happened, MachineEventKind, TaskKey};
 use crate::google_2019::rows::Kind;
+use crate::google_2019::runs::{DEPENDENCY, TIME_LIMIT};
 use crate::history::{History, What};
 
 /// The export of a replay in the making.
@@ -24,9 +27,22 @@ pub struct ReplayExport {
     jobs: BTreeMap<u64, JobSoFar>,
     /// Jobs whose last task ended at the time of the last event. It may be back at once.
     ending: (u64, Vec<(u64, Kind)>),
+    /// When tasks were submitted that follow other jobs and have not arrived.
+    submitted_us: BTreeMap<TaskKey, u64>,
+    /// What was told about the next event of a task.
+    run_end: Option<(TaskKey, RunEnd)>,
 }
 
-/// The same in the checkpoint of a replay.
+/// What the event at the end of a run does not say.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunEnd {
+    /// An eviction has thrown away or added this much work, in microseconds.
+    Lost(u64),
+    /// The task has reached its time limit.
+    TimeLimit,
+}
+
+/// An export in the checkpoint of a replay.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SavedExport {
     tables: SavedTables,
@@ -34,6 +50,8 @@ pub struct SavedExport {
     machine_ids: Vec<u64>,
     jobs: BTreeMap<u64, JobSoFar>,
     ending: (u64, Vec<(u64, Kind)>),
+    #[serde(default)]
+    submitted_us: Vec<(TaskKey, u64)>,
 }
 
 impl SavedExport {
@@ -55,6 +73,18 @@ fn stamp(time_us: u64) -> Stamp {
     Stamp { time_us, ..Stamp::default() }
 }
 
+fn collection(history: &History, id: u64, job: JobId) -> Collection {
+    let (of, original, log) = (history.cell.job(job), original_job(id), &history.log);
+    Collection {
+        is_gang: history.is_gang(job),
+        terms: history.terms(job).copied(),
+        after: history.dependencies.get(&id).cloned().unwrap_or_default(),
+        time_limit_us: history.requested_us.get(&original).copied(),
+        account: log.account_of.get(&original).map(|&at| log.accounts[at as usize].clone()),
+        ..Collection::of(id, of, history.cell.user(of.user))
+    }
+}
+
 impl ReplayExport {
     /// Begins the tables in a new or empty folder.
     ///
@@ -72,6 +102,8 @@ impl ReplayExport {
             machine_ids: ids.collect(),
             jobs: BTreeMap::new(),
             ending: (0, Vec::new()),
+            submitted_us: BTreeMap::new(),
+            run_end: None,
         };
         for machine in (0..machines.len()).map(MachineId::from_index) {
             if history.absent.binary_search(&machine).is_err() {
@@ -94,6 +126,7 @@ impl ReplayExport {
             machine_ids: self.machine_ids.clone(),
             jobs: self.jobs.clone(),
             ending: self.ending.clone(),
+            submitted_us: self.submitted_us.clone().into_iter().collect(),
         })
     }
 
@@ -103,8 +136,36 @@ impl ReplayExport {
     /// If the folder no longer has the rows before it.
     #[doc(hidden)]
     pub fn resume(folder: &Path, saved: SavedExport) -> io::Result<Self> {
-        let SavedExport { tables, shift_us, machine_ids, jobs, ending } = saved;
-        Ok(Self { tables: Tables::resume(folder, &tables)?, shift_us, machine_ids, jobs, ending })
+        let SavedExport { tables, shift_us, machine_ids, jobs, ending, submitted_us } = saved;
+        Ok(Self {
+            tables: Tables::resume(folder, &tables)?,
+            shift_us,
+            machine_ids,
+            jobs,
+            ending,
+            submitted_us: submitted_us.into_iter().collect(),
+            run_end: None,
+        })
+    }
+
+    /// Writes how the replay schedules. This is unstable.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    #[doc(hidden)]
+    pub fn write_settings(
+        &self,
+        mut settings: ExportSettings,
+        history: &History,
+    ) -> io::Result<()> {
+        settings.slurm = history.log.slurm.as_deref().cloned();
+        self.tables.write_settings(settings)
+    }
+
+    /// Completes the next event of a task. This is unstable.
+    #[doc(hidden)]
+    pub const fn run_ends(&mut self, task: TaskKey, end: RunEnd) {
+        self.run_end = Some((task, end));
     }
 
     fn machine(
@@ -125,7 +186,14 @@ impl ReplayExport {
                 What::Join(machine) => (MachineEventKind::Add, machine),
                 What::Leave(machine) => (MachineEventKind::Remove, machine),
                 What::Resize(_, machine) => (MachineEventKind::Update, machine),
-                What::Kill(_) | What::Update(..) | What::Submit(_) => continue,
+                What::Submit(task) => {
+                    let key = history.lives[task as usize].key;
+                    if history.dependencies.contains_key(&key.job) {
+                        self.submitted_us.entry(key).or_insert(outside.time_us + self.shift_us);
+                    }
+                    continue;
+                }
+                What::Kill(_) | What::Update(..) => continue,
             };
             self.machine(outside.time_us + self.shift_us, machine, kind, history);
         }
@@ -142,18 +210,18 @@ impl ReplayExport {
         }
         let (stamp, cell) = (stamp(time_us), &history.cell);
         let (task, of) = (history.lives[event.task as usize].key, cell.job(event.id.job));
-        let kind = Kind::BY_CODE
-            .into_iter()
-            .find(|it| it.of_2011() == Some(event.kind))
-            .expect("each has one");
+        let run_end = self.run_end.take_if(|it| it.0 == task).map(|it| it.1);
+        let kind = Kind::BY_CODE.into_iter().find(|it| it.of_2011() == Some(event.kind));
+        let (kind, cause, lost_us) = match (kind.expect("each has one"), run_end) {
+            (_, Some(RunEnd::TimeLimit)) => (Kind::Fail, Some(TIME_LIMIT), None),
+            (Kind::Evict, Some(RunEnd::Lost(us))) => (Kind::Evict, None, Some(us)),
+            (kind, _) => (kind, None, (kind == Kind::Evict).then_some(0)),
+        };
+        let submitted = self.submitted_us.remove(&task).filter(|&us| us < time_us).map(self::stamp);
         let so_far = self.jobs.entry(task.job).or_insert_with(|| {
-            let job = Collection {
-                is_gang: history.gangs && of.tasks.len() > 1,
-                ..Collection::of(task.job, of, cell.user(of.user))
-            };
-            [Kind::Submit, Kind::Enable]
-                .into_iter()
-                .for_each(|kind| self.tables.collection(stamp, kind, &job));
+            let job = collection(history, task.job, event.id.job);
+            self.tables.collection(submitted.unwrap_or(stamp), Kind::Submit, &job);
+            self.tables.collection(stamp, Kind::Enable, &job);
             JobSoFar { job, alive_count: 0, has_run: false }
         });
         so_far.job.priority = of.priority.get();
@@ -164,9 +232,15 @@ impl ReplayExport {
             limit: cell.task(event.id).limit,
             machine,
             alloc_index: None,
-            cause: None,
+            cause,
+            started_us: None,
+            lost_us,
         };
-        self.tables.instance(stamp, row, &so_far.job);
+        self.tables.instance(submitted.unwrap_or(stamp), row, &so_far.job);
+        if let Some(stamp) = submitted {
+            let held = Instance { kind: Kind::Queue, cause: Some(DEPENDENCY), ..row };
+            self.tables.instance(stamp, held, &so_far.job);
+        }
         if kind == Kind::Submit {
             so_far.alive_count += 1;
             self.tables.instance(stamp, Instance { kind: Kind::Enable, ..row }, &so_far.job);

@@ -3,15 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use cell::queue::Rack;
 use cell::{DomainKind, Job, JobKind, Machine, MachineId, Resources};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::parquet::{Leaf, Table};
+use super::settings::ExportSettings;
 use super::{ExportOptions, Exported};
 use crate::events::{MachineEventKind, TaskKey};
 use crate::google_2011::Scale;
 use crate::google_2019::rows::{Kind, Table as Name};
+use crate::history::JobTerms;
 use crate::rules::{Rules, Test};
 
 /// Most rows of a file. They are in memory until it is written.
@@ -37,7 +40,9 @@ const COLLECTIONS: &str = "
     optional group start_after_collection_ids (LIST) { repeated group list { optional int64 element; } }
     optional int64 max_per_machine; optional int64 max_per_switch; optional int64 vertical_scaling;
     optional int64 scheduler;
-    optional int64 x_order; optional int64 x_log_index; optional binary x_rules (STRING); optional boolean x_gang;";
+    optional int64 x_order; optional int64 x_log_index; optional binary x_rules (STRING); optional boolean x_gang;
+    optional int64 x_gang_min; optional binary x_gang_rack (STRING); optional boolean x_service;
+    optional int64 x_time_limit; optional int64 x_max_disrupted; optional binary x_account (STRING);";
 
 const INSTANCES: &str = "
     optional int64 time; optional int64 type; optional int64 collection_id; optional int64 scheduling_class;
@@ -49,7 +54,7 @@ const INSTANCES: &str = "
         optional binary name (STRING); optional binary value (STRING); optional int64 relation; } } }
     optional int64 x_order; optional int64 x_log_index; optional int64 x_milli_cpu; optional int64 x_ram_bytes;
     optional int64 x_disk_bytes; optional int64 x_gpu_count; optional int64 x_milli_gpu_each;
-    optional binary x_cause (STRING);";
+    optional binary x_cause (STRING); optional int64 x_start_time; optional int64 x_lost_work;";
 
 /// When something happened.
 #[derive(Clone, Copy, Debug, Default)]
@@ -72,6 +77,10 @@ pub(super) struct Collection {
     pub(super) after: Vec<u64>,
     pub(super) rules: Rules,
     pub(super) is_gang: bool,
+    pub(super) terms: Option<JobTerms>,
+    pub(super) time_limit_us: Option<u64>,
+    pub(super) max_disrupted: Option<u32>,
+    pub(super) account: Option<String>,
 }
 
 impl Collection {
@@ -86,6 +95,10 @@ impl Collection {
             after: Vec::new(),
             rules: Rules::of(job),
             is_gang: false,
+            terms: None,
+            time_limit_us: None,
+            max_disrupted: job.max_disrupted,
+            account: None,
         }
     }
 }
@@ -99,6 +112,10 @@ pub(super) struct Instance {
     pub(super) machine: Option<u64>,
     pub(super) alloc_index: Option<u32>,
     pub(super) cause: Option<&'static str>,
+    /// At the end of a run in a live cell: when the program had started.
+    pub(super) started_us: Option<u64>,
+    /// The work that an eviction has thrown away or added.
+    pub(super) lost_us: Option<u64>,
 }
 
 /// Returns the id of a machine. In the schema, 0 is none.
@@ -288,11 +305,24 @@ impl Tables {
         row.extend(self.own_columns(stamp));
         let rules = serde_json::to_string(&self.rules(job)).expect("rules have no maps");
         row.extend([Leaf::Text(rules), Leaf::Bool(job.is_gang)]);
+        let rack = job.terms.and_then(|it| it.gang_rack).map(|it| match it {
+            Rack::Required => "required",
+            Rack::Preferred => "preferred",
+        });
+        row.extend([
+            maybe(job.terms.and_then(|it| it.gang_min)),
+            rack.map_or(Leaf::Null, |it| Leaf::Text(it.to_owned())),
+            job.terms.map_or(Leaf::Null, |it| Leaf::Bool(it.is_service)),
+            maybe(job.time_limit_us),
+            maybe(job.max_disrupted),
+            self.text(job.account.as_deref()),
+        ]);
         self.tables[2].push(row);
     }
 
     pub(super) fn instance(&mut self, stamp: Stamp, event: Instance, job: &Collection) {
-        let Instance { task, kind, limit, machine, alloc_index, cause } = event;
+        let Instance { task, kind, limit, machine, alloc_index, cause, started_us, lost_us } =
+            event;
         let (cpu, ram) = (
             (!limit.unstated.cpu).then_some(limit.cpu.0),
             (!limit.unstated.ram).then_some(limit.ram.0),
@@ -324,7 +354,18 @@ impl Tables {
             int(limit.gpu.milli_each.0),
         ]);
         row.push(cause.map_or(Leaf::Null, |it| Leaf::Text(it.to_owned())));
+        row.extend([maybe(started_us), maybe(lost_us)]);
         self.tables[3].push(row);
+    }
+
+    pub(super) fn write_settings(&self, mut settings: ExportSettings) -> io::Result<()> {
+        let weights = settings.options.get_mut("weights").and_then(|it| it.as_array_mut());
+        for item in weights.into_iter().flatten() {
+            if let Some((user, weight)) = item.as_str().and_then(|it| it.rsplit_once('=')) {
+                *item = format!("{}={weight}", self.name(user, false)).into();
+            }
+        }
+        settings.write(&self.folder)
     }
 
     pub(super) fn flush_if_full(&mut self) -> io::Result<()> {

@@ -56,6 +56,8 @@ pub(crate) struct Builder {
     decisions: Vec<Decision>,
     /// Lives of the tasks of each parent.
     of_parent: BTreeMap<u64, Vec<usize>>,
+    /// Running time in the present act of a life that was no work.
+    lost_us: BTreeMap<usize, u64>,
 }
 
 /// The newest version of each task. Tasks of a job come together, so neighbours share a cache line.
@@ -132,6 +134,7 @@ impl Builder {
             of_children: Vec::new(),
             decisions: Vec::new(),
             of_parent: BTreeMap::new(),
+            lost_us: BTreeMap::new(),
         }
     }
 
@@ -244,6 +247,14 @@ impl Builder {
         }
     }
 
+    /// Notes that some of a task's running time, past or to come, is the cost of an eviction.
+    pub(crate) fn lose(&mut self, task: TaskKey, us: u64) {
+        if let Some(newest) = self.newest.get(task) {
+            let lost_us = self.lost_us.entry(self.versions[newest].life).or_default();
+            *lost_us = lost_us.saturating_add(us);
+        }
+    }
+
     fn start(&mut self, life: usize, event: &TaskEvent) {
         self.lives[life].start(event.time.max(BEGIN_US));
         let machine = event.machine.and_then(|machine| Some(self.machines.get(&machine)?.0));
@@ -288,7 +299,8 @@ impl Builder {
     }
 
     fn close_act(&mut self, life: usize, end: ActEnd, back_after_us: Option<u64>) -> usize {
-        let work_us = std::mem::take(&mut self.lives[life].ran_us);
+        let lost_us = self.lost_us.remove(&life).unwrap_or(0);
+        let work_us = std::mem::take(&mut self.lives[life].ran_us).saturating_sub(lost_us);
         let of = u32::try_from(life).expect("fewer than 2^32 lives");
         self.acts.push((of, Act { work_us, end, back_after_us }));
         self.acts.len() - 1

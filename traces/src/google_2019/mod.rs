@@ -5,22 +5,27 @@
 //!
 //! - `rows`: the rows of each table.
 //! - `order`: puts the events of instances in order.
+//! - `runs`: tells the work of an export's tasks from what they lost.
 //!
 //! Source: `clusterdata_trace_format_v3.proto` of `google/cluster-data`.
 
 mod order;
 pub(crate) mod rows;
+pub(crate) mod runs;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use cell::{DomainKind, Machine};
 
 use self::rows::{Rows, Table};
+use crate::batch_log::original_job;
 use crate::doctor::FindingKind;
 use crate::error::TraceError;
 use crate::events::{BEGIN_US, Kinship, MachineEvent, TaskEvent, Usage};
+use crate::export::settings::ExportSettings;
 use crate::format::{Format, Reader};
 use crate::google_2011::Builder;
 use crate::history::History;
@@ -28,6 +33,7 @@ use crate::input::{Place, Reach, files_in, label};
 use crate::jobs::mapping::Choice;
 use crate::records::plain;
 use crate::rules::{Rules, Test};
+use crate::submissions::small;
 
 pub(crate) const FORMAT: Format = Format {
     history: Some(history),
@@ -49,18 +55,25 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Rows, TraceError> {
     let choices = Choice::all_of(source, &rows::column_names())?;
     let is_data =
         |name: &str| [".json", ".jsonl", ".parquet", ".csv"].iter().any(|it| name.ends_with(it));
-    let mut files = Vec::new();
+    let (mut files, mut rows) = (Vec::new(), Rows::default());
     for (name, path) in
         files_in(&source.folder()?, Reach::Recursive, is_data, &mut reader.examiner)?
     {
         match Table::ALL.into_iter().find(|table| plain(&name).contains(&plain(table.name()))) {
             Some(Table::Usage) if !reader.options.reads_usage => {}
             Some(table) => files.push((table, path)),
+            None if name == ExportSettings::FILE => {
+                let settings = ExportSettings::parse(&reader.read(&path)?, source)?;
+                settings
+                    .caveats
+                    .iter()
+                    .for_each(|it| reader.examiner.tell(&label(&path), it.clone()));
+                rows.settings = Some(settings);
+            }
             None => reader.examiner.note_unread_file(&label(&path), "its path names no table"),
         }
     }
     files.sort();
-    let mut rows = Rows::default();
     let mut used = BTreeSet::new();
     for (table, path) in files {
         let file = reader.read(&path)?;
@@ -109,6 +122,8 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         MachineEvent { capacity: *known, ..it.event.clone() }
     });
     let mut next_machine = machines.next();
+    let losses = runs::separate_work(&mut rows.instances, &rows.endings);
+    let mut uncounted = losses.clone();
     let events = order::in_order(std::mem::take(&mut rows.instances));
     let first_us = events.first().map_or(0, |it| it.time);
     let mut end_us = 0;
@@ -129,6 +144,11 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
                 it.priority,
                 it.request,
             ));
+            if it.kind == rows::Kind::Evict
+                && let Some(us) = uncounted.remove(&(it.time, it.task))
+            {
+                builder.lose(it.task, us);
+            }
         }
     }
     drop(events);
@@ -151,9 +171,12 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     if let Some(id) = crate::timeline::in_a_cycle(&history.dependencies) {
         return Err(source.error(format!("collection {id} starts after a cycle of others")));
     }
-    history.gangs = rows.collections.values().any(|job| job.is_gang);
-    if history.gangs {
-        history.split_jobs(|id| rows.collections.get(&id).is_none_or(|job| !job.is_gang));
+    history.log.losses = losses.into_iter().map(|((at_us, task), us)| (at_us, task, us)).collect();
+    add_queueing(&mut history, &rows);
+    if !history.log.is_sound() {
+        return Err(
+            source.error(format!("{}: a time of `slurm` is out of range", ExportSettings::FILE))
+        );
     }
     history.usage =
         (!rows.usage.is_empty()).then(|| Usage::of_windows(rows.usage.into_iter()).into());
@@ -164,6 +187,34 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     Ok(history)
 }
 
+/// Adds what a batch queue knows about the jobs of an export.
+fn add_queueing(history: &mut History, rows: &Rows) {
+    fn by_id<T>(rows: &Rows, of: impl Fn(&rows::Collection) -> Option<T>) -> Arc<BTreeMap<u64, T>> {
+        Arc::new(
+            rows.collections
+                .iter()
+                .filter_map(|(&id, job)| Some((original_job(id), of(job)?)))
+                .collect(),
+        )
+    }
+    let accounts: BTreeSet<_> =
+        rows.collections.values().filter_map(|it| it.account.clone()).collect();
+    let log = &mut history.log;
+    log.accounts = accounts.into_iter().collect();
+    log.account_of =
+        by_id(rows, |job| log.accounts.binary_search(job.account.as_ref()?).ok().map(small));
+    log.terms = by_id(rows, |job| job.terms);
+    log.slurm = rows.settings.as_ref().and_then(|it| it.slurm.clone()).map(Arc::new);
+    log.has_early_submissions = rows.settings.is_some();
+    history.requested_us = by_id(rows, |job| job.time_limit_us);
+    history.gangs = rows.collections.values().any(|job| job.is_gang);
+    if history.gangs {
+        history.split_jobs(|id| {
+            rows.collections.get(&id).is_none_or(|job| !job.is_gang && job.terms.is_none())
+        });
+    }
+}
+
 /// Gives the jobs their names and placement rules. Returns the attributes that some want a machine to lack.
 fn add_rules(history: &mut History, rows: &Rows, reader: &mut Reader<'_>) -> BTreeSet<String> {
     let (mut lacked, mut first) = (BTreeSet::new(), 0);
@@ -172,6 +223,7 @@ fn add_rules(history: &mut History, rows: &Rows, reader: &mut Reader<'_>) -> BTr
         first += job.tasks.len();
         job.tied_to_machines = false;
         let collection = rows.collections.get(&id);
+        job.max_disrupted = collection.and_then(|it| it.max_disrupted);
         if let Some((name, rules)) = collection.and_then(|it| it.own.clone()) {
             job.name = job.name.replacen(&id.to_string(), &name, 1);
             rules.apply(job);

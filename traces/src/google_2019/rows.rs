@@ -2,13 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cell::queue::Rack;
 use cell::{Bytes, GPU_DEVICE_COUNT_MAX, GpuRequest, MilliCpu, MilliGpu, Priority};
 
+use super::runs::{self, Ending};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::events::{Amounts, MachineEvent, MachineEventKind, TaskEventKind, TaskKey};
+use crate::export::settings::ExportSettings;
 use crate::format::Reader;
 use crate::google_2011::{INCOMPLETE_USAGE, Scale, USAGE_WINDOW_US};
+use crate::history::JobTerms;
 use crate::input::InputFile;
 use crate::jobs::mapping::Choice;
 use crate::records::{LIST_SEPARATOR, Layout, Records, Value, items, plain, rounded};
@@ -71,7 +75,9 @@ columns! {
     Relation "constraint.relation" Switch "switch_id" Platform "platform_id" Name "name" Value "value"
     Deleted "deleted" Start "start_time" Order "x_order" MilliCpu "x_milli_cpu" Ram "x_ram_bytes"
     Disk "x_disk_bytes" Gpus "x_gpu_count" MilliGpu "x_milli_gpu_each" OwnName "x_name" Power "x_power_domain"
-    Rules "x_rules" Gang "x_gang"
+    Rules "x_rules" Gang "x_gang" GangMin "x_gang_min" GangRack "x_gang_rack" Service "x_service"
+    TimeLimit "x_time_limit" MaxDisrupted "x_max_disrupted" Account "x_account" Cause "x_cause"
+    LogIndex "x_log_index" Started "x_start_time" Lost "x_lost_work"
 }
 
 /// Returns the names that `--columns` takes.
@@ -171,6 +177,10 @@ pub(crate) struct Collection {
     /// Name and rules of a job of an export.
     pub(crate) own: Option<(String, Rules)>,
     pub(crate) is_gang: bool,
+    pub(crate) terms: Option<JobTerms>,
+    pub(crate) time_limit_us: Option<u64>,
+    pub(crate) max_disrupted: Option<u32>,
+    pub(crate) account: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -185,6 +195,9 @@ pub(crate) struct Rows {
     /// Those of each collection's first instance that has any. Without a test, the attribute has to be absent.
     pub(crate) constraints: BTreeMap<u64, Vec<(String, Option<Test>)>>,
     pub(crate) usage: Vec<(u64, TaskKey, [u64; 2])>,
+    /// The ends of an export's runs, by `x_order`.
+    pub(crate) endings: BTreeMap<u64, Ending>,
+    pub(crate) settings: Option<ExportSettings>,
 }
 
 /// Stands for "after the end of the trace".
@@ -229,6 +242,28 @@ impl Row<'_> {
             time @ (..0x20_0000_0000_0000 | AFTER_THE_END) => Ok(time),
             _ => Err(self.error(column, "is too large for microseconds")),
         }
+    }
+
+    fn stated_time(&self, column: Column) -> Result<Option<u64>, TraceError> {
+        match self.number(column)? {
+            Some(0x20_0000_0000_0000..) => Err(self.error(column, "is too large for microseconds")),
+            time => Ok(time),
+        }
+    }
+
+    /// Returns how a job of a live cell queues; `None` for any other.
+    fn terms(&self) -> Result<Option<JobTerms>, TraceError> {
+        let gang_rack = match self.text(Column::GangRack).as_deref() {
+            None => None,
+            Some("required") => Some(Rack::Required),
+            Some("preferred") => Some(Rack::Preferred),
+            Some(_) => {
+                return Err(self.error(Column::GangRack, "is neither `required` nor `preferred`"));
+            }
+        };
+        let (is_gang, gang_min) = (is_true(self.text(Column::Gang)), self.number(Column::GangMin)?);
+        let is_service = self.text(Column::Service).map(Some).map(is_true);
+        Ok(is_service.map(|is_service| JobTerms { is_gang, gang_min, gang_rack, is_service }))
     }
 
     /// Returns an id; 0 is none.
@@ -457,6 +492,10 @@ impl Rows {
         job.after = std::mem::take(&mut job.after).max(after);
         job.is_in_alloc |= alloc.is_some();
         job.is_gang |= is_true(row.text(Column::Gang));
+        job.terms = job.terms.or(row.terms()?);
+        job.time_limit_us = job.time_limit_us.max(row.stated_time(Column::TimeLimit)?);
+        job.max_disrupted = job.max_disrupted.max(row.number(Column::MaxDisrupted)?);
+        job.account = job.account.take().max(row.text(Column::Account));
         job.own = job.own.take().or(row.text(Column::CollectionName).zip(rules));
         Ok(())
     }
@@ -502,11 +541,21 @@ impl Rows {
             let constraints = Some(row.constraints()?).filter(|it| !it.is_empty());
             self.constraints.extend(constraints.map(|it| (task.job, it)));
         }
+        let (order, cause) = (row.number(Column::Order)?.unwrap_or(0), row.text(Column::Cause));
+        if order > 0 && kind.is_end() {
+            let ending = Ending {
+                started_us: row.stated_time(Column::Started)?,
+                lost_us: row.stated_time(Column::Lost)?,
+                is_live: row.id(Column::LogIndex)?.is_some(),
+                is_unassigned: cause.as_deref() == Some(runs::UNASSIGNED),
+            };
+            self.endings.extend((ending.is_live || kind == Kind::Evict).then_some((order, ending)));
+        }
         self.instances.push(Instance {
             time,
-            order: row.number(Column::Order)?.unwrap_or(0),
+            order,
             task,
-            kind,
+            kind: runs::meaning(kind, cause.as_deref()),
             machine: machine.and_then(|id| u64::try_from(id).ok()).filter(|&id| id > 0),
             priority: priority.or(Priority::new(0)).expect("0 is a priority"),
             request,
