@@ -83,13 +83,16 @@ impl ReplayDesign {
         );
         // The page has a map of the machines.
         self.config.per_processor |= self.explore;
+        self.config = self.config.with_trace_settings(&self.policies)?;
         let mut queues: Vec<String> = self.config.queue().split(',').map(str::to_owned).collect();
         if let Some(at) = (0..queues.len()).find(|&at| queues[..at].contains(&queues[at])) {
             bail!("--queue names {} twice", queues[at]);
         }
         if self.policies.is_empty() {
             let count = if queues.len() > 1 { 1 } else { POLICIES.len() };
-            self.policies = POLICIES[..count].iter().map(|&it| it.to_owned()).collect();
+            let first = self.config.policy_name();
+            let all = [first].into_iter().chain(POLICIES.into_iter().filter(|&it| it != first));
+            self.policies = all.take(count).map(str::to_owned).collect();
         }
         self.config.queue = Some(queues[0].clone());
         let run = self.config.resolve_among(&self.policies, &queues)?;

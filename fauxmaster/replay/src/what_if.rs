@@ -9,6 +9,7 @@ use cell::{Band, Cell, Constraint, DomainKind, MachineId, Predicate, Spread, Str
 use scheduler::{UsageRatio, mix};
 use traces::events::TaskKey;
 use traces::history::{Arrival, History, Outside, TaskNumber, What};
+pub(crate) use traces::internal::{JOB_IDS, original_job};
 
 use crate::draw::Draw;
 use crate::groups::{groups, small, task_of};
@@ -16,16 +17,9 @@ use crate::groups::{groups, small, task_of};
 /// Attribute that says to which cell a machine belongs.
 const CELL: &str = "cell";
 
-/// Distance between the ids of a job and of its copies. The ids of recorded jobs are far below.
-const JOB_IDS: u64 = 1 << 48;
-
 /// Returns the task of which a task is a copy, or itself.
 pub(crate) fn original(task: TaskKey) -> TaskKey {
     TaskKey { job: original_job(task.job), ..task }
-}
-
-pub(crate) const fn original_job(job: u64) -> u64 {
-    job % JOB_IDS
 }
 
 /// Returns the trace's own id of a task's job, with `+N` for a copy. The cell may have that job in

@@ -6,12 +6,13 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use replay::records::{JobRecord, TaskRecord};
 use serde::{Deserialize, Serialize};
-use traces::events::{Happened, TableWriter};
+use traces::events::{Happened, TableWriter, TaskKey};
 use traces::export::ReplayExport;
 use traces::history::History;
-use traces::internal::{SavedExport, SavedTables};
+use traces::internal::{ExportSettings, RunEnd, SavedExport, SavedTables};
 
 use crate::records::{CsvFile, defuse};
+use crate::run::Run;
 use crate::work::Work;
 
 #[derive(Args, Clone, Debug)]
@@ -72,6 +73,8 @@ pub(super) struct Outputs<'a> {
     args: &'a OutputArgs,
     tables: Option<TableWriter>,
     export: Option<ReplayExport>,
+    /// What an export that has not begun is to say about the replay.
+    settings: Option<ExportSettings>,
     pub jobs: Option<CsvFile>,
     pub tasks: Option<CsvFile>,
 }
@@ -96,7 +99,7 @@ impl<'a> Outputs<'a> {
     pub(super) fn create(args: &'a OutputArgs) -> anyhow::Result<Self> {
         let create = |path: &Option<PathBuf>| path.as_deref().map(CsvFile::create).transpose();
         let (jobs, tasks) = (create(&args.jobs)?, create(&args.tasks)?);
-        Ok(Self { args, tables: None, export: None, jobs, tasks })
+        Ok(Self { args, tables: None, export: None, settings: None, jobs, tasks })
     }
 
     /// Prepares for a replay with checkpoints, which goes on from one if `saved` is there.
@@ -107,6 +110,7 @@ impl<'a> Outputs<'a> {
         let export = args.export.as_ref().zip(export).map(|it| ReplayExport::resume(it.0, it.1));
         Ok(Self {
             args,
+            settings: self.settings,
             tables: tables.transpose().with_context(in_folder(args.events.as_ref()))?,
             export: export.transpose().with_context(in_folder(args.export.as_ref()))?,
             jobs: self.jobs.map(|it| it.resumable(jobs)).transpose()?,
@@ -141,11 +145,25 @@ impl<'a> Outputs<'a> {
             (None, Some(folder)) => {
                 let made =
                     ReplayExport::create(folder, history, &super::export_options(*hash_names));
-                self.export = Some(made.with_context(in_folder(Some(folder)))?);
+                let export = self.export.insert(made.with_context(in_folder(Some(folder)))?);
+                if let Some(settings) = self.settings.take() {
+                    export
+                        .write_settings(settings, history)
+                        .with_context(in_folder(Some(folder)))?;
+                }
             }
             _ => {}
         }
         Ok(())
+    }
+
+    pub(super) fn describe(&mut self, run: &Run) -> anyhow::Result<()> {
+        self.settings = self.args.export.as_ref().map(|_| run.export_settings()).transpose()?;
+        Ok(())
+    }
+
+    pub(super) fn run_ends(&mut self, task: TaskKey, end: RunEnd) {
+        self.export.iter_mut().for_each(|export| export.run_ends(task, end));
     }
 
     pub(super) fn write_event(&mut self, event: Happened, history: &History) -> anyhow::Result<()> {

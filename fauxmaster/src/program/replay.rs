@@ -17,8 +17,9 @@ use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
 use traces::ReadOptions;
-use traces::events::Happened;
+use traces::events::{Happened, TaskKey};
 use traces::history::History;
+use traces::internal::RunEnd;
 use traces::recorded::Recorded;
 use traces::sample::Sample;
 
@@ -94,6 +95,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let metrics = args.metrics.as_deref().map(CsvFile::create).transpose()?;
     let mut checkpoint = args.checkpoint.clone().map(Checkpoint::at);
     let run = resolve(args, checkpoint.as_ref())?;
+    outputs.describe(&run)?;
     let (work, replay_options, real) = prepare(args, &run)?;
     for line in notes(&work.recording).into_iter().filter(|_| !args.quiet) {
         complain(NAME, &anyhow::Error::msg(line));
@@ -261,6 +263,10 @@ impl Watch for Onlooker<'_> {
 
     fn happened(&mut self, event: Happened, history: &History) {
         self.write(|it| it.outputs.write_event(event, history));
+    }
+
+    fn run_ends(&mut self, task: TaskKey, end: RunEnd) {
+        self.outputs.run_ends(task, end);
     }
 
     fn wants_records(&self) -> bool {

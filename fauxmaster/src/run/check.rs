@@ -15,7 +15,8 @@ use crate::kube::real;
 use crate::work::Work;
 
 /// The options that the recorded schedule can honour.
-const WITH_RECORDED: [&str; 10] = [
+const WITH_RECORDED: [&str; 11] = [
+    "ignore-settings",
     "lenient",
     "until",
     "warm-up",
@@ -87,6 +88,10 @@ impl Run {
         Ok(())
     }
 
+    pub(super) fn has_fixed_ratios(&self) -> bool {
+        self.reclaim.is_none() && self.accounting_name() != AccountingName::Limits
+    }
+
     fn check_accounting(&self) -> anyhow::Result<()> {
         let accounting = self.accounting_name();
         ensure!(
@@ -100,9 +105,8 @@ impl Run {
                 band.name()
             );
         }
-        let has_fixed_ratios = self.reclaim.is_none() && accounting != AccountingName::Limits;
         ensure!(
-            has_fixed_ratios || self.ratio() == UsageRatio::GOOGLE_2011_SAMPLE,
+            self.has_fixed_ratios() || self.ratio() == UsageRatio::GOOGLE_2011_SAMPLE,
             "--usage-ratio has no effect with --accounting limits or --reclaim"
         );
         ensure!(
@@ -198,9 +202,11 @@ impl Run {
         );
         let weights = self.queueing()?.settings.weights;
         let accounts = if self.queue() == "slurm" { &*history.log.accounts } else { &[] };
-        if let Some(name) =
-            weights.keys().find(|it| !history.cell.users.contains(it) && !accounts.contains(it))
-        {
+        if let Some(name) = weights.keys().find(|it| {
+            !history.cell.users.contains(it)
+                && !accounts.contains(it)
+                && !self.weighted_by_trace().contains(it)
+        }) {
             bail!(
                 "--weights: the trace has no user {}{name:?}",
                 if accounts.is_empty() { "" } else { "or account " }
@@ -208,7 +214,10 @@ impl Run {
         }
         let fair_share_weight = history.log.slurm.as_ref().map_or(0, |it| it.fair_share_weight);
         ensure!(
-            self.queue() != "slurm" || weights.is_empty() || fair_share_weight > 0,
+            self.queue() != "slurm"
+                || weights.keys().eq(&self.weighted_by_trace())
+                || weights.is_empty()
+                || fair_share_weight > 0,
             "--weights has no effect under --queue slurm without a --slurm-conf that has PriorityWeightFairshare"
         );
         let is_cut = !work.is_generated() && history.end_us >= self.until_us();

@@ -43,6 +43,10 @@ pub struct RunConfig {
     /// Skip and count wrong rows instead of stopping at the first.
     #[arg(long)]
     pub lenient: bool,
+    /// Do not take the policy, the queue and the other settings of an export as defaults.
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_settings: bool,
     /// End the replay at this time on the trace's clock, such as 6h, even after the last row. Later events are
     /// not read. --for counts from the beginning instead.
     #[arg(long, value_name = "TIME")]

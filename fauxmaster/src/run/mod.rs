@@ -8,16 +8,17 @@
 //! 3. [`Run::read`] reads the trace.
 //! 4. [`Run::prepare`] changes the workload as asked.
 //!
-//! Only values count, never whether the user wrote them, so writing a default changes nothing.
+//! Only values count, never whether the user wrote them, so writing a default changes nothing. An export has its own defaults.
 //!
 //! - `config`: the options. `choices` and `values`: their types. `queues`: those of disciplines.
-//! - `resolve` and `rules`: the defaults. `exclusions`: features that do not combine. `check`: all other refusals.
+//! - `resolve` and `rules`: the defaults. `exported`: those that an export brings. `exclusions`: features that do not combine. `check`: all other refusals.
 //! - `settings` and `workload`: what the options mean to the engine and to the trace.
 
 mod check;
 pub(crate) mod choices;
 mod config;
 mod exclusions;
+mod exported;
 mod queues;
 mod resolve;
 mod rules;
@@ -46,7 +47,8 @@ use crate::kube;
 use crate::work::Work;
 
 /// Options that the heading of a report states, or that change no metric.
-const IN_HEADING: [&str; 19] = [
+const IN_HEADING: [&str; 20] = [
+    "ignore-settings",
     "trace",
     "lenient",
     "until",

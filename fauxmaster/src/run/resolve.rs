@@ -61,8 +61,9 @@ impl RunConfig {
     /// # Errors
     /// If the trace's format is not recognised, options exclude each other, or one would have no effect.
     pub fn resolve(self) -> anyhow::Result<Run> {
-        let policy = self.policy_name().to_owned();
-        self.resolve_for(&[policy])
+        let config = self.with_trace_settings(&[])?;
+        let policy = config.policy_name().to_owned();
+        config.resolve_for(&[policy])
     }
 
     /// Does the same for a comparison, whose policies all get the same accounting and the same model of the machines.
@@ -112,9 +113,7 @@ impl RunConfig {
         (self.policy, self.recorded) = (policies.first().cloned(), false);
         self.warm_up.get_or_insert(WARM_UP);
         self.complete_accounting(policies);
-        if let Some(Preset::Google2011) = self.preset.take() {
-            self.apply_google_2011();
-        }
+        self.apply_preset();
         self = self.with_defaults_of_rules();
         self.usage_ratio.get_or_insert(RatioArg(UsageRatio::GOOGLE_2011_SAMPLE));
         if self.schedulers.is_some() {
@@ -130,7 +129,7 @@ impl RunConfig {
         Run(self)
     }
 
-    fn complete_accounting(&mut self, policies: &[String]) {
+    pub(super) fn complete_accounting(&mut self, policies: &[String]) {
         let has_real = policies.iter().any(|it| real::is_named(it));
         let of_trace = match is_of_google(&self.trace) && !has_real {
             true => AccountingName::Reclaimed,
@@ -143,7 +142,8 @@ impl RunConfig {
         self.accounting.get_or_insert(if is_asked { AccountingName::Reclaimed } else { of_trace });
     }
 
-    fn apply_google_2011(&mut self) {
+    pub(super) fn apply_preset(&mut self) {
+        let Some(Preset::Google2011) = self.preset.take() else { return };
         self.decision_time.get_or_insert(constant(GOOGLE_2011_DECISION_TIME));
         self.spread = true;
         if self.takes_band_ratios() && self.usage_ratio.is_none() {

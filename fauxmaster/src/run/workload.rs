@@ -94,6 +94,9 @@ impl Run {
         self.warn(work, first);
         self.change(work, first.seed);
         work.scenario = self.scenario()?;
+        if self.schedulers.is_some() {
+            work.recording.split_beside_gangs();
+        }
         if self.spread {
             what_if::spread_jobs(&mut work.recording.cell);
         }

@@ -9,6 +9,8 @@ mod compaction;
 mod differential;
 mod disciplines;
 mod examples;
+#[cfg(feature = "parquet")]
+mod exports;
 mod formats;
 mod google;
 mod kube;

@@ -1,6 +1,5 @@
 //! The batch queue of a replay: which tasks wait there, what it is told about them, and their time limits.
 
-use cell::JobId;
 use cell::queue::Account;
 use scheduler::Session;
 use scheduler::queue::{Gang, JobQueue, Named, Ticket, discipline_of};
@@ -30,7 +29,8 @@ pub(super) fn set_up<'a>(
         settings.accounts = accounts(history).into();
     }
     let mut queue = JobQueue::new((named(scenario).make)(&settings), settings);
-    if rack.is_none() && has_discipline(options, scenario) {
+    let wants_racks = rack.is_some() || history.log.terms.values().any(|it| it.gang_rack.is_some());
+    if !wants_racks && has_discipline(options, scenario) {
         queue.pool_if_alike(session.snapshot());
     }
     session.set_job_queue(queue);
@@ -84,19 +84,18 @@ impl Engine<'_, '_> {
         self.submit(number);
     }
 
-    pub(super) fn is_gang(&self, job: JobId) -> bool {
-        self.history.gangs && self.history.cell.job(job).tasks.len() > 1
-    }
-
-    /// Whether a task waits in the batch queue. A service does not, which is an endless task of production.
+    /// Whether a task waits in the batch queue. A service does not: unless the trace tells, an endless task of production.
     fn is_queued(&self, number: TaskNumber) -> bool {
         let job = self.id(number).job;
-        let is_service = || self.tasks[number as usize].band.is_prod() && !self.is_finite(number);
+        let is_service = || match self.history.terms(job) {
+            Some(terms) => terms.is_service,
+            None => self.tasks[number as usize].band.is_prod() && !self.is_finite(number),
+        };
         let takes_all =
             || !self.scenario.has_master_rules || has_discipline(self.options, &self.scenario);
         self.session.job_queue().is_some()
             && !self.history.cell.job(job).tied_to_machines
-            && (self.is_gang(job) || takes_all() && !is_service())
+            && (self.history.is_gang(job) || takes_all() && !is_service())
     }
 
     /// Tells the batch queue of a running task that it has not placed itself.
@@ -126,9 +125,10 @@ impl Engine<'_, '_> {
         ticket.ran_ms = task.progress.ran_in_all_us / 1000;
         ticket.restarts = self.options.after_eviction == AfterEviction::Restart;
         ticket.preemption_ms = queueing.preemption_us / 1000;
-        ticket.gang = self.is_gang(job).then(|| {
+        ticket.gang = self.history.is_gang(job).then(|| {
             let mut gang = Gang::default();
-            gang.rack = queueing.rack;
+            let terms = self.history.terms(job).copied().unwrap_or_default();
+            (gang.min, gang.rack) = (terms.gang_min, queueing.rack.or(terms.gang_rack));
             gang
         });
         let has_master_rules = self.scenario.has_master_rules;

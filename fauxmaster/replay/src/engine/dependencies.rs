@@ -42,7 +42,9 @@ impl Engine<'_, '_> {
     fn is_blocked(&self, job: u64) -> bool {
         let mut before = self.history.dependencies.get(&job).into_iter().flatten();
         // The recorded scheduler has obeyed them already, but a log has the submission of a job that was not yet in the queue.
-        (!self.scenario.is_recorded || !self.history.log.starts.is_empty())
+        (!self.scenario.is_recorded
+            || !self.history.log.starts.is_empty()
+            || self.history.log.has_early_submissions)
             && before.any(|it| self.dependencies.awaited[it].0 > 0)
     }
 

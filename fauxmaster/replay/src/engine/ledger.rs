@@ -293,7 +293,10 @@ impl Engine<'_, '_> {
         let check = || {
             let needs =
                 [charged[0].max(charged[4]), charged[1].max(charged[5]), charged[2], charged[3]];
-            let mut missing = if self.history.gangs { job.tasks.len() as f64 } else { 1.0 };
+            let mut missing = match self.history.terms(id.job).and_then(|it| it.gang_min) {
+                _ if !self.history.is_gang(id.job) => 1.0,
+                least => least.map_or(job.tasks.len() as f64, f64::from),
+            };
             let is_placeable = cell.machines.iter().enumerate().any(|(row, machine)| {
                 if job.constraints.iter().all(|it| it.allows(&machine.attributes)) {
                     let has = snapshot.capacities(row);

@@ -56,7 +56,7 @@ impl Engine<'_, '_> {
                 || super::timer::down_count(history, first_of, tasks, task.job) + moving_count();
             match job.max_disrupted {
                 // A move would stall the whole gang.
-                _ if history.gangs && job.tasks.len() > 1 => 0,
+                _ if history.is_gang(task.job) => 0,
                 Some(most) => (most as usize).saturating_sub(down_count()),
                 None => usize::MAX,
             }
@@ -99,7 +99,7 @@ impl Engine<'_, '_> {
         }
         let from = self.stop(number, Stop::Migrated { cost_us });
         // The batch queue keeps a gang as one job; a single task gets a new ticket with the cost in it.
-        if self.history.gangs && self.history.cell.job(id.job).tasks.len() > 1 {
+        if self.history.is_gang(id.job) {
             self.session.rearrange(&[(id, to)], self.now_ms());
         } else {
             self.session.remove(id);

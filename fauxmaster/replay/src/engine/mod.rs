@@ -41,8 +41,9 @@ use scheduler::Session;
 use scheduler::own::Hooks;
 use scheduler::own::view::{FinishedJob, Timeline};
 use serde::{Deserialize, Serialize};
-use traces::events::{Happened, TaskEventKind};
+use traces::events::{Happened, TaskEventKind, TaskKey};
 use traces::history::{History, Outside, TaskNumber, What};
+use traces::internal::RunEnd;
 use traces::sample::EventCounts;
 
 use self::job_log::Jobs;
@@ -72,6 +73,10 @@ pub trait Watch {
     /// Is called for everything that happens to a task that is offered to the policy. The time is 0
     /// for the state at the beginning.
     fn happened(&mut self, _event: Happened, _history: &History) {}
+
+    /// Is called before the event that ends a run, if there is more to say about it.
+    #[doc(hidden)]
+    fn run_ends(&mut self, _task: TaskKey, _end: RunEnd) {}
 
     /// Says whether [`Watch::task_ended`] and [`Watch::job_ended`] are to be called.
     fn wants_records(&self) -> bool {

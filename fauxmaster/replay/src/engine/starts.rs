@@ -35,7 +35,8 @@ impl Engine<'_, '_> {
     pub(super) fn placed(&mut self, number: TaskNumber, row: usize) {
         let on = MachineId::from_index(row);
         let may_lack_room = || {
-            self.record.handover.stopping.contains_key(&on.0) || self.is_gang(self.id(number).job)
+            self.record.handover.stopping.contains_key(&on.0)
+                || self.history.is_gang(self.id(number).job)
         };
         if self.scenario.start_delay_us == 0 && (self.scenario.grace_us == 0 || !may_lack_room()) {
             return self.start(number, on);
@@ -96,7 +97,7 @@ impl Engine<'_, '_> {
             for number in self.with_room_on(MachineId(machine)) {
                 self.set_awaited(number, Awaited::Gang);
                 match self.id(number).job {
-                    job if self.is_gang(job) => _ = gangs.insert(job),
+                    job if self.history.is_gang(job) => _ = gangs.insert(job),
                     _ => self.begin_delay(number),
                 }
             }

@@ -4,6 +4,7 @@ use cell::{Band, MachineId, TaskId};
 use serde::{Deserialize, Serialize};
 use traces::events::TaskEventKind;
 use traces::history::{Act, ActEnd, TaskNumber};
+use traces::internal::RunEnd;
 
 use super::Engine;
 use super::ledger::TaskLog;
@@ -272,7 +273,11 @@ impl Engine<'_, '_> {
         task.log.evictions += u32::from(is_evicted);
         task.log.preemptions += u32::from(why == Stop::Preempted);
         let mut lost_us = 0;
-        if is_evicted && self.options.after_eviction == AfterEviction::Restart {
+        let key = self.history.lives[number as usize].key;
+        if is_evicted && self.scenario.is_recorded {
+            lost_us = self.history.log.lost_us(self.now_us, key).unwrap_or(0);
+            task.progress.added_us += lost_us;
+        } else if is_evicted && self.options.after_eviction == AfterEviction::Restart {
             lost_us = task.progress.lose();
         } else if why == Stop::Preempted {
             lost_us = self.scenario.queueing.preemption_us;
@@ -286,6 +291,7 @@ impl Engine<'_, '_> {
         self.note_task(number, TaskEvent::Stopped(why));
         if lost_us > 0 {
             self.note_task(number, TaskEvent::LostWork(lost_us));
+            self.watch.run_ends(key, RunEnd::Lost(lost_us));
         }
         self.log_stop(number, on);
         match why == Stop::Preempted {
@@ -304,6 +310,7 @@ impl Engine<'_, '_> {
             self.limit_us(number).filter(|&it| left_us(Some(it)) != left_us(None))
         {
             self.note_task(number, TaskEvent::ActEnded(None, limit_us));
+            self.watch.run_ends(life.key, RunEnd::TimeLimit);
             self.take_away(number);
             return self.is_gone(number, FinalState::Timeout);
         }

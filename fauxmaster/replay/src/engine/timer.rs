@@ -78,7 +78,12 @@ impl Engine<'_, '_> {
     /// Lets the other tasks of each gang wait for as long as its migrations take.
     fn stall_gangs(&mut self, moved: &BTreeSet<TaskId>) {
         let [_, cost_us] = self.timing_us().unwrap_or_default();
-        for job in moved.iter().map(|task| task.job).collect::<BTreeSet<_>>() {
+        for job in moved
+            .iter()
+            .map(|task| task.job)
+            .filter(|&it| self.history.is_gang(it))
+            .collect::<BTreeSet<_>>()
+        {
             for position in (0..).take(self.history.cell.job(job).tasks.len()) {
                 let task = TaskId { job, position };
                 if !moved.contains(&task) && self.session.snapshot().placement(task).is_some() {
@@ -102,7 +107,7 @@ impl Engine<'_, '_> {
                 .entry(task.job)
                 .or_insert_with(|| down_count(self.history, &self.first_of, &self.tasks, task.job)),
         );
-        let size = if self.history.gangs { job.tasks.len() } else { 1 };
+        let size = if self.history.is_gang(task.job) { job.tasks.len() } else { 1 };
         match to {
             _ if to == snapshot.placement(task).map(|at| at.row) => return Ok(()),
             _ if job.tied_to_machines => return Err("it is pinned"),

@@ -1,0 +1,160 @@
+//! The settings that an export carries: a replay writes its own, and takes those of its trace as defaults.
+
+use anyhow::{Context, ensure};
+use replay::{Options, Scenario};
+use scheduler::Policy;
+use serde_json::{Map, Value};
+use traces::internal::ExportSettings;
+
+use super::config::UNSTATED;
+use super::{Run, RunConfig};
+
+/// The options about the scheduler. Another value for the first of a group leaves all of that group out.
+const GROUPS: [&[&str]; 9] = [
+    &["policy", "sample"],
+    &["rules", "after_eviction", "pass_every", "grace_period", "start_delay", "preemption_cost"],
+    &["queue"],
+    &["oracle"],
+    &["accounting", "usage_ratio", "band_ratio", "reclaim"],
+    &["decision_time"],
+    &["schedulers", "service_decision_time", "commit"],
+    &["migrate", "migration_budget"],
+    &["gang_rack"],
+];
+
+/// Those that hold for whichever discipline reads them.
+const OF_DISCIPLINES: [&str; 3] = ["weights", "half_life", "thresholds"];
+
+/// Options about the scheduler that an export names in a warning instead.
+const NOT_CARRIED: [&str; 3] = ["budget", "conflicts", "master-away"];
+
+fn is_carried(name: &str) -> bool {
+    GROUPS.iter().any(|it| it.contains(&name)) || OF_DISCIPLINES.contains(&name)
+}
+
+/// Any other name is that of a file or a program, which a trace from elsewhere must not make us read or run.
+fn is_built_in(policy: &str) -> bool {
+    Policy::by_name(policy.trim_end_matches(Options::OPTIMISED)).is_ok_and(|it| !it.is_own())
+}
+
+impl Run {
+    /// Returns the settings for an export of this replay.
+    pub(crate) fn export_settings(&self) -> anyhow::Result<ExportSettings> {
+        if self.is_recorded() {
+            return Ok(ExportSettings::of(&self.trace)?.unwrap_or(ExportSettings::new(Map::new())));
+        }
+        let (baseline, mut options) = (self.baseline().to_json(), self.to_json());
+        options.retain(|name, value| is_carried(name) && baseline.get(name) != Some(value));
+        if !self.has_fixed_ratios() {
+            options.remove("usage_ratio");
+        }
+        let mut settings = ExportSettings::new(options);
+        if !is_built_in(self.policy_name()) {
+            GROUPS[0].iter().for_each(|&name| _ = settings.options.remove(name));
+            settings
+                .caveats
+                .push("its policy was not a built-in one: name it with --policy".to_owned());
+        }
+        let more = self.changes_among(|name| NOT_CARRIED.contains(&name));
+        settings.caveats.extend((!more.is_empty()).then(|| format!("its replay also had{more}")));
+        Ok(settings)
+    }
+
+    /// Returns the names that the trace itself gives weights. They need not have jobs in it.
+    pub(super) fn weighted_by_trace(&self) -> Vec<String> {
+        let settings = ExportSettings::of(&self.trace).ok().flatten();
+        let items =
+            settings.iter().filter_map(|it| it.options.get("weights")?.as_array()).flatten();
+        items.filter_map(|it| Some(it.as_str()?.rsplit_once('=')?.0.to_owned())).collect()
+    }
+}
+
+impl RunConfig {
+    /// Takes the settings of an export for the options that are not given, as far as they go with those that are.
+    /// `policies` are those of a comparison, if any are named.
+    ///
+    /// # Errors
+    /// If the settings are wrong.
+    pub fn with_trace_settings(mut self, policies: &[String]) -> anyhow::Result<Self> {
+        if self.ignore_settings || self.policy_name() == Scenario::RECORDED {
+            return Ok(self);
+        }
+        self.trace = std::mem::take(&mut self.reading).trace(&self.trace)?;
+        let Some(settings) = ExportSettings::of(&self.trace)? else { return Ok(self) };
+        let about = format!("{}: {}", self.trace, ExportSettings::FILE);
+        self.with_settings(&settings, policies).context(about)
+    }
+
+    /// Does the same with these settings.
+    ///
+    /// # Errors
+    /// If they are wrong.
+    pub fn with_settings(
+        mut self,
+        settings: &ExportSettings,
+        policies: &[String],
+    ) -> anyhow::Result<Self> {
+        let theirs = checked(&settings.options)?;
+        // From here on the options say it all, also in a checkpoint or a manifest.
+        self.ignore_settings = true;
+        if self.preset.is_some() {
+            self.complete_accounting(policies);
+            self.apply_preset();
+        }
+        let (given, unstated) = (self.to_json(), UNSTATED.to_json());
+        let is_given = |name: &str| given.get(name) != unstated.get(name);
+        let singles = OF_DISCIPLINES.iter().map(std::slice::from_ref);
+        for group in GROUPS.into_iter().chain(singles) {
+            let first = group[0];
+            let is_replaced = match first {
+                "policy" if !policies.is_empty() => true,
+                "accounting" => group.iter().any(|it| is_given(it)),
+                "rules" if is_given(first) => self.has_master_rules() != theirs.has_master_rules(),
+                _ => is_given(first) && given.get(first) != theirs.to_json().get(first),
+            };
+            for &name in group.iter().filter(|it| !is_replaced && !is_given(it)) {
+                let Some(value) = settings.options.get(name) else { continue };
+                let changed = self.with_option(name, value)?;
+                let refusal = changed.refusal(policies);
+                if refusal.is_none() || refusal == self.refusal(policies) {
+                    self = changed;
+                }
+            }
+        }
+        Ok(self)
+    }
+
+    fn with_option(&self, name: &str, value: &Value) -> anyhow::Result<Self> {
+        let mut all = self.to_json();
+        all.insert(name.to_owned(), value.clone());
+        serde_json::from_value(all.into()).with_context(|| format!("field `options.{name}`"))
+    }
+
+    fn refusal(&self, policies: &[String]) -> Option<String> {
+        let own = [self.policy_name().to_owned()];
+        let queues: Vec<String> = self.queue().split(',').map(str::to_owned).collect();
+        let run =
+            self.clone().resolve_among(if policies.is_empty() { &own } else { policies }, &queues);
+        run.err().map(|error| format!("{error:#}"))
+    }
+}
+
+/// Returns the options of an export, if they are right by themselves.
+fn checked(options: &Map<String, Value>) -> anyhow::Result<RunConfig> {
+    let mut config = UNSTATED.clone();
+    for (name, value) in options {
+        ensure!(is_carried(name), "field `options.{name}`: an export carries no such option");
+        config = config.with_option(name, value)?;
+    }
+    let policy = [config.policy_name().to_owned()];
+    ensure!(
+        is_built_in(&policy[0]),
+        "field `options.policy`: {:?} is no built-in policy",
+        policy[0]
+    );
+    ensure!(config.sample != Some(0), "field `options.sample`: it is at least 1");
+    let run = config.clone().unchecked(&policy);
+    run.queueing()?;
+    run.with_queue(config.queue()).check(&policy)?;
+    Ok(config)
+}
