@@ -159,7 +159,10 @@ impl Run {
     pub(super) fn queueing(&self) -> anyhow::Result<Queueing> {
         let mut queueing = Queueing::default();
         let settings = &mut queueing.settings;
-        settings.discipline = self.discipline().map(str::to_owned);
+        // In a live cell `fifo` is a discipline, under which single tasks queue with the gangs.
+        let is_live_fifo = self.has_master_rules() && self.queue() == "fifo";
+        settings.discipline =
+            self.discipline().or(is_live_fifo.then_some("fifo")).map(str::to_owned);
         discipline_of(settings).map_err(anyhow::Error::msg).context("--queue")?;
         for text in &self.weights {
             let parsed =
