@@ -1,67 +1,57 @@
 #!/usr/bin/env python3
-"""Fit `--preset google-2011` on hours 0 to 7 of Google's cell, and validate it on the hours after.
+"""Fit the CPU ratio of `--preset google-2011` to hours 7 to 14 of Google's cell, and show it ± 0.01.
 
-usage: scripts/fit-preset.py fit|validate FAUXMASTER DIR    DIR has the tables of at least 14 hours
+usage: scripts/fit-preset.py FAUXMASTER TRACE [RATIO...]    TRACE has at least 14 hours, as google-2011:DIR
 
-The loss is the sum of |log2(replayed / recorded)| over the waits and evictions, plus the error of the CPU
-allocation in points: each term is 1 at the edge of its target.
+The fit is by totals, since quantiles by task weigh like a few jobs. The loss adds up the error of the CPU
+allocation in units of 2 points, and those of the free band's evictions and waiting in factors of 1.5.
 """
 
 import json
 import math
 import subprocess
 import sys
+from functools import cache
 
-# CPU ratios of production and monitoring, of batch, and of free work. Memory is not scarce at 0.8.
-RATIOS = [
-    *[(ratio, ratio, ratio) for ratio in (0.88, 0.89)],
-    *[(1.0, ratio, ratio) for ratio in (0.66, 0.67, 0.70)],
-    *[(1.0, 1.0, ratio) for ratio in (0.38, 0.44, 0.47, 0.50)],
-]
-DECISION_TIMES = ["job=500ms,task=1ms", "job=100ms,task=2ms", "job=800ms,task=500us"]
+RATIOS = [0.83, 0.84, 0.85, 0.86, 0.87]
+# The trace's clock begins at 10 minutes.
+BUSY, CALM = "--warm-up 6h50m --until 14h", "--until 7h"
 ALLOCATION = "CPU allocated, %"
+TOTALS = {"evictions per task-week": "evictions_per_task_week", "task-hours waited": "task_hours_pending"}
 
 
-def measure(options: str) -> dict[str, float]:
-    """Replay, and return the numbers that are compared."""
-    command = [sys.argv[2], "replay", "--json", "--trace", f"google-2011:{sys.argv[3]}", *options.split()]
-    report = json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
-    found = {ALLOCATION: 100 * report["allocation"]["cpu"]}
-    for band in (it for it in report["bands"] if it["band"] in ("free", "batch")):
-        for quantile in ("p50", "p90"):
-            found[f"{band['band']}: wait {quantile}, s"] = band["wait_s"][quantile] or math.inf
-        found[f"{band['band']}: evictions per task-week"] = band["evictions_per_task_week"]
-    return found
+@cache
+def measure(hours: str, ratio: float | None) -> dict[str, float]:
+    """Return the totals of the preset with a ratio, or of the record."""
+    who = f"--preset google-2011 --usage-ratio cpu={ratio},ram=0.8" if ratio else "--recorded"
+    command = [sys.argv[1], "replay", "--json", "--quiet", "--trace", sys.argv[2], *f"{who} {hours}".split()]
+    report = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
+    bands = [it for it in report["bands"] if it["band"] in ("free", "batch")]
+    totals = {f"{band['band']}: {name}": band[key] for band in bands for name, key in TOTALS.items()}
+    return {ALLOCATION: 100 * report["allocation"]["cpu"]} | totals
 
 
-def fit() -> None:
-    """Search the ratios first, then the decision time."""
-    recorded = measure("--recorded --until 7h")
-
-    def loss(ratios: tuple[float, ...], time: str) -> tuple[float, tuple[float, ...], str]:
-        bands = zip(("monitoring", "production", "batch", "free"), (ratios[0], *ratios), strict=True)
-        options = " ".join(f"--band-ratio {band}:cpu={ratio},ram=0.8" for band, ratio in bands)
-        found = measure(f"--until 7h --spread --decision-time {time} {options}")
-        total = sum(
-            abs(value - recorded[key] if key == ALLOCATION else math.log2(value / recorded[key]))
-            for key, value in found.items()
-        )
-        print(f"{total:5.2f}", ratios, time, *(f"{value:.2f}" for value in found.values()), flush=True)
-        return total, ratios, time
-
-    best = min(loss(ratios, DECISION_TIMES[0]) for ratios in RATIOS)
-    print("best:", min([best, *(loss(best[1], time) for time in DECISION_TIMES[1:])]))
+def loss(ratio: float) -> float:
+    """Return how far a ratio is from the record."""
+    found, recorded = measure(BUSY, ratio), measure(BUSY, None)
+    factors = [found[f"free: {name}"] / recorded[f"free: {name}"] for name in TOTALS]
+    errors = [math.log(it, 1.5) if it else math.inf for it in factors]
+    return abs(found[ALLOCATION] - recorded[ALLOCATION]) / 2 + sum(map(abs, errors))
 
 
-def validate() -> None:
-    """Print the table of docs/validation.md. The trace's clock begins at 10 minutes."""
-    windows = ["--until 7h", "--warm-up 6h50m --until 14h"]
-    runs = [measure(f"{who} {hours}") for hours in windows for who in ("--recorded", "--preset google-2011")]
-    for key in runs[0]:
-        print("|", " | ".join([key, *(f"{run[key]:.2f}" for run in runs)]), "|")
+def main() -> None:
+    """Print the best ratio, and the table of docs/validation.md."""
+    ratios = [float(it) for it in sys.argv[3:]] or RATIOS
+    best = min(ratios, key=loss)
+    print(f"best: {best}; losses:", ", ".join(f"{it}: {loss(it):.2f}" for it in ratios))
+    band = [measure(BUSY, round(best + step, 3)) for step in (-0.01, 0.01)]
+    for key in band[0]:
+        cells = [f"{measure(hours, it)[key]:,.1f}" for hours in (BUSY, CALM) for it in (None, best)]
+        cells.insert(2, " to ".join(f"{it[key]:,.1f}" for it in band))
+        print("|", " | ".join([key, *cells]), "|")
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 4 or sys.argv[1] not in ("fit", "validate"):
+    if len(sys.argv) < 3:
         sys.exit(__doc__)
-    {"fit": fit, "validate": validate}[sys.argv[1]]()
+    main()

@@ -394,7 +394,17 @@ impl ScenarioArgs {
         let run = config.unchecked(policies);
         run.check(policies)?;
         *accounting = run.accounting_name();
-        *self = Self { given: std::mem::take(&mut self.given), ..Self::from(&*run) };
+        // No field here holds a preset's grace period or its one ratio, so the preset stays, and each band gets the ratio.
+        *self = Self {
+            given: std::mem::take(&mut self.given),
+            preset: self.preset,
+            ..Self::from(&*run)
+        };
+        for band in cell::Band::ALL.into_iter().filter(|_| run.ratio() != ratio) {
+            if self.band_ratio.iter().all(|it| it.band != band) {
+                self.band_ratio.push(BandRatioArg { band, ratio: run.ratio() });
+            }
+        }
         Ok(())
     }
 

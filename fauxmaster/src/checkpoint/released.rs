@@ -12,13 +12,14 @@ pub(super) fn is_its(stored: &Value) -> bool {
     stored["options"].is_object()
 }
 
-/// Gives a command the defaults under which it wrote the file: no job log was a pool, and at first every trace was charged
-/// Google's usage ratios.
+/// Gives a command the defaults under which it wrote the file: no job log was a pool, the preset had other values, and at
+/// first every trace was charged Google's usage ratios.
 pub(super) fn keep_defaults(stored: &Value, config: &mut RunConfig) {
     if !is_its(stored) {
         return;
     }
     config.per_processor = true;
+    config.apply_released_preset();
     let google = RatioArg(UsageRatio::GOOGLE_2011_SAMPLE);
     if accounting(stored).is_ok_and(|it| it == (Some(AccountingName::Reclaimed), Some(google))) {
         config.accounting.get_or_insert(AccountingName::Reclaimed);

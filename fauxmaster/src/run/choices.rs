@@ -18,7 +18,7 @@ pub enum InitialState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum Preset {
-    /// Those with which borg-hybrid comes closest to hours 0 to 7 of Google's cell of 2011.
+    /// A fit of borg-hybrid to the totals of hours 7 to 14 of Google's cell of 2011.
     #[value(name = "google-2011")]
     Google2011,
 }

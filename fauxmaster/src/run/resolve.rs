@@ -24,7 +24,13 @@ const OMEGA_DECISION_TIME: &str = "job=100ms,task=5ms";
 
 /// The values of [`Preset::Google2011`]; `docs/validation.md` has the fit and its errors.
 const GOOGLE_2011_DECISION_TIME: &str = "job=500ms,task=1ms";
-const GOOGLE_2011_RATIOS: [&str; 4] = [
+const GOOGLE_2011_RATIO: &str = "cpu=0.85,ram=0.8";
+
+/// The median recorded wait of a task that preempts. The trace does not give its cause; a notice to the victims would fit.
+const GOOGLE_2011_GRACE_PERIOD: &str = "30s";
+
+/// The ratios of the preset in 0.3, with which its checkpoints go on.
+const RELEASED_RATIOS: [&str; 4] = [
     "free:cpu=0.47,ram=0.8",
     "batch:cpu=1,ram=0.8",
     "production:cpu=1,ram=0.8",
@@ -146,8 +152,23 @@ impl RunConfig {
         let Some(Preset::Google2011) = self.preset.take() else { return };
         self.decision_time.get_or_insert(constant(GOOGLE_2011_DECISION_TIME));
         self.spread = true;
+        self.grace_period.get_or_insert(constant(GOOGLE_2011_GRACE_PERIOD));
+        if self.takes_band_ratios() {
+            self.usage_ratio.get_or_insert(constant(GOOGLE_2011_RATIO));
+        }
+    }
+
+    /// Gives a preset the values that it had in 0.3.
+    pub(crate) fn apply_released_preset(&mut self) {
+        if self.preset.is_none() {
+            return;
+        }
+        let given = (self.usage_ratio, self.grace_period);
+        self.complete_accounting(&[]);
+        self.apply_preset();
+        (self.usage_ratio, self.grace_period) = given;
         if self.takes_band_ratios() && self.usage_ratio.is_none() {
-            for fitted in GOOGLE_2011_RATIOS.map(constant::<BandRatioArg>) {
+            for fitted in RELEASED_RATIOS.map(constant::<BandRatioArg>) {
                 if self.band_ratio.iter().all(|it| it.band != fitted.band) {
                     self.band_ratio.push(fitted);
                 }
@@ -192,5 +213,22 @@ impl Run {
     #[must_use]
     pub fn rules_pool_out(&self) -> bool {
         self.is_swf() && self.needs_processors()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_preset_has_one_ratio_except_for_a_checkpoint_of_0_3() {
+        let mut config = RunConfig { preset: Some(Preset::Google2011), ..RunConfig::default() };
+        let values = |config: &RunConfig| {
+            let run = config.clone().resolve().unwrap();
+            (run.ratio().cpu_permille, run.band_ratio.len(), run.grace_period.map(TimeArg::micros))
+        };
+        assert_eq!(values(&config), (850, 0, Some(30_000_000)));
+        config.apply_released_preset();
+        assert_eq!(values(&config), (270, 4, None));
     }
 }

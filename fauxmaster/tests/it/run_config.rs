@@ -120,6 +120,7 @@ fn writing_all_defaults_gives_the_same_report() {
 fn a_run_is_written_as_the_options_that_give_it_again() {
     let more = [
         "--preset=google-2011",
+        "--rules=master --after-eviction=continue --pass-every=1s --grace-period=0s",
         "--queue=tiresias --thresholds=1h,2h --for=2h",
         "--queue=drf --weights=ann=2,ben=3 --scheduling-interval=0s",
         "--scale --usage-ratio=cpu=0.5,ram=0.5",
