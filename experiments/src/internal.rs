@@ -1,5 +1,6 @@
 //! What the other crates of this workspace need. Unstable: any version may change it.
 
+pub use crate::fidelity::play::{FidelityArgs, Serve, Served, fidelity};
 use crate::program::{ReportArgs, run_replays};
 use crate::replay::ReplayPlan;
 pub use crate::replay::design::ReplayDesign;

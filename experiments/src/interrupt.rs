@@ -29,8 +29,13 @@ static IS_INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 /// # Errors
 /// If the system refuses it.
 pub(crate) fn listen() -> io::Result<()> {
-    flag::register_conditional_shutdown(SIGINT, INTERRUPTED, Arc::clone(&MAY_EXIT))?;
-    flag::register(SIGINT, Arc::clone(&IS_INTERRUPTED))?;
+    listen_for(SIGINT)
+}
+
+/// Does the same for any signal.
+pub(crate) fn listen_for(signal: i32) -> io::Result<()> {
+    flag::register_conditional_shutdown(signal, INTERRUPTED, Arc::clone(&MAY_EXIT))?;
+    flag::register(signal, Arc::clone(&IS_INTERRUPTED))?;
     Ok(())
 }
 

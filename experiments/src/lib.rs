@@ -33,7 +33,7 @@
 //! - [`mod@replay`]: the same hours of a cell under several policies.
 //! - [`gpu`]: tasks arrive until a cell's GPUs are used up.
 //! - [`ablation`]: packing without each of the scheduler's speed-ups.
-//! - [`fidelity`]: one workload on a real local cell and in a simulated one.
+//! - [`fidelity`]: a workload on a live cell, against a replay or a simulated cell.
 //!
 //! [`program`]: the command line of all this, also for programs that add a policy of their own.
 //! [`internal`]: what other crates of this workspace need. `compat`: released types that nothing here uses.

@@ -15,6 +15,8 @@ use crate::measure::{Input, Setup};
 pub use crate::ordered::Ordered;
 pub use crate::records::CsvFile;
 use crate::report::CompactReport;
+pub use crate::run::choices::RulesName;
+pub use crate::run::values::TimeArg;
 pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};
 use crate::workload;
 

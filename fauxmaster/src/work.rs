@@ -63,15 +63,8 @@ pub fn load(trace: &str, options: ReadOptions) -> anyhow::Result<Trace> {
         return Ok(traces::load(trace, options)?);
     };
     let work = Work::read(&reading.join(name), options, HistoryOptions::default())?;
-    let mut history = match &work.synthetic {
-        None => work.recording,
-        Some(spec) => {
-            let end_us = Reading::time_us(&at, work.recording.begin_us);
-            let mut synthetic = Synthetic::new(work.recording, spec);
-            synthetic.end_at(end_us.unwrap_or(u64::MAX));
-            synthetic.whole()
-        }
-    };
+    let until_us = Reading::time_us(&at, work.recording.begin_us).unwrap_or(u64::MAX);
+    let mut history = Work { until_us, ..work }.into_history();
     trace.clone_into(&mut history.source);
     Ok(traces::moment(history, &at)?)
 }
@@ -161,6 +154,16 @@ impl Work {
             }
             None => Self::read(trace, options, of),
         }
+    }
+
+    /// Returns the recording, or all of the synthetic trace that is drawn from it. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_history(self) -> History {
+        let Some(spec) = &self.synthetic else { return self.recording };
+        let mut synthetic = Synthetic::new(self.recording, spec);
+        synthetic.end_at(self.until_us);
+        synthetic.whole()
     }
 
     /// Returns the name of the synthetic trace that is drawn from the recording, if one is.

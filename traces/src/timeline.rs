@@ -159,6 +159,14 @@ impl History {
         Timeline::of(self).arrives_us
     }
 
+    /// Returns when each task arrives and ends if nobody waits; `u64::MAX` for never. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unhindered_us(&self) -> Vec<(u64, u64)> {
+        let Timeline { arrives_us, ends_us, .. } = Timeline::of(self);
+        arrives_us.into_iter().zip(ends_us).collect()
+    }
+
     /// Returns when the last finite task ends if nobody waits.
     pub(crate) fn last_end_us(&self) -> u64 {
         Timeline::of(self).ends_us.into_iter().filter(|&us| us < 1 << 53).max().unwrap_or(0)

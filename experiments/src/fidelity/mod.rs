@@ -8,7 +8,11 @@
 //! In: a [`Workload`]. Out: a [`Report`]. It has for each job, on both sides, how long its tasks
 //! took to start, what they used, how often they were evicted, and when the job was done. The real
 //! side needs root ([`real`]).
+//!
+//! `play` holds a replay of any trace against a live cell. Both reach the cell by `borgcfg`.
 
+mod borgcfg;
+pub(crate) mod play;
 pub mod real;
 
 use std::collections::{BTreeMap, BTreeSet};

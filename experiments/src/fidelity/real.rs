@@ -1,17 +1,15 @@
 //! Real side of the fidelity experiment: a local cell that `borgcfg dev up` starts and that is
 //! removed afterwards. The workload and all questions go through `borgcfg`, too.
 
-use std::io::Write;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use serde::Deserialize;
-use tempfile::{NamedTempFile, TempDir};
+use tempfile::TempDir;
 
-use super::{ENDED, Moment, SAMPLE_EVERY_MS, Side, Workload, usage_by_job};
+use super::borgcfg::{Borgcfg, output_of};
+use super::{ENDED, Machines, Moment, SAMPLE_EVERY_MS, Side, Workload, usage_by_job};
 use crate::interrupt::{Unfinished, is_interrupted, sleep_until};
 
 /// User who submits the jobs.
@@ -20,10 +18,9 @@ pub const USER: &str = "fidelity";
 /// Local cell that runs until this value is dropped.
 #[derive(Debug)]
 pub struct LocalCell {
-    borgcfg: PathBuf,
+    pub(super) borgcfg: Borgcfg,
+    pub(super) borglets: Vec<Borglet>,
     folder: TempDir,
-    /// Addresses of its replicas, separated by commas.
-    masters: String,
     /// Dropped last: ctrl-c ends the program once the cell is gone.
     _unfinished: Unfinished,
 }
@@ -31,6 +28,14 @@ pub struct LocalCell {
 #[derive(Deserialize)]
 struct Up {
     masters: Vec<String>,
+    borglets: Vec<Borglet>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Borglet {
+    pub name: String,
+    pub address: String,
+    pub data: PathBuf,
 }
 
 #[derive(Deserialize)]
@@ -62,39 +67,29 @@ impl LocalCell {
     /// # Errors
     /// If programs are missing, or the cell does not come up. The message says why.
     pub fn start(workload: &Workload, port: u16) -> anyhow::Result<Self> {
-        let own = std::env::current_exe().context("cannot find the path of this program")?;
-        let borgcfg = own.with_file_name("borgcfg");
-        ensure!(
-            borgcfg.is_file(),
-            "{} does not exist: `cargo build --release -p borgmaster -p borgcfg -p borglet -p borglet-init` builds the \
-             programs of a real cell",
-            borgcfg.display()
-        );
+        Self::of(workload.machines, port, SAMPLE_EVERY_MS)
+    }
+
+    pub(super) fn of(machines: Machines, port: u16, sample_ms: u64) -> anyhow::Result<Self> {
+        let borgcfg = Borgcfg::find("", Some(USER))?;
         let folder = tempfile::tempdir().context("cannot create a folder for the cell")?;
         let _unfinished = Unfinished::begin();
-        let mut cell = Self { borgcfg, folder, masters: String::new(), _unfinished };
-        let machines = workload.machines;
-        let mut up = Command::new(&cell.borgcfg);
+        let mut cell = Self { borgcfg, folder, borglets: Vec::new(), _unfinished };
+        let mut up = cell.borgcfg.command();
         // The process id keeps the names apart from those of other local cells.
         let prefix = format!("fidelity-{}", std::process::id());
-        up.args(["--json", "--user", USER, "dev", "up", "--masters", "1", "--prefix", &prefix]);
+        up.args(["dev", "up", "--masters", "1", "--prefix", &prefix]);
         up.arg("--folder").arg(cell.folder.path().join("cell"));
         up.args(["--port", &port.to_string(), "--borglets", &machines.count.to_string()]);
         up.args(["--cpu", &format!("{}m", machines.cpu.0), "--ram", &machines.ram.0.to_string()]);
-        up.args(["--sample-ms", &SAMPLE_EVERY_MS.to_string()]);
+        up.args(["--sample-ms", &sample_ms.to_string()]);
         let said: Up = serde_json::from_str(&output_of(&mut up)?).context("borgcfg dev up")?;
-        cell.masters = said.masters.join(",");
+        (cell.borgcfg.cell, cell.borglets) = (said.masters.join(","), said.borglets);
         Ok(cell)
     }
 
-    fn borgcfg(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        let mut command = Command::new(&self.borgcfg);
-        command.args(["--cell", &self.masters, "--user", USER, "--json"]).args(arguments);
-        output_of(&mut command)
-    }
-
     fn moments(&self) -> anyhow::Result<Vec<Moment>> {
-        let text = self.borgcfg(&["events"])?;
+        let text = self.borgcfg.ask(&["events"])?;
         let mut moments = Vec::new();
         for line in text.lines() {
             let line: Line = serde_json::from_str(line).context("borgcfg events")?;
@@ -122,15 +117,13 @@ impl LocalCell {
             while let Some(job) =
                 waiting.next_if(|job| begin.elapsed() >= Duration::from_millis(job.at_ms))
             {
-                let mut file = NamedTempFile::with_suffix(".json")?;
-                file.write_all(&serde_json::to_vec(&job.job)?)?;
-                let path = file.path().to_str().context("the path of the job file is not UTF-8")?;
-                self.borgcfg(&["submit", path]).with_context(|| job.job.name.clone())?;
+                self.borgcfg.send(&["submit"], &job.job).with_context(|| job.job.name.clone())?;
             }
             if Instant::now() < next_sample {
                 continue;
             }
-            let top: Top = serde_json::from_str(&self.borgcfg(&["top"])?).context("borgcfg top")?;
+            let top: Top =
+                serde_json::from_str(&self.borgcfg.ask(&["top"])?).context("borgcfg top")?;
             let sampled = |task: &Task| task.pid != 0 && task.process_count > 0;
             let running = top.tasks.into_iter().filter(sampled);
             side.used.extend(usage_by_job(running.filter_map(|task| {
@@ -158,14 +151,11 @@ impl Drop for LocalCell {
         if is_interrupted() {
             eprintln!("experiments: interrupted; the real cell is being removed");
         }
-        let mut down = Command::new(&self.borgcfg);
-        // In a process group of its own, so that another ctrl-c does not end it.
-        down.args(["dev", "down", "--folder"])
-            .arg(self.folder.path().join("cell"))
-            .process_group(0);
+        let mut down = self.borgcfg.command();
+        down.args(["dev", "down", "--folder"]).arg(self.folder.path().join("cell"));
         // A cell that did not come up has removed itself.
         if let Err(error) = output_of(&mut down)
-            && !self.masters.is_empty()
+            && !self.borglets.is_empty()
         {
             // The folder is kept, so that the cell can be ended by hand.
             self.folder.disable_cleanup(true);
@@ -174,14 +164,4 @@ impl Drop for LocalCell {
             eprintln!("experiments: {error:#}: `borgcfg dev down --folder {folder}` ends the cell");
         }
     }
-}
-
-/// Runs a command and returns its standard output, or its standard error as an error.
-fn output_of(command: &mut Command) -> anyhow::Result<String> {
-    let program = command.get_program().display().to_string();
-    let output = command.stdin(Stdio::null()).output().with_context(|| program.clone())?;
-    if !output.status.success() {
-        bail!("{}", String::from_utf8_lossy(&output.stderr).trim());
-    }
-    String::from_utf8(output.stdout).with_context(|| program)
 }

@@ -22,6 +22,7 @@ use clap::{Parser, Subcommand};
 use fauxmaster::Start;
 use fauxmaster::args::TraceArgs;
 use fauxmaster::kube::config::policy_by_name;
+use signal_hook::consts::{SIGHUP, SIGTERM};
 
 pub(crate) use self::report::run_replays;
 pub use self::report::{Compared, Comparison, ReportArgs, compare};
@@ -31,6 +32,7 @@ pub use self::verify::{compare_again, verify};
 use crate::ablation::{AblationOptions, ablation};
 #[doc(hidden)]
 pub use crate::compat::{replay, replay_with};
+use crate::fidelity::play::FidelityArgs;
 use crate::fidelity::real::LocalCell;
 use crate::fidelity::{self, Model, Workload};
 use crate::gpu::GpuFlags;
@@ -120,12 +122,16 @@ enum Command {
     /// §3.4)
     #[command(after_help = "Example:\n  experiments ablation --trace google-2011-t0 --runs 5")]
     Ablation(AblationCommand),
-    /// Runs a small workload on a real local cell and in a simulated one, and compares the two
+    /// Plays a trace on a live cell, and compares that with what a replay predicted
     ///
-    /// Needs root, because the tasks are real. The command starts a cell of its own and removes it
-    /// afterwards. borgmaster, borgcfg, borglet and borglet-init have to be beside this program.
-    #[command(after_help = "Example:\n  experiments fidelity --runs 3")]
-    Fidelity(FidelityCommand),
+    /// Each task is a real process that sleeps. The command starts a local cell for each run, unless --cell names one, and
+    /// needs the programs of a cell beside this one or in the PATH. Without --trace it compares a small fixed workload with a
+    /// simulated cell, which needs root.
+    #[command(
+        after_help = "Examples:\n  experiments fidelity --trace jobs.csv --cluster 6:cpu=4 --queue fcfs,easy --speed-up 60\n  \
+        experiments fidelity --runs 3"
+    )]
+    Fidelity(Box<FidelityCommand>),
     /// Runs a study or the flags of a report again, and compares the data, byte for byte
     ///
     /// Figures that are only drawn differently are named, and do not count. If the trace is a relative path, run
@@ -175,22 +181,15 @@ struct ReplayCommand {
 
 #[derive(Debug, clap::Args)]
 struct FidelityCommand {
-    /// Number of runs on the real cell
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
-    runs: u16,
-    /// File with the workload; by default the one that comes with the program
-    #[arg(long, value_name = "FILE")]
+    #[command(flatten)]
+    args: FidelityArgs,
+    /// Without --trace: file with the workload; by default the one that comes with the program
+    #[arg(long, value_name = "FILE", conflicts_with = "trace")]
     workload: Option<PathBuf>,
-    /// Time that a simulated borglet takes to start a task, in milliseconds
-    #[arg(long, value_name = "MS", default_value_t = 4)]
+    /// Without --trace: time that a simulated borglet takes to start a task, in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = 4, conflicts_with = "trace")]
     start_up_ms: u64,
-    /// Seed of the simulation
-    #[arg(long, default_value_t = 1)]
-    seed: u64,
-    /// First port of the real cell
-    #[arg(long, value_name = "PORT", default_value_t = 7600, value_parser = clap::value_parser!(u16).range(1024..=60000))]
-    port: u16,
-    /// Print JSON, with every event of both sides
+    /// Print JSON instead of a table
     #[arg(long)]
     json: bool,
 }
@@ -295,18 +294,26 @@ fn run_ablation(command: &AblationCommand) -> anyhow::Result<()> {
 }
 
 fn run_fidelity(command: &FidelityCommand) -> anyhow::Result<()> {
+    let args = &command.args;
+    for signal in [SIGTERM, SIGHUP] {
+        interrupt::listen_for(signal).context("cannot listen for signals")?;
+    }
+    if args.trace.is_some() {
+        let report = fidelity::play::fidelity(args, &study::Program::new(), None)?;
+        return answer(command.json, &report, || report.text());
+    }
     let text = match &command.workload {
         Some(path) => std::fs::read_to_string(path).with_context(|| path.display().to_string())?,
         None => fidelity::WORKLOAD.to_owned(),
     };
     let workload = Workload::parse(&text).map_err(anyhow::Error::msg).context("workload")?;
-    let model = Model { start_up_ms: command.start_up_ms, seed: command.seed };
+    let model = Model { start_up_ms: command.start_up_ms, seed: args.seed };
     let simulated = fidelity::simulate(&workload, model).map_err(anyhow::Error::msg)?;
     let mut real = Vec::new();
-    for run in 0..command.runs {
-        let cell = LocalCell::start(&workload, command.port)?;
+    for run in 0..args.runs {
+        let cell = LocalCell::start(&workload, args.port)?;
         if std::io::stderr().is_terminal() {
-            eprintln!("real run {} of {}", run + 1, command.runs);
+            eprintln!("real run {} of {}", run + 1, args.runs);
         }
         real.push(cell.run(&workload)?);
     }

@@ -2,6 +2,7 @@
 
 mod benchmark;
 mod commit;
+mod fidelity;
 mod figures;
 mod front_ends;
 mod papers;

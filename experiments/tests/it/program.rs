@@ -414,7 +414,7 @@ jobs:
 "#;
 
 /// Returns whether a real cell can be started here. On the CI machine it has to be possible.
-fn has_real_cells() -> bool {
+pub(crate) fn has_real_cells() -> bool {
     let here = Path::new(env!("CARGO_BIN_EXE_experiments"));
     let programs = ["borgmaster", "borgcfg", "borglet", "borglet-init"];
     let is_possible = fs::metadata("/proc/self").unwrap().uid() == 0
@@ -423,7 +423,7 @@ fn has_real_cells() -> bool {
 }
 
 /// Returns a port for a real cell, from `from` on.
-fn free_port(from: u16) -> String {
+pub(crate) fn free_port(from: u16) -> String {
     let is_free = |port: &u16| {
         let ports = [0, 100, 200].map(|offset| port + offset);
         ports.iter().all(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok())
@@ -433,7 +433,7 @@ fn free_port(from: u16) -> String {
 }
 
 /// Starts the program, presses ctrl-c once `is_begun`, and returns its exit code.
-fn interrupted(
+pub(crate) fn interrupted(
     workplace: &Path,
     arguments: &[&str],
     is_begun: impl Fn(u32) -> bool,

@@ -95,7 +95,7 @@ pub struct RunConfig {
     /// the default switches this on, and so do the options about accounting, decision times and cells. Other traces have no pool.
     #[arg(long)]
     pub per_processor: bool,
-    /// Fitted values for --decision-time, --spread and --band-ratio. Options that you give win.
+    /// Fitted values for --decision-time, --spread, --grace-period and --usage-ratio. Options that you give win.
     #[arg(long, value_enum)]
     #[serde(skip)]
     pub preset: Option<Preset>,
@@ -257,6 +257,12 @@ impl Default for RunConfig {
 }
 
 impl RunConfig {
+    /// Returns the options of an empty command line, which leaves all to `--rules` and to an export.
+    #[must_use]
+    pub fn unstated() -> Self {
+        UNSTATED.clone()
+    }
+
     /// Returns the name of the policy.
     #[must_use]
     pub fn policy_name(&self) -> &str {

@@ -125,7 +125,11 @@ impl Run {
         }
     }
 
-    pub(super) fn scenario(&self) -> anyhow::Result<Scenario> {
+    /// Returns the engine's settings beside its options.
+    ///
+    /// # Errors
+    /// If a setting of the batch queue is wrong.
+    pub fn scenario(&self) -> anyhow::Result<Scenario> {
         let mut scenario = Scenario::default();
         scenario.start = self.initial_state();
         scenario.drains = self.drain;
