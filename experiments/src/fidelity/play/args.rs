@@ -40,10 +40,10 @@ pub struct FidelityArgs {
     /// Weights of users, as in a replay
     #[arg(long, value_name = "USER=N", value_delimiter = ',', conflicts_with = "cell")]
     weights: Vec<String>,
-    /// Half-life of fair-share, on the trace's clock
+    /// Half-life of fair-share, on the trace's clock; a cell takes no less than a real second
     #[arg(long, value_name = "TIME", conflicts_with = "cell")]
     half_life: Option<TimeArg>,
-    /// Thresholds of tiresias, on the trace's clock
+    /// Thresholds of tiresias, likewise
     #[arg(long, value_name = "TIME", value_delimiter = ',', conflicts_with = "cell")]
     thresholds: Vec<TimeArg>,
     /// Real time that a task takes to stop after its notice, at most 5s

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use cell::queue::QueueSettings;
 use serde::Serialize;
 
 use super::args::Variant;
@@ -49,7 +50,7 @@ pub struct Report {
 pub(super) struct Row {
     name: String,
     policy: String,
-    queue: Option<String>,
+    queue: QueueSettings,
     simulated: Side,
     measured: Side,
 }
@@ -112,13 +113,7 @@ impl Side {
 impl Row {
     pub(super) fn new(variant: &Variant, predicted: Vec<Outcome>) -> Self {
         let Variant { name, policy, queue, .. } = variant.clone();
-        Self {
-            name,
-            policy,
-            queue: queue.discipline,
-            simulated: Side::of(predicted),
-            measured: Side::default(),
-        }
+        Self { name, policy, queue, simulated: Side::of(predicted), measured: Side::default() }
     }
 
     pub(super) fn add(&mut self, measured: Outcome) {
@@ -396,7 +391,13 @@ mod tests {
         };
         let [simulated, measured] =
             [&[simulated], measured].map(|it| Side::of(it.iter().map(run).collect()));
-        Row { name: name.to_owned(), policy: String::new(), queue: None, simulated, measured }
+        Row {
+            name: name.to_owned(),
+            policy: String::new(),
+            queue: QueueSettings::default(),
+            simulated,
+            measured,
+        }
     }
 
     #[test]

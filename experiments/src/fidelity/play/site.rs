@@ -72,9 +72,10 @@ impl Site {
             return Ok((state.settings().policy.clone(), state.queue_settings().clone()));
         }
         let mut queue = run.scenario()?.queueing.settings;
-        let real = |ms: u64| real_ms(ms.saturating_mul(1000), speed_up);
-        queue.half_life_ms = real(queue.half_life_ms).clamp(1000, 365 * 86_400_000);
-        queue.thresholds_ms.iter_mut().for_each(|it| *it = real(*it).max(1));
+        let real =
+            |ms: u64| real_ms(ms.saturating_mul(1000), speed_up).clamp(1000, 365 * 86_400_000);
+        queue.half_life_ms = real(queue.half_life_ms);
+        queue.thresholds_ms.iter_mut().for_each(|it| *it = real(*it));
         queue.thresholds_ms.dedup();
         queue.weights =
             queue.weights.iter().map(|(user, &weight)| (specs::name(user), weight)).collect();

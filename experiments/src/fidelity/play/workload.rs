@@ -1,5 +1,6 @@
 //! A trace as jobs of a live cell, in real time. Whatever that changes is counted in a note.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use anyhow::ensure;
@@ -132,7 +133,9 @@ impl Workload {
             "task",
             "one run up to the last end, in the place of restarts or a kill",
         );
-        spans.sort_by_key(|it| (it.submitted_us, it.starts_us, it.task));
+        // A cell takes the jobs of one instant one by one. In any other order it would start some only to preempt them.
+        let priority = |it: &Span| Reverse(history.cell.job(history.job_of(it.task)).priority);
+        spans.sort_by_cached_key(|it| (it.submitted_us, it.starts_us, priority(it), it.task));
         spans
     }
 
