@@ -5,7 +5,7 @@
 //! for each call of a user's function.
 //!
 //! - `cell`: a cell that was read.
-//! - `pack`, `compact`, `replay`, `compare`, `study` and `serve`: what the functions of the package do.
+//! - `pack`, `compact`, `replay`, `compare`, `study`, `fidelity` and `serve`: what the functions of the package do.
 //! - `records`: the jobs, tasks and events of a replay.
 //! - `policy`: policies as Python names them.
 //! - `judge` and `memo`: calls a function, checks its answers and remembers them.
@@ -19,6 +19,8 @@ mod cell;
 mod columns;
 mod compact;
 mod compare;
+#[cfg(target_os = "linux")]
+mod fidelity;
 mod hooks;
 mod judge;
 mod lens;
@@ -44,6 +46,9 @@ mod _native {
 
     #[pymodule_export]
     use crate::cell::Cell;
+    #[cfg(target_os = "linux")]
+    #[pymodule_export]
+    use crate::fidelity::fidelity;
     #[pymodule_export]
     use crate::lens::Lens;
     #[pymodule_export]

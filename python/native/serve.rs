@@ -26,6 +26,16 @@ pub(crate) fn serve(
     patience: f64,
     is_over: Py<PyAny>,
 ) -> PyResult<()> {
+    serve_until(py, &policy, (&cell, user), patience, &|py| is_over.call0(py)?.is_truthy(py))
+}
+
+pub(crate) fn serve_until(
+    py: Python<'_>,
+    policy: &Wish,
+    (cell, user): (&[String], Option<String>),
+    patience: f64,
+    is_over: &(dyn Fn(Python<'_>) -> PyResult<bool> + Sync),
+) -> PyResult<()> {
     let most = Proposal::PATIENCE_MS_MAX as f64 / 1e3;
     if !(0.5..=most).contains(&patience) {
         return Err(PyValueError::new_err(format!("patience is from 0.5 to {most} seconds")));
@@ -46,7 +56,7 @@ pub(crate) fn serve(
             "a Kubernetes base preempts by rules that the master would refuse",
         ));
     }
-    let server = Server::new(policy.name(), &cell, user, EVERY, Duration::from_secs_f64(patience))
+    let server = Server::new(policy.name(), cell, user, EVERY, Duration::from_secs_f64(patience))
         .map_err(wrong)?;
     let plan = |batch: Batch, mirror: &Mirror, now| {
         batch.plan(|mut snapshot, tasks, options| {
@@ -57,9 +67,7 @@ pub(crate) fn serve(
         })
     };
     let stop = async {
-        while !Python::attach(|py| {
-            py.check_signals().and_then(|()| is_over.call0(py)?.is_truthy(py))
-        })? {
+        while !Python::attach(|py| py.check_signals().and_then(|()| is_over(py)))? {
             tokio::time::sleep(EVERY).await;
         }
         Ok(())

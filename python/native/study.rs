@@ -33,7 +33,7 @@ pub(crate) struct Interpreter {
     note: Py<PyAny>,
 }
 
-struct Embedded {
+pub(crate) struct Embedded {
     interpreter: Interpreter,
     own_policies: Option<OwnPolicies>,
     meter: Arc<Meter>,
@@ -46,10 +46,27 @@ impl std::fmt::Debug for Embedded {
 }
 
 /// Returns an exception with the line at which it was raised.
-fn described(error: &PyErr) -> anyhow::Error {
+pub(crate) fn described(error: &PyErr) -> anyhow::Error {
     let traceback = Python::attach(|py| error.traceback(py)?.format().ok()).unwrap_or_default();
     let place = traceback.lines().map(str::trim).rfind(|line| line.starts_with("File "));
     anyhow!("{error}{}", place.map_or(String::new(), |place| format!(" ({place})")))
+}
+
+impl Embedded {
+    pub(crate) fn new(interpreter: Interpreter, meter: &Arc<Meter>) -> PyResult<Self> {
+        let own_policies = interpreter
+            .own_policies
+            .as_deref()
+            .map(serde_json::from_str)
+            .transpose()
+            .map_err(wrong)?;
+        Ok(Self { interpreter, own_policies, meter: Arc::clone(meter) })
+    }
+
+    /// Returns a fresh instance of one of its policies.
+    pub(crate) fn make(&self, py: Python<'_>, name: &str) -> PyResult<Wish> {
+        self.interpreter.make.call1(py, (name,))?.extract(py)
+    }
 }
 
 impl Host for Embedded {
@@ -85,7 +102,7 @@ impl Host for Embedded {
         }
         let clock = is_replay.then(|| Arc::new(Clock::default()));
         let made = Python::attach(|py| {
-            let wish: Wish = self.interpreter.make.call1(py, (name,))?.extract(py)?;
+            let wish = self.make(py, name)?;
             let judge = wish.judge(py, clock.as_ref(), &meter)?;
             Ok(judge.map(|judge| (wish, judge)))
         });
@@ -127,10 +144,8 @@ fn hosted<T: serde::Serialize>(
     show: Option<Py<PyAny>>,
     work: impl FnOnce(&dyn Host) -> anyhow::Result<T> + Send + 'static,
 ) -> PyResult<String> {
-    let own_policies =
-        interpreter.own_policies.as_deref().map(serde_json::from_str).transpose().map_err(wrong)?;
     let meter = Arc::new(Meter::new(show));
-    let host = Embedded { interpreter, own_policies, meter: Arc::clone(&meter) };
+    let host = Embedded::new(interpreter, &meter)?;
     apart(py, &meter, move || serde_json::to_string(&work(&host).map_err(wrong)?).map_err(wrong))?
 }
 

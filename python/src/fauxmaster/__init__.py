@@ -24,6 +24,7 @@ from ._benchmark import Scorecard, benchmark
 from ._cell import Cell, load
 from ._compact import Compaction, compact
 from ._compare import Comparison, Verification, compare, verify
+from ._fidelity import Fidelity, fidelity
 from ._hooks import Policy
 from ._native import Events, Machines, Now, Queue, Task
 from ._pack import Packing, pack
@@ -45,6 +46,7 @@ __all__ = [
     "Compaction",
     "Comparison",
     "Events",
+    "Fidelity",
     "FinishedJobs",
     "Machines",
     "Now",
@@ -64,6 +66,7 @@ __all__ = [
     "by_class",
     "compact",
     "compare",
+    "fidelity",
     "gather",
     "jobs",
     "load",

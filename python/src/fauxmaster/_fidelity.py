@@ -1,0 +1,60 @@
+"""A replay against a live cell."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from . import _native
+from ._host import Host
+from ._options import named_in_python, written
+from ._policy import Policy, PolicyLike
+from ._progress import Bar
+from ._study import _plain
+from ._traces import Cluster, Columns, named
+
+
+@dataclass(frozen=True)
+class Fidelity:
+    """Simulated against measured."""
+
+    folder: Path
+    """Where the prediction, the tables and the scatter plot are."""
+    results: dict[str, Any] = field(repr=False)
+    """The numbers, with the keys of `experiments fidelity --json`."""
+    _text: str = field(repr=False, compare=False)
+
+    def summary(self) -> str:
+        """Return the table to print."""
+        return self._text
+
+
+def fidelity(
+    trace: Any,
+    policies: Sequence[PolicyLike] = (),
+    *,
+    out: str | os.PathLike[str] = "out/fidelity",
+    cluster: Cluster = None,
+    columns: Columns = None,
+    **options: str | float | bool | list[str],
+) -> Fidelity:
+    """Predict a trace by replays, and then play it on a live cell, as `experiments fidelity` does.
+
+    A function or a `Policy` is served to the cell as by `serve`, so the trace may have no gangs.
+    The programs of a cell have to be in the `PATH`. `options` are those of the command, with `_` for `-`,
+    such as `speed_up`, `from_`, `for_`, `queue`, `runs` and `cell`.
+    """
+    if not hasattr(_native, "fidelity"):
+        raise NotImplementedError("a live cell runs on Linux alone")
+    functions: dict[str, Policy] = {}
+    given = _plain({"policies": policies, **options}, functions)
+    given = {name: ",".join(it) or None if isinstance(it, list) else it for name, it in given.items()}
+    arguments = written(trace=named(trace, cluster=cluster, columns=columns), out=os.fspath(out), **given)
+    host = Host.of(list(functions.values()))
+    with named_in_python(), Bar("runs") as bar:
+        results, text = _native.fidelity(arguments, host, bar.show)
+    return Fidelity(Path(out), json.loads(results), text)
