@@ -66,3 +66,13 @@ fn time_limits_hold_and_no_discipline_is_an_oracle() {
     assert_eq!(times("1:cpu=4", jobs, "--queue easy")[0], "0 100 2");
     assert_eq!(times("1:cpu=4", jobs, &format!("{MASTER} --queue easy"))[0], "0 100 110");
 }
+
+#[test]
+fn a_discipline_preempts_only_for_a_job_that_then_starts() {
+    // `b` has its two cores only on two machines together, so `c` may have one of them.
+    let jobs = "a,0,100,6,2,0,100 b,1,100,2,1,0,200 c,2,50,1,1,0,300 d,3,50,1,1,0,400";
+    for queue in ["tiresias", "srtf"] {
+        let found = times("2:cpu=4", jobs, &format!("{MASTER} --queue {queue}"));
+        assert_eq!(found, ["0 100 2 3", "100 200 52 53"], "{queue}");
+    }
+}

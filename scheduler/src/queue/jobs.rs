@@ -201,8 +201,8 @@ impl JobQueue {
         self.reserve_count_max = count_max;
     }
 
-    /// Keeps no room for a job that cannot use it: a reservation ends once its job has no gap at all, and what
-    /// [`Round::hand_out`] gave to a job that did not start goes to the next. A live cell needs that, because services take
+    /// Keeps no room for a job that cannot use it: a reservation ends once its job has no gap at all, and
+    /// [`Round::hand_out`] preempts only for a job that then starts. A live cell needs that, because services take
     /// reserved room and tasks avoid machines. This is unstable.
     #[doc(hidden)]
     pub fn set_work_conserving(&mut self, is_on: bool) {

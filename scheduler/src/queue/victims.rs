@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use cell::{JobId, JobKind, TaskId};
 
@@ -24,6 +25,9 @@ impl Round<'_, '_, '_> {
         let mut held = BTreeMap::new();
         let yields = |id: &Queued| !self.is_running(*id) || !self.ticket(*id).is_protected;
         let order: Vec<Queued> = order.iter().copied().filter(yields).collect();
+        if self.queue.is_work_conserving {
+            return self.hand_out_by_machine(&order);
+        }
         let running = order.iter().filter(|&&id| self.is_running(id));
         running.for_each(|&id| self.count_room(&mut held, self.queue.tasks_of(id), 1));
         let snapshot = self.snapshot();
@@ -36,7 +40,7 @@ impl Round<'_, '_, '_> {
         let room = |row| (row, held.get(&row).into_iter().copied().fold(own(row), plus));
         let rooms: Rooms = open_rows(snapshot).filter(is_inside).map(room).collect();
         let mut left = rooms.iter().map(|it| it.1).fold([0; 6], plus);
-        let (mut starts, mut stops, mut passed_over) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut starts, mut stops) = (Vec::new(), Vec::new());
         for id in order {
             let (entry, is_running) = (self.queue.entry(id), self.is_running(id));
             let charges =
@@ -50,8 +54,6 @@ impl Round<'_, '_, '_> {
                 starts.extend((!is_running).then_some(id));
             } else if is_running {
                 stops.extend(self.queue.tasks_of(id));
-            } else if self.queue.is_work_conserving {
-                passed_over.push(id);
             }
         }
         for task in stops {
@@ -60,10 +62,77 @@ impl Round<'_, '_, '_> {
             self.requeue(task);
         }
         self.known = Known::default();
-        starts.retain(|&id| !self.start(id));
-        if !starts.is_empty() {
-            passed_over.into_iter().for_each(|id| _ = self.start(id));
+        starts.into_iter().for_each(|id| _ = self.start(id));
+    }
+
+    /// Does the same, but preempts only for a job that then starts. Where victims lose their work and others take their
+    /// room meanwhile, a job whose room is scattered would make them swap for ever.
+    fn hand_out_by_machine(&mut self, order: &[Queued]) {
+        let (mut running, waiting): (Vec<_>, Vec<_>) =
+            order.iter().copied().enumerate().partition(|it| self.is_running(it.1));
+        let mut hopeless = BTreeSet::new();
+        for (rank, id) in waiting {
+            let shape = Arc::clone(&self.queue.entry(id).shape);
+            if hopeless.contains(&shape) || self.start(id) {
+                continue;
+            }
+            running.retain(|it| it.0 > rank);
+            match self.needed_victims(id, running.iter().map(|it| it.1)) {
+                Some(victims) if self.start_instead(id, &victims) => {
+                    running.retain(|it| !victims.contains(&it.1))
+                }
+                Some(_) => {}
+                None => _ = hopeless.insert(shape),
+            }
         }
+    }
+
+    /// Returns the running jobs that have to go for a waiting one, sparing the first ones first; `None` if all are too few.
+    fn needed_victims(
+        &self,
+        id: Queued,
+        running: impl Iterator<Item = Queued> + Clone,
+    ) -> Option<Vec<Queued>> {
+        let (entry, mut held) = (self.queue.entry(id), BTreeMap::new());
+        let now: Rooms = open_rows(self.snapshot()).map(|row| (row, self.room_now(row))).collect();
+        let fits = |held: &BTreeMap<usize, Room>| {
+            let rooms = now
+                .iter()
+                .map(|&(row, room)| (row, held.get(&row).map_or(room, |&it| plus(room, it))));
+            entry.shape.fit(self.snapshot(), entry.tasks[0].job, rooms.collect()).is_some()
+        };
+        running.clone().for_each(|it| self.count_room(&mut held, self.queue.tasks_of(it), 1));
+        if !fits(&held) {
+            return None;
+        }
+        let is_needed = |&job: &Queued| {
+            self.count_room(&mut held, self.queue.tasks_of(job), -1);
+            let is_needed = !fits(&held);
+            self.count_room(&mut held, self.queue.tasks_of(job), is_needed.into());
+            is_needed
+        };
+        Some(running.filter(is_needed).collect())
+    }
+
+    /// Starts a job in the place of running ones, or changes nothing.
+    fn start_instead(&mut self, id: Queued, victims: &[Queued]) -> bool {
+        let tasks = victims.iter().flat_map(|&it| self.queue.tasks_of(it));
+        let places: Vec<_> =
+            tasks.filter_map(|it| Some((it, self.snapshot().placement(it)?))).collect();
+        places.iter().for_each(|it| _ = self.placer.remove(it.0));
+        self.known = Known::default();
+        let step_count = self.steps.len();
+        let has_started = !places.is_empty() && self.start(id);
+        for (task, at) in places.into_iter().rev() {
+            if has_started {
+                self.steps.insert(step_count, Step::Evicted { task, by: task });
+                self.requeue(task);
+            } else {
+                self.placer.put(task, at.row, Some(at.gpu_devices), self.view.now_ms);
+            }
+        }
+        self.known = Known::default();
+        has_started
     }
 
     fn count_room(
