@@ -9,8 +9,10 @@ use traces::internal::ExportSettings;
 use super::config::UNSTATED;
 use super::{Run, RunConfig};
 
-/// The options about the scheduler. Another value for the first of a group leaves all of that group out.
-const GROUPS: [&[&str]; 9] = [
+/// The options about the scheduler and the time that counts. Another value for the first of a group leaves all of that group out.
+const GROUPS: [&[&str]; 11] = [
+    &["warm_up"],
+    &["drain"],
     &["policy", "sample"],
     &["rules", "after_eviction", "pass_every", "grace_period", "start_delay", "preemption_cost"],
     &["queue"],
@@ -76,7 +78,7 @@ impl RunConfig {
     /// # Errors
     /// If the settings are wrong.
     pub fn with_trace_settings(mut self, policies: &[String]) -> anyhow::Result<Self> {
-        if self.ignore_settings || self.policy_name() == Scenario::RECORDED {
+        if self.ignore_settings {
             return Ok(self);
         }
         self.trace = std::mem::take(&mut self.reading).trace(&self.trace)?;
@@ -85,11 +87,7 @@ impl RunConfig {
         self.with_settings(&settings, policies).context(about)
     }
 
-    /// Does the same with these settings.
-    ///
-    /// # Errors
-    /// If they are wrong.
-    pub fn with_settings(
+    fn with_settings(
         mut self,
         settings: &ExportSettings,
         policies: &[String],
@@ -97,6 +95,9 @@ impl RunConfig {
         let theirs = checked(&settings.options)?;
         // From here on the options say it all, also in a checkpoint or a manifest.
         self.ignore_settings = true;
+        if self.policy_name() == Scenario::RECORDED {
+            return Ok(Self { warm_up: self.warm_up.or(theirs.warm_up), ..self });
+        }
         if self.preset.is_some() {
             self.complete_accounting(policies);
             self.apply_preset();
@@ -108,6 +109,7 @@ impl RunConfig {
             let first = group[0];
             let is_replaced = match first {
                 "policy" if !policies.is_empty() => true,
+                "drain" => !self.may_drain_unasked(),
                 "accounting" => group.iter().any(|it| is_given(it)),
                 "rules" if is_given(first) => self.has_master_rules() != theirs.has_master_rules(),
                 _ => is_given(first) && given.get(first) != theirs.to_json().get(first),

@@ -24,7 +24,7 @@ const OMEGA_DECISION_TIME: &str = "job=100ms,task=5ms";
 
 /// The values of [`Preset::Google2011`]; `docs/validation.md` has the fit and its errors.
 const GOOGLE_2011_DECISION_TIME: &str = "job=500ms,task=1ms";
-const GOOGLE_2011_RATIO: &str = "cpu=0.85,ram=0.8";
+const GOOGLE_2011_RATIO: &str = "cpu=0.86,ram=0.8";
 
 /// The median recorded wait of a task that preempts. The trace does not give its cause; a notice to the victims would fit.
 const GOOGLE_2011_GRACE_PERIOD: &str = "30s";
@@ -105,11 +105,14 @@ impl RunConfig {
         }
         if traces::traits(&self.trace).is_job_table {
             self.warm_up.get_or_insert(TimeArg(Duration::ZERO));
-            let has_end = self.until.is_some() || Reading::split(&self.trace).1.length.is_some();
-            self.drain |=
-                !has_end && self.autoscaling().is_none() && self.fewest_machines.is_none();
+            self.drain |= self.may_drain_unasked();
         }
         Ok(())
+    }
+
+    pub(super) fn may_drain_unasked(&self) -> bool {
+        let has_end = self.until.is_some() || Reading::split(&self.trace).1.length.is_some();
+        !has_end && self.autoscaling().is_none() && self.fewest_machines.is_none()
     }
 
     /// Fills in the other defaults, and gives options that mean the same one form. Alone, this is for options that were
@@ -227,7 +230,7 @@ mod tests {
             let run = config.clone().resolve().unwrap();
             (run.ratio().cpu_permille, run.band_ratio.len(), run.grace_period.map(TimeArg::micros))
         };
-        assert_eq!(values(&config), (850, 0, Some(30_000_000)));
+        assert_eq!(values(&config), (860, 0, Some(30_000_000)));
         config.apply_released_preset();
         assert_eq!(values(&config), (270, 4, None));
     }

@@ -51,11 +51,19 @@ fn an_export_replays_as_its_first_replay_and_as_its_trace_under_other_options() 
         let site = busy();
         let (first, export) = (schedule(&site, options), export_of(&site, options));
         assert!(first[5].split(' ').any(|it| it != "0.0"), "{options}: no work is lost");
-        assert_eq!(schedule(&export, "--drain"), first, "{options}");
+        assert_eq!(schedule(&export, ""), first, "{options}");
         assert_eq!(schedule(&export, "--recorded"), first, "{options}");
         let other = schedule(&export, "--drain --ignore-settings --queue fcfs");
         assert_eq!(other, schedule(&site, "--queue fcfs"), "{options}");
     }
+}
+
+#[test]
+fn the_export_of_a_window_begins_with_it_and_drains_under_a_worse_discipline() {
+    let site = busy();
+    let export = export_of(&site, "--from 20m --queue easy");
+    assert_eq!(schedule(&export, "--recorded"), schedule(&site, "--from 20m --queue easy"));
+    assert_eq!(schedule(&export, "--queue fcfs"), schedule(&site, "--from 20m --queue fcfs"));
 }
 
 #[test]
@@ -68,7 +76,7 @@ fn options_win_over_settings_even_with_their_usual_default() {
     let settings = fs::read_to_string(site.folder.path().join("trace/settings.json")).unwrap();
     assert!(settings.contains("=5") && !settings.contains("ann"), "{settings}");
     let heading = |options: &str| {
-        let output = export.run(&format!("replay --warm-up 0s {options} --trace"));
+        let output = export.run(&format!("replay {options} --trace"));
         assert!(output.status.success(), "{options}: {output:?}");
         let text = String::from_utf8(output.stdout).unwrap();
         ["e-pvm", "fair-share", "--weights", "--rules master"].map(|it| text.contains(it))

@@ -58,6 +58,11 @@ impl Observed {
         settings
             .options
             .extend(times.into_iter().filter_map(|it| Some((it.0.to_owned(), time(it.1?)))));
+        if self.stops.0.is_empty() {
+            settings.caveats.push(
+                "the cell preempted nothing, so victims take their whole --grace-period".to_owned(),
+            );
+        }
         settings.caveats.extend(self.changed_at_us.map(|us| {
             format!(
                 "the cell had other settings before {} s, and these are the last",
@@ -77,7 +82,9 @@ impl ExportSettings {
     #[must_use]
     pub fn of_cell(state: &State) -> Self {
         let (queue, extended) = (state.queue_settings(), state.extended_settings());
-        let options: [(&str, Value); 6] = [
+        let options: [(&str, Value); 8] = [
+            ("warm_up", time(0)),
+            ("drain", true.into()),
             ("rules", "master".into()),
             ("policy", state.settings().policy.clone().into()),
             ("queue", queue.discipline.as_deref().unwrap_or("policy").into()),

@@ -204,7 +204,12 @@ impl ReplayExport {
     /// # Errors
     /// If a file cannot be written.
     pub fn write(&mut self, event: Happened, history: &History) -> io::Result<()> {
-        let time_us = if event.is_initial(history) { 0 } else { event.time_us + self.shift_us };
+        let time_us = match event.is_initial(history) {
+            // Time 0 would read as the tables' own beginning, which is before that of a window.
+            true if history.begin_us > BEGIN_US => history.begin_us,
+            true => 0,
+            false => event.time_us + self.shift_us,
+        };
         if time_us != self.ending.0 {
             self.end_jobs();
         }
