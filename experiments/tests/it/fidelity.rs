@@ -150,11 +150,10 @@ fn the_users_cell_keeps_its_jobs_and_its_settings_and_exports_the_workload() {
     assert_eq!(Vec::from_iter((0..7).filter(|&at| history.is_gang(id(at)))), [4]);
     assert_eq!((history.dependencies.len(), history.requested_us.len()), (1, 1));
     for (options, queue, state) in
-        [("--drain", "fcfs", "timeout"), ("--recorded", "recorded", "failed")]
+        [("--quiet", "fcfs", "timeout"), ("--recorded", "recorded", "failed")]
     {
-        let report = place.json(&format!(
-            "fauxmaster replay --trace trace --warm-up 0s --jobs again.csv {options}"
-        ));
+        let report =
+            place.json(&format!("fauxmaster replay --trace trace --jobs again.csv {options}"));
         let jobs = place.rows("again.csv").split_off(3);
         let order: String = jobs.iter().filter_map(|it| it["job_id"].chars().last()).collect();
         assert_eq!(

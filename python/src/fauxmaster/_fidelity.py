@@ -52,7 +52,7 @@ def fidelity(
         raise NotImplementedError("a live cell runs on Linux alone")
     functions: dict[str, Policy] = {}
     given = _plain({"policies": policies, **options}, functions)
-    given = {name: ",".join(it) or None if isinstance(it, list) else it for name, it in given.items()}
+    given |= {name: ",".join(map(str, it)) or None for name, it in given.items() if isinstance(it, list)}
     arguments = written(trace=named(trace, cluster=cluster, columns=columns), out=os.fspath(out), **given)
     host = Host.of(list(functions.values()))
     with named_in_python(), Bar("runs") as bar:

@@ -70,6 +70,13 @@ pub fn fidelity(
     let variants = args.variants((&policy, &queue), |name| {
         own.as_ref().is_some_and(|it| it.policies.contains_key(name))
     })?;
+    if variants.iter().any(|it| it.queue.discipline.as_deref() == Some("slurm")) {
+        ensure!(
+            history.log.slurm.is_none(),
+            "--queue slurm: a live cell has Slurm's defaults, and not the trace's settings"
+        );
+        workload.notes.push("slurm backfills at its usual interval in real time".to_owned());
+    }
     let predictor = Predictor::new(replay, history, host);
     workload.keep(&predictor.placeable(&workload)?)?;
     site.check(&workload, &variants)?;

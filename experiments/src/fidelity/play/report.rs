@@ -41,6 +41,8 @@ pub struct Report {
     told_apart: Vec<Pair>,
     /// The most by which a submission missed its time.
     submission_error_s: Option<f64>,
+    /// Whether that is above a tenth of a mean job completion time, so that the cell did not get the predicted workload.
+    has_fallen_behind: bool,
     /// The id of each job, and when it was to be submitted.
     #[serde(skip)]
     jobs: Vec<(String, f64)>,
@@ -178,6 +180,7 @@ impl Report {
             rows: Vec::new(),
             told_apart: Vec::new(),
             submission_error_s: None,
+            has_fallen_behind: false,
             jobs: jobs
                 .iter()
                 .map(|it| (it.id.clone(), (it.at_ms - jobs[0].at_ms) as f64 / 1e3))
@@ -209,6 +212,10 @@ impl Report {
             .flat_map(|it| it.iter().zip(&self.jobs));
         self.submission_error_s =
             jobs.map(|(job, planned)| (job.submitted_s - planned.1).abs()).reduce(f64::max);
+        self.has_fallen_behind = self
+            .rows
+            .iter()
+            .any(|it| self.submission_error_s > Some(it.simulated.completion().mean / 10.0));
         let contents = [
             output::json(self),
             self.jobs_csv(),
@@ -370,6 +377,9 @@ impl Report {
             (!self.has_cgroups)
                 .then(|| "Without root, the local cell did not enforce all limits.".to_owned()),
         );
+        if self.has_fallen_behind {
+            lines.push("warning: the cell did not keep up with the trace, so these runs do not test the prediction: lower --speed-up".to_owned());
+        }
         lines.join("\n") + "\n"
     }
 }

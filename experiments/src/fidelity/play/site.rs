@@ -108,6 +108,11 @@ impl Site {
             spec.user = crate::fidelity::real::USER.to_owned();
             let limit = &mut spec.run.time_limit_seconds;
             *limit = limit.or(limits.into_iter().filter(|&it| it > 0).min());
+            ensure!(
+                limits[1] == 0 || *limit <= Some(limits[1]),
+                "a time limit is above the cell's time_limit_max_seconds={}: raise --speed-up",
+                limits[1]
+            );
         }
         let hold_ms = state.settings().reservation_hold_ms;
         ensure!(
@@ -116,7 +121,7 @@ impl Site {
             hold_ms / 1000
         );
         workload.notes.push(format!(
-            "the machines are the cell's, less what {} of others hold; all jobs are yours, and their priorities count from 0",
+            "the machines are the cell's, less what {} of others hold; all jobs are of one user, and their priorities count from 0",
             counted(state.export().jobs.len(), "job")
         ));
         workload.notes.extend(ExportSettings::of_cell(state).caveats);
@@ -134,6 +139,10 @@ impl Site {
             );
             if let Self::Given { state, .. } = self {
                 check_harmless(state, workload, variant)?;
+                ensure!(
+                    state.preempts_within_band() || safe_priority(workload, variant) == 0,
+                    "the cell has preemption_within_band=false, and the played jobs are all of one band"
+                );
             }
         }
         Ok(())
@@ -198,14 +207,19 @@ fn check_harmless(state: &State, workload: &Workload, variant: &Variant) -> anyh
         state.extended_settings().migration_moves_per_hour == 0,
         "the cell migrates, so it might move its job {other:?} for the played ones"
     );
-    let highest = workload.jobs.iter().map(|it| it.spec.priority).max().unwrap_or(0);
-    let preempts_equals =
-        variant.queue.discipline.as_deref().is_some_and(|it| PREEMPTIVE.contains(&it));
+    let safe = safe_priority(workload, variant);
     ensure!(
-        lowest.priority >= highest + u16::from(preempts_equals),
-        "the played jobs need the priorities 0 to {highest}, and might preempt the cell's job {other:?}"
+        lowest.priority >= safe,
+        "the played jobs might preempt the cell's job {other:?}, whose priority is below {safe}"
     );
     Ok(())
+}
+
+/// Returns the lowest priority that no played job preempts.
+fn safe_priority(workload: &Workload, variant: &Variant) -> u16 {
+    let highest = workload.jobs.iter().map(|it| it.spec.priority).max().unwrap_or(0);
+    highest
+        + u16::from(variant.queue.discipline.as_deref().is_some_and(|it| PREEMPTIVE.contains(&it)))
 }
 
 /// Starts a cell whose machines claim these sizes and attributes. Sleeping tasks use none of it.
