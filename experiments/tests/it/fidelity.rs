@@ -1,5 +1,7 @@
 //! `experiments fidelity --trace` on real cells. Dependencies fix the order of events, and no time is compared.
 
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
