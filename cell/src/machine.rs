@@ -26,6 +26,18 @@ pub struct Machine {
 }
 
 impl Machine {
+    /// The attributes that may hold a machine's type: our own, that of Alibaba's GPU traces, and Google's.
+    pub const TYPE_ATTRIBUTES: [&str; 3] = ["type", "gpu_model", "platform"];
+
+    /// Returns its type; empty if it has none.
+    #[must_use]
+    pub fn machine_type(&self) -> &str {
+        Self::TYPE_ATTRIBUTES
+            .iter()
+            .find_map(|&it| self.attributes.get(it))
+            .map_or("", String::as_str)
+    }
+
     /// Returns the machine's failure domain of this kind. A machine without one shares its failures
     /// with no other machine.
     #[must_use]

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::events::TaskKey;
 use crate::history::{Decision, DecisionKind, History};
+use crate::speeds::Profile;
 
 /// Distance between the ids of a job and of its copies. The ids of recorded jobs are far below.
 pub const JOB_IDS: u64 = 1 << 48;
@@ -42,6 +43,12 @@ pub struct BatchLog {
     /// Whether jobs arrive when they were submitted, also those that then waited for others.
     #[serde(default)]
     pub has_early_submissions: bool,
+    /// The names of the kinds of jobs, of which the first is empty; none if no job has a profile.
+    #[serde(default)]
+    pub kinds: Arc<[String]>,
+    /// The profiles of the jobs that have one.
+    #[serde(default)]
+    pub profiles: Arc<BTreeMap<u64, Profile>>,
 }
 
 /// How a job of a live cell queues.
@@ -94,6 +101,12 @@ impl BatchLog {
             && self.starts.iter().all(|it| it.at_us.max(it.waited_us) < 1 << 56)
             && self.account_of.values().all(|&at| (at as usize) < self.accounts.len())
             && self.losses.iter().all(|it| it.2 < 1 << 56)
+            && self.profiles.values().all(|it| (it.kind as usize) < self.kinds.len())
+            && self
+                .profiles
+                .values()
+                .filter_map(|it| it.task_counts)
+                .all(|it| it[0] > 0 && it.is_sorted())
             && self.slurm.iter().all(is_in_range)
     }
 

@@ -175,7 +175,7 @@ pub enum Arrival {
     AtBeginning,
     /// [`What::Submit`] brings the task.
     FromOutside,
-    /// [`What::Update`] puts the task in the place of an earlier version of it.
+    /// [`What::Update`] puts the task in the place of an earlier version of it, or its elastic job grows by it.
     ByUpdate,
     /// Another task submits it.
     FromParent {

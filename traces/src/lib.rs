@@ -53,6 +53,7 @@ pub mod sample;
 mod scaled;
 mod slurm_conf;
 mod source;
+pub mod speeds;
 mod streamed;
 mod submissions;
 mod swf;
@@ -227,6 +228,12 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     if history.generator.is_some() {
         return Err(wrong(ONLY_TABLES.to_owned()));
     }
+    if history.has_steps() {
+        return Err(wrong(
+            "its work is in steps, so only a replay with --speeds knows what runs at a time"
+                .to_owned(),
+        ));
+    }
     let time_us = if at == "peak" {
         Ok(history.peak_us())
     } else {
@@ -346,6 +353,9 @@ fn read_history(
     }
     let from_us = from_us(history.begin_us).map_err(wrong)?;
     if named.reading.from.is_some() {
+        if history.has_steps() {
+            return Err(named.error("--from needs run times, and its work is in steps; --warm-up leaves a beginning out"));
+        }
         check_within("--from", from_us, &history).map_err(wrong)?;
         history.begin_at(from_us);
         (history.decisions, history.log.starts) = Default::default();

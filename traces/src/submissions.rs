@@ -255,6 +255,18 @@ impl Submissions {
         small(first)
     }
 
+    /// Adds lives like the last one, by which its elastic job may grow.
+    pub(crate) fn add_spare_tasks(&mut self, count: u32) {
+        let Some(last) = self.lives.last().cloned() else { return };
+        if let Some((lives, _)) =
+            self.unmeasured.last_mut().filter(|it| it.0.end == self.lives.len())
+        {
+            lives.end += count as usize;
+        }
+        let keys = (1..=count).map(|more| TaskKey { index: last.key.index + more, ..last.key });
+        self.lives.extend(keys.map(|key| Life { key, arrival: Arrival::ByUpdate, ..last.clone() }));
+    }
+
     /// Builds everything but the report and the hash.
     ///
     /// # Errors

@@ -12,6 +12,7 @@ use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::{Parents, Reader};
 use crate::history::{Arrival, BatchLog, History, Start};
+use crate::speeds::{Profile, WorkUnit};
 use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
 
 pub(super) const DAY_US: u64 = 86_400_000_000;
@@ -125,8 +126,17 @@ pub(crate) fn build(
         if count + more > u64::from(job.nodes) {
             remark(FindingKind::SplitJob, "jobs that are larger than a node, and span nodes");
         }
+        if job.bounds.is_some()
+            && (count + more > 1 || job.service > 0 || job.is_gang == Some(false))
+        {
+            let problem =
+                "an elastic job is one row, and a gang of `tasks` that each fit a machine";
+            return Err(jobs.place(job).field("max-tasks", problem));
+        }
         has_gangs |= is_gang(job, count + more) || job.is_component;
-        task_count = (count + more).saturating_mul(job.tasks.into()).saturating_add(task_count);
+        task_count = (count + more)
+            .saturating_mul(job.bounds.map_or(job.tasks, |it| it[1]).into())
+            .saturating_add(task_count);
         submissions.check_room(task_count).map_err(|it| jobs.place(job).field("tasks", it))?;
         kept.push(at);
     }
@@ -192,6 +202,11 @@ pub(crate) fn build(
                 job.priority,
                 submission(job, number, origin_us),
             );
+            if let Some([_, most]) = job.bounds {
+                let limit = tasks[0].limit;
+                tasks.extend((job.tasks..most).map(|index| Task::new(index, limit)));
+                submissions.add_spare_tasks(most - job.tasks);
+            }
         }
         let max_per_domain = Some(first.per_machine).filter(|&most| most > 0);
         let job = Job {
@@ -238,7 +253,8 @@ pub(crate) fn build(
 }
 
 fn is_gang(job: &JobRow, part_count: u64) -> bool {
-    (part_count > 1 || job.tasks > 1) && job.is_gang.unwrap_or(part_count > 1)
+    job.bounds.is_some()
+        || (part_count > 1 || job.tasks > 1) && job.is_gang.unwrap_or(part_count > 1)
 }
 
 fn parts(job: &JobRow, room: &Room, has: Has, spans: bool) -> Parts {
@@ -288,7 +304,7 @@ fn set_clock(jobs: &Jobs, examiner: &mut Examiner) -> u64 {
     origin_us
 }
 
-/// Returns the recorded starts and the accounts of the rows that are kept.
+/// Returns the recorded starts, the accounts and the profiles of the rows that are kept.
 fn log(
     jobs: &Jobs,
     (kept, leaders): (&[usize], &[usize]),
@@ -301,6 +317,16 @@ fn log(
         log.accounts = jobs.accounts.all.clone().into();
         log.account_of =
             BTreeMap::from_iter(kept.iter().map(|&at| (id(at), jobs.rows[at].account))).into();
+    }
+    let profile = |job: &JobRow| Profile {
+        kind: job.kind,
+        task_counts: job.bounds.map(|[least, most]| [least, job.tasks, most]),
+        unit: if job.steps.is_some() { WorkUnit::Steps } else { WorkUnit::Time },
+    };
+    let profiles = kept.iter().map(|&at| (id(at), profile(&jobs.rows[leaders[at]])));
+    log.profiles = BTreeMap::from_iter(profiles.filter(|it| it.1 != Profile::default())).into();
+    if !log.profiles.is_empty() {
+        log.kinds = jobs.kinds.all.clone().into();
     }
     // The rows of a service start one by one.
     if !jobs.has_waits || jobs.rows.iter().any(|it| it.service > 0 && !it.is_component) {

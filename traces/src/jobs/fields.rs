@@ -50,6 +50,10 @@ pub(crate) const FIELDS: &[Field] = &[
     field("hosts", Kind::Text, "nodelist hostlist"),
     field("account", Kind::Text, "account"),
     field("features", Kind::Text, "features constraints"),
+    field("kind", Kind::Text, "kind model"),
+    field("steps", Kind::Count, "steps"),
+    field("min-tasks", Kind::Count, "mintasks"),
+    field("max-tasks", Kind::Count, "maxtasks"),
 ];
 pub(super) const ID: usize = 0;
 pub(super) const SUBMIT: usize = 1;
@@ -75,6 +79,10 @@ pub(super) const ELIGIBLE: usize = 20;
 pub(super) const HOSTS: usize = 21;
 pub(super) const ACCOUNT: usize = 22;
 pub(super) const FEATURES: usize = 23;
+pub(super) const KIND: usize = 24;
+pub(super) const STEPS: usize = 25;
+pub(super) const MIN_TASKS: usize = 26;
+pub(super) const MAX_TASKS: usize = 27;
 
 /// Fields that have a default, each with what is said about the rows that leave it empty.
 pub(super) const DEFAULTS: [(usize, &str); 6] = [

@@ -48,6 +48,7 @@ pub(super) const FIELDS: &[Field] = &[
     field("machine.rack", Kind::Text, "rack"),
     field("machine.gres", Kind::Text, "gres"),
     field("machine.features", Kind::Text, "features feature availfeatures availablefeatures"),
+    field("machine.type", Kind::Text, "machinetype type gputype"),
 ];
 const NAME: usize = 0;
 const CPU: usize = 1;
@@ -59,6 +60,11 @@ const PARTITION: usize = 6;
 const RACK: usize = 7;
 const GRES: usize = 8;
 const FEATURES: usize = 9;
+const TYPE: usize = 10;
+
+fn set_type(machine: &mut Machine, name: &str) {
+    machine.attributes.insert(Machine::TYPE_ATTRIBUTES[0].to_owned(), name.to_owned());
+}
 
 pub(crate) fn join_partition(machine: &mut Machine, partition: &str) {
     machine.attributes.insert(format!("{PARTITION_PREFIX}{partition}"), "true".to_owned());
@@ -198,7 +204,9 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
             return Err(wrong("that is for a table of jobs, and goes with no other machines"));
         }
         let form = || {
-            wrong("write COUNT:cpu=C,ram=R,gpu=G, with disk=, partition= and feature= if you like")
+            wrong(
+                "write COUNT:cpu=C,ram=R,gpu=G, with disk=, type=, partition= and feature= if you like",
+            )
         };
         for (at, mut part) in option.split(',').enumerate() {
             if let Some((count, rest)) = part.split_once(':') {
@@ -225,6 +233,7 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
                     size.gpu_count = count.map_err(|it| wrong(&format!("{value} {it}")))?;
                 }
                 "partition" => join_partition(machine, value.trim()),
+                "type" => set_type(machine, value.trim()),
                 "feature" => features::add(machine, value.trim()),
                 _ => return Err(form()),
             }
@@ -284,6 +293,7 @@ pub(crate) fn read(
         // `sinfo` marks the default partition with a star.
         let partitions = mapping.text(records, PARTITION).unwrap_or_default();
         items(&partitions).for_each(|it| join_partition(&mut machine, it.trim_end_matches('*')));
+        mapping.name(records, TYPE).iter().for_each(|it| set_type(&mut machine, it));
         let listed = mapping.text(records, FEATURES).unwrap_or_default();
         items(&listed).for_each(|it| features::add(&mut machine, it));
         let (count, gpus) = (amount(COUNT)?.unwrap_or(1), machine.capacity.gpu_count);

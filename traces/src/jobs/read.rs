@@ -10,8 +10,8 @@ use cell::{Band, Priority};
 
 use super::fields::{
     ACCOUNT, AFTER, CPU, DEFAULTS, DISK, DURATION, ELIGIBLE, END, FEATURES, FIELDS, GANG, GPU,
-    HOSTS, ID, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM, REQUESTED, SERVICE, START, STATE,
-    SUBMIT, TASKS, USER,
+    HOSTS, ID, KIND, MAX_TASKS, MIN_TASKS, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM, REQUESTED,
+    SERVICE, START, STATE, STEPS, SUBMIT, TASKS, USER,
 };
 use super::mapping::{Choice, Mapping, NEEDS_ORDER, is_known};
 use super::preset::{Extra, Preset};
@@ -71,6 +71,11 @@ pub(crate) struct JobRow {
     pub(crate) per_machine: u32,
     pub(crate) priority: Priority,
     pub(crate) after: Vec<String>,
+    pub(crate) kind: u32,
+    /// The work, in the place of a duration.
+    pub(crate) steps: Option<u64>,
+    /// Least and greatest number of tasks of an elastic job.
+    pub(crate) bounds: Option<[u32; 2]>,
 }
 
 impl JobRow {
@@ -104,12 +109,15 @@ impl JobRow {
             per_machine: 0,
             priority: priority_of(Band::Production),
             after: Vec::new(),
+            kind: 0,
+            steps: None,
+            bounds: None,
         }
     }
 
     pub(crate) fn run(&self) -> Run {
         let end = if self.has_failed { ActEnd::Fail } else { ActEnd::Finish };
-        self.duration.map_or(self.otherwise, |work_us| Run::Ends { work_us, end })
+        self.steps.or(self.duration).map_or(self.otherwise, |work_us| Run::Ends { work_us, end })
     }
 }
 
@@ -150,6 +158,7 @@ pub(crate) struct Jobs {
     pub(crate) features: Names,
     pub(crate) services: Names,
     pub(crate) hosts: Names,
+    pub(crate) kinds: Names,
     /// Whether the table tells submissions from starts.
     pub(crate) has_waits: bool,
     pub(crate) has_ids: bool,
@@ -195,6 +204,7 @@ impl Jobs {
             has_ids: false,
             services: names(""),
             hosts: names(""),
+            kinds: names(""),
             gpu_advice: Preset::PLAIN.gpu_advice,
             spans,
         }
@@ -328,7 +338,23 @@ impl Jobs {
                 preset.time_advice.unwrap_or("; name it with --columns submit=COLUMN"),
             ));
         }
-        if preset.needs_times && !has(DURATION) && !(has(START) && has(END)) {
+        let has_times = has(DURATION) || has(START) && has(END);
+        // Beside run times, a column of steps is the work only if the user says so.
+        let has_steps =
+            has(STEPS) && (!has_times || user.iter().any(|it| it.field == FIELDS[STEPS].name));
+        if has_steps {
+            examiner.tell_once(
+                &file.label,
+                "its work is in steps, so only a replay with --speeds knows its run times"
+                    .to_owned(),
+            );
+        } else if has(STEPS) {
+            examiner.tell_once(
+                &file.label,
+                "its run times are the work; --columns steps=COLUMN takes the steps".to_owned(),
+            );
+        }
+        if preset.needs_times && !has_times && !has_steps {
             let advice = "; name it with --columns duration=COLUMN, or start and end";
             return Err(records.lacks("duration", preset.time_advice.unwrap_or(advice)));
         }
@@ -421,6 +447,13 @@ impl Jobs {
                 let problem = "does not go with several tasks: add --columns tasks=- or nodes=-";
                 return Err(mapping.error(records, NODES, problem));
             }
+            if has_steps {
+                job.steps = Some(
+                    mapping
+                        .amount(records, STEPS)?
+                        .ok_or_else(|| mapping.error(records, STEPS, "is empty"))?,
+                );
+            }
             jobs.rows.push(job);
             Ok(())
         })?;
@@ -466,7 +499,15 @@ impl Jobs {
         if tasks == 0 {
             return Err(wrong(TASKS, "is no number of tasks"));
         }
+        let bounds = [count(MIN_TASKS)?, count(MAX_TASKS)?].map(|it| it.unwrap_or(tasks));
+        if !(1..=tasks).contains(&bounds[0]) {
+            return Err(wrong(MIN_TASKS, "is not from 1 to the job's number of tasks"));
+        } else if bounds[1] < tasks {
+            return Err(wrong(MAX_TASKS, "is below the job's number of tasks"));
+        }
         Ok(JobRow {
+            kind: self.kinds.number(mapping.name(records, KIND).as_deref()),
+            bounds: Some(bounds).filter(|it| it[0] < it[1]),
             user: self.users.number(mapping.name(records, USER).as_deref()),
             partition: self
                 .partitions
