@@ -11,7 +11,7 @@ use crate::maintain::Maintain;
 use crate::queue::{Round, Schedule};
 use crate::random::mix;
 use crate::score::judge::{Asked, Judge, Scene, Stopped, Wanted};
-use crate::stage::{Admit, Event, Listen, Move, Order, Victims, sort};
+use crate::stage::{Admit, Event, Listen, Move, Order, Resize, Victims, sort};
 use crate::state::amounts::UNITS;
 use crate::state::snapshot::Snapshot;
 use crate::state::view::View;
@@ -112,6 +112,34 @@ impl Maintain for Arc<Hooks> {
 
     fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move> {
         Hooks::moves(self, snapshot)
+    }
+
+    fn resizes(&self, snapshot: &Snapshot<'_>) -> Vec<Resize> {
+        let view = View::of(snapshot);
+        let mut sizes = self.resize.as_ref().map_or(Vec::new(), |it| it.2(&self.state, &view));
+        let mut seen = BTreeMap::new();
+        sizes.retain(|&(task, count)| {
+            if !view.has(task) {
+                self.mistake("resize", "returned an id that no task has");
+            }
+            let (earlier, [least, now, most]) =
+                (seen.insert(task.job, count), view.task_counts(task));
+            let problem = match earlier {
+                Some(other) if other != count => format!("also {other}"),
+                _ if view.machine(task).is_none() => "it does not run".to_owned(),
+                _ if !(least..=most).contains(&count) => {
+                    format!("its bounds are {least} and {most}")
+                }
+                _ => return earlier.is_none() && count != now,
+            };
+            self.mistake(
+                "resize",
+                &format!("gave job {} {count} tasks, but {problem}", view.job(task).name),
+            );
+        });
+        // Jobs that shrink make the room for those that grow.
+        sizes.sort_by_key(|&(task, count)| count > view.task_counts(task)[1]);
+        sizes
     }
 }
 

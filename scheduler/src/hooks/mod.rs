@@ -16,7 +16,7 @@ use self::stateful::State;
 pub use self::stateful::Stateful;
 use crate::queue::{Queued, Round};
 use crate::score::judge::Judge;
-use crate::stage::{Event, Move};
+use crate::stage::{Event, Move, Resize};
 use crate::state::view::View;
 
 type OfTasks<T> = Arc<dyn Fn(&State, &View<'_>, &[TaskId]) -> Vec<T> + Send + Sync>;
@@ -38,6 +38,8 @@ pub struct Hooks {
     reserve: Option<OfTasks<[f64; 2]>>,
     peak: Option<OfCell<[f64; 2]>>,
     timer: Option<(Duration, Duration, OfCell<Move>)>,
+    resize: Option<(Duration, Duration, OfCell<Resize>)>,
+    is_timed_by_events: bool,
     on_events: Option<OfEvents>,
     state: State,
     noise: Option<f64>,
@@ -157,6 +159,39 @@ impl Hooks {
             .here("timer")
     }
 
+    /// Gives running elastic jobs other numbers of tasks at regular times, after the timer, whose period it shares. A job keeps
+    /// its work and pauses for `cost`. The policy places new tasks. Sizes that would break a rule are refused and counted.
+    #[must_use]
+    #[track_caller]
+    pub fn resize(
+        self,
+        every: Duration,
+        cost: Duration,
+        hook: impl Fn(&View<'_>) -> Vec<Resize> + Send + Sync + 'static,
+    ) -> Self {
+        Self { resize: Some((every, cost, Arc::new(move |_, cell| hook(cell)))), ..self }
+            .here("resize")
+    }
+
+    /// Asks [`Hooks::timer`] and [`Hooks::resize`] also whenever tasks have arrived or ended, before the pass.
+    #[must_use]
+    #[track_caller]
+    pub fn at_events(self) -> Self {
+        Self { is_timed_by_events: true, ..self }.here("at_events")
+    }
+
+    /// Whether [`Hooks::at_events`] was called.
+    #[must_use]
+    pub fn is_timed_by_events(&self) -> bool {
+        self.is_timed_by_events
+    }
+
+    /// Returns the pause of a job that [`Hooks::resize`] changes, if that hook is set.
+    #[must_use]
+    pub fn resize_cost(&self) -> Option<Duration> {
+        self.resize.as_ref().map(|it| it.1)
+    }
+
     /// Hears of all arrivals, starts and ends since its last call, oldest first: before each pass and timer, and at the
     /// end. Tasks that are there at the beginning arrive and start then.
     #[must_use]
@@ -220,7 +255,16 @@ impl Hooks {
     /// Returns the same for the hooks that only a replay asks.
     #[must_use]
     pub fn needs_replay(&self) -> Option<&str> {
-        self.first_of(&["admit", "schedule", "reserve", "peak", "timer", "oracle", "on_events"])
+        self.first_of(&[
+            "admit",
+            "schedule",
+            "reserve",
+            "peak",
+            "timer",
+            "resize",
+            "oracle",
+            "on_events",
+        ])
     }
 
     /// Whether a hook is the discipline of the batch queue.
@@ -232,7 +276,10 @@ impl Hooks {
     /// Returns the period of the timer, and the cost of a migration.
     #[must_use]
     pub fn timing(&self) -> Option<(Duration, Duration)> {
-        self.timer.as_ref().map(|it| (it.0, it.1))
+        self.timer
+            .as_ref()
+            .map(|it| (it.0, it.1))
+            .or(self.resize.as_ref().map(|it| (it.0, Duration::ZERO)))
     }
 
     /// Returns the σ of the oracle, if there is one.
@@ -273,6 +320,8 @@ impl Hooks {
             reserve: self.reserve.clone(),
             peak: self.peak.clone(),
             timer: self.timer.clone(),
+            resize: self.resize.clone(),
+            is_timed_by_events: self.is_timed_by_events,
             on_events: self.on_events.clone(),
             noise: self.noise,
             places: self.places.clone(),
@@ -291,7 +340,15 @@ impl Hooks {
             |(every, cost)| !(Duration::from_secs(1)..=YEAR).contains(&every) || cost > YEAR;
         for (is_wrong, names, problem) in [
             (!reclaims, &["reserve", "peak"][..], NO_RECLAMATION),
-            (is_external, &["order", "score", "victims", "timer"], DECIDES_ALONE),
+            (is_external, &["order", "score", "victims", "timer", "resize"], DECIDES_ALONE),
+            (self.timing().is_none(), &["at_events"], "it needs the hook `timer` or `resize`"),
+            (
+                self.resize.as_ref().is_some_and(|it| {
+                    is_odd((it.0, it.1)) || Some(it.0) != self.timing().map(|it| it.0)
+                }),
+                &["resize"],
+                "the period is from a second to a year and that of the timer, and the cost at most a year",
+            ),
             (
                 self.timing().is_some_and(is_odd),
                 &["timer"],

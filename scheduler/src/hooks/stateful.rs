@@ -9,7 +9,7 @@ use cell::TaskId;
 
 use super::Hooks;
 use crate::queue::{Queued, Round};
-use crate::stage::{Event, Move};
+use crate::stage::{Event, Move, Resize};
 use crate::state::view::View;
 
 /// A `Mutex<S>` for some `S`.
@@ -221,5 +221,21 @@ impl<S: 'static> Stateful<S> {
             ..self.0
         };
         Self(hooks.here("timer"), PhantomData)
+    }
+
+    /// Does the same as [`Hooks::resize`].
+    #[must_use]
+    #[track_caller]
+    pub fn resize(
+        self,
+        every: Duration,
+        cost: Duration,
+        hook: impl Fn(&mut S, &View<'_>) -> Vec<Resize> + Send + Sync + 'static,
+    ) -> Self {
+        let hooks = Hooks {
+            resize: Some((every, cost, Arc::new(move |it, cell| it.with(|it| hook(it, cell))))),
+            ..self.0
+        };
+        Self(hooks.here("resize"), PhantomData)
     }
 }

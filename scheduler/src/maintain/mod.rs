@@ -17,7 +17,7 @@ pub(crate) use self::autoscale::Autoscaler;
 pub use self::autoscale::{JobKey, JobKind, JobUse, Rules, Size, TaskUse};
 pub use self::count::CountRule;
 pub use self::limits::LimitRule;
-use crate::stage::Move;
+use crate::stage::{Move, Resize};
 use crate::state::snapshot::Snapshot;
 
 /// The stage.
@@ -34,6 +34,11 @@ pub(crate) trait Maintain: Debug + Send + Sync {
 
     /// Returns moves, each of another running task.
     fn moves(&self, _snapshot: &Snapshot<'_>) -> Vec<Move> {
+        Vec::new()
+    }
+
+    /// Returns new sizes within their bounds, each of another running job, the smaller ones first.
+    fn resizes(&self, _snapshot: &Snapshot<'_>) -> Vec<Resize> {
         Vec::new()
     }
 

@@ -9,7 +9,7 @@ use super::Session;
 use crate::maintain::{JobKey, JobUse, Size};
 use crate::migration::{self, Clearing, MoveLimits};
 use crate::queue::JobQueue;
-use crate::stage::{Move, Queue, QueueOrder};
+use crate::stage::{Move, Queue, QueueOrder, Resize};
 
 #[doc(hidden)]
 impl Session<'_, '_> {
@@ -29,6 +29,12 @@ impl Session<'_, '_> {
     pub fn moves(&mut self) -> Vec<Move> {
         self.flush_events();
         self.stages.maintain.iter().flat_map(|it| it.moves(self.placer.snapshot())).collect()
+    }
+
+    /// Returns the sizes that the policy proposes for elastic jobs.
+    pub fn resizes(&mut self) -> Vec<Resize> {
+        self.flush_events();
+        self.stages.maintain.iter().flat_map(|it| it.resizes(self.placer.snapshot())).collect()
     }
 
     /// Plans migrations that let tasks start for which the last pass found no room. The cell stays as it is.

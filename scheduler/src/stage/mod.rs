@@ -51,3 +51,6 @@ pub(crate) trait Admit: Debug + Send + Sync {
 
 /// A running task, and the row to which it migrates; `None` evicts it.
 pub type Move = (TaskId, Option<usize>);
+
+/// A task of a running elastic job, and the number of tasks that the job is to have.
+pub type Resize = (TaskId, u32);

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{PoisonError, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLockReadGuard};
 
-use cell::{Job, TaskId};
+use cell::{Job, JobId, TaskId};
 
 use super::amounts::UNITS;
 use crate::state::snapshot::Snapshot;
@@ -38,6 +38,17 @@ pub struct Past {
     pub key: (u64, u32),
     /// The milli-cores and bytes that it was submitted with, if an autoscaler may have changed its limits.
     pub submitted_limit: Option<[u64; 2]>,
+    /// Its present speed, with all factors, if it runs under a model of speeds.
+    pub speed: Option<f64>,
+}
+
+/// What the owner knows about the kinds and speeds of its jobs. This is unstable.
+#[doc(hidden)]
+pub trait Profiles: Send + Sync {
+    fn kind(&self, job: JobId) -> &str;
+    /// The least, the submitted and the greatest number of tasks of an elastic job.
+    fn task_counts(&self, job: JobId) -> Option<[u32; 3]>;
+    fn speeds(&self, task: TaskId, row: usize, task_count: u32) -> [f64; 3];
 }
 
 /// A job that has ended.
@@ -77,6 +88,8 @@ pub struct Timeline {
     pub finished: Vec<FinishedJob>,
     /// Past usage, if the owner knows it.
     pub usage: Option<Usage>,
+    #[doc(hidden)]
+    pub profiles: Option<Arc<dyn Profiles>>,
 }
 
 impl fmt::Debug for Timeline {
@@ -178,6 +191,57 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn remaining(&self, task: TaskId) -> Option<f64> {
         self.past(task).run_time.map(|it| (it - self.age(task)).max(0.0))
+    }
+
+    fn profiles(&self) -> Option<&dyn Profiles> {
+        self.timeline.as_ref()?.profiles.as_deref()
+    }
+
+    /// Returns the kind of a task's job; empty if it has none.
+    #[must_use]
+    pub fn kind(&self, task: TaskId) -> &str {
+        self.profiles().map_or("", |it| it.kind(task.job))
+    }
+
+    /// Returns the type of a machine; empty if it has none.
+    #[must_use]
+    pub fn machine_type(&self, row: usize) -> &'a str {
+        self.snapshot.cell.machine(self.snapshot.slot(row).machine).machine_type()
+    }
+
+    /// Returns the least, the present and the greatest number of tasks of a task's job. They differ only if it is elastic.
+    #[must_use]
+    pub fn task_counts(&self, task: TaskId) -> [u32; 3] {
+        let elastic = || {
+            let [least, submitted, most] = self.profiles()?.task_counts(task.job)?;
+            let all = TaskId { position: 0, ..task }..TaskId { position: most, ..task };
+            let last = self.timeline.as_ref()?.tasks.range(all).next_back();
+            Some([least, last.map_or(submitted, |it| it.0.position + 1), most])
+        };
+        elastic().unwrap_or([u32::try_from(self.job(task).tasks.len()).unwrap_or(u32::MAX); 3])
+    }
+
+    /// Returns the speed that a task's job would have alone on a machine: 0 if it cannot run there, and 1 without a table.
+    #[must_use]
+    pub fn speed_on(&self, task: TaskId, row: usize) -> f64 {
+        self.speeds_on(task, row, self.task_counts(task)[1])[0]
+    }
+
+    /// Does the same for the job with so many tasks: on that machine, on several of its type, and in several racks.
+    #[must_use]
+    pub fn speeds_on(&self, task: TaskId, row: usize, task_count: u32) -> [f64; 3] {
+        let [least, _, most] = self.task_counts(task);
+        match (least..=most).contains(&task_count) {
+            true => self.profiles().map_or([1.0; 3], |it| it.speeds(task, row, task_count)),
+            false => [0.0; 3],
+        }
+    }
+
+    /// Returns the present speed of a task, with its neighbours and its share of the CPU; 0 while it waits.
+    #[must_use]
+    pub fn speed(&self, task: TaskId) -> f64 {
+        self.machine(task)
+            .map_or(0.0, |row| self.past(task).speed.unwrap_or_else(|| self.speed_on(task, row)))
     }
 
     /// Returns the CPU, RAM, disk and GPUs that a task is charged.
