@@ -7,7 +7,7 @@ use traces::Reading;
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableArgs {
-    /// Machines for a trace that has none, such as 135:cpu=48,ram=376Gi,gpu=8, also with disk=, partition= and feature=; may be
+    /// Machines for a trace that has none, such as 135:cpu=48,ram=376Gi,gpu=8, also with disk=, type=, partition= and feature=; may be
     /// repeated. `infer` takes the smallest cluster that a table of jobs shows.
     #[arg(long, value_name = "COUNT:SIZE")]
     pub cluster: Vec<String>,

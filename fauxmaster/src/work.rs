@@ -10,6 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, bail, ensure};
 use replay::internal::replay_with_baseline;
 use replay::offered_load::OfferedLoad;
+use replay::speeds::Speeds;
 use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
@@ -17,6 +18,7 @@ use replay::{
     Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole, replay_scenario,
 };
 use traces::history::{History, HistoryOptions};
+use traces::speeds::WorkUnit;
 use traces::{ReadOptions, Reading, Spool, Trace};
 
 pub(crate) use self::fewest::is_enough;
@@ -156,6 +158,32 @@ impl Work {
         }
     }
 
+    /// Lets tasks run at the speeds of a table.
+    ///
+    /// # Errors
+    /// As [`Speeds::apply`], and if the work is generated.
+    pub fn set_speeds(&mut self, speeds: Speeds) -> anyhow::Result<()> {
+        ensure!(
+            !self.is_generated(),
+            "the jobs of a generated trace have no kinds; --load and resamples keep them"
+        );
+        let history = &mut self.recording;
+        let ends_later = history.has_steps() && Reading::split(&history.source).1.length.is_none();
+        self.warnings.extend(speeds.apply(history)?);
+        if ends_later {
+            let ends_us = history.unhindered_us().into_iter().map(|it| it.1);
+            history.end_us = ends_us.filter(|&us| us < u64::MAX).fold(history.end_us, u64::max);
+        }
+        self.scenario.speeds = Some(Arc::new(speeds));
+        Ok(())
+    }
+
+    /// Whether some work is or was in steps, and there is no table for it.
+    pub(crate) fn lacks_speeds(&self) -> bool {
+        self.scenario.speeds.is_none()
+            && self.recording.log.profiles.values().any(|it| it.unit != WorkUnit::Time)
+    }
+
     /// Returns the recording, or all of the synthetic trace that is drawn from it. This is unstable.
     #[doc(hidden)]
     #[must_use]
@@ -191,6 +219,10 @@ impl Work {
     /// Checks that the trace has a schedule of its own. Whether a log has starts is known only once it is read.
     pub(crate) fn check_recorded(&self) -> anyhow::Result<()> {
         let History { source, .. } = &self.recording;
+        ensure!(
+            !self.lacks_speeds(),
+            "{source}: its work is in steps, and the recorded schedule needs run times"
+        );
         ensure!(
             self.recording.has_recorded_schedule() || !traces::traits(source).is_job_log,
             "{source}: the recorded schedule is unknown: that takes the submission and the start of the jobs, and no --from"

@@ -77,6 +77,14 @@ impl Queue {
         self.0.iter().map(|Reverse(due)| due)
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(&Due) -> bool) {
+        self.0.retain(|Reverse(due)| is_kept(due));
+    }
+
     pub(crate) fn peek(&self) -> Option<&Due> {
         self.0.peek().map(|Reverse(due)| due)
     }

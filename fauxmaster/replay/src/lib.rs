@@ -40,6 +40,7 @@ mod progress;
 pub mod records;
 mod report;
 mod scenario;
+pub mod speeds;
 pub mod steady;
 pub mod synthetic;
 mod tally;

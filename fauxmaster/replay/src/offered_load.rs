@@ -149,9 +149,11 @@ pub fn of_job_log(
     }
     let span_us = last_us? - history.begin_us;
     let tasks = history.cell.tasks().zip(&history.lives).zip(crate::groups::arriving(history));
-    let runs = tasks.zip(arrived_us).filter_map(|((((.., task), life), arrives), from_us)| {
-        let is_offered =
-            arrives && (life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran);
+    let runs = tasks.zip(arrived_us).filter_map(|((((id, _, task), life), arrives), from_us)| {
+        let is_spare = history.profile(id.job).task_counts.is_some_and(|it| id.position >= it[1]);
+        let is_offered = arrives
+            && !is_spare
+            && (life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran);
         let us = life.duration_us(&history.acts).filter(|_| is_offered)?;
         let charge = accounting.charge(task);
         Some((from_us, us, [charge.cpu.0, charge.ram.0, charge.gpu.total().0].map(i128::from)))

@@ -16,6 +16,9 @@ pub struct Progress {
     /// Running time that preemptions have added to the present act.
     #[serde(default)]
     pub(crate) added_us: u64,
+    /// Running time that speeds other than 1 have saved in the present act, with what the present speed will save until its end.
+    #[serde(default)]
+    pub(crate) saved_us: i64,
 }
 
 impl Progress {
@@ -39,8 +42,13 @@ impl Progress {
         acts: &[Act],
         limit_us: Option<u64>,
     ) -> Option<u64> {
-        let work_us = life.act(self.act).map(|act| acts[act as usize].work_us);
+        let work_us = self.work_us(life, acts).map(|us| us.saturating_add_signed(-self.saved_us));
         work_us.into_iter().chain(limit_us).min().map(|us| self.left_of(us))
+    }
+
+    /// Returns the whole work of the present act.
+    pub(crate) fn work_us(&self, life: &Life, acts: &[Act]) -> Option<u64> {
+        life.act(self.act).map(|act| acts[act as usize].work_us)
     }
 
     /// Returns what is left of an amount of work in the present act.
@@ -56,6 +64,7 @@ impl Progress {
 
     /// Forgets the work in the present act, and returns it.
     pub fn lose(&mut self) -> u64 {
+        self.saved_us = 0;
         std::mem::take(&mut self.ran_us)
     }
 
@@ -67,7 +76,7 @@ impl Progress {
         let act = life.act(self.act).expect("the task has an act left");
         let act = acts[act as usize];
         self.act += 1;
-        (self.ran_us, self.added_us) = (0, 0);
+        (self.ran_us, self.added_us, self.saved_us) = (0, 0, 0);
         act
     }
 }

@@ -1,8 +1,12 @@
 //! The settings of a replay that say how it begins, how it ends and who decides when.
 
+use std::num::NonZeroU64;
+use std::sync::Arc;
+
 use cell::queue::{QueueSettings, Rack};
 
 use crate::fewest::Probe;
+use crate::speeds::Speeds;
 
 /// The state from which a replay begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -132,6 +136,13 @@ pub struct Scenario {
     pub grace_us: u64,
     /// Time from a task's having its room to its start.
     pub start_delay_us: u64,
+    /// The speeds of tasks by their places, which were [applied](Speeds::apply) to the history; by default all are 1.
+    pub speeds: Option<Arc<Speeds>>,
+    /// Whether a task slows down when its machine cannot give it the CPU that it demands.
+    pub has_cpu_contention: bool,
+    /// Running time between two checkpoints of a task, to the last of which [`AfterEviction::Restart`](crate::AfterEviction)
+    /// takes it back.
+    pub checkpoint_every_us: Option<NonZeroU64>,
 }
 
 impl Scenario {

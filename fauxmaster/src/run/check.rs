@@ -50,12 +50,14 @@ impl Run {
         self.check_read_by(&[self.queue().to_owned()])?;
         ensure!(
             self.preemption_cost == DEFAULT.preemption_cost
+                || self.checkpoint_interval.is_some()
                 || self.after_eviction() == AfterEvictionName::Continue,
-            "--preemption-cost needs --after-eviction continue"
+            "--preemption-cost needs --after-eviction continue, or --checkpoint-interval"
         );
         policies.iter().try_for_each(|name| exclude(&self.features(name)))?;
         self.check_accounting()?;
         self.check_schedulers()?;
+        self.check_checkpoints()?;
         ensure!(
             self.budget == DEFAULT.budget
                 || policies.iter().any(|it| it.ends_with(Options::OPTIMISED)),
@@ -180,6 +182,7 @@ impl Run {
             !self.spread || abilities.spreads,
             "--spread, which a --preset includes: {name} gives no weight to spreading"
         );
+        self.check_speeds(options, work)?;
         real::check_cell(&name, &work.recording.cell)?;
         let hook = options.policy.hooks().and_then(|it| it.first_of(&["reserve", "peak"]));
         if let Some(place) = hook.filter(|_| options.reclaim.is_none()) {

@@ -196,6 +196,20 @@ pub struct RunConfig {
     /// Effect of an eviction on the work of a task [default: continue]
     #[arg(long, value_enum)]
     pub after_eviction: Option<AfterEvictionName>,
+    /// Running time between two checkpoints of a task: an eviction loses only the work since the last. Implies
+    /// --after-eviction restart.
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoint_interval: Option<TimeArg>,
+    /// A table of speeds with the columns kind, machine_type and speed, and optionally size, spread, beside, shares and
+    /// factor; may be repeated. A recorded duration is the work at speed 1.
+    #[arg(long, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub speeds: Vec<String>,
+    /// Slow a task down by the CPU that it gets over what it demands, on a machine whose tasks demand more than it has.
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub cpu_contention: bool,
     /// Treatment of tasks that never ran in the trace.
     #[arg(long, value_enum, default_value_t = NeverRanName::Hold)]
     pub never_ran: NeverRanName,

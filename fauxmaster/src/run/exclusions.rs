@@ -38,6 +38,7 @@ pub enum Feature {
     ReserveHook,
     ScheduleHook,
     Schedulers,
+    Speeds,
 }
 
 const ONE_ORDER: &str = "each decides alone whose turn it is";
@@ -54,6 +55,7 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::FewestMachines, F::OfferedLoad, "each sets the number of machines"),
     (F::FewestMachines, F::FollowsUsage, FIXED_DEMAND),
     (F::FewestMachines, F::Autoscaling, FIXED_DEMAND),
+    (F::FewestMachines, F::Speeds, FIXED_DEMAND),
     (F::Kubernetes, F::ReserveHook, NO_RECLAMATION),
     (F::Kubernetes, F::PlanHook, "kube-scheduler decides about one pod at a time"),
     (F::Checkpoint, F::HookState, "the state is an object of your program, which cannot be saved"),
@@ -97,6 +99,7 @@ impl Feature {
             Self::ReserveHook => "the hook `reserve` or `peak`",
             Self::ScheduleHook => "the hook `schedule`",
             Self::Schedulers => "`--schedulers`",
+            Self::Speeds => "`--speeds` or `--cpu-contention`",
         }
     }
 }
@@ -162,6 +165,7 @@ impl Run {
             (F::Real, real::is_named(policy)),
             (F::Reclamation, self.accounting_name() == AccountingName::Reclaimed),
             (F::Schedulers, self.schedulers.is_some()),
+            (F::Speeds, self.has_speeds()),
         ])
     }
 

@@ -14,7 +14,15 @@ const GROUPS: [&[&str]; 11] = [
     &["warm_up"],
     &["drain"],
     &["policy", "sample"],
-    &["rules", "after_eviction", "pass_every", "grace_period", "start_delay", "preemption_cost"],
+    &[
+        "rules",
+        "after_eviction",
+        "pass_every",
+        "grace_period",
+        "start_delay",
+        "checkpoint_interval",
+        "preemption_cost",
+    ],
     &["queue"],
     &["oracle"],
     &["accounting", "usage_ratio", "band_ratio", "reclaim"],
@@ -56,6 +64,12 @@ impl Run {
             settings
                 .caveats
                 .push("its policy was not a built-in one: name it with --policy".to_owned());
+        }
+        if self.has_speeds() {
+            settings.caveats.push(
+                "its run times are those that its replay's places gave, and not the work"
+                    .to_owned(),
+            );
         }
         let more = self.changes_among(|name| NOT_CARRIED.contains(&name));
         settings.caveats.extend((!more.is_empty()).then(|| format!("its replay also had{more}")));

@@ -12,7 +12,7 @@
 //!
 //! - `config`: the options. `choices` and `values`: their types. `queues`: those of disciplines.
 //! - `resolve` and `rules`: the defaults. `exported`: those that an export brings. `exclusions`: features that do not combine. `check`: all other refusals.
-//! - `settings` and `workload`: what the options mean to the engine and to the trace.
+//! - `settings` and `workload`: what the options mean to the engine and to the trace. `speeds`: those about speeds.
 
 mod check;
 pub(crate) mod choices;
@@ -23,6 +23,7 @@ mod queues;
 mod resolve;
 mod rules;
 mod settings;
+mod speeds;
 pub(crate) mod values;
 mod workload;
 
@@ -134,6 +135,7 @@ impl Run {
         let mut key = RunConfig { commit, ..self.0.clone() }.to_json();
         let file = kube::config::text_of(self.policy_name()).context("--policy")?;
         key.insert("policy_file".to_owned(), file.into());
+        key.extend(self.speeds_sha256()?.map(|it| ("speeds_sha256".to_owned(), it.into())));
         Ok(key.into())
     }
 

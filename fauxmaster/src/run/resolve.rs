@@ -194,6 +194,7 @@ impl RunConfig {
         chooses_nodes(self.policy_name())
             || self.sample.is_some()
             || self.spread
+            || !self.speeds.is_empty()
             || self.has_master_rules()
             || self.accounting != Some(AccountingName::Limits)
             || self.autoscaling().is_some()

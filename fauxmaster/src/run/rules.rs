@@ -28,10 +28,12 @@ impl RunConfig {
     }
 
     pub(crate) fn after_eviction(&self) -> AfterEvictionName {
-        self.after_eviction.unwrap_or(match self.has_master_rules() {
-            true => AfterEvictionName::Restart,
-            false => AfterEvictionName::Continue,
-        })
+        self.after_eviction.unwrap_or(
+            match self.has_master_rules() || self.checkpoint_interval.is_some() {
+                true => AfterEvictionName::Restart,
+                false => AfterEvictionName::Continue,
+            },
+        )
     }
 
     pub(crate) fn pass_every(&self) -> TimeArg {

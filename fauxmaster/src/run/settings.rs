@@ -137,6 +137,8 @@ impl Run {
         scenario.has_master_rules = self.has_master_rules();
         (scenario.grace_us, scenario.start_delay_us) =
             (micros(self.grace_period), micros(self.start_delay));
+        scenario.has_cpu_contention = self.cpu_contention;
+        scenario.checkpoint_every_us = micros(self.checkpoint_interval).try_into().ok();
         scenario.schedulers = self.omega();
         scenario.queueing = self.queueing()?;
         scenario.migration = self.migrate.map(|cost| {

@@ -22,7 +22,7 @@ impl Run {
         let (options, of) = (ReadOptions { lenient: self.lenient }, self.history_options());
         match self.pools() {
             true => Ok(Work::new(traces::pooled_history(&self.trace, options, of)?, None)),
-            false => Work::read(&self.trace, options, of),
+            false => self.add_speeds(Work::read(&self.trace, options, of)?),
         }
     }
 
@@ -33,6 +33,7 @@ impl Run {
             || self.cells.is_some()
             || self.machines_fail.is_some()
             || self.spread
+            || self.has_speeds()
             || !self.band_ratio.is_empty()
             || self.fewest_machines.is_some()
             || !self.offered_load.is_empty();
@@ -45,14 +46,23 @@ impl Run {
 
     /// Returns a text that is the same for runs that [read](Run::read) the same.
     pub(crate) fn input_key(&self) -> String {
-        format!("{} {} {:?} {}", self.lenient, self.pools(), self.history_options(), self.trace)
+        let speeds: String = self.speeds.iter().map(|it| format!(" {it:?}")).collect();
+        format!(
+            "{} {} {:?} {}{speeds}",
+            self.lenient,
+            self.pools(),
+            self.history_options(),
+            self.trace
+        )
     }
 
     pub(crate) fn history_options(&self) -> HistoryOptions {
         HistoryOptions {
             until_us: self.until_us(),
             follows_parents: self.children == ChildrenName::Follow,
-            reads_usage: self.reclaim.is_some() || self.autoscaling().is_some(),
+            reads_usage: self.cpu_contention
+                || self.reclaim.is_some()
+                || self.autoscaling().is_some(),
         }
     }
 
@@ -93,7 +103,7 @@ impl Run {
         self.check_for(work, policies)?;
         self.warn(work, first);
         self.change(work, first.seed);
-        work.scenario = self.scenario()?;
+        work.scenario.speeds = std::mem::replace(&mut work.scenario, self.scenario()?).speeds;
         if self.schedulers.is_some() {
             work.recording.split_beside_gangs();
         }
@@ -121,6 +131,7 @@ impl Run {
     }
 
     fn warn(&self, work: &mut Work, options: &Options) {
+        work.warnings.extend(self.contention_warning(work).map(str::to_owned));
         let has_failures =
             || work.recording.outside.iter().any(|it| matches!(it.what, What::Leave(_)));
         if self.machines_fail.is_some() && !has_failures() {

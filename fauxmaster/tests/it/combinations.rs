@@ -14,7 +14,7 @@ use scheduler::own::{Hooks, View};
 use crate::tables::Site;
 
 /// Options by the feature that they are of. Two of one feature are no pair.
-const OPTIONS: [(&str, &str); 16] = [
+pub(crate) const OPTIONS: [(&str, &str); 16] = [
     ("rules", "--rules master"),
     ("scale", "--scale"),
     ("limits", "--auto-limits"),
@@ -102,7 +102,7 @@ impl Watch for Records {
 }
 
 /// Replays as a program with a policy of its own does, whose base is the policy that the options name.
-fn with_hooks(
+pub(crate) fn with_hooks(
     site: &Site,
     options: &str,
     hooks: Hooks,

@@ -34,4 +34,5 @@ mod scenarios;
 mod schedulers;
 mod slurm;
 mod small;
+mod speeds;
 mod tables;

@@ -56,6 +56,11 @@ pub(super) fn real_ms(us: u64, speed_up: f64) -> u64 {
 
 impl Workload {
     pub(super) fn of(history: &History, args: &FidelityArgs) -> anyhow::Result<Self> {
+        ensure!(
+            !history.has_steps(),
+            "{}: its work is in steps, and a sleeping task needs a run time",
+            history.source
+        );
         let present = (0..)
             .zip(history.cell.machines.iter())
             .filter(|it| !history.absent.contains(&MachineId(it.0)));

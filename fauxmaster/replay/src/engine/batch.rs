@@ -1,6 +1,6 @@
 //! The batch queue of a replay: which tasks wait there, what it is told about them, and their time limits.
 
-use cell::queue::Account;
+use cell::queue::{Account, Rack};
 use scheduler::Session;
 use scheduler::queue::{Gang, JobQueue, Named, Ticket, discipline_of};
 use traces::history::{History, TaskNumber};
@@ -29,7 +29,9 @@ pub(super) fn set_up<'a>(
         settings.accounts = accounts(history).into();
     }
     let mut queue = JobQueue::new((named(scenario).make)(&settings), settings);
-    let wants_racks = rack.is_some() || history.log.terms.values().any(|it| it.gang_rack.is_some());
+    let wants_racks = rack.is_some()
+        || scenario.speeds.is_some() && history.cell.machines.iter().any(|it| it.rack.is_some())
+        || history.log.terms.values().any(|it| it.gang_rack.is_some());
     if !wants_racks && has_discipline(options, scenario) {
         queue.pool_if_alike(session.snapshot());
     }
@@ -129,6 +131,13 @@ impl Engine<'_, '_> {
             let mut gang = Gang::default();
             let terms = self.history.terms(job).copied().unwrap_or_default();
             (gang.min, gang.rack) = (terms.gang_min, queueing.rack.or(terms.gang_rack));
+            if self
+                .pacing
+                .as_ref()
+                .is_some_and(|it| it.classes.of(self.id(number), None).needs_rack())
+            {
+                gang.rack = Some(Rack::Required);
+            }
             gang
         });
         let has_master_rules = self.scenario.has_master_rules;

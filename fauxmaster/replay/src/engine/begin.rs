@@ -12,6 +12,7 @@ use traces::events::TaskEventKind;
 use traces::history::{Arrival, History, TaskNumber};
 use traces::sample::EventCounts;
 
+use super::pace::Pacing;
 use super::stretches::{Paused, Stretch};
 use super::tasks::{Children, Phase, Task};
 use super::{Engine, Record, Watch};
@@ -186,8 +187,15 @@ impl<'a, 'w> Engine<'a, 'w> {
         mut record: Record,
     ) -> Self {
         let hooks = options.policy.hooks().filter(|_| !options.is_unlimited);
+        let has_policy = !options.is_unlimited && !scenario.is_recorded;
+        let pacing = has_policy.then(|| Pacing::of(original, scenario)).flatten();
         let timeline = hooks.map(|_| {
-            super::timeline::begin(history, options.seed, std::mem::take(&mut record.finished))
+            super::timeline::begin(
+                history,
+                options.seed,
+                std::mem::take(&mut record.finished),
+                pacing.as_ref().map(|it| it.classes.clone()),
+            )
         });
         timeline.iter().cloned().for_each(|it| snapshot.set_timeline(it));
         record.is_oracle |= hooks.is_some_and(|it| it.noise().is_some());
@@ -248,7 +256,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         session.add_stages(super::dispatch::additions(history, options, scenario));
         let mut scenario = scenario.clone();
         scenario.has_master_rules &= !scenario.is_recorded;
-        if options.is_unlimited || scenario.is_recorded {
+        if !has_policy {
             (scenario.grace_us, scenario.start_delay_us) = (0, 0);
         } else if scenario.has_master_rules {
             session.follow_master();
@@ -259,6 +267,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         let mut engine = Self {
             discipline: super::batch::named(&scenario),
             pool: Pool::of(&history.nodes),
+            pacing,
             decision_count: 0,
             knows_machines: !scenario.is_recorded || super::recorded::knows_machines(history),
             keeps_ledger: record.large_task.is_some(),

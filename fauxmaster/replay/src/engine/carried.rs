@@ -10,6 +10,7 @@ use traces::history::TaskNumber;
 
 use super::Engine;
 use super::dispatch::undecided;
+use super::pace::Pace;
 use super::tasks::Phase;
 
 /// The session, and the order of the engine's own lists. Tasks keep their ids and numbers from before the pause.
@@ -20,6 +21,8 @@ pub(super) struct Carried {
     /// Tasks that wait for other jobs, in the order of their arrival within each job.
     blocked: Vec<TaskNumber>,
     drain: (Option<u64>, u32),
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    paces: Vec<(TaskNumber, Pace)>,
     /// The number of each job's first task, and then the number of all tasks.
     starts: Vec<TaskNumber>,
     /// The number that each task has now; `None` if all have kept theirs.
@@ -51,6 +54,10 @@ impl Engine<'_, '_> {
             blocked: self.dependencies.blocked.values().flatten().copied().collect(),
             drain: (self.drain.idle_since_us, self.drain.futile_tick_count),
             starts: std::iter::once(0).chain(ends).collect(),
+            paces: (0..)
+                .zip(self.pacing.iter().flat_map(|it| &it.paces).copied())
+                .filter(|it| it.1 != Pace::default())
+                .collect(),
             numbers: None,
             resized: self.resized.clone(),
         }
@@ -58,7 +65,8 @@ impl Engine<'_, '_> {
 
     /// Goes on from what was carried. The engine has its tasks already.
     pub(super) fn take_over(&mut self, carried: Carried, dispatch: SavedDispatch) {
-        let Carried { session, stranded, blocked, drain, starts, numbers, resized } = carried;
+        let Carried { session, stranded, blocked, drain, paces, starts, numbers, resized } =
+            carried;
         let number = |old: TaskNumber| numbers.as_ref().map_or(Some(old), |it| it[old as usize]);
         let all = |old: Vec<TaskNumber>| old.into_iter().filter_map(number).collect::<Vec<_>>();
         let ids = self.ids.clone();
@@ -72,6 +80,11 @@ impl Engine<'_, '_> {
             tasks.sort_by_key(|task| turns.get(task));
         }
         (self.drain.idle_since_us, self.drain.futile_tick_count) = drain;
+        if let Some(pacing) = &mut self.pacing {
+            let kept = paces.into_iter().filter_map(|(old, pace)| Some((number(old)?, pace)));
+            kept.for_each(|(new, pace)| pacing.paces[new as usize] = pace);
+        }
+        self.outdate_speeds(None);
         for task in resized {
             let id = self.id(task);
             self.session.resized(id, self.now_ms());

@@ -69,7 +69,9 @@ impl Engine<'_, '_> {
     /// Follows up the end of a task that does not come back.
     pub(super) fn release_dependents(&mut self, number: TaskNumber) {
         let (job, is_held) = (self.history.lives[number as usize].key.job, self.is_held(number));
-        let Some((left, after)) = self.dependencies.awaited.get_mut(&job).filter(|_| !is_held)
+        let is_counted =
+            !is_held && self.history.lives[number as usize].arrival != Arrival::ByUpdate;
+        let Some((left, after)) = self.dependencies.awaited.get_mut(&job).filter(|_| is_counted)
         else {
             return;
         };

@@ -115,6 +115,7 @@ impl Engine<'_, '_> {
             knows_machines: self.keeps_ledger && self.knows_machines,
             has_time_limits: super::batch::has_discipline(options, scenario),
             has_timer: self.timing_us().is_some(),
+            has_speeds: self.pacing.is_some(),
             is_pool: self.pool.is_some(),
         };
         let (metrics, all) = (Metrics::of(&source), source.all);
@@ -225,14 +226,21 @@ impl Engine<'_, '_> {
             );
         }
         if let Some((count, first)) = &self.record.refused_moves
-            && let Some(place) = self.hooks.and_then(|it| it.first_of(&["timer"]))
+            && let Some(place) = self.hooks.and_then(|it| it.first_of(&["timer", "resize"]))
         {
+            let what =
+                self.hooks.and_then(|it| it.resize_cost()).map_or("moves", |_| "moves or sizes");
             warnings.push(format!(
-                "{place}: {count} of its moves were refused, first that of task {first}"
+                "{place}: {count} of its {what} were refused, first that of task {first}"
             ));
         }
         for (hook, is_so, what) in [
             ("timer", self.is_timer_off(), "kept the last tasks from ending, and was switched off"),
+            (
+                "resize",
+                self.is_timer_off(),
+                "kept the last tasks from ending, and was switched off",
+            ),
             ("admit", self.session.unadmitted_count() > 0, "still held tasks back at the end"),
         ] {
             let place = self.hooks.and_then(|it| it.first_of(&[hook])).filter(|_| is_so);

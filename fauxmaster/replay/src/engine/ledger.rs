@@ -76,8 +76,10 @@ impl Engine<'_, '_> {
             let near = (at..at + 2).find(|&at| keys.get(at) == Some(&life.key.job));
             at = near.unwrap_or_else(|| keys.partition_point(|&key| key < life.key.job));
             self.index.job_of.push(u32::try_from(at).expect("fewer than 2^32 tasks"));
-            self.index.left[at] +=
-                u32::from(life.arrival != Arrival::ByUpdate && task.phase != Phase::Gone);
+            self.index.left[at] += u32::from(
+                (life.arrival != Arrival::ByUpdate || task.phase != Phase::Absent)
+                    && task.phase != Phase::Gone,
+            );
             if let Phase::Running { on, .. } = task.phase {
                 self.index.add(life.key.job, on);
             }
@@ -110,7 +112,14 @@ impl Engine<'_, '_> {
         (task.arrived_us, task.log.is_initial) = (self.now_us, !self.has_begun);
         if self.keeps_ledger {
             self.job_log(number);
+            self.index.left[self.index.job_of[number as usize] as usize] +=
+                u32::from(self.has_joined(number));
         }
+    }
+
+    /// Whether a task was not submitted with its job, which has grown by it.
+    fn has_joined(&self, number: TaskNumber) -> bool {
+        self.history.lives[number as usize].arrival == Arrival::ByUpdate
     }
 
     /// Whether a task is still in the wait with which an empty start began.
@@ -219,10 +228,13 @@ impl Engine<'_, '_> {
 
     fn add_to_job(&mut self, number: TaskNumber, state: FinalState) {
         let (now_us, task) = (self.now_us, self.tasks[number as usize]);
+        let has_joined = self.has_joined(number);
         let needed_us = self.duration_us(number);
         let width = self.width(number);
         let job = self.job_log(number);
-        job.requested += task.load;
+        if !has_joined {
+            job.requested += task.load;
+        }
         if state == FinalState::Held {
             return;
         }
@@ -232,8 +244,10 @@ impl Engine<'_, '_> {
         job.last_us = now_us;
         // Nobody knows what an endless task needs, so that is taken to be the work that it got done.
         let undelayed_us = (now_us - task.log.waited_us).saturating_sub(task.log.lost_us);
-        job.ideal_end_us =
-            job.ideal_end_us.max(needed_us.map_or(undelayed_us, |us| task.arrived_us + us));
+        if !has_joined {
+            job.ideal_end_us =
+                job.ideal_end_us.max(needed_us.map_or(undelayed_us, |us| task.arrived_us + us));
+        }
         job.has_failed |= state == FinalState::Failed;
         let is_settled = job.state == Some(FinalState::Timeout) && state.is_complete();
         if job.state != Some(FinalState::Running) && !is_settled {
@@ -258,6 +272,7 @@ impl Engine<'_, '_> {
     pub(super) fn close_all(&mut self) {
         for number in (0..).take(self.tasks.len()) {
             self.unassign(number);
+            self.count_work(number);
             let state = match self.tasks[number as usize].phase {
                 Phase::Absent | Phase::Gone => continue,
                 Phase::Running { .. } => FinalState::Running,
@@ -295,7 +310,9 @@ impl Engine<'_, '_> {
                 [charged[0].max(charged[4]), charged[1].max(charged[5]), charged[2], charged[3]];
             let mut missing = match self.history.terms(id.job).and_then(|it| it.gang_min) {
                 _ if !self.history.is_gang(id.job) => 1.0,
-                least => least.map_or(job.tasks.len() as f64, f64::from),
+                least => least
+                    .or(self.history.profile(id.job).task_counts.map(|it| it[1]))
+                    .map_or(job.tasks.len() as f64, f64::from),
             };
             let is_placeable = cell.machines.iter().enumerate().any(|(row, machine)| {
                 if job.constraints.iter().all(|it| it.allows(&machine.attributes)) {

@@ -61,6 +61,7 @@ impl Engine<'_, '_> {
             }
             self.charge(number, 1);
         }
+        self.outdate_speeds(Some(to));
         for task in self.tasks.iter_mut().filter(|task| task.home == Some(from)) {
             task.home = Some(to);
         }

@@ -6,7 +6,7 @@
 //!
 //! - `tasks`: a task arrives, waits, runs and ends. `machines`, `dependencies`: what else makes it do so.
 //! - `dispatch`, `batch`, `passes`: hand it to the scheduler's session, and follow up its decisions. `recorded`: the trace's own.
-//!   `migration`: makes room after a pass. `starts`: the time from a placement to the start.
+//!   `migration`: makes room after a pass. `starts`: the time from a placement to the start. `pace`: speeds.
 //! - `reclaim`, `autoscale`, `timer`: what happens at regular times. `timeline`: the past that hooks see.
 //! - `ledger`, `job_log`: the records of tasks and jobs. `finish`: the drain, and the report.
 //! - `begin`, `stretches`, `carried`, `released`: the first state, and pauses.
@@ -22,6 +22,7 @@ pub(crate) mod job_log;
 mod ledger;
 mod machines;
 mod migration;
+mod pace;
 mod passes;
 mod reclaim;
 mod recorded;
@@ -186,6 +187,7 @@ struct Engine<'a, 'w> {
     scenario: Scenario,
     discipline: &'static scheduler::queue::Named,
     pool: Option<Pool>,
+    pacing: Option<Box<pace::Pacing>>,
     /// Number of the trace's own decisions that were carried out.
     decision_count: usize,
     /// Whether tasks are on the machines that were chosen for them.
@@ -232,6 +234,8 @@ struct Record {
     handover: starts::Handover,
     /// Number of turns in the queue that tasks have got.
     turn_count: u64,
+    /// Whether the timer is to be asked in this instant.
+    is_tick_wanted: bool,
 }
 
 /// What has ended when the engine stops.
@@ -259,6 +263,10 @@ impl<'a> Engine<'a, '_> {
         let drains = self.scenario.drains && (is_last || is_whole);
         loop {
             self.hand_over_room();
+            self.update_speeds();
+            if self.record.is_tick_wanted {
+                tick_at = self.now_us;
+            }
             let next = self.next_event();
             let event_at = next.map_or(u64::MAX, |(at, _)| at);
             let pass_at = self.pass_at.unwrap_or(u64::MAX);

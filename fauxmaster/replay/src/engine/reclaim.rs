@@ -15,13 +15,13 @@ use crate::usage::{self, WINDOW_US};
 
 impl Engine<'_, '_> {
     /// Returns the time of the next comparison; `u64::MAX` if reservations are a fixed share, or if the
-    /// autoscaler's windows bring the comparisons.
+    /// autoscaler's windows bring the comparisons, unless speeds follow usage.
     pub(super) fn next_review(&self) -> u64 {
-        match self.options.reclaim {
-            Some(_) if self.options.autoscaling.is_none() => {
-                (self.now_us / WINDOW_US + 1) * WINDOW_US
-            }
-            Some(_) | None => u64::MAX,
+        let reviews = self.options.reclaim.is_some() && self.options.autoscaling.is_none();
+        if reviews || self.speeds_follow_usage() {
+            (self.now_us / WINDOW_US + 1) * WINDOW_US
+        } else {
+            u64::MAX
         }
     }
 
@@ -47,6 +47,12 @@ impl Engine<'_, '_> {
 
     /// Compares the usage of all running tasks with their reservations.
     pub(super) fn review(&mut self) {
+        if self.speeds_follow_usage() {
+            self.outdate_speeds(None);
+        }
+        if self.options.autoscaling.is_some() {
+            return;
+        }
         // The five minutes up to now.
         self.review_by(|engine, number| engine.usage_of(number, engine.now_us - 1));
     }

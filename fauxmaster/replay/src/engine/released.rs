@@ -41,6 +41,8 @@ pub(super) struct StoredRecord {
     handover: super::starts::Handover,
     #[serde(default)]
     turn_count: u64,
+    #[serde(default)]
+    is_tick_wanted: bool,
     capacity_us: Option<[u128; 2]>,
     gpu_capacity_us: Option<u128>,
     charged_us: Option<[u128; 6]>,
@@ -101,6 +103,7 @@ impl From<StoredRecord> for Record {
             migration: stored.migration,
             handover: stored.handover,
             turn_count: stored.turn_count,
+            is_tick_wanted: stored.is_tick_wanted,
         }
     }
 }

@@ -117,6 +117,7 @@ impl Engine<'_, '_> {
         let is_initial = !self.has_begun && self.scenario.start == Start::Empty;
         if self.tasks[number as usize].phase == Phase::Absent {
             self.log_arrival(number);
+            self.want_tick();
         }
         let task = &mut self.tasks[number as usize];
         let tally = &mut self.record.tallies[task.band];
@@ -201,11 +202,14 @@ impl Engine<'_, '_> {
             tally.placed += task.load;
         }
         self.charge(number, 1);
+        if self.pacing.is_some() {
+            self.begin_pace(number, on);
+        }
         self.foresee(number);
     }
 
     /// Foresees the end of a running task's act, and its next submissions.
-    fn foresee(&mut self, number: TaskNumber) {
+    pub(super) fn foresee(&mut self, number: TaskNumber) {
         let (task, life) = (&self.tasks[number as usize], &self.history.lives[number as usize]);
         let stops_us = self.limit_us(number).map(|us| us.saturating_add(self.scenario.grace_us));
         let left_us = task.progress.left_within(life, &self.history.acts, stops_us);
@@ -220,6 +224,7 @@ impl Engine<'_, '_> {
     /// Adds running time to a task that stays where it is.
     pub(super) fn delay(&mut self, number: TaskNumber, us: u64) {
         self.start_now(number);
+        self.count_work(number);
         let task = &mut self.tasks[number as usize];
         task.progress.added_us += us;
         task.log.lost_us += us;
@@ -266,26 +271,27 @@ impl Engine<'_, '_> {
             tally.placed -= task.load;
         }
         task.is_placed = false;
-        let is_evicted = matches!(
-            why,
-            Stop::Preempted | Stop::MachineLeft | Stop::OutOfRoom | Stop::OutOfMemory
-        );
-        task.log.evictions += u32::from(is_evicted);
+        task.log.evictions += u32::from(why.is_eviction());
         task.log.preemptions += u32::from(why == Stop::Preempted);
-        let mut lost_us = 0;
         let key = self.history.lives[number as usize].key;
-        if is_evicted && self.scenario.is_recorded {
-            lost_us = self.history.log.lost_us(self.now_us, key).unwrap_or(0);
-            task.progress.added_us += lost_us;
-        } else if is_evicted && self.options.after_eviction == AfterEviction::Restart {
-            lost_us = task.progress.lose();
-        } else if why == Stop::Preempted {
-            lost_us = self.scenario.queueing.preemption_us;
-            task.progress.added_us += lost_us;
-        } else if let Stop::Migrated { cost_us } = why {
-            lost_us = cost_us;
-            task.progress.added_us += lost_us;
-        }
+        let resumes = self.options.after_eviction == AfterEviction::Continue
+            || self.scenario.checkpoint_every_us.is_some();
+        let cost_us = match why {
+            _ if why.is_eviction() && self.scenario.is_recorded => {
+                self.history.log.lost_us(self.now_us, key).unwrap_or(0)
+            }
+            Stop::Preempted if resumes => self.scenario.queueing.preemption_us,
+            Stop::Migrated { cost_us } => cost_us,
+            Stop::Preempted
+            | Stop::Ended
+            | Stop::Killed
+            | Stop::MachineLeft
+            | Stop::OutOfRoom
+            | Stop::OutOfMemory => 0,
+        };
+        let lost_us = self.end_pace(number, on, why) + cost_us;
+        let task = &mut self.tasks[number as usize];
+        task.progress.added_us += cost_us;
         task.log.lost_us += lost_us;
         let ran_us = task.progress.ran_in_all_us;
         self.note_task(number, TaskEvent::Stopped(why));
@@ -327,6 +333,10 @@ impl Engine<'_, '_> {
             ActEnd::Lost => TaskEventKind::Lost,
         };
         self.count(number, kind, Some(on));
+        // A fast parent ends before the running time at which it submitted its last children.
+        if act.back_after_us.is_none() && self.pacing.is_some() {
+            self.submit_children(number, life.duration_us(&self.history.acts).unwrap_or(0));
+        }
         match act.back_after_us {
             Some(after_us) => {
                 let after_us = after_us.max(self.pause_us(number, act));
@@ -365,6 +375,8 @@ impl Engine<'_, '_> {
         task.stamp += 1;
         self.session.forget_turn(self.id(number));
         self.release_dependents(number);
+        self.end_elastic_job(number, state);
+        self.want_tick();
         let Some(family) = self.history.lives[number as usize].parent_in else { return };
         let left = &mut self.parents_left[family as usize];
         *left = left.saturating_sub(1);
@@ -476,6 +488,7 @@ impl Engine<'_, '_> {
                 self.tasks[number as usize].reserved = [load.milli_cpu, load.bytes];
                 self.charge(number, 1);
                 self.gauge.changed(on.index());
+                self.outdate_speeds(Some(on));
                 self.frees_room();
                 TaskEventKind::UpdateRunning
             }

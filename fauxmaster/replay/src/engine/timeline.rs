@@ -13,6 +13,7 @@ use super::Engine;
 use super::job_log::JobLog;
 use super::tasks::Phase;
 use crate::records::seconds;
+use crate::speeds::classes::Classes;
 use crate::usage::{self, WINDOW_US};
 use crate::what_if::original_job;
 
@@ -20,9 +21,13 @@ pub(super) fn begin(
     history: &History,
     seed: u64,
     finished: Vec<FinishedJob>,
+    classes: Option<Arc<Classes>>,
 ) -> Arc<RwLock<Timeline>> {
     let (mut timeline, measured) = (Timeline::default(), history.usage.clone());
     timeline.finished = finished;
+    let without_table =
+        || (!history.log.profiles.is_empty()).then(|| Arc::new(Classes::new(history, None)));
+    timeline.profiles = classes.or_else(without_table).map(|it| it as _);
     timeline.usage = Some(Box::new(move |(job, index), limit, window| {
         let (key, at_us) = (TaskKey { job, index }, window * WINDOW_US);
         usage::measured_or_modelled(measured.as_deref(), seed, key, limit, at_us)
@@ -72,6 +77,7 @@ impl Engine<'_, '_> {
         past.requested = self.requested_us(number).map(seconds);
         past.run_time = self.foreseen_us(number).map(|us| us.map_or(f64::INFINITY, seconds));
         past.logical_name = self.history.kinship.name_of(original_job(key.job));
+        past.speed = self.speed(number);
         past.key = (key.job, key.index);
         past.submitted_limit = self.options.autoscaling.map(|_| self.submitted_limit(number));
         timeline.tasks.insert(self.id(number), past);

@@ -58,9 +58,7 @@ impl Engine<'_, '_> {
             moves.iter().map(|it| self.session.snapshot().placement(it.0)).collect();
         for &(task, to) in &moves {
             if let Err(reason) = self.carry_out(task, to, &mut disrupted) {
-                let first =
-                    || (0, format!("{}, because {reason}", self.history.cell.task_name(task)));
-                self.record.refused_moves.get_or_insert_with(first).0 += 1;
+                self.refuse(task, reason);
             }
         }
         if self.history.gangs {
@@ -71,8 +69,30 @@ impl Engine<'_, '_> {
                 .filter(|(it, at)| place(it.0).is_some() && place(it.0) != *at);
             self.stall_gangs(&moved.map(|(it, _)| it.0).collect());
         }
+        if let Some(cost) = self.hooks.and_then(|it| it.resize_cost()) {
+            let (sizes, cost_us) =
+                (self.session.resizes(), u64::try_from(cost.as_micros()).expect("at most a year"));
+            self.drain.futile_tick_count +=
+                u32::from(self.now_us > self.history.end_us && !sizes.is_empty());
+            for (task, count) in sizes {
+                self.resize_job(task.job, count, cost_us)
+                    .unwrap_or_else(|reason| self.refuse(task, reason));
+            }
+        }
+        self.record.is_tick_wanted = false;
         // The policy may also have changed its mind about tasks that it holds back.
         self.frees_room();
+    }
+
+    fn refuse(&mut self, task: TaskId, reason: &str) {
+        let first = || (0, format!("{}, because {reason}", self.history.cell.task_name(task)));
+        self.record.refused_moves.get_or_insert_with(first).0 += 1;
+    }
+
+    /// Notes that a task has arrived or ended.
+    pub(super) fn want_tick(&mut self) {
+        self.record.is_tick_wanted =
+            self.hooks.is_some_and(|it| it.is_timed_by_events()) && self.timing_us().is_some();
     }
 
     /// Lets the other tasks of each gang wait for as long as its migrations take.

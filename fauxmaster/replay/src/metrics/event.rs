@@ -71,10 +71,28 @@ pub(crate) enum TaskEvent {
     Stopped(Stop),
     /// So much running time was thrown away or added.
     LostWork(u64),
+    /// Under a model of speeds: it has held its room for a time.
+    Worked(Worked),
+    /// Under such a model: an eviction has thrown away so much of that work.
+    Undone(u64),
+    /// Its elastic job, whose first task it is, has got another size.
+    Resized,
     /// An act with so much work has ended; `None` says at its time limit.
     ActEnded(Option<ActEnd>, u64),
     /// It has ended for good or was censored, and was not held back.
     Closed(Closed),
+}
+
+/// A span of a run after the warm-up, at one speed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Worked {
+    pub held_us: u64,
+    /// The same without pauses.
+    pub ran_us: u64,
+    /// What that would have taken alone on the fastest type.
+    pub best_us: u64,
+    /// The work, as the time that the task's limits need for it at the job's submitted size and speed 1.
+    pub work_us: u64,
 }
 
 /// The life of a task.
@@ -104,4 +122,10 @@ pub(crate) enum Stop {
     Migrated {
         cost_us: u64,
     },
+}
+
+impl Stop {
+    pub(crate) const fn is_eviction(self) -> bool {
+        matches!(self, Self::Preempted | Self::MachineLeft | Self::OutOfRoom | Self::OutOfMemory)
+    }
 }

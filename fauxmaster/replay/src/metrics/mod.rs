@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use cell::Band;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use self::collectors::Collector;
 pub use self::collectors::METRICS;
 use self::collectors::jobs::Observe;
 pub use self::collectors::jobs::{SIZES, WIDTHS};
@@ -186,7 +187,11 @@ impl Metrics {
             }
             Some(Whole { value, by_width })
         };
-        Self(METRICS.iter().map(whole).collect())
+        let mut all = Self(METRICS.iter().map(whole).collect());
+        all.retain(|key| {
+            source.has_speeds || collectors::speed::Speed::METRICS.iter().all(|it| it.key != key)
+        });
+        all
     }
 
     fn iter(&self) -> impl Iterator<Item = (&'static Metric, &Whole)> {

@@ -26,6 +26,7 @@ pub(crate) struct Source<'a> {
     pub knows_machines: bool,
     pub has_time_limits: bool,
     pub has_timer: bool,
+    pub has_speeds: bool,
     pub is_pool: bool,
 }
 

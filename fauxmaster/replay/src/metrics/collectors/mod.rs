@@ -15,6 +15,7 @@ pub(crate) mod packing;
 pub(crate) mod record;
 pub(crate) mod schedulers;
 pub(crate) mod shortages;
+pub(crate) mod speed;
 pub(crate) mod spread;
 pub(crate) mod tasks;
 pub(crate) mod waiting;
@@ -74,6 +75,7 @@ collectors! {
     efficiency: efficiency::Windows,
     fewest: fewest::Fewest,
     record: record::Record,
+    speed: speed::Speed,
 }
 
 /// All metrics, in the order of tables.

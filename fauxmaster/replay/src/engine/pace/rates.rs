@@ -1,0 +1,205 @@
+//! The speed of a running task: that of the table, times a factor for each other job on its machine, times its share of the
+//! CPU that it demands. A gang has that of its slowest task.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cell::{JobId, MachineId, TaskId};
+use traces::history::TaskNumber;
+
+use crate::engine::Engine;
+use crate::engine::tasks::Phase;
+use crate::speeds::classes::{Class, Classes};
+use crate::speeds::{Shared, Span, cpu};
+use crate::what_if::original;
+
+/// A job's kind, size, machine type, span and whether it has GPUs; its neighbour's kind, and what they share.
+pub(super) type Pair = (u32, u32, usize, Span, bool, u32, Shared);
+
+/// The [fair level](cpu::fair_level) of each machine that was looked at in this instant.
+type Levels = BTreeMap<MachineId, f64>;
+
+/// Returns the rates of a [`Pace`](super::Pace). Only a recorded or pinned place can have no speed; it has the recorded one.
+pub(super) fn of(speed: f64, class: &Class, unit_speed: f64) -> [u64; 2] {
+    [if speed > 0.0 { speed } else { unit_speed }, class.best].map(|it| (it / unit_speed).to_bits())
+}
+
+impl Engine<'_, '_> {
+    /// Whether demands for CPU, and so speeds, change every five minutes.
+    pub(in crate::engine) fn speeds_follow_usage(&self) -> bool {
+        self.pacing.is_some()
+            && self.scenario.has_cpu_contention
+            && (self.history.usage.is_some() || self.models_usage())
+    }
+
+    fn models_usage(&self) -> bool {
+        self.options.reclaim.is_some() || self.options.autoscaling.is_some()
+    }
+
+    /// Notes that the speeds on a machine may have changed, or on all.
+    pub(in crate::engine) fn outdate_speeds(&mut self, on: Option<MachineId>) {
+        if let Some(pacing) = &mut self.pacing {
+            let rows = on.map_or(0..self.is_up.len(), |it| it.index()..it.index() + 1);
+            pacing.machines.extend(rows.map(MachineId::from_index));
+        }
+    }
+
+    /// Brings speeds up to date once all events of an instant have happened.
+    pub(in crate::engine) fn update_speeds(&mut self) {
+        let is_current =
+            self.pacing.as_ref().is_none_or(|it| it.machines.is_empty() && it.gangs.is_empty());
+        if is_current || self.next_event().is_some_and(|it| it.0 == self.now_us) {
+            return;
+        }
+        let Some(pacing) = &mut self.pacing else { return };
+        let (machines, mut gangs) =
+            (std::mem::take(&mut pacing.machines), std::mem::take(&mut pacing.gangs));
+        let (classes, mut levels) = (Arc::clone(&pacing.classes), Levels::new());
+        for on in machines {
+            for (id, number) in self.running_on(on).collect::<Vec<_>>() {
+                match self.history.is_gang(id.job) {
+                    true => _ = gangs.insert(id.job),
+                    false => self.update_group(&[(number, on)], &classes, &mut levels),
+                }
+            }
+        }
+        for job in gangs {
+            let place = |number: TaskNumber| {
+                let Phase::Running { on, .. } = self.tasks[number as usize].phase else {
+                    return None;
+                };
+                Some((number, on))
+            };
+            let tasks: Vec<_> = self.numbers_of(job).filter_map(place).collect();
+            self.update_group(&tasks, &classes, &mut levels);
+        }
+    }
+
+    pub(super) fn numbers_of(&self, job: JobId) -> impl Iterator<Item = TaskNumber> {
+        (0..)
+            .take(self.history.cell.job(job).tasks.len())
+            .map(move |position| self.number(TaskId { job, position }))
+    }
+
+    fn running_on(&self, on: MachineId) -> impl Iterator<Item = (TaskId, TaskNumber)> {
+        let tasks = self.session.snapshot().tasks_on(on.index()).iter();
+        tasks.map(|&id| (id, self.number(id))).filter(|it| self.is_running(it.1))
+    }
+
+    /// Sets the speed of tasks that run in step.
+    fn update_group(
+        &mut self,
+        tasks: &[(TaskNumber, MachineId)],
+        classes: &Classes,
+        levels: &mut Levels,
+    ) {
+        let Some(&(first, home)) = tasks.first() else { return };
+        let (id, rack) = (self.id(first), |on| &self.history.cell.machine(on).rack);
+        let others = tasks.iter().filter(|it| it.1 != home);
+        let span = others
+            .map(|it| if rack(it.1) == rack(home) { Span::Machines } else { Span::Racks })
+            .max()
+            .unwrap_or_default();
+        let counts = classes
+            .profile(id.job)
+            .task_counts
+            .map_or([1; 2], |it| [it[1], self.task_count(id.job)]);
+        let (class, unit_speed, mut slowest) =
+            (classes.of(id, Some(counts[1])), classes.unit_speed(id.job), f64::INFINITY);
+        for &(number, on) in tasks {
+            let alone = Some(class.speeds[classes.type_of[on.index()]][span as usize])
+                .filter(|&it| it > 0.0);
+            let factor = self.neighbours_factor(number, on, (classes, class, span))
+                * self.cpu_factor(number, on, levels);
+            slowest = slowest.min((alone.unwrap_or(unit_speed) * factor).max(f64::MIN_POSITIVE));
+        }
+        tasks.iter().for_each(|it| self.set_rates(it.0, of(slowest, class, unit_speed), counts));
+    }
+
+    fn neighbours_factor(
+        &mut self,
+        number: TaskNumber,
+        on: MachineId,
+        (classes, class, span): (&Classes, &Class, Span),
+    ) -> f64 {
+        let Some(table) = self.scenario.speeds.as_deref().filter(|it| it.has_neighbours()) else {
+            return 1.0;
+        };
+        let (own, key) = (self.devices_of(self.id(number)).unwrap_or(0), |it: TaskNumber| {
+            self.history.lives[it as usize].key.job
+        });
+        let others =
+            self.running_on(on).filter(|it| key(it.1) != key(number)).map(|(id, other)| {
+                let is_apart = own == 0 || self.devices_of(id).unwrap_or(0) & own == 0;
+                (key(other), is_apart, classes.profile(id.job).kind)
+            });
+        let mut others: Vec<_> = others.collect();
+        others.sort_unstable();
+        others.dedup_by_key(|it| it.0);
+        let (Some(pacing), of_type) = (&mut self.pacing, classes.type_of[on.index()]) else {
+            return 1.0;
+        };
+        let factors = others.into_iter().map(|(other, is_apart, kind)| {
+            let shared = if is_apart { Shared::Machine } else { Shared::Gpu };
+            let known = pacing.pair_factors.entry((
+                class.kind,
+                class.size,
+                of_type,
+                span,
+                own > 0,
+                kind,
+                shared,
+            ));
+            let factor = *known.or_insert_with(|| {
+                table.beside(
+                    classes.place(class, of_type, span),
+                    own > 0,
+                    classes.name(kind),
+                    shared,
+                )
+            });
+            // Of two jobs that cannot run at once, only the later one stands still, so that there is no deadlock.
+            if factor == 0.0 && key(number) < other { 1.0 } else { factor }
+        });
+        factors.product()
+    }
+
+    /// Returns the CPU that a task gets over what it demands.
+    fn cpu_factor(&self, number: TaskNumber, on: MachineId, levels: &mut Levels) -> f64 {
+        if !self.scenario.has_cpu_contention {
+            return 1.0;
+        }
+        let claim = |number: TaskNumber, demand: u64| {
+            let task = &self.tasks[number as usize];
+            (capped(demand, task.load.milli_cpu), cpu::weight(task.band, task.load.milli_cpu))
+        };
+        let level = *levels.entry(on).or_insert_with(|| {
+            let mut claims: Vec<_> =
+                self.running_on(on).map(|it| claim(it.1, self.cpu_demand(it.1))).collect();
+            cpu::fair_level(self.history.cell.machine(on).capacity.cpu.0, &mut claims)
+        });
+        let demand = self.cpu_demand(number);
+        let (allowed, weight) = claim(number, demand);
+        if demand == 0 { 1.0 } else { (level * weight as f64).min(allowed as f64) / demand as f64 }
+    }
+
+    /// Returns a task's usage up to its submitted limit, or that limit if nothing tells its usage.
+    fn cpu_demand(&self, number: TaskNumber) -> u64 {
+        let (limit, key) = (self.submitted_limit(number), self.history.lives[number as usize].key);
+        let used = match self.models_usage() {
+            true => self.demand_of(number, limit, self.now_us),
+            false => self
+                .history
+                .usage
+                .as_ref()
+                .and_then(|it| it.of(original(key), self.now_us))
+                .unwrap_or(limit),
+        };
+        capped(used[0], limit[0])
+    }
+}
+
+/// A limit of 0 is none.
+fn capped(milli_cpu: u64, limit: u64) -> u64 {
+    if limit == 0 { milli_cpu } else { milli_cpu.min(limit) }
+}

@@ -1,0 +1,158 @@
+//! Prepares a history for a table: steps become time, and places without a speed become constraints, which every policy obeys.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use cell::{Constraint, Host, JobId, Machine, Predicate, Strength, TaskId, TaskState};
+use traces::history::History;
+use traces::internal::original_job;
+use traces::speeds::WorkUnit;
+
+use super::classes::Classes;
+use super::{SpeedError, Speeds};
+
+/// Most work of a job: a century.
+const WORK_US_MAX: f64 = 3.2e15;
+
+impl Speeds {
+    /// Keeps jobs off the machine types on which they cannot run, and converts work in steps into the run time alone on the
+    /// job's fastest type. Returns warnings.
+    ///
+    /// # Errors
+    /// If the table says nothing about any job, or about one whose work is in steps.
+    pub fn apply(&self, history: &mut History) -> Result<Vec<String>, SpeedError> {
+        let classes = Classes::new(history, Some(self));
+        let mut warnings = self.compare_names(history, &classes)?;
+        if history.has_steps() {
+            self.convert_steps(history, &classes)?;
+        }
+        warnings.extend(constrain(history, &classes));
+        Ok(warnings)
+    }
+
+    fn compare_names(
+        &self,
+        history: &History,
+        classes: &Classes,
+    ) -> Result<Vec<String>, SpeedError> {
+        let kinds =
+            (0..history.cell.jobs.len()).map(|it| classes.profile(JobId::from_index(it)).kind);
+        let kinds: BTreeSet<&str> =
+            BTreeSet::from_iter(kinds).into_iter().map(|it| classes.name(it)).collect();
+        let rows: Vec<_> = self
+            .rows
+            .keys()
+            .filter(|it| it.kind.as_deref().is_none_or(|it| kinds.contains(it)))
+            .collect();
+        if rows.is_empty() {
+            let first = kinds.first().unwrap_or(&"");
+            return Err(SpeedError(format!(
+                "no row is for the kind of a job, such as {first:?}; a table of jobs has the column `kind`"
+            )));
+        }
+        let has_row = |name: &&String| {
+            rows.iter().any(|it| it.machine_type.as_ref().is_none_or(|it| it == *name))
+        };
+        let (known, unknown): (Vec<_>, Vec<_>) = classes.types.iter().partition(has_row);
+        if let Some(first) = unknown.first().filter(|_| known.is_empty()) {
+            return Err(SpeedError(format!(
+                "no row is for the type of a machine, such as {first:?}; --cluster has type="
+            )));
+        }
+        let plain: Vec<_> = kinds.iter().filter(|it| !self.knows(it)).collect();
+        let warnings = [
+            plain.first().map(|it| format!("the table has no speed for {} of the kinds, such as {it:?}, so theirs is 1", plain.len())),
+            unknown.first().map(|it| format!("the table has no speed on {} of the machine types, such as {it:?}, so its kinds do not run there", unknown.len())),
+        ];
+        Ok(warnings.into_iter().flatten().filter(|_| !self.kinds.is_empty()).collect())
+    }
+
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is checked")]
+    fn convert_steps(&self, history: &mut History, classes: &Classes) -> Result<(), SpeedError> {
+        let (profiles, mut is_done) =
+            (Arc::make_mut(&mut history.log.profiles), vec![false; history.acts.len()]);
+        for ((id, job, _), life) in history.cell.tasks().zip(&history.lives) {
+            let Some(profile) = profiles.get_mut(&original_job(life.key.job)) else { continue };
+            let kind = classes.name(profile.kind);
+            if profile.unit == WorkUnit::Steps {
+                if !self.knows(kind) {
+                    return Err(SpeedError(format!(
+                        "the work of job {} is in steps, but its kind {kind:?} has no speed",
+                        job.name
+                    )));
+                }
+                profile.unit = WorkUnit::TimeAt(classes.of(id, None).best.to_bits());
+            }
+            let WorkUnit::TimeAt(bits) = profile.unit else { continue };
+            for at in life
+                .acts
+                .clone()
+                .map(|it| it as usize)
+                .filter(|&at| !std::mem::replace(&mut is_done[at], true))
+            {
+                let work_us = history.acts[at].work_us as f64 * 1e6 / f64::from_bits(bits);
+                if work_us > WORK_US_MAX {
+                    return Err(SpeedError(format!(
+                        "job {} would run for more than a century",
+                        job.name
+                    )));
+                }
+                history.acts[at].work_us = work_us.round() as u64;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Gives each job that cannot run on some type a constraint, and returns warnings.
+fn constrain(history: &mut History, classes: &Classes) -> Vec<String> {
+    let machines = &history.cell.machines;
+    let attribute = Machine::TYPE_ATTRIBUTES
+        .into_iter()
+        .find(|&name| machines.iter().any(|it| it.attributes.contains_key(name)));
+    let attribute = attribute.unwrap_or(Machine::TYPE_ATTRIBUTES[0]);
+    let [mut nowhere, mut narrowed, mut misplaced] = [None, None, None];
+    for (id, job) in (0..).map(JobId).zip(history.cell.jobs.iter_mut()) {
+        let own = || {
+            (0..)
+                .take(job.tasks.len())
+                .map(|position| classes.of(TaskId { job: id, position }, None))
+        };
+        let allows = |of_type: usize| own().all(|it| it.allows(of_type, job.different_machines));
+        let types = || 0..classes.types.len();
+        if types().all(allows) {
+            continue;
+        }
+        let is_allowed: Vec<bool> = types().map(allows).collect();
+        let is_misplaced = |state| matches!(state, TaskState::Running { on: Some(Host::Machine(on)) } if !is_allowed[classes.type_of[on.index()]]);
+        for (first, is_so) in [
+            (&mut nowhere, !is_allowed.contains(&true)),
+            (
+                &mut narrowed,
+                !job.different_machines
+                    && types()
+                        .any(|at| !is_allowed[at] && own().any(|it| it.speeds[at] != [0.0; 3])),
+            ),
+            (&mut misplaced, job.tasks.iter().any(|it| is_misplaced(it.state))),
+        ] {
+            *first = first.take().or_else(|| is_so.then(|| job.name.clone()));
+        }
+        job.constraints.extend(types().filter(|&at| !is_allowed[at]).map(|at| Constraint {
+            attribute: attribute.to_owned(),
+            predicate: Predicate::NotEqual(classes.types[at].clone()),
+            strength: Strength::Hard,
+        }));
+    }
+    let warnings = [
+        (nowhere, "have no speed on any machine at their size"),
+        (narrowed, "stay off a machine type on which only some of their placements have a speed"),
+        (
+            misplaced,
+            "were recorded where they have no speed, and run there as recorded unless --start empty moves them",
+        ),
+    ];
+    warnings
+        .into_iter()
+        .filter_map(|(first, text)| Some(format!("jobs such as {} {text}", first?)))
+        .collect()
+}

@@ -1,0 +1,104 @@
+//! `--speeds`, `--cpu-contention` and `--checkpoint-interval`: their tables, and what has no meaning beside them.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, bail, ensure};
+use replay::Options;
+use replay::speeds::Speeds;
+use scheduler::queue::DISCIPLINES;
+use sha2::{Digest, Sha256};
+use traces::internal::original_job;
+
+use super::Run;
+use super::choices::AfterEvictionName;
+use crate::args::AccountingName;
+use crate::work::Work;
+
+impl Run {
+    /// Whether the options let a task's run time depend on its place.
+    pub(super) fn has_speeds(&self) -> bool {
+        !self.speeds.is_empty() || self.cpu_contention
+    }
+
+    /// Reads the tables as one, with what there is to say about their files.
+    fn speed_table(&self) -> anyhow::Result<(Speeds, Vec<String>)> {
+        let (mut rows, mut notes) = (BTreeMap::new(), Vec::new());
+        for path in &self.speeds {
+            notes.extend(traces::speeds::read(path, &mut rows).context("--speeds")?);
+        }
+        Ok((Speeds::new(rows)?, notes))
+    }
+
+    /// Returns a hash of what the tables say, if there are any.
+    pub(super) fn speeds_sha256(&self) -> anyhow::Result<Option<String>> {
+        let table = (!self.speeds.is_empty()).then(|| self.speed_table()).transpose()?;
+        Ok(table.map(|it| {
+            Sha256::digest(it.0.to_string()).iter().map(|byte| format!("{byte:02x}")).collect()
+        }))
+    }
+
+    pub(super) fn add_speeds(&self, mut work: Work) -> anyhow::Result<Work> {
+        if !self.speeds.is_empty() {
+            let (table, notes) = self.speed_table()?;
+            work.warnings.extend(notes);
+            work.set_speeds(table).context("--speeds")?;
+            work.recording.end_us = work.recording.end_us.min(self.until_us());
+        }
+        Ok(work)
+    }
+
+    pub(super) fn check_checkpoints(&self) -> anyhow::Result<()> {
+        let Some(interval) = self.checkpoint_interval else { return Ok(()) };
+        ensure!(
+            interval.micros() > 0 && self.after_eviction() == AfterEvictionName::Restart,
+            "--checkpoint-interval is above 0s, and does not go with --after-eviction continue, which loses no work"
+        );
+        Ok(())
+    }
+
+    /// Refuses what needs speeds without them, and what needs fixed run times with them.
+    pub(super) fn check_speeds(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
+        let (history, has_table) = (&work.recording, work.scenario.speeds.is_some());
+        ensure!(
+            !work.lacks_speeds(),
+            "{}: its work is in steps, which needs --speeds",
+            history.source
+        );
+        if let Some(place) = options.policy.hooks().and_then(|it| it.first_of(&["resize"])) {
+            let is_elastic = history.log.profiles.values().any(|it| it.task_counts.is_some());
+            ensure!(
+                has_table && is_elastic,
+                "{place} needs --speeds, and a table of jobs with `min_tasks` or `max_tasks`"
+            );
+        }
+        // `sjf` only ranks jobs, for which their work does as well.
+        let plans = DISCIPLINES
+            .iter()
+            .any(|it| it.name == self.queue() && it.reads_times && it.name != "sjf");
+        let has_limit =
+            |job| history.requested_us.get(&original_job(job)).is_some_and(|&us| us > 0);
+        let lacks_limits =
+            || !self.has_master_rules() && !history.lives.iter().all(|it| has_limit(it.key.job));
+        if plans && (has_table || self.cpu_contention) && (self.oracle || lacks_limits()) {
+            bail!(
+                "--queue {} would plan by true run times, which with speeds nobody knows beforehand: give every job a time \
+                 limit, without --oracle",
+                self.queue()
+            );
+        }
+        Ok(())
+    }
+
+    pub(super) fn contention_warning(&self, work: &Work) -> Option<&'static str> {
+        let is_modelled = self.reclaim.is_some() || self.autoscaling().is_some();
+        match work.recording.usage {
+            _ if !self.cpu_contention => None,
+            _ if self.accounting_name() == AccountingName::Limits && !is_modelled => Some(
+                "by limits no policy overcommits a machine, so --cpu-contention needs --usage-ratio or --reclaim to show",
+            ),
+            None if is_modelled => Some("the trace has no usage, so the demand for CPU is a model"),
+            None => Some("the trace has no usage, so every task demands its whole limit of CPU"),
+            Some(_) => None,
+        }
+    }
+}
