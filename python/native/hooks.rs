@@ -30,7 +30,9 @@ pub(crate) struct Methods {
     /// Name, file and line of each method.
     places: BTreeMap<String, String>,
     noise: Option<f64>,
-    timing: (Duration, Duration),
+    /// The period, and the costs of a migration and of a resize.
+    timing: (Duration, Duration, Duration),
+    at_events: bool,
 }
 
 /// One method.
@@ -98,6 +100,9 @@ impl Methods {
             exclude(&features[..1 + usize::from(plans)]).map_err(|it| bad_base(&it.to_string()))?;
             hooks = hooks.judged_by(Arc::clone(function) as _);
         }
+        if self.at_events {
+            hooks = hooks.at_events();
+        }
         judged.queue = base.queue;
         for name in self.places.keys() {
             let it = Method {
@@ -117,6 +122,14 @@ impl Methods {
                     it.pairs(view, &[])
                         .into_iter()
                         .map(|[id, row]| (columns::task(id), usize::try_from(row).ok()))
+                        .collect()
+                }),
+                "resize" => hooks.resize(self.timing.0, self.timing.2, move |view| {
+                    let sizes = it.pairs(view, &[]).into_iter();
+                    sizes
+                        .map(|[id, count]| {
+                            (columns::task(id), count.try_into().unwrap_or(u32::MAX))
+                        })
                         .collect()
                 }),
                 "schedule" => hooks.schedule(move |round, jobs| {

@@ -149,6 +149,32 @@ impl Lens {
         })
     }
 
+    /// Returns for each task, whose job has so many tasks, the speeds on these machines at a span.
+    fn speeds(
+        &self,
+        py: Python<'_>,
+        ids: PyReadonlyArray1<'_, i64>,
+        task_counts: PyReadonlyArray1<'_, i64>,
+        rows: PyReadonlyArray1<'_, i64>,
+        span: usize,
+    ) -> PyResult<Py<PyAny>> {
+        self.read(|view| {
+            let known = |&row: &i64| {
+                let at = usize::try_from(row).ok().filter(|&it| it < view.snapshot.machine_count());
+                at.ok_or_else(|| PyIndexError::new_err(format!("no machine has the row {row}")))
+            };
+            let rows: Vec<usize> = rows.as_array().iter().map(known).collect::<PyResult<_>>()?;
+            let speeds = tasks_of(view, &ids)?.into_iter().zip(task_counts.as_array()).flat_map(
+                |(task, &count)| {
+                    rows.iter().map(move |&row| {
+                        view.speeds_on(task, row, count.try_into().unwrap_or(0))[span]
+                    })
+                },
+            );
+            crate::machines::array(py, speeds.collect())
+        })
+    }
+
     fn size(&self, job: usize) -> PyResult<usize> {
         self.act(job, |round, job| round.tasks(job).len())
     }

@@ -11,6 +11,7 @@ use fauxmaster::replay::of_replay;
 use fauxmaster::work::Work;
 use pyo3::prelude::*;
 use replay::records::{JobRecord, TaskRecord};
+use replay::speeds::Speeds;
 use replay::{Options, Report, Watch};
 use traces::events::Happened;
 use traces::history::History;
@@ -46,6 +47,21 @@ impl Recording {
     #[getter]
     fn machine_count(&self) -> usize {
         self.0.recording.cell.machines.len()
+    }
+
+    /// Returns kind, machine type, size and span of each place that a job could have.
+    fn places(&self) -> PyResult<Vec<(String, String, u32, usize)>> {
+        let mut places = Vec::new();
+        let table = Speeds::of_function(&self.0.recording, |it| {
+            places.push((
+                it.kind.to_owned(),
+                it.machine_type.to_owned(),
+                it.size,
+                it.span as usize,
+            ));
+            1.0
+        });
+        table.map(|_| places).map_err(wrong)
     }
 }
 

@@ -30,7 +30,9 @@ def play(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(program("borgcfg").parent), prepend=os.pathsep)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     options = {"cluster": "1:cpu=1,ram=1Gi", "speed_up": 10, "runs": 1, "seeds": 1, "out": tmp_path / "out"}
-    return lambda *policies, **more: fm.fidelity(pa.table(JOBS), policies, port=free_port(), **options, **more)
+    return lambda *policies, **more: fm.fidelity(
+        pa.table(JOBS), policies, port=free_port(), **options, **more
+    )
 
 
 def test_both_sides_start_jobs_in_the_order_of_each_policy(play):

@@ -32,6 +32,7 @@ from ._policy import PolicyLike, by_class, plan, policies
 from ._refused import Refused
 from ._replay import Replay, replay
 from ._serve import serve
+from ._speeds import speeds
 from ._study import Study, gather, study
 from ._traces import jobs
 from ._view import BatchQueue, CellMachines, CellView, FinishedJobs, TaskEvents, Tasks
@@ -75,6 +76,7 @@ __all__ = [
     "policies",
     "replay",
     "serve",
+    "speeds",
     "study",
     "verify",
 ]

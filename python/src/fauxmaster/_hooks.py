@@ -25,6 +25,7 @@ _PARAMETERS = {
     "reserve": "running, cell",
     "peak": "cell",
     "timer": "cell",
+    "resize": "cell",
     "on_events": "events, cell",
 }
 
@@ -40,6 +41,7 @@ class Policy:
     - `reserve(running, cell)`: `(cpu, ram)`, with a reservation for each task.
     - `peak(cell)`: `(cpu, ram)`, with a predicted peak for each machine.
     - `timer(cell)`: `{id of a task: row of its new machine, or -1 to evict it}`.
+    - `resize(cell)`: `{id of a running task: number of tasks that its elastic job is to have}`.
     - `on_events(events, cell)`: hears of the `TaskEvents` since its last call, to keep state in `self`.
 
     `cell` is a `CellView`; `waiting` and `running` are `Tasks`, whose columns `task` and `queue` have too.
@@ -52,7 +54,11 @@ class Policy:
     noise: float = 0
     """The sigma of a seeded log-normal factor by which the oracle errs for each job."""
     every: float = 300
-    """Seconds between two calls of `timer`."""
+    """Seconds between two calls of `timer` and `resize`."""
+    at_events: bool = False
+    """Whether they are also called whenever tasks have arrived or ended, before the pass."""
+    resize_cost: float | None = None
+    """Seconds for which a resized job pauses. `resize` is a hook only if this is stated."""
     migration_cost: float | None = None
     """Seconds that a migration adds to a task's run time. A policy with a timer has to state it."""
 
@@ -86,11 +92,16 @@ class Bound:
         if "on_events" in self._methods and not _takes(self._methods["on_events"], "events, cell"):
             warnings.warn(f"{name}.on_events is not called: it needs (self, events, cell)", stacklevel=2)
             del self._methods["on_events"]
+        if "resize" in self._methods and policy.resize_cost is None:
+            warnings.warn(f"{name}.resize is not called: it needs resize_cost", stacklevel=2)
+            del self._methods["resize"]
         self.places = {hook: place_of(it, f"{name}.{hook}") for hook, it in self._methods.items()}
         self._check(policy, name, by_class)
         self.base = policy.base
         self.noise = float(policy.noise) if policy.oracle else None
-        self.timing = tuple(timedelta(seconds=float(it or 0)) for it in (policy.every, policy.migration_cost))
+        times = (policy.every, policy.migration_cost, "resize" in self._methods and policy.resize_cost)
+        self.timing = tuple(timedelta(seconds=float(it or 0)) for it in times)
+        self.at_events = bool(policy.at_events) and not callable(policy.at_events)
         self._choose: Any = self._methods.get("score") or self._methods.get("plan")
         self.judge = self._judge if self._choose and not by_class else self._choose
 
@@ -105,9 +116,9 @@ class Bound:
                 and callable(getattr(policy, other))
             ):
                 problem = f"{name}.{other} is no hook: call it {meant[0]}, or _{other} if it is a helper"
-                if meant[0] != "on_events":
+                if meant[0] not in ("on_events", "resize"):
                     raise TypeError(problem)
-                # Policies that are older than this hook may have such a helper.
+                # Policies that are older than these hooks may have such a helper.
                 warnings.warn(problem, stacklevel=2)
         for hook, method in self._methods.items():
             parameters = "task, machines" if by_class and hook == "score" else _PARAMETERS[hook]
@@ -119,7 +130,8 @@ class Bound:
             raise TypeError(f"{name}.base is {policy.base!r}: the name of a built-in policy is needed")
         if policy.noise and not policy.oracle:
             raise ValueError(f"{name}.noise needs `oracle = True`")
-        for setting in ["noise", "every", *(["migration_cost"] if "timer" in self._methods else [])]:
+        costs = {"timer": "migration_cost", "resize": "resize_cost"}
+        for setting in ["noise", "every", *(cost for hook, cost in costs.items() if hook in self._methods)]:
             value = getattr(policy, setting)
             if not (isinstance(value, Real) and 0 <= float(value) < 1e9):
                 raise ValueError(f"{name}.{setting} is {value!r}: a number of at least 0 is needed")
@@ -165,7 +177,9 @@ class Bound:
             case "peak":
                 return self._amounts(hook, method(cell), len(cell.machines))
             case "timer":
-                return self._moves(method(cell))
+                return self._by_task(hook, method(cell), -1, "row of a machine, or -1")
+            case "resize":
+                return self._by_task(hook, method(cell), 0, "number of tasks of its job")
             case "schedule":
                 if method(BatchQueue(tasks, cell), cell) is not None:
                     raise ValueError(f"{self.places[hook]} returned something: it acts by queue.start(job)")
@@ -186,10 +200,10 @@ class Bound:
         both = [np.full(count, np.nan) if it is None else self._numbers(hook, it, count) for it in answer]
         return np.column_stack(both).ravel()
 
-    def _moves(self, answer: Any) -> np.ndarray:
-        moves = {} if answer is None else answer
-        if isinstance(moves, dict):
-            flat = [it for move in moves.items() for it in move]
-            if all(isinstance(it, int | np.integer) and it >= -1 for it in flat):
+    def _by_task(self, hook: str, answer: Any, least: int, meaning: str) -> np.ndarray:
+        numbers = {} if answer is None else answer
+        if isinstance(numbers, dict):
+            flat = [it for pair in numbers.items() for it in pair]
+            if all(isinstance(it, int | np.integer) and it >= least for it in flat):
                 return np.array(flat, np.int64)
-        raise ValueError(f"{self.places['timer']} has to return {{id of a task: row of a machine, or -1}}")
+        raise ValueError(f"{self.places[hook]} has to return {{id of a task: {meaning}}}")

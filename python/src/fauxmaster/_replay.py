@@ -10,7 +10,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from . import _native, _tables
+from . import _native, _speeds, _tables
 from ._options import named_in_python, written
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
@@ -87,6 +87,7 @@ def replay(
     records: bool = True,
     cluster: Cluster = None,
     columns: Columns = None,
+    speeds: Any = None,
     **options: str | float | bool | list[str],
 ) -> Replay:
     """Replay a trace in a discrete-event simulation: tasks arrive, run, end, are evicted and come back.
@@ -97,6 +98,7 @@ def replay(
     but `accounting` is `reclaimed` for Google's traces and wherever a ratio is given.
     `policy` may also be `NAME+optimizer`, or `recorded` for the trace's own scheduler.
     `records=False` saves the memory of `jobs`, `tasks` and `events`.
+    `speeds` is a file, a table or a function as in `help(fauxmaster.speeds)`, or a list of these.
 
     `options` are those of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`, `drain`,
     `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
@@ -106,8 +108,12 @@ def replay(
 
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """
+    name = named(trace, cluster=cluster, columns=columns)
+    models = [] if speeds is None else speeds if isinstance(speeds, list) else [speeds]
+    reading: dict[str, Any] = {"until": until, "lenient": lenient, **options}
     arguments = written(
-        trace=named(trace, cluster=cluster, columns=columns),
+        trace=name,
+        speeds=[_speeds.speeds(it, name, **reading) for it in models],
         until=until,
         accounting=accounting,
         usage_ratio=usage_ratio,

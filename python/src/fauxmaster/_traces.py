@@ -24,7 +24,8 @@ def jobs(table: Any, machines: Any = None, *, cluster: Cluster = None, columns: 
     `columns` names those that are not recognised: `{"submit": "timestamp", "ram": "mem:GiB"}`.
     The name stands for temporary files, which last as long as this process.
     """
-    paths = [_saved(it) for it in (machines, table) if it is not None]
+    expected = "the name of a trace, such as 'google-2011-4h', or a table of jobs"
+    paths = [saved(it, expected) for it in (machines, table) if it is not None]
     return named("jobs:" + ",".join(paths), cluster=cluster, columns=columns)
 
 
@@ -54,7 +55,8 @@ def _unmixed(frame: Any) -> Any:
     return frame
 
 
-def _saved(table: Any) -> str:
+def saved(table: Any, expected: str) -> str:
+    """Write a table to a temporary file, and return its path."""
     if hasattr(table, "to_arrow"):
         table = table.to_arrow()
     elif type(table).__module__.partition(".")[0] == "pandas":
@@ -62,9 +64,7 @@ def _saved(table: Any) -> str:
     elif hasattr(table, "__arrow_c_stream__"):
         table = pa.table(table)
     if not isinstance(table, pa.Table):
-        raise TypeError(
-            f"expected the name of a trace, such as 'google-2011-4h', or a table of jobs, not {table!r}"
-        )
+        raise TypeError(f"expected {expected}, not {table!r}")
     sink = pa.BufferOutputStream()
     pq.write_table(table, sink)
     data = sink.getvalue()

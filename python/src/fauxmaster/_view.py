@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import Any, Self
 
 import numpy as np
+from numpy.typing import ArrayLike
 
 from . import _native
 
@@ -64,6 +65,11 @@ class Tasks(_Table):
     priority = _Column("Priority, 0 to 450; larger is more important.")
     band = _Column("free, batch, mid, production or monitoring.")
     tasks_in_job = _Column("Size of the job in the trace, with tasks that are still to come.")
+    min_tasks = _Column("Least number of tasks of an elastic job; else `tasks_in_job`.")
+    tasks_now = _Column("Its present number.")
+    max_tasks = _Column("Its greatest number.")
+    kind = _Column("Kind of the job, as a table of speeds names it; empty if it has none.")
+    speed = _Column("Present speed, with neighbours and its share of the CPU; 0 while it waits.")
     pinned = _Column("Whether the task is tied to its machine.")
     cpu = _Column("CPU that the task is charged: its limit or its reservation.")
     ram = _Column("RAM that it is charged.")
@@ -83,6 +89,21 @@ class Tasks(_Table):
     def id(self) -> np.ndarray:
         """Names the task in the answer of a timer. Across calls, `job` and `index` identify it."""
         return self._rows
+
+    def speed_on(self, rows: ArrayLike, tasks: ArrayLike | None = None, spread: int = 0) -> np.ndarray:
+        """Return a row for each task, with the speed of its job alone on each of these `machines.row`.
+
+        `tasks` is another size for all jobs, or one for each; outside of a job's bounds the speed is 0.
+        `spread` is 1 for a gang on several machines of that type, and 2 in several racks.
+        """
+        if spread not in (0, 1, 2):
+            raise ValueError(f"spread is {spread!r}: 0, 1 or 2 is needed")
+        counts = np.broadcast_to(self.tasks_now if tasks is None else tasks, len(self))
+        rows = np.atleast_1d(rows)
+        if any(it.size and it.dtype.kind not in "iu" for it in (counts, rows)) or rows.ndim > 1:
+            raise TypeError("speed_on takes whole numbers: the `row` of machines, and numbers of tasks")
+        speeds = self._lens.speeds(self._rows, counts.astype(np.int64), rows.astype(np.int64), int(spread))
+        return speeds.reshape(len(self), len(rows))
 
     def cpu_usage(self, seconds: float) -> np.ndarray:
         """Return a row for each task, with a column for each complete five minutes of the last `seconds`.
@@ -144,6 +165,7 @@ class CellMachines(_Table):
     _kind = "machines"
     row = _Column("Number of the machine, as in `tasks.machine` and the `machines.row` of a score.")
     name = _Column("Its name in the trace.")
+    type = _Column("Its type, as a table of speeds names it; empty if it has none.")
     up = _Column("Whether it takes tasks now.")
     tasks = _Column("Number of tasks on it.")
     cpu = _Column("Capacity in cores.")
@@ -263,6 +285,11 @@ class Joined:
             return getattr(self._native, name)
         column = getattr(self._tasks, name)
         return column if isinstance(self._native, _native.Queue) or callable(column) else column[0].item()
+
+    def speed_on(self, rows: ArrayLike, tasks: ArrayLike | None = None, spread: int = 0) -> np.ndarray:
+        """Return the same as `Tasks.speed_on`, and for a single task its row."""
+        speeds = self._tasks.speed_on(rows, tasks, spread)
+        return speeds if isinstance(self._native, _native.Queue) else np.asarray(speeds[0])
 
     def __dir__(self) -> list[str]:
         return sorted({*dir(self._native), *dir(self._tasks)})

@@ -1,0 +1,21 @@
+# Run it beside the folder `bitbrains-small` of OpenDC's test resources: a month of 50 virtual machines with 194 cores.
+#   experiments run overcommit.yaml --out out/overcommit
+title: What overcommitment costs in run time
+run: replay
+options:
+  trace: opendc:bitbrains-small
+  columns: ram=mem_capacity:KiB
+  cluster: "${machines}:cpu=32,ram=1Ti"
+  accounting: right-sized
+  usage-ratio: cpu=0.25,ram=1 # up to four virtual cores on a real one
+  cpu-contention: true
+vary:
+  machines: [2, 3, 4, 6]
+  policy: [best-fit, borg-hybrid, kube-default, random-fit]
+baseline: { policy: kube-default }
+seeds: 10
+metrics: [placement_slowdown, empty_machines, cpu_waiting]
+labels: { machines: Machines of 32 cores }
+figures:
+  - { name: slowdown, x: machines, metric: placement_slowdown, caption: Run time over that with all the CPU that a task demands. }
+  - { name: empty, x: machines, metric: empty_machines, caption: What packing gains for it. }
