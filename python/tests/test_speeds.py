@@ -53,8 +53,11 @@ def test_two_jobs_on_a_gpu_have_the_speed_of_gavels_pair(shared):
     assert replay.jobs["finish_time"].to_pylist() == pytest.approx([1000 / pair["steps_per_s"]] * 2)
 
 
-JOB = pa.table({"submit": [0], "kind": ["x"], "steps": [1000], "max_tasks": [2]})
-CLUSTER = ["1:cpu=2,type=old", "1:cpu=2,type=new"]
+JOB = fm.jobs(
+    pa.table({"submit": [0], "kind": ["x"], "steps": [1000]}),
+    cluster=["1:cpu=2,type=old", "1:cpu=2,type=new"],
+    columns="max-tasks=2",
+)
 
 
 def linear(kind, machine_type, size, spread):
@@ -81,7 +84,7 @@ def test_a_hook_sees_the_speeds_of_a_function_and_moves_and_resizes():
             return {cell.running.id[0]: 2} if cell.now == 200 else None
 
     # 100 steps on the old machine, 320 on the new one, and 580 with two tasks from 210 s on.
-    assert fm.replay(JOB, Mine, cluster=CLUSTER, speeds=linear).jobs["finish_time"].to_pylist() == [282.5]
+    assert fm.replay(JOB, Mine, speeds=linear).jobs["finish_time"].to_pylist() == [282.5]
     assert seen == [["x", 1, 1, 1, 2], ["x", 4, 1, 1, 2]]
 
 
@@ -89,7 +92,7 @@ def test_a_table_in_memory_is_a_factor_of_a_study(tmp_path):
     tables = {f"times {it}": pa.table({"kind": ["x"], "machine_type": ["*"], "speed": [it]}) for it in (1, 4)}
     study = fm.study(
         run="replay",
-        options={"trace": fm.jobs(JOB, cluster=CLUSTER)},
+        options={"trace": JOB},
         vary={"model": {name: {"speeds": fm.speeds(it)} for name, it in tables.items()}},
         metrics=["makespan_s"],
         seeds=1,
@@ -106,12 +109,12 @@ def test_wrong_speeds_and_sizes_name_their_function():
             return {cell.running.id[0]: 3}
 
     with pytest.raises(ValueError, match=r"(?s)the speed nan.*test_speeds.py.*'kind': 'x'"):
-        fm.replay(JOB, cluster=CLUSTER, speeds=lambda *_: np.nan)
+        fm.replay(JOB, speeds=lambda *_: np.nan)
     with pytest.raises(ValueError, match=r"Greedy.resize .*its bounds are 1 and 2"):
-        fm.replay(JOB, Greedy, cluster=CLUSTER, speeds=linear)
+        fm.replay(JOB, Greedy, speeds=linear)
     Greedy.resize_cost = None
     with pytest.warns(UserWarning, match="needs resize_cost"):
-        fm.replay(JOB, Greedy, cluster=CLUSTER, speeds=linear)
+        fm.replay(JOB, Greedy, speeds=linear)
 
 
 @pytest.mark.parametrize("name", ["gpu_types", "elastic"])

@@ -106,6 +106,10 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
                         false => Err(error),
                     }
                 })?;
+                anyhow::ensure!(
+                    !work.lacks_speeds(),
+                    "{trace}: its work is in steps, and a description needs run times"
+                );
                 let any = Policy::by_name("best-fit")?;
                 let description = describe(work.stretches(false, None).as_mut(), any)?;
                 gpus = count_gpus(&work.recording.cell);

@@ -68,7 +68,7 @@ impl Run {
             let is_elastic = history.log.profiles.values().any(|it| it.task_counts.is_some());
             ensure!(
                 has_table && is_elastic,
-                "{place} needs --speeds, and a table of jobs with `min_tasks` or `max_tasks`"
+                "{place} needs --speeds, and elastic jobs: --columns min-tasks=…,max-tasks=…"
             );
         }
         // `sjf` only ranks jobs, for which their work does as well.

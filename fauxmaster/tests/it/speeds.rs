@@ -13,7 +13,10 @@ const SPEEDS: &str = "--speeds speeds.csv";
 
 /// Makes the three tables, each given as its lines with spaces between.
 fn site(machines: &str, jobs: &str, speeds: &str) -> Site {
-    let site = Site::new("jobs:@/machines.csv,@/jobs.csv");
+    let mut site = Site::new("jobs:@/machines.csv,@/jobs.csv");
+    if jobs.contains("min_tasks") {
+        site.trace += " --columns min-tasks=min_tasks,max-tasks=max_tasks";
+    }
     site.write("machines.csv", format!("name,count,cpu,gpu,type,rack {machines}").split(' '));
     site.write("jobs.csv", format!("id,kind,submit,{jobs}").split(' '));
     site.write("speeds.csv", format!("kind,machine_type,{speeds}").split(' '));
@@ -64,6 +67,18 @@ fn a_gang_has_the_speed_of_its_span_and_of_its_slowest_task() {
 }
 
 #[test]
+fn a_spread_gang_finds_its_rows_among_others() {
+    for rows in ["x,t,,machines,4,", "x,t,,no,4, *,*,,,1,", "x,*,2,,,8 *,*,,machines,,0.5"] {
+        let speeds = format!("size,spread,speed,factor {rows}");
+        assert_eq!(
+            ends(&site("m,2,1,0,t,", "duration,cpus a,x,0,400,2", &speeds), SPEEDS),
+            "100",
+            "{rows}"
+        );
+    }
+}
+
+#[test]
 fn a_gang_without_a_speed_across_racks_waits_for_one() {
     let jobs = "duration,tasks,gang a,y,0,50,1,false b,x,1,100,2,true";
     let site = site("m,2,1,0,t,r n,1,1,0,u,s", jobs, "spread,speed x,*,,1 x,*,racks,0 y,t,,1");
@@ -76,6 +91,7 @@ fn the_factors_of_neighbours_multiply_while_they_are_there() {
     let jobs = "duration a,x,0,100 b,y,20,100 c,y,40,40";
     assert_eq!(ends(&site("m,1,4,0,t,", jobs, "beside,factor x,*,y,0.5"), SPEEDS), "160 120 80");
     assert_eq!(ends(&site("m,1,4,0,t,", jobs, "beside,factor *,*,*,0"), SPEEDS), "100 200 240");
+    assert_eq!(ends(&site("m,1,4,0,t,", jobs, "beside,factor x,*,y,0"), SPEEDS), "100 200 140");
 }
 
 #[test]
@@ -175,6 +191,18 @@ fn a_resized_job_keeps_its_work_and_pauses_and_grows_only_into_room() {
     let (report, tasks) = replay("m,1,3,0,t,");
     assert_eq!((tasks.len(), tasks[0].finish_time), (2, Some(330.0)));
     assert!(report.warnings.iter().any(|it| it.contains("its new tasks do not all fit")));
+}
+
+#[test]
+fn a_resized_job_loses_the_time_of_the_tasks_that_it_had() {
+    let jobs =
+        "duration,cpus,tasks,min_tasks,max_tasks,priority a,x,0,500,1,2,1,4,0 b,x,150,10,4,1,,,200";
+    let site = site("m,1,4,0,t,", jobs, "speed x,t,1");
+    for (size, lost) in [(4, 400.0), (1, 250.0)] {
+        let options = format!("{} --after-eviction restart", absolute(&site));
+        let (_, tasks) = with_hooks(&site, &options, sizes(vec![size])).unwrap();
+        assert_eq!(tasks.iter().map(|it| it.lost_work).sum::<f64>(), lost);
+    }
 }
 
 #[test]

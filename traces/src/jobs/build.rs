@@ -325,6 +325,10 @@ fn log(
     };
     let profiles = kept.iter().map(|&at| (id(at), profile(&jobs.rows[leaders[at]])));
     log.profiles = BTreeMap::from_iter(profiles.filter(|it| it.1 != Profile::default())).into();
+    for &at in kept.iter().filter(|&&at| jobs.rows[at].kind != jobs.rows[leaders[at]].kind) {
+        let rows = "rows of another kind than their job's first, whose kind they get";
+        jobs.remark(examiner, FindingKind::ClippedValue, rows, &jobs.rows[at]);
+    }
     if !log.profiles.is_empty() {
         log.kinds = jobs.kinds.all.clone().into();
     }

@@ -52,8 +52,9 @@ pub(crate) const FIELDS: &[Field] = &[
     field("features", Kind::Text, "features constraints"),
     field("kind", Kind::Text, "kind model"),
     field("steps", Kind::Count, "steps"),
-    field("min-tasks", Kind::Count, "mintasks"),
-    field("max-tasks", Kind::Count, "maxtasks"),
+    // They make a job a gang, so a table that has always had such columns must ask for it.
+    field("min-tasks", Kind::Count, ""),
+    field("max-tasks", Kind::Count, ""),
 ];
 pub(super) const ID: usize = 0;
 pub(super) const SUBMIT: usize = 1;

@@ -80,6 +80,8 @@ impl Inferred {
         let ran: Vec<&JobRow> = jobs.rows.iter().filter(|it| it.run() != Run::Never).collect();
         if ran.is_empty() {
             return Err("has no job that ran".to_owned());
+        } else if ran.iter().any(|it| it.steps.is_some()) {
+            return Err("has work in steps, and no run times".to_owned());
         }
         let is_least = ran.iter().any(|it| it.start.is_some());
         if ran.iter().filter(|it| it.hosts > 0).count() * 10 >= ran.len() * 9 {

@@ -32,7 +32,7 @@ impl Field {
     /// Returns how likely a column holds the field, 0 being best, and the unit that its name states.
     fn matches(&self, column: &str) -> Option<(usize, Option<(&'static str, f64)>)> {
         let column = plain(column);
-        self.usual.split(' ').enumerate().find_map(|(rank, name)| {
+        self.usual.split_whitespace().enumerate().find_map(|(rank, name)| {
             match column.strip_prefix(name)? {
                 "" => Some((rank, None)),
                 unit => {

@@ -64,7 +64,17 @@ impl Speeds {
             plain.first().map(|it| format!("the table has no speed for {} of the kinds, such as {it:?}, so theirs is 1", plain.len())),
             unknown.first().map(|it| format!("the table has no speed on {} of the machine types, such as {it:?}, so its kinds do not run there", unknown.len())),
         ];
-        Ok(warnings.into_iter().flatten().filter(|_| !self.kinds.is_empty()).collect())
+        // A factor that never applies shows nowhere else.
+        let stray = rows.iter().filter(|it| it.is_factor).find_map(|it| {
+            let of_type = it.machine_type.as_ref().filter(|it| !classes.types.contains(it));
+            of_type.or(it.beside.iter().flatten().find(|it| !kinds.contains(it.as_str())))
+        });
+        let stray = stray.map(|it| {
+            format!(
+                "some factors are for a type or a neighbour that the trace lacks, such as {it:?}"
+            )
+        });
+        Ok(warnings.into_iter().flatten().filter(|_| !self.kinds.is_empty()).chain(stray).collect())
     }
 
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is checked")]
@@ -144,7 +154,7 @@ fn constrain(history: &mut History, classes: &Classes) -> Vec<String> {
         }));
     }
     let warnings = [
-        (nowhere, "have no speed on any machine at their size"),
+        (nowhere, "can use no machine type at their size"),
         (narrowed, "stay off a machine type on which only some of their placements have a speed"),
         (
             misplaced,

@@ -16,6 +16,8 @@ pub(crate) struct Classes {
     /// The names of the machine types, ascending, and the position there of each machine's.
     pub types: Vec<String>,
     pub type_of: Vec<usize>,
+    /// The most milli-GPUs and milli-cores that a machine of each type has.
+    largest: Vec<[u64; 2]>,
     has_racks: bool,
     /// The profile of each job, and the number of its first task.
     jobs: Vec<(Profile, usize)>,
@@ -62,12 +64,17 @@ impl Classes {
                 .iter()
                 .map(|it| types.partition_point(|name| **name < *it.machine_type()))
                 .collect(),
+            largest: vec![[0; 2]; types.len()],
             types,
             has_racks: machines.iter().any(|it| it.rack != machines[0].rack),
             jobs: Vec::with_capacity(jobs.len()),
             class_of: Vec::with_capacity(history.lives.len()),
             all: Vec::new(),
         };
+        for (machine, &of_type) in machines.iter().zip(&it.type_of) {
+            let has = [u64::from(machine.capacity.gpu_count) * 1000, machine.capacity.cpu.0];
+            it.largest[of_type] = [0, 1].map(|at| it.largest[of_type][at].max(has[at]));
+        }
         let mut known = BTreeMap::new();
         for (id, job) in (0..).map(JobId).zip(jobs.iter()) {
             let (profile, is_gang) = (history.profile(id), history.is_gang(id));
@@ -84,7 +91,8 @@ impl Classes {
                 }
                 let size = u32::try_from(milli[usize::from(milli[0] == 0)].div_ceil(1000))
                     .unwrap_or(u32::MAX);
-                let key = (profile.kind, size, is_fixed_gang || is_gang && position > 0);
+                let key =
+                    (profile.kind, size, is_fixed_gang || is_gang && position > 0, milli[0] > 0);
                 let class = *known.entry(key).or_insert_with(|| it.add_class(key, table));
                 it.class_of.push(class);
             }
@@ -94,7 +102,7 @@ impl Classes {
 
     fn add_class(
         &mut self,
-        (kind, size, is_gang): (u32, u32, bool),
+        (kind, size, is_gang, has_gpus): (u32, u32, bool, bool),
         table: Option<&Speeds>,
     ) -> u32 {
         let mut class = Class { kind, size, is_gang, speeds: Vec::new(), best: 0.0 };
@@ -103,6 +111,12 @@ impl Classes {
             table.map_or(1.0, |it| it.alone(self.place(&class, of_type, span.min(widest))))
         };
         class.speeds = (0..self.types.len()).map(|it| SPANS.map(|span| speed(it, span))).collect();
+        for (speeds, largest) in class.speeds.iter_mut().zip(&self.largest) {
+            // A gang that no machine holds needs no speed on one.
+            if speeds[0] == 0.0 && largest[usize::from(!has_gpus)].div_ceil(1000) < size.into() {
+                speeds[0] = speeds[1];
+            }
+        }
         let mut bests =
             (0..2).map(|span| class.speeds.iter().map(|it| it[span]).fold(0.0, f64::max));
         class.best = bests.find(|&it| it > 0.0).unwrap_or(1.0);

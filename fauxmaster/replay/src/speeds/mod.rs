@@ -71,6 +71,12 @@ impl fmt::Display for SpeedError {
 impl std::error::Error for SpeedError {}
 
 impl Place<'_> {
+    /// Returns the spans whose rows hold here, the best first: a gang in several racks is on several machines.
+    fn spans(&self) -> Vec<Option<Span>> {
+        let narrower = SPANS[1..].iter().rev().copied().filter(|&it| it < self.span);
+        [self.span].into_iter().chain(narrower).map(Some).collect()
+    }
+
     /// Returns the row for this place alone.
     #[must_use]
     pub fn row(&self) -> Row {
@@ -123,16 +129,20 @@ impl Speeds {
         self.kinds.contains(&None) || self.kinds.contains(&Some(kind.to_owned()))
     }
 
-    /// Returns the best row for a place among those that are like one of `patterns` otherwise, and whether it is a factor.
-    fn find(&self, place: Place<'_>, patterns: &mut [Row]) -> Option<(f64, bool)> {
-        let wider = SPANS[1..].iter().rev().filter(|&&it| it < place.span).copied().map(Some);
-        let spans: Vec<_> = [Some(place.span)].into_iter().chain(wider).chain([None]).collect();
+    /// Returns the best row for a place among those that are like one of `patterns` otherwise and have one of these spans, and
+    /// whether it is a factor.
+    fn find(
+        &self,
+        place: Place<'_>,
+        patterns: &mut [Row],
+        spans: &[Option<Span>],
+    ) -> Option<(f64, bool)> {
         for wildcards in 0..8 {
             for row in &mut *patterns {
                 row.kind = (wildcards & 4 == 0).then(|| place.kind.to_owned());
                 row.machine_type = (wildcards & 2 == 0).then(|| place.machine_type.to_owned());
                 row.size = (wildcards & 1 == 0).then_some(place.size);
-                for &span in &spans {
+                for &span in spans {
                     row.span = span;
                     if let Some(&number) = self.rows.get(row) {
                         return Some((number, row.is_factor));
@@ -146,15 +156,16 @@ impl Speeds {
     /// Returns the speed of a job without neighbours; 0 if it cannot run there.
     #[must_use]
     pub fn alone(&self, place: Place<'_>) -> f64 {
-        let number = |place, is_factor| {
+        let number = |is_factor, spans: &[Option<Span>]| {
             let mut pattern = Row::default();
             pattern.is_factor = is_factor;
-            self.find(place, &mut [pattern]).map(|it| it.0)
+            self.find(place, &mut [pattern], spans).map(|it| it.0)
         };
-        let speed =
-            number(place, false).or_else(|| number(Place { span: Span::Machine, ..place }, false));
-        speed.unwrap_or(if self.knows(place.kind) { 0.0 } else { 1.0 })
-            * number(place, true).unwrap_or(1.0)
+        let spans = place.spans();
+        let speed = number(false, &[&spans[..], &[None, Some(Span::Machine)]].concat());
+        let factor: f64 =
+            [number(true, &spans), number(true, &[None])].into_iter().flatten().product();
+        speed.unwrap_or(if self.knows(place.kind) { 0.0 } else { 1.0 }) * factor
     }
 
     /// Returns the factor by which a neighbour of some kind changes that speed.
@@ -179,8 +190,10 @@ impl Speeds {
                 row
             }));
         }
-        match (self.find(place, &mut patterns), self.alone(Place { span: Span::Machine, ..place }))
-        {
+        match (
+            self.find(place, &mut patterns, &[place.spans(), vec![None]].concat()),
+            self.alone(Place { span: Span::Machine, ..place }),
+        ) {
             (Some((factor, true)), _) => factor,
             (Some((speed, false)), alone) if alone > 0.0 => speed / alone,
             _ => 1.0,

@@ -55,8 +55,8 @@ pub(super) struct Pace {
     saved_us: i64,
     /// The part of the act's added time that has passed. It comes first, and no speed shortens it.
     paused_us: u64,
-    /// Running time and work since the last checkpoint, and that work as the metrics have it.
-    unsaved_us: [u64; 3],
+    /// Running time and work since the last checkpoint, and the two as the metrics count them for this task of an elastic job.
+    unsaved_us: [u64; 4],
 }
 
 impl Pacing {
@@ -127,19 +127,19 @@ impl Engine<'_, '_> {
         let ran_us = held_us.saturating_sub(added_us.saturating_sub(pace.paused_us));
         let (rate, [submitted, present]) = (pace.rate(), pace.task_counts.map(f64::from));
         let amounts =
-            |us: u64| [us, times(us, rate), times(us.min(warm_us), rate * submitted / present)];
+            |us: u64| [us, times(us, rate), us, times(us.min(warm_us), rate * submitted / present)];
         let done = amounts(ran_us);
         pace.paused_us += held_us - ran_us;
         pace.saved_us += done[1].cast_signed() - ran_us.cast_signed();
         pace.unsaved_us = match (self.scenario.checkpoint_every_us, pace.unsaved_us[0] + ran_us) {
             (Some(every_us), us) if us >= every_us.get() => amounts(us % every_us),
-            _ => [0, 1, 2].map(|at| pace.unsaved_us[at] + done[at]),
+            _ => [0, 1, 2, 3].map(|at| pace.unsaved_us[at] + done[at]),
         };
         let [held_us, ran_us] = [held_us, ran_us].map(|it| it.min(warm_us));
         let best_us = times(ran_us, rate / f64::from_bits(pace.rates[1]));
         self.note_task(
             number,
-            TaskEvent::Worked(Worked { held_us, ran_us, best_us, work_us: done[2] }),
+            TaskEvent::Worked(Worked { held_us, ran_us, best_us, work_us: done[3] }),
         );
     }
 
@@ -198,10 +198,13 @@ impl Engine<'_, '_> {
         if !loses {
             return 0;
         }
-        let [mut lost_us, work_us, counted_us] = std::mem::take(&mut pace.unsaved_us);
+        let [ran_us, work_us, mut lost_us, counted_us] = std::mem::take(&mut pace.unsaved_us);
         if self.scenario.checkpoint_every_us.is_some() {
-            progress.ran_us = progress.ran_us.saturating_sub(lost_us);
-            progress.saved_us -= work_us.cast_signed() - lost_us.cast_signed();
+            progress.ran_us = progress.ran_us.saturating_sub(ran_us);
+            progress.saved_us -= work_us.cast_signed() - ran_us.cast_signed();
+        } else if pacing.classes.profile(job).task_counts.is_some() {
+            progress.lose();
+            (progress.added_us, pace.paused_us) = (0, 0);
         } else {
             (lost_us, pace.paused_us) = (progress.lose(), 0);
         }

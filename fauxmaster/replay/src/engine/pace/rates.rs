@@ -16,8 +16,16 @@ use crate::what_if::original;
 /// A job's kind, size, machine type, span and whether it has GPUs; its neighbour's kind, and what they share.
 pub(super) type Pair = (u32, u32, usize, Span, bool, u32, Shared);
 
-/// The [fair level](cpu::fair_level) of each machine that was looked at in this instant.
-type Levels = BTreeMap<MachineId, f64>;
+/// What is known about the machines that were looked at in this instant.
+#[derive(Default)]
+struct Seen<'c> {
+    /// Their [fair levels](cpu::fair_level).
+    levels: BTreeMap<MachineId, f64>,
+    jobs: BTreeMap<MachineId, Vec<Neighbour<'c>>>,
+}
+
+/// A job's number in the trace, its class, and its GPU devices on a machine.
+type Neighbour<'c> = (u64, &'c Class, u16);
 
 /// Returns the rates of a [`Pace`](super::Pace). Only a recorded or pinned place can have no speed; it has the recorded one.
 pub(super) fn of(speed: f64, class: &Class, unit_speed: f64) -> [u64; 2] {
@@ -54,12 +62,13 @@ impl Engine<'_, '_> {
         let Some(pacing) = &mut self.pacing else { return };
         let (machines, mut gangs) =
             (std::mem::take(&mut pacing.machines), std::mem::take(&mut pacing.gangs));
-        let (classes, mut levels) = (Arc::clone(&pacing.classes), Levels::new());
+        let classes = Arc::clone(&pacing.classes);
+        let mut seen = Seen::default();
         for on in machines {
             for (id, number) in self.running_on(on).collect::<Vec<_>>() {
                 match self.history.is_gang(id.job) {
                     true => _ = gangs.insert(id.job),
-                    false => self.update_group(&[(number, on)], &classes, &mut levels),
+                    false => self.update_group(&[(number, on)], &classes, &mut seen),
                 }
             }
         }
@@ -71,7 +80,7 @@ impl Engine<'_, '_> {
                 Some((number, on))
             };
             let tasks: Vec<_> = self.numbers_of(job).filter_map(place).collect();
-            self.update_group(&tasks, &classes, &mut levels);
+            self.update_group(&tasks, &classes, &mut seen);
         }
     }
 
@@ -87,11 +96,11 @@ impl Engine<'_, '_> {
     }
 
     /// Sets the speed of tasks that run in step.
-    fn update_group(
+    fn update_group<'c>(
         &mut self,
         tasks: &[(TaskNumber, MachineId)],
-        classes: &Classes,
-        levels: &mut Levels,
+        classes: &'c Classes,
+        seen: &mut Seen<'c>,
     ) {
         let Some(&(first, home)) = tasks.first() else { return };
         let (id, rack) = (self.id(first), |on| &self.history.cell.machine(on).rack);
@@ -109,63 +118,78 @@ impl Engine<'_, '_> {
         for &(number, on) in tasks {
             let alone = Some(class.speeds[classes.type_of[on.index()]][span as usize])
                 .filter(|&it| it > 0.0);
-            let factor = self.neighbours_factor(number, on, (classes, class, span))
-                * self.cpu_factor(number, on, levels);
+            let factor = self.neighbours_factor(number, on, (classes, class, span), seen)
+                * self.cpu_factor(number, on, seen);
             slowest = slowest.min((alone.unwrap_or(unit_speed) * factor).max(f64::MIN_POSITIVE));
         }
         tasks.iter().for_each(|it| self.set_rates(it.0, of(slowest, class, unit_speed), counts));
     }
 
-    fn neighbours_factor(
+    fn jobs_on<'c>(&self, on: MachineId, classes: &'c Classes) -> Vec<Neighbour<'c>> {
+        let of = |(id, number): (TaskId, TaskNumber)| {
+            (
+                self.history.lives[number as usize].key.job,
+                classes.of(id, None),
+                self.devices_of(id).unwrap_or(0),
+            )
+        };
+        let mut jobs: Vec<_> = self.running_on(on).map(of).collect();
+        jobs.sort_unstable_by_key(|it| (it.0, it.1.size));
+        jobs.dedup_by(|next, kept| {
+            kept.2 |= if next.0 == kept.0 { next.2 } else { 0 };
+            next.0 == kept.0
+        });
+        jobs
+    }
+
+    fn neighbours_factor<'c>(
         &mut self,
         number: TaskNumber,
         on: MachineId,
-        (classes, class, span): (&Classes, &Class, Span),
+        (classes, class, span): (&'c Classes, &Class, Span),
+        seen: &mut Seen<'c>,
     ) -> f64 {
         let Some(table) = self.scenario.speeds.as_deref().filter(|it| it.has_neighbours()) else {
             return 1.0;
         };
-        let (own, key) = (self.devices_of(self.id(number)).unwrap_or(0), |it: TaskNumber| {
-            self.history.lives[it as usize].key.job
-        });
-        let others =
-            self.running_on(on).filter(|it| key(it.1) != key(number)).map(|(id, other)| {
-                let is_apart = own == 0 || self.devices_of(id).unwrap_or(0) & own == 0;
-                (key(other), is_apart, classes.profile(id.job).kind)
-            });
-        let mut others: Vec<_> = others.collect();
-        others.sort_unstable();
-        others.dedup_by_key(|it| it.0);
+        let (own, key) = (
+            self.devices_of(self.id(number)).unwrap_or(0),
+            self.history.lives[number as usize].key.job,
+        );
+        let jobs = seen.jobs.entry(on).or_insert_with(|| self.jobs_on(on, classes));
         let (Some(pacing), of_type) = (&mut self.pacing, classes.type_of[on.index()]) else {
             return 1.0;
         };
-        let factors = others.into_iter().map(|(other, is_apart, kind)| {
-            let shared = if is_apart { Shared::Machine } else { Shared::Gpu };
-            let known = pacing.pair_factors.entry((
-                class.kind,
-                class.size,
-                of_type,
-                span,
-                own > 0,
-                kind,
-                shared,
-            ));
-            let factor = *known.or_insert_with(|| {
+        let mut factor = |class: &Class, span, has_gpus, kind, shared| {
+            let known = pacing
+                .pair_factors
+                .entry((class.kind, class.size, of_type, span, has_gpus, kind, shared));
+            *known.or_insert_with(|| {
                 table.beside(
                     classes.place(class, of_type, span),
-                    own > 0,
+                    has_gpus,
                     classes.name(kind),
                     shared,
                 )
-            });
-            // Of two jobs that cannot run at once, only the later one stands still, so that there is no deadlock.
-            if factor == 0.0 && key(number) < other { 1.0 } else { factor }
+            })
+        };
+        let factors = jobs.iter().filter(|it| it.0 != key).map(|&(job, other, devices)| {
+            let (shared, has_gpus) =
+                (if devices & own == 0 { Shared::Machine } else { Shared::Gpu }, devices > 0);
+            match [
+                factor(class, span, own > 0, other.kind, shared),
+                factor(other, Span::Machine, has_gpus, class.kind, shared),
+            ] {
+                // Of two jobs that cannot run at once, only the later one stands still, so that there is no deadlock.
+                [0.0, _] | [_, 0.0] => f64::from(key < job),
+                [own, _] => own,
+            }
         });
         factors.product()
     }
 
     /// Returns the CPU that a task gets over what it demands.
-    fn cpu_factor(&self, number: TaskNumber, on: MachineId, levels: &mut Levels) -> f64 {
+    fn cpu_factor(&self, number: TaskNumber, on: MachineId, seen: &mut Seen<'_>) -> f64 {
         if !self.scenario.has_cpu_contention {
             return 1.0;
         }
@@ -173,7 +197,7 @@ impl Engine<'_, '_> {
             let task = &self.tasks[number as usize];
             (capped(demand, task.load.milli_cpu), cpu::weight(task.band, task.load.milli_cpu))
         };
-        let level = *levels.entry(on).or_insert_with(|| {
+        let level = *seen.levels.entry(on).or_insert_with(|| {
             let mut claims: Vec<_> =
                 self.running_on(on).map(|it| claim(it.1, self.cpu_demand(it.1))).collect();
             cpu::fair_level(self.history.cell.machine(on).capacity.cpu.0, &mut claims)

@@ -55,8 +55,10 @@ impl Engine<'_, '_> {
             self.take_away(number);
             self.tasks[number as usize].phase = Phase::Between;
             if let Some(pacing) = &mut self.pacing {
-                pacing.paces[all[0] as usize].unsaved_us[2] +=
-                    pacing.paces[number as usize].unsaved_us[2];
+                for at in [2, 3] {
+                    pacing.paces[all[0] as usize].unsaved_us[at] +=
+                        pacing.paces[number as usize].unsaved_us[at];
+                }
             }
         }
         for it in plan {
@@ -80,7 +82,7 @@ impl Engine<'_, '_> {
             .map(|it| lead.progress.work_us(&self.history.lives[it as usize], acts).unwrap_or(0));
         let (task, pace) = (&mut self.tasks[number as usize], pacing.paces[first as usize]);
         pacing.paces[number as usize] =
-            Pace { unsaved_us: [pace.unsaved_us[0], pace.unsaved_us[1], 0], ..pace };
+            Pace { unsaved_us: [pace.unsaved_us[0], pace.unsaved_us[1], 0, 0], ..pace };
         let mut progress: Progress = lead.progress;
         progress.run(self.now_us - since);
         progress.saved_us = pace.saved_us + own_us.cast_signed() - lead_us.cast_signed();
