@@ -9,6 +9,7 @@
 //! - `cell`: [`Cell`], the vectors of machines, users, jobs and alloc sets.
 //! - `id`: dense ids, which are positions in these vectors.
 //! - `machine`: capacity, attributes, failure domains and installed packages of a machine.
+//! - [`cost`]: its price, boot delay and power.
 //! - `job`: jobs and their tasks. An alloc set is a [`Job`] of another [`JobKind`]; its allocs are
 //!   its tasks.
 //! - `constraint`: requirements on a machine's attributes, hard or soft.
@@ -42,6 +43,7 @@ pub mod borglet;
 mod cell;
 mod constraint;
 pub mod container;
+pub mod cost;
 mod cow;
 pub mod directory;
 pub mod file;

@@ -49,6 +49,9 @@ pub struct BatchLog {
     /// The profiles of the jobs that have one.
     #[serde(default)]
     pub profiles: Arc<BTreeMap<u64, Profile>>,
+    /// Microseconds from 1970 to the 0 of the trace's clock; 0 if it has no dates.
+    #[serde(default)]
+    pub origin_us: u64,
 }
 
 /// How a job of a live cell queues.

@@ -12,6 +12,7 @@
 //!
 //! - `format`, `formats`: the list of formats, and those that are presets of `jobs`.
 //! - `jobs`: any table of jobs. `records` reads its rows from CSV, JSON or Parquet.
+//! - [`speeds`], [`catalogue`], [`series`]: tables beside a trace.
 //! - `batch_log`: recorded starts and accounts of such jobs. `slurm_conf`: their scheduler's settings and nodes.
 //! - `google_2011`, `google_2019`, `openb`, `swf`, `alibaba_2017`, `cell_folder`, `manifests`: other readers.
 //! - `scaled`, `part`: traces that are made of others. `timeline` cuts windows and moments out of a history.
@@ -28,6 +29,7 @@
 mod alibaba_2017;
 mod batch_log;
 mod cache;
+pub mod catalogue;
 mod cell_folder;
 mod doctor;
 mod error;
@@ -51,6 +53,7 @@ mod records;
 mod rules;
 pub mod sample;
 mod scaled;
+pub mod series;
 mod slurm_conf;
 mod source;
 pub mod speeds;
@@ -199,6 +202,9 @@ fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
             named.error("--from and --for are for replays; --at chooses the moment to pack")
         );
     }
+    if named.reading.catalogue.is_some() {
+        return Err(named.error("--catalogue is an option of replays and of `optimizer compact`"));
+    }
     if let Some(at) = &named.reading.at {
         return moment(whole_history(&named, options, HistoryOptions::default())?, at);
     }
@@ -326,6 +332,38 @@ fn read_history(
     of: HistoryOptions,
     pools: bool,
 ) -> Result<History, TraceError> {
+    let (name, mut reading) = Reading::split(source);
+    // A pool has no machines that could cost anything, and power follows usage.
+    let has = |key| {
+        reading.catalogue.is_some()
+            || reading.cluster.iter().any(|it| it.replace(' ', "").contains(key))
+    };
+    let pools = pools && !["price=", "peak=", "max="].into_iter().any(has);
+    let of = HistoryOptions { reads_usage: of.reads_usage || has("peak="), ..of };
+    let Some(path) = reading.catalogue.take() else {
+        return read_window(source, options, of, pools);
+    };
+    let (catalogue, named) = (catalogue::Catalogue::read(&path)?, recognise(source)?);
+    let mut history;
+    if Format::of(&Source::new(&named)).is_ok_and(|it| it.takes[0])
+        && part::Wish::read(&named).is_none()
+    {
+        history = read_window(source, options, of, pools)?;
+    } else {
+        history = read_window(&reading.join(name), options, of, pools)?;
+        catalogue.replace_machines(&mut history).map_err(|it| Source::new(source).error(it))?;
+        history.source = named;
+    }
+    catalogue.sign(&mut history);
+    Ok(history)
+}
+
+fn read_window(
+    source: &str,
+    options: ReadOptions,
+    of: HistoryOptions,
+    pools: bool,
+) -> Result<History, TraceError> {
     let (given, source) = (source, &*recognise(source)?);
     if let Some(part) = part::Wish::read(source) {
         return history_of_part(source, part?, options, of);
@@ -400,6 +438,7 @@ fn whole_history(
         let mut reader = Reader::new(source, options, of);
         let slurm = slurm_conf::read(&mut reader)?;
         let mut history = read(&mut reader)?;
+        catalogue::keep_spare_out(&mut history);
         slurm_conf::tell_unused_nodes(&mut reader);
         // The workload of `--events` brings the settings that it was written with.
         history.log.slurm = slurm.map(Into::into).or(history.log.slurm);
@@ -465,7 +504,8 @@ pub fn traits(source: &str) -> Traits {
         is_job_table: Format::of(&named).is_ok_and(|it| it.is_job_table),
         is_job_log: Format::of(&named).is_ok_and(Format::is_log),
         has_decisions: (is_google_2011 || named.format == "google-2019")
-            && named.reading.from.is_none(),
+            && named.reading.from.is_none()
+            && named.reading.catalogue.is_none(),
         has_workload_file: false,
     }
 }

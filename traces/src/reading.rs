@@ -17,6 +17,8 @@ pub struct Reading {
     pub columns: Vec<String>,
     /// The file with the settings and the nodes of a Slurm cluster.
     pub slurm_conf: Option<String>,
+    /// The file with the machine types that can be rented.
+    pub catalogue: Option<String>,
     /// Beginning of the window.
     pub from: Option<String>,
     /// Length of the window: `--for`.
@@ -29,10 +31,22 @@ pub struct Reading {
     pub(crate) pools: bool,
 }
 
-const OPTIONS: [&str; 7] =
-    [" --cluster ", " --columns ", " --slurm-conf ", " --from ", " --for ", " --at ", " --tables"];
+const OPTIONS: [&str; 8] = [
+    " --cluster ",
+    " --columns ",
+    " --slurm-conf ",
+    " --catalogue ",
+    " --from ",
+    " --for ",
+    " --at ",
+    " --tables",
+];
 
 impl Reading {
+    pub(crate) const fn states_machines(&self) -> bool {
+        !self.cluster.is_empty() || self.catalogue.is_some()
+    }
+
     /// Splits a source into the trace's own name and its options.
     #[must_use]
     pub fn split(source: &str) -> (&str, Self) {
@@ -44,6 +58,7 @@ impl Reading {
                 "--cluster" => reading.cluster.insert(0, value),
                 "--columns" => reading.columns.insert(0, value),
                 "--slurm-conf" => _ = reading.slurm_conf.get_or_insert(value),
+                "--catalogue" => _ = reading.catalogue.get_or_insert(value),
                 "--from" => _ = reading.from.get_or_insert(value),
                 "--for" => _ = reading.length.get_or_insert(value),
                 "--at" => _ = reading.at.get_or_insert(value),
@@ -58,11 +73,13 @@ impl Reading {
     /// Returns a source with these options after it.
     #[must_use]
     pub fn join(&self, source: &str) -> String {
-        let Self { cluster, columns, slurm_conf, from, length, at, tables, pools: _ } = self;
+        let Self { cluster, columns, slurm_conf, catalogue, from, length, at, tables, pools: _ } =
+            self;
         let values = [
             &cluster[..],
             columns,
             slurm_conf.as_slice(),
+            catalogue.as_slice(),
             from.as_slice(),
             length.as_slice(),
             at.as_slice(),
@@ -71,7 +88,7 @@ impl Reading {
         for (option, values) in OPTIONS.iter().zip(values) {
             values.iter().for_each(|value| _ = write!(joined, "{option}{value}"));
         }
-        joined + if *tables { OPTIONS[6] } else { "" }
+        joined + if *tables { OPTIONS[7] } else { "" }
     }
 
     /// Returns a value of `--from` or `--at` on the clock of a trace that begins at `begin_us`; `None` if it is no time.

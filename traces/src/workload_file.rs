@@ -121,6 +121,8 @@ struct Stored {
     dependencies: BTreeMap<u64, Vec<u64>>,
     requested_us: BTreeMap<u64, u64>,
     usage: Option<Vec<StoredUsage>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    fragments: BTreeMap<u64, Vec<(u64, u64)>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     log: Option<BatchLog>,
 }
@@ -267,6 +269,7 @@ impl Stored {
             dependencies: history.dependencies.clone(),
             requested_us: (*history.requested_us).clone(),
             log: Some(history.log.clone()).filter(|it| *it != BatchLog::default()),
+            fragments: history.usage.as_ref().map(|it| it.fragments.clone()).unwrap_or_default(),
             usage: history.usage.as_ref().map(|it| {
                 it.parts().map(|(at, key, used)| (at, key.job, key.index, used)).collect()
             }),
@@ -385,7 +388,7 @@ impl Stored {
             families: families.collect::<Option<_>>()?,
             absent: self.absent.into_iter().map(machine).collect::<Option<_>>()?,
             kinship,
-            usage: usage.map(|it| Usage::of_parts(it).into()),
+            usage: usage.map(|it| Usage::of_parts(it).with_fragments(self.fragments).into()),
             gangs: false,
             nodes: Default::default(),
             decisions: Default::default(),

@@ -33,7 +33,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let (table, path) = reader.source.machines_and_jobs()?;
     let jobs = Jobs::read(reader, &path, &PRESET)?;
     let machines = match table {
-        Some(path) if reader.source.reading.cluster.is_empty() => {
+        Some(path) if !reader.source.reading.states_machines() => {
             let file = reader.read(&path)?;
             match by_day(reader, &file, &jobs)? {
                 Some(machines) => machines,

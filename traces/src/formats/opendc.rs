@@ -50,7 +50,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let tasks = reader.read(&find_table(&folder, "tasks")?.ok_or_else(missing)?)?;
     let jobs = Jobs::of(reader, &tasks, &PRESET)?;
     let machines = match topology {
-        Some(path) if source.reading.cluster.is_empty() => hosts(reader, &path)?,
+        Some(path) if !source.reading.states_machines() => hosts(reader, &path)?,
         topology => jobs::machines_of(reader, topology.as_deref(), &jobs, &PRESET)?,
     };
     let most = machines.iter().map(|it| it.capacity.ram.0).max().filter(|&it| it > 0);
@@ -60,8 +60,9 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         let problem = "in MiB it is more than any machine has; state the unit, as in --columns ram=mem_capacity:KiB";
         return Err(jobs.place(job).field("mem_capacity", problem));
     }
+    let has_power = machines.iter().any(|it| it.terms().power.is_some());
     let usage = match find_table(&folder, "fragments")?.filter(|_| reader.options.reads_usage) {
-        Some(path) => Some(usage(reader, &tasks, &path, &jobs)?.into()),
+        Some(path) => Some(usage(reader, &tasks, &path, &jobs, has_power)?.into()),
         None => None,
     };
     Ok(History { usage, ..jobs::build(reader, machines, jobs)? })
@@ -95,6 +96,7 @@ fn usage(
     tasks: &InputFile,
     path: &Path,
     jobs: &Jobs,
+    keeps_fragments: bool,
 ) -> Result<Usage, TraceError> {
     let origin_us = jobs::origin_us(jobs);
     // Never iterated: each task's position, the end of its fragments so far, and its milli-CPU for one MHz.
@@ -109,9 +111,16 @@ fn usage(
     // Milli-CPU times microseconds, and microseconds.
     let mut sums: BTreeMap<(usize, u64), (f64, f64)> = BTreeMap::new();
     let (fragments, until_us) = (reader.read(path)?, reader.options.until_us);
+    let mut kept: Vec<Vec<(u64, u64)>> = vec![Vec::new(); jobs.rows.len()];
     rows(reader, &fragments, ["duration", "cpu_usage"], |id, [ms, mhz]| {
         let (at, now_us, milli_each) = known.get_mut(id).ok_or("is not among the tasks")?;
         let end_us = now_us.saturating_add(rounded(ms * 1e3).unsigned_abs());
+        if keeps_fragments && *now_us < until_us {
+            let (own, used) = (&mut kept[*at], rounded(mhz * *milli_each * 1e3).unsigned_abs());
+            own.pop();
+            own.extend(own.last().is_none_or(|it| it.1 != used).then_some((*now_us, used)));
+            own.push((end_us, 0));
+        }
         while *now_us < end_us.min(until_us) {
             let window = *now_us / USAGE_WINDOW_US;
             let next_us = end_us.min((window + 1) * USAGE_WINDOW_US);
@@ -124,10 +133,12 @@ fn usage(
         }
         Ok(())
     })?;
+    let kept = (1..).zip(kept).filter(|it| !it.1.is_empty());
     Ok(Usage::of_windows(sums.into_iter().map(|((at, window), (sum, us))| {
         let used = [rounded(sum / us).unsigned_abs(), jobs.rows[at].ram.unwrap_or(0)];
         (window, TaskKey { job: at as u64 + 1, index: 0 }, used)
-    })))
+    }))
+    .with_fragments(kept.collect()))
 }
 
 #[derive(Deserialize)]

@@ -54,7 +54,12 @@ pub struct Usage {
     windows: BTreeMap<u64, Vec<(TaskKey, [u32; 2])>>,
     /// The mean of each task over its windows.
     means: BTreeMap<TaskKey, [u32; 2]>,
+    pub(crate) fragments: Fragments,
 }
+
+/// Readings that are finer than windows, which a power that is not linear needs: for each job, the times from which it uses so
+/// many micro-cores, and then its end.
+pub(crate) type Fragments = BTreeMap<u64, Vec<(u64, u64)>>;
 
 /// A row of the table.
 struct Measured {
@@ -165,6 +170,22 @@ impl Usage {
         };
         usage.means = sums.into_iter().map(mean).collect();
         usage
+    }
+
+    pub(crate) fn with_fragments(self, fragments: Fragments) -> Self {
+        Self { fragments, ..self }
+    }
+
+    /// Returns the cores of [`Usage::of`], by the finest readings that there are, and the time up to which they hold.
+    #[must_use]
+    pub fn cores(&self, task: TaskKey, time: TimeUs) -> Option<(f64, TimeUs)> {
+        let own = self.fragments.get(&task.job).map_or(&[][..], Vec::as_slice);
+        match own.partition_point(|it| it.0 <= time) {
+            next if (1..own.len()).contains(&next) => {
+                Some((own[next - 1].1 as f64 / 1e6, own[next].0))
+            }
+            _ => Some((self.of(task, time)?[0] as f64 / 1e3, (time / WINDOW_US + 1) * WINDOW_US)),
+        }
     }
 
     /// Returns the number of tasks in the table.

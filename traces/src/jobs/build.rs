@@ -18,7 +18,7 @@ use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_ali
 pub(super) const DAY_US: u64 = 86_400_000_000;
 
 /// Times from this on are dates: it is in 1985, and no trace lasts fifteen years.
-pub(super) const DATE_US_MIN: u64 = 500_000_000_000_000;
+pub(crate) const DATE_US_MIN: u64 = 500_000_000_000_000;
 
 /// What the machines have.
 #[derive(Clone, Copy)]
@@ -313,6 +313,7 @@ fn log(
     examiner: &mut Examiner,
 ) -> BatchLog {
     let (mut log, id) = (BatchLog::default(), |at: usize| leaders[at] as u64 + 1);
+    log.origin_us = origin_us;
     if jobs.accounts.all.len() > 1 {
         log.accounts = jobs.accounts.all.clone().into();
         log.account_of =

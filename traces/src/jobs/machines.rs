@@ -8,9 +8,11 @@ use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
 
 use super::features;
 use super::mapping::{Field, Mapping, is_known};
+use super::offer::{self, Offer, add_spare};
 use super::preset::Preset;
 use super::read::choices;
 use super::units::Kind;
+use crate::catalogue::Catalogue;
 use crate::doctor::FindingKind;
 use crate::error::TraceError;
 use crate::format::Reader;
@@ -29,7 +31,7 @@ const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
     Field { name, kind, usual }
 }
 
-pub(super) const FIELDS: &[Field] = &[
+pub(crate) const FIELDS: &[Field] = &[
     field(
         "machine.name",
         Kind::Text,
@@ -48,7 +50,13 @@ pub(super) const FIELDS: &[Field] = &[
     field("machine.rack", Kind::Text, "rack"),
     field("machine.gres", Kind::Text, "gres"),
     field("machine.features", Kind::Text, "features feature availfeatures availablefeatures"),
-    field("machine.type", Kind::Text, "machinetype type gputype"),
+    field("machine.type", Kind::Text, "machinetype type instancetype gputype"),
+    field("machine.price", Kind::Text, "price priceperhour hourlyprice"),
+    field("machine.boot", Kind::Text, "boot boots bootdelay"),
+    field("machine.idle", Kind::Text, "idlepower idlew idlewatts idle"),
+    field("machine.peak", Kind::Text, "peakpower peakw peakwatts peak"),
+    field("machine.spot", Kind::Text, "spot"),
+    field("machine.max", Kind::Text, "max maxcount"),
 ];
 const NAME: usize = 0;
 const CPU: usize = 1;
@@ -61,8 +69,10 @@ const RACK: usize = 7;
 const GRES: usize = 8;
 const FEATURES: usize = 9;
 const TYPE: usize = 10;
+/// The first of [`offer::KEYS`].
+const TERMS: usize = 11;
 
-fn set_type(machine: &mut Machine, name: &str) {
+pub(crate) fn set_type(machine: &mut Machine, name: &str) {
     machine.attributes.insert(Machine::TYPE_ATTRIBUTES[0].to_owned(), name.to_owned());
 }
 
@@ -154,7 +164,7 @@ pub(crate) fn missing(source: &Source<'_>) -> TraceError {
     source.error("it has no machines: state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8")
 }
 
-fn gpu_count(count: u64) -> Result<u32, String> {
+pub(crate) fn gpu_count(count: u64) -> Result<u32, String> {
     let count = u32::try_from(count).ok().filter(|&it| it as usize <= GPU_DEVICE_COUNT_MAX);
     count.ok_or_else(|| format!("is more than {GPU_DEVICE_COUNT_MAX} GPUs in one machine"))
 }
@@ -195,9 +205,9 @@ pub(super) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result
     Ok(())
 }
 
-/// Returns the machines of `--cluster`; `None` if it is not given.
+/// Returns the machines of `--cluster` and `--catalogue`; `None` if neither is given.
 pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, TraceError> {
-    let mut groups: Vec<(u64, Machine)> = Vec::new();
+    let mut groups: Vec<(u64, Machine, Offer)> = Vec::new();
     for option in &source.reading.cluster {
         let wrong = |problem: &str| source.error(format!("--cluster {option}: {problem}"));
         if option == INFER {
@@ -205,19 +215,23 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
         }
         let form = || {
             wrong(
-                "write COUNT:cpu=C,ram=R,gpu=G, with disk=, type=, partition= and feature= if you like",
+                "write COUNT:cpu=C,ram=R,gpu=G, with disk=, type=, partition=, feature=, price=, idle=, peak=, max=, boot= and spot= if you like",
             )
         };
         for (at, mut part) in option.split(',').enumerate() {
             if let Some((count, rest)) = part.split_once(':') {
-                let count =
-                    count.trim().parse().ok().filter(|&count| count > 0).ok_or_else(form)?;
-                groups.push((count, Machine::default()));
+                let count = count
+                    .trim()
+                    .parse()
+                    .ok()
+                    .filter(|&count| count > 0 || option.contains("max"))
+                    .ok_or_else(form)?;
+                groups.push((count, Machine::default(), Offer::default()));
                 part = rest;
             } else if at == 0 {
                 return Err(form());
             }
-            let ((_, machine), (name, value)) =
+            let ((_, machine, offer), (name, value)) =
                 groups.last_mut().zip(part.split_once('=')).ok_or_else(form)?;
             let bytes = || match value.trim().ends_with(|c: char| c.is_ascii_digit()) {
                 true => Err(wrong(&format!("{value} needs a unit, such as Gi"))),
@@ -235,16 +249,27 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
                 "partition" => join_partition(machine, value.trim()),
                 "type" => set_type(machine, value.trim()),
                 "feature" => features::add(machine, value.trim()),
+                key if offer::KEYS.contains(&key) => {
+                    offer.set(key, value).map_err(|it| wrong(&format!("{part} {it}")))?
+                }
                 _ => return Err(form()),
             }
         }
     }
     let mut machines = Vec::new();
-    for (count, model) in &groups {
-        let added = add_alike(&mut machines, *count, model);
+    for (count, mut model, offer) in groups {
+        offer
+            .apply(&mut model, count, false)
+            .map_err(|(key, problem)| source.error(format!("--cluster: `{key}` {problem}")))?;
+        let spare_count = offer.most.map_or(0, |it| it - count);
+        let added = add_alike(&mut machines, count, &model)
+            .and_then(|()| add_spare(&mut machines, spare_count, &model));
         added.map_err(|problem| source.error(format!("--cluster {problem}")))?;
     }
-    Ok((!groups.is_empty()).then_some(machines))
+    if let Some(path) = &source.reading.catalogue {
+        Catalogue::read(path)?.add_to(&mut machines).map_err(|it| source.error(it))?;
+    }
+    Ok(source.reading.states_machines().then_some(machines))
 }
 
 /// Reads a table with a row for each machine, or for each kind with its number.
@@ -266,40 +291,13 @@ pub(crate) fn read(
     let mut machines: Vec<Machine> = Vec::new();
     let mut position_of: BTreeMap<String, std::ops::Range<usize>> = BTreeMap::new();
     records.for_each(&mut reader.examiner, |records, examiner| {
-        let amount = |field| mapping.amount(records, field);
         let wrong = |field, problem: String| mapping.error(records, field, &problem);
-        let stated = |field| match amount(field)? {
-            None if mapping.has(field) => Err(wrong(field, "is empty".to_owned())),
-            amount => Ok(amount.unwrap_or(0)),
-        };
-        let gpus = match (amount(GPU)?, mapping.text(records, GRES)) {
-            (Some(milli), _) if milli % 1000 != 0 => Err("is not a whole number".to_owned()),
-            (Some(milli), _) => gpus_of_a_node(milli / 1000),
-            (None, Some(gres)) => gpus_of_a_node(gpus_in(&gres)),
-            (None, None) => Ok(if has_size { 0 } else { preset.gpus_of_a_node }),
-        };
-        let mut machine = Machine {
-            name: mapping.name(records, NAME).unwrap_or_default().into_owned(),
-            capacity: Capacity {
-                cpu: MilliCpu(stated(CPU)?),
-                ram: Bytes(stated(RAM)?),
-                disk: amount(DISK)?.map(Bytes),
-                gpu_count: gpus
-                    .map_err(|it| wrong(if mapping.has(GPU) { GPU } else { GRES }, it))?,
-            },
-            rack: mapping.text(records, RACK).map(Into::into),
-            ..Machine::default()
-        };
-        // `sinfo` marks the default partition with a star.
-        let partitions = mapping.text(records, PARTITION).unwrap_or_default();
-        items(&partitions).for_each(|it| join_partition(&mut machine, it.trim_end_matches('*')));
-        mapping.name(records, TYPE).iter().for_each(|it| set_type(&mut machine, it));
-        let listed = mapping.text(records, FEATURES).unwrap_or_default();
-        items(&listed).for_each(|it| features::add(&mut machine, it));
-        let (count, gpus) = (amount(COUNT)?.unwrap_or(1), machine.capacity.gpu_count);
+        let gpus = if has_size { 0 } else { preset.gpus_of_a_node };
+        let (mut machine, count, most) = row(records, &mapping, gpus, false)?;
+        let gpus = machine.capacity.gpu_count;
         let (parts, capacity) = divided(machine.capacity);
         machine.capacity = capacity;
-        let is_named = count == 1 && !machine.name.is_empty();
+        let is_named = count == 1 && most.is_none() && !machine.name.is_empty();
         if let Some(known) = position_of.get(&machine.name).filter(|_| is_named) {
             // `sinfo` lists a node once for each of its partitions.
             let known = &mut machines[known.clone()];
@@ -319,12 +317,69 @@ pub(crate) fn read(
         match is_named && parts == 1 {
             true => machines.push(machine),
             false => add_alike(&mut machines, count.saturating_mul(parts), &machine)
-                .map_err(|it| wrong(COUNT, it))?,
+                .and_then(|()| {
+                    add_spare(
+                        &mut machines,
+                        most.map_or(0, |it| it - count).saturating_mul(parts),
+                        &machine,
+                    )
+                })
+                .map_err(|it| wrong(most.map_or(COUNT, |_| TERMS + 5), it))?,
         }
         position_of.extend(is_named.then_some((name, first..machines.len())));
         Ok(())
     })?;
     Ok(machines)
+}
+
+/// Reads a row of a table or of a catalogue: the machine, how many there are, and how many there can be.
+pub(crate) fn row(
+    records: &Records<'_>,
+    mapping: &Mapping,
+    usual_gpus: u32,
+    is_listed: bool,
+) -> Result<(Machine, u64, Option<u64>), TraceError> {
+    let amount = |field| mapping.amount(records, field);
+    let wrong = |field, problem: String| mapping.error(records, field, &problem);
+    let stated = |field| match amount(field)? {
+        None if mapping.has(field) => Err(wrong(field, "is empty".to_owned())),
+        amount => Ok(amount.unwrap_or(0)),
+    };
+    let gpus = match (amount(GPU)?, mapping.text(records, GRES)) {
+        (Some(milli), _) if milli % 1000 != 0 => Err("is not a whole number".to_owned()),
+        (Some(milli), _) => gpus_of_a_node(milli / 1000),
+        (None, Some(gres)) => gpus_of_a_node(gpus_in(&gres)),
+        (None, None) => Ok(usual_gpus),
+    };
+    let mut machine = Machine {
+        name: mapping.name(records, NAME).unwrap_or_default().into_owned(),
+        capacity: Capacity {
+            cpu: MilliCpu(stated(CPU)?),
+            ram: Bytes(stated(RAM)?),
+            disk: amount(DISK)?.map(Bytes),
+            gpu_count: gpus.map_err(|it| wrong(if mapping.has(GPU) { GPU } else { GRES }, it))?,
+        },
+        rack: mapping.text(records, RACK).map(Into::into),
+        ..Machine::default()
+    };
+    // `sinfo` marks the default partition with a star.
+    let partitions = mapping.text(records, PARTITION).unwrap_or_default();
+    items(&partitions).for_each(|it| join_partition(&mut machine, it.trim_end_matches('*')));
+    mapping.name(records, TYPE).iter().for_each(|it| set_type(&mut machine, it));
+    let listed = mapping.text(records, FEATURES).unwrap_or_default();
+    items(&listed).for_each(|it| features::add(&mut machine, it));
+    let (count, mut offer) = (amount(COUNT)?.unwrap_or((!is_listed).into()), Offer::default());
+    for (field, key) in (TERMS..).zip(offer::KEYS) {
+        let number =
+            records.as_number(mapping.value(records, field)).map(|it| it.to_string().into());
+        if let Some(text) = number.or_else(|| mapping.text(records, field)) {
+            offer.set(key, &text).map_err(|it| wrong(field, it.to_owned()))?;
+        }
+    }
+    offer
+        .apply(&mut machine, count, is_listed)
+        .map_err(|(key, problem)| records.place().field(key, problem))?;
+    Ok((machine, count, offer.most))
 }
 
 /// Checks the GPUs of a node in a table. Our own limit is 16 devices in 16 instances each.

@@ -211,7 +211,7 @@ impl Mapping {
     }
 
     #[inline]
-    fn value<'a>(&'a self, records: &'a Records<'_>, field: usize) -> Value<'a> {
+    pub(crate) fn value<'a>(&'a self, records: &'a Records<'_>, field: usize) -> Value<'a> {
         match self.mapped[field].as_ref().map(|it| &it.from) {
             None => Value::Missing,
             Some(Ok(column)) => records.rows.get(*column),

@@ -5,7 +5,7 @@
 //!
 //! - `fields`, `units`, `mapping`: find the columns, and read their values. `preset`: what a named format adds.
 //! - `read`: the rows as [`JobRow`]s. `plausibility` warns of what they hardly mean.
-//! - `machines`: the machines. `infer` finds them from the jobs.
+//! - `machines`: the machines. `infer` finds them from the jobs. `offer`: their prices and other terms.
 //! - `rooms`: which of them a job may use, by its partition and its `features`.
 //! - `build`: makes tasks of the jobs, and the history.
 //! - `span`: divides a job among nodes.
@@ -16,6 +16,7 @@ pub(crate) mod fields;
 pub(crate) mod infer;
 pub(crate) mod machines;
 pub(crate) mod mapping;
+pub(crate) mod offer;
 mod plausibility;
 mod preset;
 pub(crate) mod read;
@@ -30,7 +31,7 @@ use std::path::Path;
 
 use cell::Machine;
 
-pub(crate) use self::build::{build, origin_us};
+pub(crate) use self::build::{DATE_US_MIN, build, origin_us};
 use self::infer::Inferred;
 pub(crate) use self::preset::{Extra, Preset};
 pub(crate) use self::read::{JobRow, Jobs};
@@ -57,7 +58,7 @@ pub(crate) fn machines_of(
     let Some(conf) = source.reading.slurm_conf.as_ref().filter(|_| !nodes.is_empty()) else {
         return stated(reader, table, jobs, preset);
     };
-    if table.is_none() && source.reading.cluster.is_empty() {
+    if table.is_none() && !source.reading.states_machines() {
         let (mut all, count) = (Vec::new(), nodes.len());
         nodes
             .into_iter()
@@ -89,7 +90,10 @@ fn stated(
             source.error("--columns names a field of machines, but there is no table of machines")
         );
     }
-    if table.is_none() && source.reading.cluster == [machines::INFER] {
+    if table.is_none()
+        && source.reading.cluster == [machines::INFER]
+        && source.reading.catalogue.is_none()
+    {
         let inferred = Inferred::of(jobs)
             .map_err(|it| source.error(format!("--cluster infer: the table {it}")))?;
         let (written, by) = (inferred.written(), inferred.by);
@@ -104,6 +108,7 @@ fn stated(
         return Ok(inferred.machines);
     }
     match (table, machines::of_cluster(source)?) {
+        (Some(_), Some(_)) if source.reading.cluster.is_empty() => Err(source.error("name a table of machines or --catalogue, not both; its rows with a `max` are for rent")),
         (Some(_), Some(_)) => Err(source.error("name a table of machines or --cluster, not both")),
         (Some(table), None) => {
  let file = reader.read(table)?;

@@ -33,6 +33,7 @@ mod gpu_share;
 mod kind;
 mod node;
 mod objects;
+pub(crate) mod offered;
 mod owners;
 mod pile;
 mod pod;

@@ -1,0 +1,198 @@
+//! A catalogue: a table of the machine types that can be rented. `docs/cost.md` has the columns.
+
+use cell::{Cell, Machine, MachineId, TaskState};
+
+use crate::ReadOptions;
+use crate::doctor::{Doctor, Examiner};
+use crate::error::TraceError;
+use crate::history::{History, What};
+use crate::input::{self, InputFile, InputHash};
+use crate::jobs::machines::{self, FIELDS};
+use crate::jobs::mapping::{Mapping, is_known};
+use crate::jobs::offer::add_spare;
+use crate::manifests::offered;
+use crate::records::{Layout, Records};
+
+/// The greatest count of a type in a replay, unless its row has one. Each possible machine costs the scheduler time.
+const USUAL_MOST: u64 = 100;
+
+pub(crate) const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";
+
+/// Most types. Our own limit.
+const TYPE_COUNT_MAX: usize = 1000;
+
+/// The rows of a catalogue.
+#[derive(Debug)]
+pub struct Catalogue {
+    /// The types, at least one.
+    pub types: Vec<Listed>,
+    /// What there is to say about the file.
+    pub doctor: Doctor,
+    sha256: String,
+}
+
+/// A machine type.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Listed {
+    /// A machine of it, which has the type's name and its [terms](Machine::terms).
+    pub machine: Machine,
+    /// How many a replay begins with.
+    pub count: u64,
+    /// How many can be had.
+    pub most: Option<u64>,
+}
+
+impl Catalogue {
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// If it cannot be read, has no row, or a value is wrong.
+    pub fn read(path: &str) -> Result<Self, TraceError> {
+        let (file, mut examiner) =
+            (InputFile::read(&input::path(path))?, Examiner::new(ReadOptions::default()));
+        let is_known = |name: &str| is_known(FIELDS, &[], name);
+        let mut records =
+            Records::open(&file, &Layout { is_known: &is_known, without_header: &[] })?;
+        let (mapping, labels) =
+            (Mapping::find(FIELDS, &mut records, (&[], &[]), None)?, records.column("labels")?);
+        records.report_unread(&mut examiner);
+        let mut types: Vec<Listed> = Vec::new();
+        records.for_each(&mut examiner, |records, _| {
+            let wrong = |field, problem: &str| Err(records.place().field(field, problem));
+            let (mut machine, count, most) = machines::row(records, &mapping, 0, true)?;
+            let name = machine.name.clone();
+            match machine.machine_type() {
+                "" => machines::set_type(&mut machine, &name),
+                of_type if name.is_empty() => machine.name = of_type.to_owned(),
+                _ => {}
+            }
+            for label in records
+                .value(labels)
+                .text()
+                .unwrap_or_default()
+                .split([' ', ',', ';'])
+                .filter(|it| !it.is_empty())
+            {
+                let Some((key, value)) = label.split_once('=') else {
+                    return wrong("labels", "write KEY=VALUE, with spaces between");
+                };
+                machine.attributes.insert(key.to_owned(), value.to_owned());
+            }
+            let has_price = |it: &Machine| it.terms().price.is_some();
+            if machine.name.is_empty() || types.iter().any(|it| it.machine.name == machine.name) {
+                return wrong("type", "each row needs a name of its own");
+            } else if types.len() == TYPE_COUNT_MAX {
+                return wrong("type", &format!("there are more than {TYPE_COUNT_MAX}"));
+            } else if machine.capacity.cpu.0 == 0 && machine.capacity.gpu_count == 0 {
+                return wrong("cpu", "a type needs CPUs or GPUs");
+            } else if let Err(problem) = machines::gpu_count(machine.capacity.gpu_count.into()) {
+                return wrong("gpu", &problem);
+            } else if types.first().is_some_and(|it| has_price(&it.machine) != has_price(&machine))
+            {
+                return wrong("price", "all types need one, or none");
+            }
+            types.push(Listed { machine, count, most });
+            Ok(())
+        })?;
+        if types.iter().all(|it| it.most == Some(0)) {
+            return Err(records.place().field("type", "the catalogue has none that can be had"));
+        }
+        let mut hash = InputHash::default();
+        hash.add("catalogue", &file);
+        Ok(Self { types, doctor: examiner.finish(), sha256: hash.finish() })
+    }
+
+    /// Returns the price of an hour of a cell's machines, if each has its own or is of a listed type.
+    #[must_use]
+    pub fn price_of(&self, cell: &Cell) -> Option<f64> {
+        let price = |machine: &Machine| {
+            let name = machine
+                .attributes
+                .get(INSTANCE_TYPE)
+                .map_or(machine.machine_type(), String::as_str);
+            machine.terms().price.or_else(|| {
+                self.types
+                    .iter()
+                    .find(|it| it.machine.machine_type() == name)?
+                    .machine
+                    .terms()
+                    .price
+            })
+        };
+        cell.machines.iter().map(price).sum()
+    }
+
+    /// Replaces a cell's machines by one of each type, and in a Kubernetes cluster of each zone. Returns the position of each
+    /// one's type, and the milli-cores, bytes and pods that each has set aside for DaemonSets.
+    pub fn furnish(&self, cell: &mut Cell) -> (Vec<usize>, [u64; 3]) {
+        let types = self.types.iter().enumerate().filter(|it| it.1.most != Some(0));
+        let Some(mut kube) = cell.kube.as_deref().cloned() else {
+            set_machines(cell, types.clone().map(|it| it.1.machine.clone()).collect());
+            return (types.map(|it| it.0).collect(), [0; 3]);
+        };
+        let daemons = offered::take_daemons(cell, &kube);
+        let all = types.flat_map(|(at, it)| {
+            offered::nodes(&it.machine, &kube.nodes, daemons).into_iter().map(move |it| (at, it))
+        });
+        let (type_of, (nodes, machines)) = all.unzip();
+        kube.nodes = nodes;
+        kube.live.pods.values_mut().for_each(|it| it.nominated = None);
+        cell.kube = Some(kube.into());
+        set_machines(cell, machines);
+        (type_of, daemons)
+    }
+
+    /// Adds every machine that can be had.
+    pub(crate) fn add_to(&self, machines: &mut Vec<Machine>) -> Result<(), String> {
+        let added = self.types.iter().try_for_each(|Listed { machine, count, most }| {
+            machines::add_alike(machines, *count, machine)?;
+            add_spare(machines, most.unwrap_or(USUAL_MOST).saturating_sub(*count), machine)
+        });
+        added.map_err(|it| format!("--catalogue {it}"))
+    }
+
+    /// Puts its machines in the place of a history's own. Pinned tasks go with their machines.
+    pub(crate) fn replace_machines(&self, history: &mut History) -> Result<(), String> {
+        let mut machines = Vec::new();
+        self.add_to(&mut machines)?;
+        set_machines(&mut history.cell, machines);
+        history
+            .outside
+            .retain(|it| matches!(it.what, What::Submit(_) | What::Kill(_) | What::Update(..)));
+        (history.absent, history.decisions, history.log.starts) = Default::default();
+        keep_spare_out(history);
+        Ok(())
+    }
+
+    /// Makes the file a part of a history's hash and notes.
+    pub(crate) fn sign(self, history: &mut History) {
+        let (mut hash, mut examiner) =
+            (InputHash::default(), Examiner::of(std::mem::take(&mut history.doctor)));
+        hash.add(&history.sha256, &InputFile::of("", self.sha256.as_bytes()));
+        examiner.absorb(Examiner::of(self.doctor));
+        (history.sha256, history.doctor) = (hash.finish(), examiner.finish());
+    }
+}
+
+/// Gives a cell other machines, on none of which a task runs.
+fn set_machines(cell: &mut Cell, machines: Vec<Machine>) {
+    cell.machines = machines.into();
+    for task in cell.jobs.iter_mut().flat_map(|it| it.tasks.iter_mut()) {
+        (task.only_on, task.avoid) = Default::default();
+        if task.is_running() {
+            task.state = TaskState::Running { on: None };
+        }
+    }
+}
+
+/// Lets a history begin without the machines that nobody has asked for.
+pub(crate) fn keep_spare_out(history: &mut History) {
+    let spare = history.cell.machines.iter().enumerate().filter(|it| it.1.terms().is_spare);
+    let known = history.absent.len();
+    history.absent.extend(spare.map(|it| MachineId::from_index(it.0)));
+    if history.absent.len() > known {
+        history.absent.sort_unstable();
+        history.absent.dedup();
+    }
+}
