@@ -23,6 +23,7 @@
 //! - `dispatch`: decision time, and Omega's schedulers.
 //! - `maintain`: the stage that looks after running tasks, and the autoscaler.
 //! - `migration`: the stage that moves running tasks to make room for waiting ones.
+//! - `provision`: the stage that rents and returns machines.
 //! - `hooks`: functions from outside as stages.
 //! - `policy`: the registry, which gives each name its stages.
 //! - `session`: drives the stages while a cell changes.
@@ -44,6 +45,7 @@ mod maintain;
 mod migration;
 mod pass;
 mod policy;
+mod provision;
 mod random;
 mod session;
 mod speed;
@@ -53,6 +55,7 @@ mod state;
 pub use draft::Draft;
 pub use pass::Examine;
 pub use policy::{Base, PassOptions, Policy, UnknownPolicy, pass, pass_on, policies};
+pub use provision::ClusterAutoscaler;
 pub use random::mix;
 pub use session::Session;
 pub use speed::Speed;
@@ -75,6 +78,7 @@ pub mod internal {
     };
     pub use crate::migration::{Clearing, MoveLimits};
     pub use crate::policy::{Abilities, Additions, System};
+    pub use crate::provision::{Decision, Fleet, Lease, MachineType, Order, Situation};
     pub use crate::session::{Improve, Saved, SavedSearch};
     pub use crate::stage::{Renamed, TaskNumber};
     pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};

@@ -11,7 +11,7 @@ use crate::maintain::Maintain;
 use crate::queue::{Round, Schedule};
 use crate::random::mix;
 use crate::score::judge::{Asked, Judge, Scene, Stopped, Wanted};
-use crate::stage::{Admit, Event, Listen, Move, Order, Resize, Victims, sort};
+use crate::stage::{Admit, Event, Listen, Move, Order, Rental, Resize, Victims, sort};
 use crate::state::amounts::UNITS;
 use crate::state::snapshot::Snapshot;
 use crate::state::view::View;
@@ -112,6 +112,21 @@ impl Maintain for Arc<Hooks> {
 
     fn moves(&self, snapshot: &Snapshot<'_>) -> Vec<Move> {
         Hooks::moves(self, snapshot)
+    }
+
+    fn rentals(&self, snapshot: &Snapshot<'_>) -> Vec<Rental> {
+        let view = View::of(snapshot);
+        let rentals = self.provision.as_ref().map_or(Vec::new(), |it| it.1(&self.state, &view));
+        if let Some((row, _)) = rentals
+            .iter()
+            .find(|it| it.0 >= snapshot.machine_count() || !view.terms(it.0).is_for_rent)
+        {
+            self.mistake(
+                "provision",
+                &format!("returned the row {row}, which is of no machine for rent"),
+            );
+        }
+        rentals
     }
 
     fn resizes(&self, snapshot: &Snapshot<'_>) -> Vec<Resize> {

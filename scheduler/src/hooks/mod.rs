@@ -16,7 +16,7 @@ use self::stateful::State;
 pub use self::stateful::Stateful;
 use crate::queue::{Queued, Round};
 use crate::score::judge::Judge;
-use crate::stage::{Event, Move, Resize};
+use crate::stage::{Event, Move, Rental, Resize};
 use crate::state::view::View;
 
 type OfTasks<T> = Arc<dyn Fn(&State, &View<'_>, &[TaskId]) -> Vec<T> + Send + Sync>;
@@ -39,6 +39,7 @@ pub struct Hooks {
     peak: Option<OfCell<[f64; 2]>>,
     timer: Option<(Duration, Duration, OfCell<Move>)>,
     resize: Option<(Duration, Duration, OfCell<Resize>)>,
+    provision: Option<(Duration, OfCell<Rental>)>,
     is_timed_by_events: bool,
     on_events: Option<OfEvents>,
     state: State,
@@ -173,7 +174,27 @@ impl Hooks {
             .here("resize")
     }
 
-    /// Asks [`Hooks::timer`] and [`Hooks::resize`] also whenever tasks have arrived or ended, before the pass.
+    /// Is the cluster autoscaler: asks for machines and returns them at regular times, after the pass. A returned machine is
+    /// drained. What cannot be had, or would break a disruption budget, is refused and counted.
+    #[must_use]
+    #[track_caller]
+    pub fn provision(
+        self,
+        every: Duration,
+        hook: impl Fn(&View<'_>) -> Vec<Rental> + Send + Sync + 'static,
+    ) -> Self {
+        Self { provision: Some((every, Arc::new(move |_, cell| hook(cell)))), ..self }
+            .here("provision")
+    }
+
+    /// Returns the period of [`Hooks::provision`], if that hook is set.
+    #[must_use]
+    pub fn provisions_every(&self) -> Option<Duration> {
+        self.provision.as_ref().map(|it| it.0)
+    }
+
+    /// Asks [`Hooks::timer`] and [`Hooks::resize`] also whenever tasks have arrived or ended, before the pass, and [`Hooks::provision`]
+    /// after it.
     #[must_use]
     #[track_caller]
     pub fn at_events(self) -> Self {
@@ -262,6 +283,7 @@ impl Hooks {
             "peak",
             "timer",
             "resize",
+            "provision",
             "oracle",
             "on_events",
         ])
@@ -321,6 +343,7 @@ impl Hooks {
             peak: self.peak.clone(),
             timer: self.timer.clone(),
             resize: self.resize.clone(),
+            provision: self.provision.clone(),
             is_timed_by_events: self.is_timed_by_events,
             on_events: self.on_events.clone(),
             noise: self.noise,
@@ -340,8 +363,21 @@ impl Hooks {
             |(every, cost)| !(Duration::from_secs(1)..=YEAR).contains(&every) || cost > YEAR;
         for (is_wrong, names, problem) in [
             (!reclaims, &["reserve", "peak"][..], NO_RECLAMATION),
-            (is_external, &["order", "score", "victims", "timer", "resize"], DECIDES_ALONE),
-            (self.timing().is_none(), &["at_events"], "it needs the hook `timer` or `resize`"),
+            (
+                is_external,
+                &["order", "score", "victims", "timer", "resize", "provision"],
+                DECIDES_ALONE,
+            ),
+            (
+                self.timing().is_none() && self.provision.is_none(),
+                &["at_events"],
+                "it needs the hook `timer`, `resize` or `provision`",
+            ),
+            (
+                self.provisions_every().is_some_and(|it| is_odd((it, it))),
+                &["provision"],
+                "the period is from a second to a year",
+            ),
             (
                 self.resize.as_ref().is_some_and(|it| {
                     is_odd((it.0, it.1)) || Some(it.0) != self.timing().map(|it| it.0)

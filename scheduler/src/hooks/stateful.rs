@@ -9,7 +9,7 @@ use cell::TaskId;
 
 use super::Hooks;
 use crate::queue::{Queued, Round};
-use crate::stage::{Event, Move, Resize};
+use crate::stage::{Event, Move, Rental, Resize};
 use crate::state::view::View;
 
 /// A `Mutex<S>` for some `S`.
@@ -237,5 +237,20 @@ impl<S: 'static> Stateful<S> {
             ..self.0
         };
         Self(hooks.here("resize"), PhantomData)
+    }
+
+    /// Does the same as [`Hooks::provision`].
+    #[must_use]
+    #[track_caller]
+    pub fn provision(
+        self,
+        every: Duration,
+        hook: impl Fn(&mut S, &View<'_>) -> Vec<Rental> + Send + Sync + 'static,
+    ) -> Self {
+        let hooks = Hooks {
+            provision: Some((every, Arc::new(move |it, cell| it.with(|it| hook(it, cell))))),
+            ..self.0
+        };
+        Self(hooks.here("provision"), PhantomData)
     }
 }

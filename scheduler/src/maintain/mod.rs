@@ -17,7 +17,7 @@ pub(crate) use self::autoscale::Autoscaler;
 pub use self::autoscale::{JobKey, JobKind, JobUse, Rules, Size, TaskUse};
 pub use self::count::CountRule;
 pub use self::limits::LimitRule;
-use crate::stage::{Move, Resize};
+use crate::stage::{Move, Rental, Resize};
 use crate::state::snapshot::Snapshot;
 
 /// The stage.
@@ -39,6 +39,11 @@ pub(crate) trait Maintain: Debug + Send + Sync {
 
     /// Returns new sizes within their bounds, each of another running job, the smaller ones first.
     fn resizes(&self, _snapshot: &Snapshot<'_>) -> Vec<Resize> {
+        Vec::new()
+    }
+
+    /// Returns the machines to ask for and to return.
+    fn rentals(&self, _snapshot: &Snapshot<'_>) -> Vec<Rental> {
         Vec::new()
     }
 

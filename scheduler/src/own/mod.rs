@@ -21,7 +21,7 @@ pub use crate::policy::{NameTaken, Own, add_policy};
 use crate::score::RowScore;
 pub use crate::score::columns::Machines;
 pub use crate::score::judge::{Asked, Fitting, Judge, Scene, Stopped, Wanted};
-pub use crate::stage::{Event, EventKind, Move, Resize};
+pub use crate::stage::{Event, EventKind, Move, Rental, Resize};
 pub use crate::state::view::{self, View};
 
 pub mod hooks {

@@ -84,7 +84,7 @@ impl Stages {
             order: with(&["order"]).map(|it| it as _).or(by_size.clone().map(|it| it as _)),
             schedule: with(&["order", "schedule"]).map(|it| it as _).or(by_size.map(|it| it as _)),
             victims: with(&["victims"]).map(|it| it as _),
-            maintain: with(&["reserve", "peak", "timer", "resize"])
+            maintain: with(&["reserve", "peak", "timer", "resize", "provision"])
                 .map(|it| Box::new(it) as _)
                 .into_iter()
                 .collect(),

@@ -63,6 +63,10 @@ impl Admission {
         self.held.insert(task, Held { task, ticket, turn: self.turn_count, until_ms: 0 });
     }
 
+    pub(super) fn holds(&self, task: TaskId) -> bool {
+        self.held.contains_key(&task)
+    }
+
     /// Returns whether the task was held.
     pub(super) fn withdraw(&mut self, task: TaskId) -> bool {
         self.held.remove(&task).is_some()

@@ -9,7 +9,7 @@ use super::Session;
 use crate::maintain::{JobKey, JobUse, Size};
 use crate::migration::{self, Clearing, MoveLimits};
 use crate::queue::JobQueue;
-use crate::stage::{Move, Queue, QueueOrder, Resize};
+use crate::stage::{Move, Queue, QueueOrder, Rental, Resize};
 
 #[doc(hidden)]
 impl Session<'_, '_> {
@@ -35,6 +35,18 @@ impl Session<'_, '_> {
     pub fn resizes(&mut self) -> Vec<Resize> {
         self.flush_events();
         self.stages.maintain.iter().flat_map(|it| it.resizes(self.placer.snapshot())).collect()
+    }
+
+    /// Returns the machines that the policy asks for and returns.
+    pub fn rentals(&mut self) -> Vec<Rental> {
+        self.flush_events();
+        self.stages.maintain.iter().flat_map(|it| it.rentals(self.placer.snapshot())).collect()
+    }
+
+    /// Whether a hook keeps a task out of the queue.
+    #[must_use]
+    pub fn holds_back(&self, task: TaskId) -> bool {
+        self.admission.holds(task)
     }
 
     /// Plans migrations that let tasks start for which the last pass found no room. The cell stays as it is.

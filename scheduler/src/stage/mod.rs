@@ -11,6 +11,7 @@
 //! | `session::Improve` | better decisions than those of the pass | the optimizer's search |
 //! | `maintain::Maintain` | reservations, migrations, limits and numbers of running tasks | hooks, the autoscaler |
 //! | `migration` | which tasks move, so that one that fits nowhere can start | the same for every [`Place`] stage |
+//! | `provision` | which machines are rented and returned | three cluster autoscalers, a hook |
 //!
 //! A stage is made for one run, so it may keep state. With [`Listen`] it hears of arrivals, starts and ends.
 
@@ -54,3 +55,6 @@ pub type Move = (TaskId, Option<usize>);
 
 /// A task of a running elastic job, and the number of tasks that the job is to have.
 pub type Resize = (TaskId, u32);
+
+/// The row of a machine for rent, and whether it is asked for or returned.
+pub type Rental = (usize, bool);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLockReadGuard};
 
+use cell::cost::{Series, Terms};
 use cell::{Job, JobId, TaskId};
 
 use super::amounts::UNITS;
@@ -90,6 +91,35 @@ pub struct Timeline {
     pub usage: Option<Usage>,
     #[doc(hidden)]
     pub profiles: Option<Arc<dyn Profiles>>,
+    /// The state of each machine, if there is an autoscaler.
+    pub machines: Vec<MachineState>,
+    /// Grams of CO₂ for a kilowatt-hour.
+    pub carbon: Option<Arc<Series>>,
+}
+
+/// The state of a machine under a cluster autoscaler.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MachineState {
+    /// It is not for rent.
+    #[default]
+    Owned,
+    /// It can be asked for.
+    Available,
+    /// The spot market has no more of its type.
+    Unavailable,
+    /// It was asked for.
+    Booting,
+    /// It is up.
+    Rented,
+}
+
+impl MachineState {
+    /// Returns the name in lower case.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        ["owned", "available", "unavailable", "booting", "rented"][self as usize]
+    }
 }
 
 impl fmt::Debug for Timeline {
@@ -207,6 +237,25 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn machine_type(&self, row: usize) -> &'a str {
         self.snapshot.cell.machine(self.snapshot.slot(row).machine).machine_type()
+    }
+
+    /// Returns the price, the boot delay and the power of a machine.
+    #[must_use]
+    pub fn terms(&self, row: usize) -> Terms {
+        self.snapshot.cell.machine(self.snapshot.slot(row).machine).terms()
+    }
+
+    /// Returns whether a machine is rented or can be.
+    #[must_use]
+    pub fn machine_state(&self, row: usize) -> MachineState {
+        self.timeline.as_ref().and_then(|it| it.machines.get(row).copied()).unwrap_or_default()
+    }
+
+    /// Returns the grams of CO₂ for a kilowatt-hour at any time, as by a perfect forecast; `None` without a series.
+    #[must_use]
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
+    pub fn carbon(&self, seconds: f64) -> Option<f64> {
+        Some(self.timeline.as_ref()?.carbon.as_ref()?.at((seconds * 1e6).round() as u64).0)
     }
 
     /// Returns the least, the present and the greatest number of tasks of a task's job. They differ only if it is elastic.
