@@ -27,6 +27,7 @@ const VERSION: u32 = 1;
 /// The keys of the header that are not options.
 const TRACE_HASH: &str = "trace_sha256";
 const SPEEDS_HASH: &str = "speeds_sha256";
+const SERIES_HASH: &str = "series_sha256";
 const POLICY_FILE: &str = "policy_file";
 
 type Reader = BufReader<GzDecoder<File>>;
@@ -98,7 +99,9 @@ impl Checkpoint {
         for name in ["policy", TRACE_HASH, POLICY_FILE] {
             theirs[name] = stored[name].clone();
         }
-        stored.get(SPEEDS_HASH).into_iter().for_each(|it| theirs[SPEEDS_HASH] = it.clone());
+        for key in [SPEEDS_HASH, SERIES_HASH] {
+            stored.get(key).into_iter().for_each(|it| theirs[key] = it.clone());
+        }
         let paused = self.state(&theirs, text)?;
         // The header stays as it is, so that the same command goes on the next time too.
         (self.options, self.outputs) = (stored, outputs);
@@ -214,7 +217,9 @@ fn key_of(run: &Run) -> anyhow::Result<Value> {
 /// Returns the options in a header. Those that a later version has added get their defaults.
 fn config_of(stored: &Value) -> anyhow::Result<RunConfig> {
     let mut options = stored.as_object().context("they are no object")?.clone();
-    options.retain(|name, _| ![TRACE_HASH, POLICY_FILE, SPEEDS_HASH].contains(&name.as_str()));
+    options.retain(|name, _| {
+        ![TRACE_HASH, POLICY_FILE, SPEEDS_HASH, SERIES_HASH].contains(&name.as_str())
+    });
     Ok(serde_json::from_value(options.into())?)
 }
 

@@ -23,7 +23,9 @@ pub enum QueueChoice {
 }
 
 impl QueueChoice {
-    pub(crate) fn for_policy(self, policy: &Policy) -> QueueOrder {
+    /// Returns the order under a policy.
+    #[must_use]
+    pub fn for_policy(self, policy: &Policy) -> QueueOrder {
         match self {
             Self::Policy => policy.queue,
             Self::Order(order) => order,

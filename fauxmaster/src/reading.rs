@@ -7,7 +7,8 @@ use traces::Reading;
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableArgs {
-    /// Machines for a trace that has none, such as 135:cpu=48,ram=376Gi,gpu=8, also with disk=, type=, partition= and feature=; may be
+    /// Machines for a trace that has none, such as 135:cpu=48,ram=376Gi,gpu=8, also with disk=, type=, partition=, feature=,
+    /// price= for an hour, idle= and peak= in watts, and max=, boot= and spot= for an autoscaler; may be
     /// repeated. `infer` takes the smallest cluster that a table of jobs shows.
     #[arg(long, value_name = "COUNT:SIZE")]
     pub cluster: Vec<String>,
@@ -43,6 +44,10 @@ pub struct WindowArgs {
     /// Machines and columns.
     #[command(flatten)]
     pub table: TableArgs,
+    /// A table of machine types that an autoscaler can rent, with the columns type, cpu, ram, gpu, price, boot, max, idle, peak and
+    /// spot. They join those of --cluster, and take the place of a trace's own machines.
+    #[arg(long, alias = "catalog", value_name = "FILE")]
+    pub catalogue: Option<String>,
     /// Begin at this time on the trace's clock, such as 6h, or so long after its beginning: begin+6h. Tasks that would
     /// run then if nobody had waited are there, with the rest of their work.
     #[arg(long, value_name = "TIME")]
@@ -59,6 +64,7 @@ impl WindowArgs {
     /// If it is a path whose format is not recognised.
     pub fn trace(&self, trace: &str) -> anyhow::Result<String> {
         let mut reading = self.table.reading();
+        reading.catalogue.clone_from(&self.catalogue);
         (reading.from, reading.length) = (self.from.clone(), self.length.clone());
         Ok(traces::recognise(&reading.join(trace))?)
     }

@@ -112,6 +112,10 @@ impl Work {
         }
         if trace.starts_with(Steady::PREFIX) {
             let mut steady: Steady = name.parse().map_err(anyhow::Error::msg)?;
+            ensure!(
+                reading.catalogue.is_none(),
+                "a steady cell is drawn with its machines, so --catalogue does not apply"
+            );
             steady.from = reading.join(&steady.from);
             let from = traces::history(&steady.from, options, HistoryOptions::default())
                 .context(trace.to_owned())?;
@@ -305,6 +309,7 @@ impl Work {
             replay_scenario(stretches.as_mut(), options, self.scenario.clone(), watch, paused)?
         };
         report.offered_load = match self.loads.get(&load::follows_usage(options)) {
+            _ if self.rents(options) => None,
             None if self.measures_load && !watch.is_over() => Some(self.offered_load(options)?),
             known => known.copied(),
         };

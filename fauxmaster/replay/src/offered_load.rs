@@ -166,7 +166,8 @@ pub fn of_job_log(
         }
         (0..3).for_each(|at| work[at] += i128::from(us) * amounts[at]);
     }
-    let sizes = history.cell.machines.iter().map(|it| &it.capacity);
+    let sizes =
+        history.cell.machines.iter().filter(|it| !it.terms().is_spare).map(|it| &it.capacity);
     let capacity = sizes
         .map(|it| [it.cpu.0, it.ram.0, u64::from(it.gpu_count) * 1000])
         .fold([0_u64; 3], |a, b| [0, 1, 2].map(|at| a[at].saturating_add(b[at])));

@@ -1,9 +1,12 @@
 //! The settings of a replay that say how it begins, how it ends and who decides when.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
+use cell::cost::Series;
 use cell::queue::{QueueSettings, Rack};
+use scheduler::ClusterAutoscaler;
 
 use crate::fewest::Probe;
 use crate::speeds::Speeds;
@@ -143,6 +146,16 @@ pub struct Scenario {
     /// Running time between two checkpoints of a task, to the last of which [`AfterEviction::Restart`](crate::AfterEviction)
     /// takes it back.
     pub checkpoint_every_us: Option<NonZeroU64>,
+    /// What rents and returns machines, unless the policy has a hook for that.
+    pub autoscaler: Option<ClusterAutoscaler>,
+    /// The mean of the exponential time after which a spot machine is taken away.
+    pub spot_life_us: Option<u64>,
+    /// How many spot machines of a type can be had.
+    pub spot_supply: Arc<BTreeMap<String, Series>>,
+    /// Whether power rises with the square root of a machine's load, instead of linearly.
+    pub has_sqrt_power: bool,
+    /// Grams of CO₂ for a kilowatt-hour.
+    pub carbon: Option<Arc<Series>>,
 }
 
 impl Scenario {

@@ -58,6 +58,7 @@ impl Run {
         self.check_accounting()?;
         self.check_schedulers()?;
         self.check_checkpoints()?;
+        self.cluster_autoscaler()?;
         ensure!(
             self.budget == DEFAULT.budget
                 || policies.iter().any(|it| it.ends_with(Options::OPTIMISED)),
@@ -182,6 +183,7 @@ impl Run {
             !self.spread || abilities.spreads,
             "--spread, which a --preset includes: {name} gives no weight to spreading"
         );
+        self.check_renting(options, work)?;
         self.check_speeds(options, work)?;
         real::check_cell(&name, &work.recording.cell)?;
         let hook = options.policy.hooks().and_then(|it| it.first_of(&["reserve", "peak"]));

@@ -14,6 +14,7 @@ use super::choices::{
     RackName, ReclaimName, RulesName,
 };
 use super::queues;
+use super::renting::{AutoscalerName, PowerModelName};
 use super::values::{
     AwayArg, BandRatioArg, DecisionTimeArg, FactorArg, SchedulersArg, ShareArg, TimeArg, steps,
 };
@@ -92,7 +93,8 @@ pub struct RunConfig {
     #[arg(long)]
     pub spread: bool,
     /// Let the policy place each processor of an SWF log, instead of taking the first free ones of a pool. Any policy but
-    /// the default switches this on, and so do the options about accounting, decision times and cells. Other traces have no pool.
+    /// the default switches this on, and so do the options about accounting, decision times, cells, rules, migration,
+    /// speeds and prices. Other traces have no pool.
     #[arg(long)]
     pub per_processor: bool,
     /// Fitted values for --decision-time, --spread, --grace-period and --usage-ratio. Options that you give win.
@@ -210,6 +212,30 @@ pub struct RunConfig {
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cpu_contention: bool,
+    /// Rent and return the machines of --catalogue, and those with a max.
+    #[arg(long, value_enum)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub autoscaler: Option<AutoscalerName>,
+    /// The wait of --autoscaler wait-then-rent: 1h, or for each GPU or core of a job, 45m/gpu or 1m/core.
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rent_after: Option<String>,
+    /// Take each spot machine away at random, so many times an hour on average.
+    #[arg(long, value_name = "RATE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spot_rate: Option<FactorArg>,
+    /// A table with a column of times, and one for each spot type with the number of machines that can be had.
+    #[arg(long, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spot_series: Option<String>,
+    /// How power rises from idle to peak with a machine's CPU load [default: linear].
+    #[arg(long, value_enum)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub power_model: Option<PowerModelName>,
+    /// A table with a column of times, and one of grams of CO2 for a kWh.
+    #[arg(long, value_name = "FILE[:COLUMN]")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub carbon: Option<String>,
     /// Treatment of tasks that never ran in the trace.
     #[arg(long, value_enum, default_value_t = NeverRanName::Hold)]
     pub never_ran: NeverRanName,

@@ -10,6 +10,7 @@ use scheduler::{Ordering, Policy};
 use self::Feature as F;
 use super::Run;
 use super::config::DEFAULT;
+use super::renting::AutoscalerName::{PerTask, WaitThenRent};
 use crate::args::AccountingName;
 use crate::kube::real;
 
@@ -39,9 +40,13 @@ pub enum Feature {
     ScheduleHook,
     Schedulers,
     Speeds,
+    Renting,
+    Dedicated,
+    ProvisionHook,
 }
 
 const ONE_ORDER: &str = "each decides alone whose turn it is";
+const ONE_SIZE: &str = "each sets the number of machines";
 const FIXED_DEMAND: &str = "the lower bound needs a demand that no scheduler changes";
 
 const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
@@ -52,7 +57,14 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::OrderHook, F::LargestFirst, ONE_ORDER),
     (F::ScheduleHook, F::LargestFirst, ONE_ORDER),
     (F::Migration, F::Schedulers, "it would start tasks that no scheduler has taken up yet"),
-    (F::FewestMachines, F::OfferedLoad, "each sets the number of machines"),
+    (F::FewestMachines, F::OfferedLoad, ONE_SIZE),
+    (F::Renting, F::OfferedLoad, ONE_SIZE),
+    (F::Renting, F::FewestMachines, ONE_SIZE),
+    (F::Renting, F::ProvisionHook, ONE_SIZE),
+    (F::ProvisionHook, F::OfferedLoad, ONE_SIZE),
+    (F::ProvisionHook, F::FewestMachines, ONE_SIZE),
+    (F::Dedicated, F::Schedulers, "it would start tasks that no scheduler has taken up yet"),
+    (F::Real, F::Dedicated, DECIDES_ALONE),
     (F::FewestMachines, F::FollowsUsage, FIXED_DEMAND),
     (F::FewestMachines, F::Autoscaling, FIXED_DEMAND),
     (F::FewestMachines, F::Speeds, FIXED_DEMAND),
@@ -99,6 +111,9 @@ impl Feature {
             Self::ReserveHook => "the hook `reserve` or `peak`",
             Self::ScheduleHook => "the hook `schedule`",
             Self::Schedulers => "`--schedulers`",
+            Self::Renting => "`--autoscaler`",
+            Self::Dedicated => "`--autoscaler per-task` or `wait-then-rent`",
+            Self::ProvisionHook => "the hook `provision`",
             Self::Speeds => "`--speeds` or `--cpu-contention`",
         }
     }
@@ -139,6 +154,7 @@ fn of_hooks(policy: &Policy) -> Vec<Feature> {
     present([
         (F::HookState, policy.hooks().is_some_and(|it| it.has_state())),
         (F::OrderHook, has("order")),
+        (F::ProvisionHook, has("provision")),
         (F::ScheduleHook, has("schedule")),
     ])
 }
@@ -166,6 +182,8 @@ impl Run {
             (F::Reclamation, self.accounting_name() == AccountingName::Reclaimed),
             (F::Schedulers, self.schedulers.is_some()),
             (F::Speeds, self.has_speeds()),
+            (F::Renting, self.autoscaler.is_some()),
+            (F::Dedicated, matches!(self.autoscaler, Some(PerTask | WaitThenRent))),
         ])
     }
 

@@ -65,6 +65,11 @@ impl Run {
                 .caveats
                 .push("its policy was not a built-in one: name it with --policy".to_owned());
         }
+        if self.autoscaler.is_some() {
+            settings
+                .caveats
+                .push("it lacks the times at which machines were rented and returned".to_owned());
+        }
         if self.has_speeds() {
             settings.caveats.push(
                 "its run times are those that its replay's places gave, and not the work"

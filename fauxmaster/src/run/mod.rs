@@ -13,6 +13,7 @@
 //! - `config`: the options. `choices` and `values`: their types. `queues`: those of disciplines.
 //! - `resolve` and `rules`: the defaults. `exported`: those that an export brings. `exclusions`: features that do not combine. `check`: all other refusals.
 //! - `settings` and `workload`: what the options mean to the engine and to the trace. `speeds`: those about speeds.
+//!   `renting`: those about machines that cost.
 
 mod check;
 pub(crate) mod choices;
@@ -20,6 +21,7 @@ mod config;
 mod exclusions;
 mod exported;
 mod queues;
+mod renting;
 mod resolve;
 mod rules;
 mod settings;
@@ -136,6 +138,7 @@ impl Run {
         let file = kube::config::text_of(self.policy_name()).context("--policy")?;
         key.insert("policy_file".to_owned(), file.into());
         key.extend(self.speeds_sha256()?.map(|it| ("speeds_sha256".to_owned(), it.into())));
+        key.extend(self.series_sha256()?.map(|it| ("series_sha256".to_owned(), it.into())));
         Ok(key.into())
     }
 

@@ -104,6 +104,7 @@ impl Run {
         self.warn(work, first);
         self.change(work, first.seed);
         work.scenario.speeds = std::mem::replace(&mut work.scenario, self.scenario()?).speeds;
+        self.add_renting(work, first)?;
         if self.schedulers.is_some() {
             work.recording.split_beside_gangs();
         }

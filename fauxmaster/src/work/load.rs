@@ -43,7 +43,10 @@ impl Work {
     /// until after the replay, because it takes minutes for a month.
     pub(crate) fn note_offered_load(&mut self, policies: &[Options]) -> Result<(), Unbalanced> {
         for options in policies.iter().filter(|_| self.measures_load) {
-            if self.synthetic.is_none() && !self.loads.contains_key(&follows_usage(options)) {
+            if self.synthetic.is_none()
+                && !self.rents(options)
+                && !self.loads.contains_key(&follows_usage(options))
+            {
                 self.loads.insert(follows_usage(options), self.offered_load(options)?);
             }
         }

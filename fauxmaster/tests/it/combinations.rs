@@ -40,7 +40,7 @@ const OUTPUTS: [(&str, &str); 4] = [
     ("jobs", "--jobs out.csv"),
 ];
 
-const HOOKS: [&str; 9] =
+pub(crate) const HOOKS: [&str; 9] =
     ["admit", "order", "schedule", "score", "victims", "reserve", "timer", "on_events", "state"];
 
 /// Makes a table of jobs on machines, each given as the lines of a CSV file with spaces between.
@@ -55,7 +55,7 @@ fn table(machines: &str, jobs: &str) -> Site {
 }
 
 /// Three hours of gangs and single tasks of two priorities, too many for two racks.
-fn busy() -> Site {
+pub(crate) fn busy() -> Site {
     let job = |id: usize| {
         let (user, nodes, priority) =
             (["ann", "bob"][id % 5 / 4], 1 + id % 4 / 3, [0, 100][id % 3 / 2]);
@@ -127,7 +127,7 @@ fn each(view: &View<'_>, tasks: &[TaskId], of: impl Fn(&View<'_>, TaskId) -> f64
     tasks.iter().map(|&task| of(view, task)).collect()
 }
 
-fn hook(name: &str) -> Hooks {
+pub(crate) fn hook(name: &str) -> Hooks {
     let (none, minute) = (Hooks::default(), Duration::from_secs(60));
     match name {
         "admit" => {

@@ -6,6 +6,7 @@
 mod cache;
 mod combinations;
 mod compaction;
+mod cost;
 mod differential;
 mod disciplines;
 mod examples;

@@ -12,6 +12,7 @@ use traces::events::TaskEventKind;
 use traces::history::{Arrival, History, TaskNumber};
 use traces::sample::EventCounts;
 
+use super::meter::Meter;
 use super::pace::Pacing;
 use super::stretches::{Paused, Stretch};
 use super::tasks::{Children, Phase, Task};
@@ -54,6 +55,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         engine.index_jobs();
         engine.index_dependencies();
         engine.place_recorded();
+        engine.open_market(true);
         if scenario.is_recorded {
             engine.pass_at = history.decisions.first().map(|first| first.time_us);
         }
@@ -132,6 +134,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         }
         engine.count_parents();
         engine.index_jobs();
+        engine.open_market(false);
         engine
     }
 
@@ -199,7 +202,9 @@ impl<'a, 'w> Engine<'a, 'w> {
         });
         timeline.iter().cloned().for_each(|it| snapshot.set_timeline(it));
         record.is_oracle |= hooks.is_some_and(|it| it.noise().is_some());
-        (0..is_up.len()).filter(|&row| !is_up[row]).for_each(|row| snapshot.close(row));
+        (0..is_up.len())
+            .filter(|&row| !is_up[row] || record.renting.closes(row))
+            .for_each(|row| snapshot.close(row));
         let mut children: BTreeMap<TaskNumber, Children> = BTreeMap::new();
         let mut tasks = Vec::with_capacity(history.lives.len());
         let objective = Objective::of(&history.cell, options.accounting);
@@ -240,6 +245,7 @@ impl<'a, 'w> Engine<'a, 'w> {
                 turn: 0,
                 is_undecided: false,
                 is_blocked: false,
+                bound_to: None,
                 log: Default::default(),
             });
         }
@@ -257,7 +263,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         let mut scenario = scenario.clone();
         scenario.has_master_rules &= !scenario.is_recorded;
         if !has_policy {
-            (scenario.grace_us, scenario.start_delay_us) = (0, 0);
+            (scenario.grace_us, scenario.start_delay_us, scenario.autoscaler) = (0, 0, None);
         } else if scenario.has_master_rules {
             session.follow_master();
         }
@@ -268,6 +274,8 @@ impl<'a, 'w> Engine<'a, 'w> {
             discipline: super::batch::named(&scenario),
             pool: Pool::of(&history.nodes),
             pacing,
+            market: Default::default(),
+            meter: record.large_task.and_then(|_| Meter::of(&history.cell)),
             decision_count: 0,
             knows_machines: !scenario.is_recorded || super::recorded::knows_machines(history),
             keeps_ledger: record.large_task.is_some(),
@@ -301,6 +309,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             capacity: Load::default(),
             record,
         };
+        engine.timeline().iter_mut().for_each(|it| it.carbon.clone_from(&engine.scenario.carbon));
         for machine in 0..engine.is_up.len() {
             if engine.is_up[machine] {
                 engine.capacity += engine.capacity_of(MachineId::from_index(machine));

@@ -77,6 +77,7 @@ impl Engine<'_, '_> {
         if self.scenario.schedulers.is_some() {
             // A custom policy reads the time of its passes.
             self.watch.passes(self.now_us);
+            self.tell_autoscaler_of_pass();
         }
         let done = self.session.commence(self.now_us, &undecided(&self.tasks, &self.ids));
         self.follow_up(done);

@@ -32,7 +32,7 @@ pub(super) struct Drain {
 /// fail again and again could keep it busy for ever.
 const IDLE_US_MAX: u64 = 86_400_000_000;
 
-/// The same while a hook keeps tasks out of the queue.
+/// The same while a hook keeps tasks out of the queue, or they wait for the right time to rent.
 const UNADMITTED_US_MAX: u64 = 31 * IDLE_US_MAX;
 
 impl Engine<'_, '_> {
@@ -58,7 +58,9 @@ impl Engine<'_, '_> {
         let has_queue = self.record.tallies.0.iter().any(|tally| tally.waiting.count > 0);
         let (scheduler_at, idle_us_max) = match self.session.unadmitted_count() {
             _ if self.scenario.is_recorded => (scheduler_at, u64::MAX),
-            0 => (scheduler_at, IDLE_US_MAX),
+            0 if !self.autoscaler_precedes_pass() && self.scenario.spot_supply.is_empty() => {
+                (scheduler_at, IDLE_US_MAX)
+            }
             _ => (scheduler_at.min(self.next_tick()), UNADMITTED_US_MAX),
         };
         // A machine may still join.
@@ -116,6 +118,7 @@ impl Engine<'_, '_> {
             has_time_limits: super::batch::has_discipline(options, scenario),
             has_timer: self.timing_us().is_some(),
             has_speeds: self.pacing.is_some(),
+            has_autoscaler: self.has_autoscaler(),
             is_pool: self.pool.is_some(),
         };
         let (metrics, all) = (Metrics::of(&source), source.all);
@@ -218,7 +221,7 @@ impl Engine<'_, '_> {
     }
 
     fn warnings(&self, report: &Report) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings: Vec<String> = self.renting_warnings().collect();
         if self.now_us <= self.warm_us() && self.options.warm_up_us > 0 {
             warnings.push(
                 "the replay ended within the warm-up, so nothing counts: shorten --warm-up"

@@ -12,7 +12,9 @@ impl Engine<'_, '_> {
             return;
         }
         self.capacity -= self.capacity_of(machine);
-        self.session.set_open(machine.index(), false, self.now_ms());
+        if !self.record.renting.closes(machine.index()) {
+            self.session.set_open(machine.index(), false, self.now_ms());
+        }
         self.gauge.changed(machine.index());
         // The trace has evictions of its own, which come a little later.
         if self.scenario.is_recorded {
@@ -28,7 +30,9 @@ impl Engine<'_, '_> {
             return;
         }
         self.capacity += self.capacity_of(machine);
-        self.session.set_open(machine.index(), true, self.now_ms());
+        if !self.record.renting.closes(machine.index()) {
+            self.session.set_open(machine.index(), true, self.now_ms());
+        }
         self.gauge.changed(machine.index());
         for number in self.stranded.remove(&machine).unwrap_or_default() {
             self.bring_home(number, machine);

@@ -27,7 +27,7 @@ pub(super) struct Spent {
 }
 
 impl Engine<'_, '_> {
-    fn has_queue(&self) -> bool {
+    pub(super) fn has_queue(&self) -> bool {
         self.record.tallies.0.iter().any(|tally| tally.waiting.count > 0)
     }
 

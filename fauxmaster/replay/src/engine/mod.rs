@@ -8,6 +8,7 @@
 //! - `dispatch`, `batch`, `passes`: hand it to the scheduler's session, and follow up its decisions. `recorded`: the trace's own.
 //!   `migration`: makes room after a pass. `starts`: the time from a placement to the start. `pace`: speeds.
 //! - `reclaim`, `autoscale`, `timer`: what happens at regular times. `timeline`: the past that hooks see.
+//! - `renting`: machines that an autoscaler rents. `meter`: what machines cost.
 //! - `ledger`, `job_log`: the records of tasks and jobs. `finish`: the drain, and the report.
 //! - `begin`, `stretches`, `carried`, `released`: the first state, and pauses.
 
@@ -21,12 +22,14 @@ mod finish;
 pub(crate) mod job_log;
 mod ledger;
 mod machines;
+mod meter;
 mod migration;
 mod pace;
 mod passes;
 mod reclaim;
 mod recorded;
 mod released;
+mod renting;
 mod starts;
 mod stretches;
 mod tasks;
@@ -187,6 +190,8 @@ struct Engine<'a, 'w> {
     scenario: Scenario,
     discipline: &'static scheduler::queue::Named,
     pool: Option<Pool>,
+    market: renting::Market,
+    meter: Option<Box<meter::Meter>>,
     pacing: Option<Box<pace::Pacing>>,
     /// Number of the trace's own decisions that were carried out.
     decision_count: usize,
@@ -231,6 +236,7 @@ struct Record {
     finished: Vec<FinishedJob>,
     collectors: Collectors,
     migration: migration::Spent,
+    renting: renting::Renting,
     handover: starts::Handover,
     /// Number of turns in the queue that tasks have got.
     turn_count: u64,
@@ -271,8 +277,9 @@ impl<'a> Engine<'a, '_> {
             let event_at = next.map_or(u64::MAX, |(at, _)| at);
             let pass_at = self.pass_at.unwrap_or(u64::MAX);
             let decide_at = self.next_decision();
-            let timer_at = pass_at.min(sample_at).min(review_at).min(tick_at);
-            let goes_on = drains && !self.is_drained(pass_at.min(decide_at));
+            let rent_at = self.record.renting.next_us();
+            let timer_at = pass_at.min(rent_at).min(sample_at).min(review_at).min(tick_at);
+            let goes_on = drains && !self.is_drained(pass_at.min(decide_at).min(rent_at));
             // Endless tasks run at least to the end of the history.
             let is_idle = self.record.tallies.0.iter().all(|tally| tally.running.count == 0);
             if drains && !goes_on && (is_idle || self.now_us > self.end_us) {
@@ -304,6 +311,12 @@ impl<'a> Engine<'a, '_> {
                 self.advance(tick_at);
                 self.tick();
                 tick_at = self.next_tick();
+            } else if rent_at < event_at
+                && rent_at <= timer_at
+                && (rent_at < pass_at || self.autoscaler_precedes_pass())
+            {
+                self.advance(rent_at);
+                self.provision();
             } else if pass_at < event_at && pass_at <= sample_at {
                 self.advance(pass_at);
                 self.pass();
@@ -366,6 +379,7 @@ impl<'a> Engine<'a, '_> {
             let (capacity, charged, clock) = (self.capacity, self.charged, self.clock());
             let state = State { tasks: &self.record.tallies, capacity, charged, packing };
             self.record.collectors.hear(&Event::Elapsed(us, &state), clock);
+            self.meter_since(to_us - us);
         }
         if let Some(mut timeline) = self.timeline() {
             timeline.now = crate::records::seconds(to_us);
@@ -374,6 +388,7 @@ impl<'a> Engine<'a, '_> {
     }
 
     fn packing(&mut self) -> [u64; 5] {
+        self.meter.iter_mut().for_each(|it| it.changed(self.gauge.changes()));
         let of_machines = self.gauge.read(self.session.snapshot());
         self.pool.as_ref().map_or(of_machines, Pool::packing)
     }
@@ -396,6 +411,9 @@ impl<'a> Engine<'a, '_> {
     fn note_task(&mut self, number: TaskNumber, what: TaskEvent) {
         let Task { band, load, .. } = self.tasks[number as usize];
         self.note(Event::Task(band, load, what));
+        if self.has_autoscaler() {
+            self.tell_autoscaler(number, what);
+        }
     }
 
     /// Returns the time at which the warm-up ends.

@@ -67,6 +67,7 @@ impl Engine<'_, '_> {
             );
         }
         self.make_room();
+        self.tell_autoscaler_of_pass();
         if let Some(wakes_ms) = self.session.wakes_at_ms() {
             self.want_later_pass(wakes_ms * 1000);
         }

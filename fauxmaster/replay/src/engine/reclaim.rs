@@ -106,6 +106,7 @@ impl Engine<'_, '_> {
         for machine in has_risen {
             self.make_fit(machine);
         }
+        self.alert_autoscaler(false);
         self.frees_room();
     }
 

@@ -42,6 +42,8 @@ pub(super) struct StoredRecord {
     #[serde(default)]
     turn_count: u64,
     #[serde(default)]
+    renting: super::renting::Renting,
+    #[serde(default)]
     is_tick_wanted: bool,
     capacity_us: Option<[u128; 2]>,
     gpu_capacity_us: Option<u128>,
@@ -103,6 +105,7 @@ impl From<StoredRecord> for Record {
             migration: stored.migration,
             handover: stored.handover,
             turn_count: stored.turn_count,
+            renting: stored.renting,
             is_tick_wanted: stored.is_tick_wanted,
         }
     }

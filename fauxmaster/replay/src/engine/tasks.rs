@@ -82,6 +82,9 @@ pub(super) struct Task {
     /// Whether it waits for its decision time, and so is not yet in the policy's queue.
     #[serde(default)]
     pub(super) is_undecided: bool,
+    /// The machine that boots for it alone. It counts as undecided meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) bound_to: Option<MachineId>,
     /// Whether it has not arrived only because jobs before it have not ended.
     #[serde(default)]
     pub(super) is_blocked: bool,
@@ -281,6 +284,11 @@ impl Engine<'_, '_> {
                 self.history.log.lost_us(self.now_us, key).unwrap_or(0)
             }
             Stop::Preempted if resumes => self.scenario.queueing.preemption_us,
+            Stop::MachineLeft
+                if resumes && self.record.renting.fleet.leases.contains_key(&on.index()) =>
+            {
+                self.scenario.queueing.preemption_us
+            }
             Stop::Migrated { cost_us } => cost_us,
             Stop::Preempted
             | Stop::Ended
@@ -416,6 +424,7 @@ impl Engine<'_, '_> {
                 self.note_task(number, TaskEvent::KilledWaiting);
                 self.log_wait(number, since, false);
                 self.hide(number);
+                self.tasks[number as usize].bound_to = None;
                 if !std::mem::take(&mut self.tasks[number as usize].is_undecided) {
                     self.session.withdraw(id);
                 }

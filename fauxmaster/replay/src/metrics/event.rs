@@ -39,6 +39,22 @@ pub(crate) enum Event<'a> {
     Window { jobs: &'a BTreeMap<JobKey, JobUse>, cell: &'a Cell, capacity: Load },
     /// One of Omega's schedulers has worked on a job.
     Scheduler(JobClass, Work),
+    /// So much time after the warm-up has passed at these rates, and at so many milligrams of CO₂ for a kilowatt-hour.
+    Metered(u64, &'a Rates, u64),
+    /// A machine was asked for.
+    Rented,
+    /// A machine on which so many tasks ran was returned, or taken away.
+    Returned { task_count: u64, is_interrupted: bool },
+}
+
+/// What machines cost and hold at one time. They are integers, so that sums do not depend on pauses.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Rates {
+    /// Billionths of the price of an hour.
+    pub price: i128,
+    pub microwatts: i128,
+    /// The milli-cores, bytes and milli-GPUs that are charged to tasks, less all that machines without a price have.
+    pub paid_for: [i128; 3],
 }
 
 /// The cell between two events.

@@ -18,7 +18,6 @@ use std::collections::BTreeMap;
 use cell::Band;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use self::collectors::Collector;
 pub use self::collectors::METRICS;
 use self::collectors::jobs::Observe;
 pub use self::collectors::jobs::{SIZES, WIDTHS};
@@ -188,9 +187,8 @@ impl Metrics {
             Some(Whole { value, by_width })
         };
         let mut all = Self(METRICS.iter().map(whole).collect());
-        all.retain(|key| {
-            source.has_speeds || collectors::speed::Speed::METRICS.iter().all(|it| it.key != key)
-        });
+        let absent = collectors::absent(source);
+        all.retain(|key| absent.iter().all(|it| it.key != key));
         all
     }
 

@@ -107,6 +107,11 @@ impl Gauge {
         self.changed.push(row);
     }
 
+    /// Returns the machines that have changed since the last reading.
+    pub(crate) fn changes(&self) -> &[usize] {
+        &self.changed
+    }
+
     /// Returns the fields of [`Packing`] in millionths.
     pub(crate) fn read(&mut self, snapshot: &Snapshot<'_>) -> [u64; 5] {
         while let Some(row) = self.changed.pop() {

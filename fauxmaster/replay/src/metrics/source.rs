@@ -27,6 +27,7 @@ pub(crate) struct Source<'a> {
     pub has_time_limits: bool,
     pub has_timer: bool,
     pub has_speeds: bool,
+    pub has_autoscaler: bool,
     pub is_pool: bool,
 }
 

@@ -94,7 +94,7 @@ impl Engine<'_, '_> {
         Some(pacing.paces[number as usize].rate() * pacing.classes.unit_speed(self.id(number).job))
     }
 
-    fn is_running(&self, number: TaskNumber) -> bool {
+    pub(super) fn is_running(&self, number: TaskNumber) -> bool {
         matches!(self.tasks[number as usize].phase, Phase::Running { .. })
     }
 

@@ -68,7 +68,7 @@ impl Collector for Jobs {
             label: "jobs ended at their time limit",
             unit: Unit::Number,
             negligible: 1.0,
-            definition: "under a queue discipline: jobs that overran their requested time",
+            definition: "under a queue discipline or the master's rules: jobs that overran their requested time",
             scope: Scope::Cell,
             compute: |of| cell(of.has_time_limits.then_some(of.all.jobs.timeout_count as f64)),
         },

@@ -6,13 +6,17 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "a new event is no reason to edit a collector")]
 
 pub(crate) mod allocation;
+pub(crate) mod carbon;
+pub(crate) mod cost;
 pub(crate) mod efficiency;
+pub(crate) mod energy;
 pub(crate) mod evictions;
 pub(crate) mod fewest;
 pub(crate) mod jobs;
 pub(crate) mod migrations;
 pub(crate) mod packing;
 pub(crate) mod record;
+pub(crate) mod rentals;
 pub(crate) mod schedulers;
 pub(crate) mod shortages;
 pub(crate) mod speed;
@@ -34,6 +38,11 @@ pub(crate) trait Collector: Default {
     /// Whether it hears the events of the warm-up too.
     const HEARS_WARM_UP: bool = false;
 
+    /// Whether a replay has its metrics. One without prices or speeds keeps the keys that it always had.
+    fn applies(_to: &Source<'_>) -> bool {
+        true
+    }
+
     fn hear(&mut self, event: &Event<'_>, clock: Clock);
 }
 
@@ -53,6 +62,10 @@ macro_rules! collectors {
                     self.$name.hear(event, clock);
                 })*
             }
+        }
+
+        pub(super) fn absent(from: &Source<'_>) -> Vec<&'static Metric> {
+            [$(if <$collector>::applies(from) { &[] } else { <$collector>::METRICS },)*].into_iter().flatten().collect()
         }
 
         const LISTS: &[&[Metric]] = &[$(<$collector>::METRICS,)*];
@@ -76,6 +89,10 @@ collectors! {
     fewest: fewest::Fewest,
     record: record::Record,
     speed: speed::Speed,
+    cost: cost::Cost,
+    energy: energy::Energy,
+    carbon: carbon::Carbon,
+    rentals: rentals::Rentals,
 }
 
 /// All metrics, in the order of tables.

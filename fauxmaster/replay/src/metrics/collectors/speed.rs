@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Clock, Collector, Event, Metric, Scope, TaskEvent, Unit, cell};
+use super::{Clock, Collector, Event, Metric, Scope, Source, TaskEvent, Unit, cell};
 use crate::tally::Bands;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -67,6 +67,10 @@ impl Collector for Speed {
             },
         },
     ];
+
+    fn applies(to: &Source<'_>) -> bool {
+        to.has_speeds
+    }
 
     #[inline]
     fn hear(&mut self, event: &Event<'_>, _: Clock) {

@@ -1,0 +1,178 @@
+//! The life of a rented machine: it boots, takes tasks, and is drained, replaced or taken away.
+#![expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "readers limit them")]
+
+use cell::cost::Series;
+use cell::{MachineId, TaskId};
+use scheduler::internal::Lease;
+
+use crate::draw::Draw;
+use crate::engine::Engine;
+use crate::metrics::event::Event;
+
+impl Engine<'_, '_> {
+    /// Returns when a machine is ready that is asked for now.
+    pub(super) fn ready_us(&self, of_type: usize) -> u64 {
+        self.now_us
+            + (self.history.cell.machines[self.market.types[of_type].0.row].terms().boot_s * 1e6)
+                .round() as u64
+    }
+
+    fn supply(&self, of_type: usize) -> Option<&Series> {
+        let of_type = Some(&self.market.types[of_type].0).filter(|it| it.is_spot)?;
+        self.scenario.spot_supply.get(self.history.cell.machines[of_type.row].machine_type())
+    }
+
+    fn most(&self, of_type: usize) -> usize {
+        self.supply(of_type)
+            .map_or(usize::MAX, |it| it.at(self.now_us).0 as usize)
+            .min(self.market.types[of_type].1.len())
+    }
+
+    /// Returns how many more machines of each type can be had.
+    pub(super) fn spare_counts(&self) -> Vec<usize> {
+        let mut counts: Vec<usize> = (0..self.market.types.len()).map(|it| self.most(it)).collect();
+        self.record
+            .renting
+            .fleet
+            .leases
+            .values()
+            .for_each(|it| counts[it.of_type] = counts[it.of_type].saturating_sub(1));
+        counts
+    }
+
+    pub(super) fn rent(&mut self, of_type: usize, ready_us: u64, is_dedicated: bool) -> usize {
+        let is_spare = |&&row: &&usize| {
+            !self.is_up[row] && !self.record.renting.fleet.leases.contains_key(&row)
+        };
+        let &row = self.market.types[of_type]
+            .1
+            .iter()
+            .find(is_spare)
+            .expect("an autoscaler asks for what can be had");
+        self.lease(row, of_type, ready_us, is_dedicated);
+        row
+    }
+
+    pub(super) fn lease(&mut self, row: usize, of_type: usize, ready_us: u64, is_dedicated: bool) {
+        let renting = &mut self.record.renting;
+        renting.lease_count += 1;
+        let (turn, mean_us) = (
+            renting.lease_count,
+            self.scenario.spot_life_us.filter(|_| self.market.types[of_type].0.is_spot),
+        );
+        let ends_us = mean_us.map(|us| {
+            ready_us + 1 + (us as f64 * Draw::new(self.options.seed, 31).exponential(turn)) as u64
+        });
+        renting.fleet.leases.insert(
+            row,
+            Lease { of_type, turn, ready_us, is_dedicated, ends_us, ..Lease::default() },
+        );
+        self.gauge.changed(row);
+        if !self.is_up[row] {
+            self.note(Event::Rented);
+        }
+    }
+
+    /// Takes tasks out of the queue, to start when all their machines are ready.
+    pub(super) fn dedicate(&mut self, tasks: &[(TaskId, usize)]) {
+        let ready_us = tasks.iter().map(|it| self.ready_us(it.1)).fold(0, u64::max);
+        for &(id, of_type) in tasks {
+            let (row, number) = (self.rent(of_type, ready_us, true), self.number(id));
+            self.session.withdraw(id);
+            let task = &mut self.tasks[number as usize];
+            (task.is_undecided, task.bound_to) = (true, Some(MachineId::from_index(row)));
+        }
+        // They may have blocked their queue.
+        self.want_pass();
+    }
+
+    pub(super) fn replace(&mut self, rows: &[usize], of_type: usize) {
+        let ready_us = self.ready_us(of_type);
+        self.rent(of_type, ready_us, false);
+        rows.iter().for_each(|&row| self.cordon(row, Some(ready_us)));
+    }
+
+    fn cordon(&mut self, row: usize, until_us: Option<u64>) {
+        self.record.renting.fleet.leases.entry(row).and_modify(|it| it.leaves_us = until_us);
+        self.session.set_open(row, until_us.is_none(), self.now_ms());
+        self.gauge.changed(row);
+        self.frees_room();
+    }
+
+    pub(super) fn give_back(&mut self, row: usize, is_interrupted: bool) {
+        let tasks = self.session.snapshot().tasks_on(row).iter();
+        let task_count = tasks.filter(|&&it| self.is_running(self.number(it))).count() as u64;
+        self.drain.futile_tick_count +=
+            u32::from(self.now_us > self.history.end_us && task_count > 0);
+        self.note(Event::Returned { task_count, is_interrupted });
+        self.leave(MachineId::from_index(row));
+        self.record.renting.fleet.leases.remove(&row);
+        self.gauge.changed(row);
+    }
+
+    fn rows_with(&self, is_so: impl Fn(usize, &Lease) -> bool) -> Vec<usize> {
+        self.record
+            .renting
+            .fleet
+            .leases
+            .iter()
+            .filter(|it| is_so(*it.0, it.1))
+            .map(|it| *it.0)
+            .collect()
+    }
+
+    pub(super) fn follow_leases(&mut self) {
+        let now_us = self.now_us;
+        let ready = self.rows_with(|row, it| it.ready_us <= now_us && !self.is_up[row]);
+        ready.iter().for_each(|&row| self.join(MachineId::from_index(row)));
+        if !ready.is_empty() {
+            self.start_bound_tasks();
+        }
+        for row in self.rows_with(|_, it| it.leaves_us.is_some_and(|us| us <= now_us)) {
+            match self.check_drain(&[row]) {
+                Ok(()) => self.give_back(row, false),
+                Err(_) => self.cordon(row, None),
+            }
+        }
+        for row in self
+            .rows_with(|_, it| it.ends_us.is_some_and(|us| us <= now_us) && !self.is_timer_off())
+        {
+            self.give_back(row, true);
+        }
+        for of_type in 0..self.market.types.len() {
+            if self.supply(of_type).is_some() {
+                // The newest go first.
+                let mut rows = self.rows_with(|row, it| it.of_type == of_type && self.is_up[row]);
+                rows.sort_by_key(|row| self.record.renting.fleet.leases[row].turn);
+                rows.into_iter().skip(self.most(of_type)).for_each(|row| self.give_back(row, true));
+            }
+        }
+    }
+
+    fn start_bound_tasks(&mut self) {
+        let mut starts = Vec::new();
+        for &number in &self.market.waiting {
+            let task = &mut self.tasks[number as usize];
+            if let Some(on) = task.bound_to.take_if(|it| self.is_up[it.index()]) {
+                task.is_undecided = false;
+                starts.push((number, on.index()));
+            }
+        }
+        starts
+            .iter()
+            .for_each(|&(number, row)| self.session.put(self.id(number), row, None, self.now_ms()));
+        starts.into_iter().for_each(|(number, row)| self.placed(number, row));
+    }
+
+    pub(super) fn next_lease_event(&self) -> u64 {
+        let of_leases = self.record.renting.fleet.leases.iter().flat_map(|(&row, it)| {
+            [
+                Some(it.ready_us).filter(|_| !self.is_up[row]),
+                it.leaves_us,
+                it.ends_us.filter(|&us| us > self.now_us),
+            ]
+        });
+        let of_supply = self.scenario.spot_supply.values().map(|it| it.at(self.now_us).1);
+        of_leases.flatten().chain(of_supply).fold(u64::MAX, u64::min)
+    }
+}

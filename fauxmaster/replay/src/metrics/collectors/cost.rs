@@ -1,0 +1,83 @@
+//! The bill, and a lower bound of it.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Clock, Collector, Event, HOUR_US, Metric, Scope, Source, Unit, cell};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Cost {
+    price_us: i128,
+    paid_for_us: [i128; 3],
+}
+
+impl Collector for Cost {
+    const METRICS: &[Metric] = &[
+        Metric {
+            key: "cost",
+            label: "cost",
+            unit: Unit::Number,
+            negligible: 0.01,
+            definition: "with prices: Σ price × hours for which a machine is up or boots",
+            scope: Scope::Cell,
+            compute: |of| cell(Some(of.all.cost.price_us as f64 / (1e9 * HOUR_US))),
+        },
+        Metric {
+            key: "cost_lower_bound",
+            label: "cost, lower bound",
+            unit: Unit::Number,
+            negligible: 0.01,
+            definition: "the least price of machine-hours, in any fractions and numbers, that have the core-, memory- and GPU-hours charged to running tasks beyond those of machines without a price",
+            scope: Scope::Cell,
+            compute: |of| cell(Some(lower_bound(of))),
+        },
+    ];
+
+    fn applies(to: &Source<'_>) -> bool {
+        to.knows_jobs && to.cell.machines.iter().any(|it| it.terms().price.is_some())
+    }
+
+    #[inline]
+    fn hear(&mut self, event: &Event<'_>, _: Clock) {
+        if let Event::Metered(us, rates, _) = *event {
+            self.price_us += rates.price * i128::from(us);
+            (0..3).for_each(|at| self.paid_for_us[at] += rates.paid_for[at] * i128::from(us));
+        }
+    }
+}
+
+/// Solves the dual of that linear program. For any weights of the three resources, a unit of money buys at most some weighted
+/// share of the demand; that share is convex in the weights, and its inverse is a bound.
+fn lower_bound(of: &Source<'_>) -> f64 {
+    let demand = of.all.cost.paid_for_us.map(|it| it.max(0) as f64 / HOUR_US);
+    let shares = of.cell.machines.iter().filter_map(|machine| {
+        let (size, price) = (&machine.capacity, machine.terms().price.filter(|&it| it > 0.0)?);
+        let has = [size.cpu.0, size.ram.0, u64::from(size.gpu_count) * 1000];
+        Some(
+            (0..3)
+                .filter(|&at| demand[at] > 0.0)
+                .map(|at| has[at] as f64 / price / demand[at])
+                .collect(),
+        )
+    });
+    let mut shares: Vec<Vec<f64>> = shares.collect();
+    shares.dedup();
+    let most = |weights: [f64; 3]| {
+        shares
+            .iter()
+            .map(|it| it.iter().cycle().zip(weights).map(|(a, b)| a * b).sum())
+            .fold(0.0, f64::max)
+    };
+    let share = least(1.0, |a| least(1.0 - a, |b| most([a, b, 1.0 - a - b])));
+    // The search is not exact, so its last digits are noise.
+    if share > 0.0 { (1e9 / share).round() / 1e9 } else { 0.0 }
+}
+
+/// Returns the minimum of a convex function from 0 to `high`, by ternary search.
+fn least(mut high: f64, of: impl Fn(f64) -> f64) -> f64 {
+    let mut low = 0.0;
+    for _ in 0..80 {
+        let third = (high - low) / 3.0;
+        if of(low + third) < of(high - third) { high -= third } else { low += third }
+    }
+    of(low)
+}

@@ -1,0 +1,190 @@
+//! The options about cluster autoscalers, spot machines, power and carbon.
+
+use std::path::Path;
+
+use anyhow::{Context, bail, ensure};
+use cell::Machine;
+use cell::cost::Terms;
+use clap::ValueEnum;
+use replay::Options;
+use scheduler::ClusterAutoscaler;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use traces::series;
+
+use super::Run;
+use super::values::TimeArg;
+use crate::work::Work;
+
+/// A cluster autoscaler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum AutoscalerName {
+    /// A task that finds no room gets the cheapest machine that holds it, for itself.
+    PerTask,
+    /// The same after --rent-after.
+    WaitThenRent,
+    /// In the style of Kubernetes' Cluster Autoscaler.
+    ClusterAutoscalerStyle,
+    /// In the style of Karpenter.
+    KarpenterStyle,
+}
+
+/// A model of power.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum PowerModelName {
+    /// In proportion.
+    Linear,
+    /// With the square root.
+    Sqrt,
+}
+
+fn provision_hook(options: &Options) -> Option<&str> {
+    options.policy.hooks()?.first_of(&["provision"])
+}
+
+impl Work {
+    /// Whether a replay rents machines, and so has no fixed capacity.
+    pub(crate) fn rents(&self, options: &Options) -> bool {
+        self.scenario.autoscaler.is_some() || provision_hook(options).is_some()
+    }
+
+    fn has_terms(&self, is_so: fn(Terms) -> bool) -> bool {
+        self.recording.cell.machines.iter().map(Machine::terms).any(is_so)
+    }
+}
+
+impl Run {
+    pub(super) fn cluster_autoscaler(&self) -> anyhow::Result<Option<ClusterAutoscaler>> {
+        Ok(Some(match (self.autoscaler, &self.rent_after) {
+            (Some(AutoscalerName::WaitThenRent), Some(text)) => {
+                let (time, unit) = text.split_once('/').unwrap_or((text, ""));
+                let us =
+                    time.parse().ok().map(TimeArg::micros).filter(|&us| us <= 31 * 86_400_000_000);
+                let found = us.zip(["", "core", "gpu"].iter().position(|it| *it == unit));
+                let (us, at) = found.with_context(|| {
+                    format!("--rent-after {text}: write up to 31 days, as 1h, 45m/gpu or 1m/core")
+                })?;
+                ClusterAutoscaler::Dedicated(std::array::from_fn(
+                    |it| if it == at { us } else { 0 },
+                ))
+            }
+            (Some(AutoscalerName::WaitThenRent), None) | (_, Some(_)) => {
+                bail!("--autoscaler wait-then-rent and --rent-after need each other")
+            }
+            (Some(AutoscalerName::PerTask), None) => ClusterAutoscaler::Dedicated([0; 3]),
+            (Some(AutoscalerName::ClusterAutoscalerStyle), None) => ClusterAutoscaler::NodeGroups,
+            (Some(AutoscalerName::KarpenterStyle), None) => ClusterAutoscaler::Consolidating,
+            (None, None) => return Ok(None),
+        }))
+    }
+
+    fn carbon_source(&self) -> Option<(&str, Option<&str>)> {
+        let whole = self.carbon.as_deref()?;
+        let parts = whole.rsplit_once(':').filter(|_| !Path::new(whole).exists());
+        Some(parts.map_or((whole, None), |(path, column)| (path, Some(column))))
+    }
+
+    /// Returns a hash of the files of the series, if there are any.
+    pub(super) fn series_sha256(&self) -> anyhow::Result<Option<String>> {
+        let mut hash = None;
+        for path in
+            self.carbon_source().map(|it| it.0).into_iter().chain(self.spot_series.as_deref())
+        {
+            hash.get_or_insert_with(Sha256::new)
+                .update(std::fs::read(path).with_context(|| format!("cannot read {path}"))?);
+        }
+        Ok(hash.map(|it| it.finalize().iter().map(|byte| format!("{byte:02x}")).collect()))
+    }
+
+    /// Refuses options for which no machine has terms.
+    pub(super) fn check_renting(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
+        let renter = provision_hook(options).or(self.autoscaler.map(|_| "--autoscaler"));
+        match renter {
+            Some(it) => ensure!(
+                work.has_terms(|it| it.is_for_rent),
+                "{it} needs machines for rent: --catalogue, or max= in --cluster"
+            ),
+            None => ensure!(
+                work.has_terms(|it| !it.is_spare) || !work.has_terms(|_| true),
+                "all machines are yet to be rented, which needs --autoscaler"
+            ),
+        }
+        ensure!(
+            self.spot_rate.is_none() && self.spot_series.is_none()
+                || renter.is_some() && work.has_terms(|it| it.is_spot),
+            "--spot-rate and --spot-series need --autoscaler, and a type with spot=true"
+        );
+        ensure!(
+            self.carbon.is_none() && self.power_model != Some(PowerModelName::Sqrt)
+                || work.has_terms(|it| it.power.is_some()),
+            "--carbon and --power-model need machines with idle= and peak="
+        );
+        Ok(())
+    }
+
+    /// Completes the scenario, with the series on the trace's clock.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive time")]
+    pub(super) fn add_renting(&self, work: &mut Work, options: &Options) -> anyhow::Result<()> {
+        let Work { scenario, recording, warnings, .. } = work;
+        scenario.autoscaler = self.cluster_autoscaler()?;
+        scenario.has_sqrt_power = self.power_model == Some(PowerModelName::Sqrt);
+        scenario.spot_life_us = self
+            .spot_rate
+            .map(|it| it.0.value())
+            .filter(|&it| it > 0.0)
+            .map(|it| (3.6e9 / it) as u64);
+        if let Some((path, column)) = self.carbon_source() {
+            let mut all = series::read(path, column, recording, warnings).context("--carbon")?;
+            ensure!(
+                all.len() == 1,
+                "--carbon {path} has {} series: name one, as in {path}:{}",
+                all.len(),
+                all[0].0
+            );
+            scenario.carbon = all.pop().map(|it| it.1.into());
+        }
+        if let Some(path) = &self.spot_series {
+            let all = series::read(path, None, recording, warnings).context("--spot-series")?;
+            for (name, series) in &all {
+                let is_known = recording
+                    .cell
+                    .machines
+                    .iter()
+                    .any(|it| it.machine_type() == name && it.terms().is_spot);
+                ensure!(is_known, "--spot-series {path}: the column {name:?} is of no spot type");
+                ensure!(
+                    series.0.iter().all(|it| it.1.fract() == 0.0),
+                    "--spot-series {path}: the column {name:?} has fractions of machines"
+                );
+            }
+            scenario.spot_supply = std::sync::Arc::new(all.into_iter().collect());
+        }
+        let (rents, has_market) =
+            (work.rents(options), self.spot_rate.is_some() || self.spot_series.is_some());
+        let doubts = [
+            (
+                !rents && work.has_terms(|it| it.is_spare),
+                "without --autoscaler no more machines are rented",
+            ),
+            (
+                rents && !has_market && work.has_terms(|it| it.is_spot),
+                "without --spot-rate or --spot-series no spot machine is taken away",
+            ),
+            (
+                work.has_terms(|it| it.power.is_some()) && work.has_terms(|it| it.power.is_none()),
+                "machines without idle= and peak= count as drawing no power",
+            ),
+            (
+                work.has_terms(|it| it.price.is_some())
+                    && work.has_terms(|it| it.is_for_rent && it.price.is_none()),
+                "machines for rent without a price count as free",
+            ),
+        ];
+        work.warnings.extend(doubts.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()));
+        Ok(())
+    }
+}

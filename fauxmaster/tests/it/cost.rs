@@ -1,0 +1,219 @@
+//! Prices, power and cluster autoscalers, on cases that were worked out by hand. `python/tests/test_cost.py` has others' numbers.
+
+use replay::{Options, Scenario, Whole, replay_scenario};
+use scheduler::own::Hooks;
+use scheduler::{Accounting, ClusterAutoscaler, Policy};
+
+use crate::combinations::{HOOKS, OPTIONS, busy, hook, with_hooks};
+use crate::tables::{Site, assert_near};
+
+/// A core costs 1 a second.
+const TYPES: &str = "type,cpu,price,boot small,2,7200,60s large,8,28800,60s";
+
+fn site(jobs: &str) -> Site {
+    let site = Site::new("jobs:@/jobs.csv");
+    site.write("jobs.csv", format!("id,submit,duration,cpus {jobs}").split(' '));
+    site.write("types.csv", TYPES.split(' '));
+    site
+}
+
+/// Asserts the ends of the jobs, and some metrics.
+#[track_caller]
+fn check(site: &Site, options: &str, ends: &str, metrics: &[(&str, f64)]) {
+    let report = site.replay(&format!("--jobs out.csv {options}"));
+    assert_eq!(site.column("out.csv", "finish_time").replace(".0", ""), ends, "{options}");
+    for (key, value) in metrics {
+        assert_near(&report["metrics"][key]["value"], *value, 1e-9);
+    }
+}
+
+#[test]
+fn owned_machines_cost_and_draw_power_also_when_empty() {
+    let (site, cluster) = (site("a,0,7200,2"), "--cluster 2:cpu=8,price=1.5,idle=100W,peak=0.3kW");
+    site.write("grid.csv", ["time,north,south", "0,100,1", "3600,300,1"]);
+    let linear =
+        [("cost", 6.0), ("cost_lower_bound", 0.75), ("energy_kwh", 0.5), ("carbon_kg", 0.1)];
+    check(&site, &format!("{cluster} --carbon grid.csv:north"), "7200", &linear);
+    check(&site, &format!("{cluster} --power-model sqrt"), "7200", &[("energy_kwh", 0.6)]);
+    let plain = site.replay("--cluster 2:cpu=8");
+    assert!(
+        ["cost", "energy_kwh", "machines_rented"]
+            .iter()
+            .all(|it| plain["metrics"].get(it).is_none())
+    );
+    let log = Site::swf(2, [(0, 3600, 1)]).replay("--cluster 2:cpu=1,price=2 --queue easy");
+    assert_near(&log["metrics"]["cost"]["value"], 4.0, 1e-9);
+}
+
+#[test]
+fn the_bound_mixes_types() {
+    let site = Site::new("jobs:@/machines.csv,@/jobs.csv");
+    site.write("machines.csv", ["count,cpu,memory,price", "3,4,1Gi,1", "3,1,4Gi,2"]);
+    site.write("jobs.csv", ["id,submit,duration,cpus,memory,tasks", "a,0,3600,1,1Gi,5"]);
+    check(&site, "", "3600", &[("cost", 9.0), ("cost_lower_bound", 3.0)]);
+}
+
+#[test]
+fn a_task_pays_for_the_boot_and_the_run_of_its_own_machine() {
+    let site = site("a,0,100,1 b,70,100,1 c,70,40,10");
+    for policy in ["borg-hybrid", "kube-default", "best-fit --queue easy"] {
+        let options = format!("--catalogue types.csv --autoscaler per-task --policy {policy}");
+        check(&site, &options, "160 230 170", &[("cost", 1640.0), ("machines_rented", 4.0)]);
+    }
+    let options =
+        "--cluster 1:cpu=1 --catalogue types.csv --autoscaler wait-then-rent --rent-after 31s/core";
+    check(&site, options, "100 200 480", &[("cost", 1000.0)]);
+}
+
+#[test]
+fn a_machine_draws_idle_power_while_it_boots_and_none_while_it_is_off() {
+    let options = "--cluster 0:cpu=2,max=5,boot=1h,idle=100,peak=300 --autoscaler per-task";
+    check(&site("a,0,3600,1 b,36000,3600,2"), options, "7200 43200", &[("energy_kwh", 0.7)]);
+}
+
+#[test]
+fn node_groups_grow_by_least_waste_and_shrink_after_ten_minutes() {
+    let options = "--autoscaler cluster-autoscaler-style";
+    check(
+        &site("a,0,100,2 b,3,100,2"),
+        &format!("{options} --catalogue types.csv"),
+        "160 170",
+        &[("cost", 660.0)],
+    );
+    // From 260 s on, both machines are less than half full, and the first goes at 860 s.
+    let site = site("a,0,200,6 b,0,2000,2 c,100,2000,3");
+    let options = format!("{options} --cluster 0:cpu=8,price=3600,boot=60s,max=2");
+    check(&site, &options, "260 2060 2160", &[("cost", 860.0 + 2060.0), ("tasks_disrupted", 1.0)]);
+    check(
+        &site,
+        &format!("{options} --after-eviction restart"),
+        "260 2860 2160",
+        &[("cost", 860.0 + 2760.0)],
+    );
+    check(&site, &format!("{options} --preemption-cost 5s"), "260 2065 2160", &[]);
+}
+
+#[test]
+fn a_batch_gets_one_machine_which_a_cheaper_one_replaces() {
+    // The batch ends at 2 s. The scan at 170 s orders the replacement, which is ready at 230 s.
+    let metrics =
+        [("cost", 8.0 * 228.0 + 2.0 * 892.0), ("tasks_disrupted", 1.0), ("machines_rented", 2.0)];
+    check(
+        &site("a,0,100,6 b,1,1000,2"),
+        "--catalogue types.csv --autoscaler karpenter-style",
+        "162 1062",
+        &metrics,
+    );
+}
+
+#[test]
+fn a_drain_keeps_disruption_budgets() {
+    let site = site("a,0,200,6 b,0,2000,2 c,100,2000,3");
+    let name = format!("{} --cluster 0:cpu=8,price=1,max=2", site.trace);
+    let mut history = traces::history(&name, Default::default(), Default::default()).unwrap();
+    let options = Options {
+        warm_up_us: 0,
+        ..Options::new(Policy::by_name("best-fit").unwrap(), Accounting::Limits)
+    };
+    for (autoscaler, budget) in [ClusterAutoscaler::NodeGroups, ClusterAutoscaler::Consolidating]
+        .into_iter()
+        .flat_map(|it| [(it, 0), (it, 1)])
+    {
+        history.cell.jobs.iter_mut().for_each(|it| it.max_disrupted = Some(budget));
+        let (mut scenario, mut whole) =
+            (Scenario::default(), Whole { history: &history, pause_every_us: None });
+        scenario.autoscaler = Some(autoscaler);
+        let report = replay_scenario(&mut whole, &options, scenario, &mut (), None).unwrap();
+        assert_eq!(report.metrics.value("tasks_disrupted"), Some(budget.into()), "{autoscaler:?}");
+    }
+}
+
+#[test]
+fn spot_machines_go_by_a_series_or_at_their_rate() {
+    let spot = "--autoscaler per-task --cluster 0:cpu=1,type=s,price=3600,max=2,spot=true";
+    let short = site("a,0,100,1 b,0,100,1");
+    short.write("supply.csv", ["time,s", "0,2", "30,1", "50,2"]);
+    check(
+        &short,
+        &format!("{spot} --spot-series supply.csv"),
+        "100 120",
+        &[("cost", 200.0), ("tasks_interrupted", 1.0)],
+    );
+    let options = format!("{spot} --spot-series supply.csv --cluster 0:cpu=1,price=36000,max=1");
+    check(&short, &options, "100 100", &[("cost", 830.0)]);
+    // 900 are expected, with a standard deviation of 30.
+    let counts = [1, 1, 2].map(|seed| {
+        site("a,0,360000,1").replay(&format!("{spot} --spot-rate 9 --seed {seed}"))["metrics"]["tasks_interrupted"]["value"].clone()
+    });
+    counts.iter().for_each(|it| assert_near(it, 900.0, 0.12));
+    assert!(counts[0] == counts[1] && counts[0] != counts[2]);
+}
+
+#[test]
+fn every_autoscaler_ends_all_jobs_beside_other_options_and_over_pauses() {
+    let mut site = busy();
+    site.write("types.csv", "type,cpu,price,boot,max,spot,idle,peak s,2,1,40s,3,true,5,9 m,4,3,1m,9,,7,20 l,8,5,0s,2,,9,30".split(' '));
+    site.trace = format!(
+        "jobs:{0}/jobs.csv --cluster 1:cpu=4 --catalogue {0}/types.csv",
+        site.folder.path().display()
+    );
+    // These machines have no racks, and Omega's schedulers give up on jobs that wait for long.
+    let options = OPTIONS
+        .iter()
+        .filter(|it| !["drain", "rack", "schedulers"].contains(&it.0))
+        .map(|it| (it.1, None));
+    let hooks =
+        HOOKS.into_iter().filter(|it| !["reserve", "state"].contains(it)).map(|it| ("", Some(it)));
+    for (option, name) in options.chain(hooks) {
+        for autoscaler in [
+            "per-task",
+            "wait-then-rent --rent-after 5m",
+            "cluster-autoscaler-style",
+            "karpenter-style",
+        ] {
+            let options = format!("--drain --spot-rate 2 --autoscaler {autoscaler} {option}");
+            let [whole, paused] = ["", "--checkpoint"].map(|pause| {
+                let (report, tasks) = with_hooks(
+                    &site,
+                    &format!("{options} {pause}"),
+                    name.map_or_else(Hooks::default, hook),
+                )
+                .unwrap();
+                (
+                    ["cost_lower_bound", "cost", "energy_kwh"]
+                        .map(|it| report.metrics.value(it).unwrap()),
+                    tasks,
+                )
+            });
+            assert!(
+                whole.1.iter().all(|it| it.finish_time.is_some()) && whole.0[0] < whole.0[1],
+                "{options} {name:?}"
+            );
+            assert!(whole == paused, "{options} {name:?}: {:?} {:?}", whole.0, paused.0);
+        }
+    }
+}
+
+#[test]
+fn bad_terms_and_options_without_their_machines_are_refused() {
+    let site = site("a,0,100,1");
+    site.write("bad.csv", ["type,cpu,price", "a,1,1", "b,1,$2"]);
+    site.write("late.csv", ["time,grams", "50,1"]);
+    for (options, said) in [
+        ("--cluster 1:cpu=1,price=-1", "price=-1 is no number"),
+        ("--cluster 1:cpu=1,idle=5W", "`idle` needs a `peak`"),
+        ("--cluster 2:cpu=1,max=1", "below the count"),
+        ("--cluster 1:cpu=1,max=99999999", "more than 1000000"),
+        ("--cluster 1:cpu=1 --autoscaler per-task", "needs machines for rent"),
+        ("--cluster 1:cpu=1 --carbon late.csv", "idle= and peak="),
+        ("--cluster 1:cpu=1,idle=1,peak=2 --carbon late.csv", "begins after the trace"),
+        ("--catalogue types.csv", "needs --autoscaler"),
+        ("--catalogue bad.csv", "bad.csv:3: field `price`"),
+        ("--catalogue types.csv --autoscaler per-task --rent-after 1h", "need each other"),
+        ("--catalogue types.csv --autoscaler per-task --spot-rate 1", "spot=true"),
+    ] {
+        let output = site.run(&format!("replay {options} --trace"));
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(2) && error.contains(said), "{said}: {error}");
+    }
+}
