@@ -47,6 +47,8 @@ class Instance:
     capacity: Vector
     machine_count: int
     jobs: list[Job]
+    types: list[Vector] = field(default_factory=list)
+    """Instead of equal machines: the count and the capacity of each type."""
 
 
 class Packing:
@@ -107,10 +109,11 @@ def read_vbp(text: str) -> Instance | None:
 
 
 def read_vmp(text: str) -> Instance | None:
-    """Read an instance of VM placement, unless it has hosts of several sizes."""
+    """Read an instance of VM placement."""
     _, count, cpu, ram, _, *vms = text.strip().splitlines()
     jobs = [Job(tuple(map(int, line.split()[:2]))) for line in vms]
-    return None if "," in count else Instance((int(cpu), int(ram)), int(count), jobs)
+    types: list[Vector] = list(zip(*(map(int, it.split(",")) for it in (count, cpu, ram)), strict=True))
+    return Instance(types[0][1:], types[0][0], jobs, types if len(types) > 1 else [])
 
 
 def read_balcon(text: str) -> Instance | None:
@@ -182,6 +185,8 @@ def optimizer(
     line = [args.optimizer.resolve(), *words.split(), "out.csv", "--budget", args.budget]
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "cell.json").write_text(json.dumps({"version": 1, "machines": machines, "jobs": jobs}))
+        types = "".join(f"{at},{most},{cpu},{ram}\n" for at, (most, cpu, ram) in enumerate(instance.types))
+        Path(folder, "types.csv").write_text("type,max,cpu,ram_bytes\n" + types)
         before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
         done = subprocess.run(
             [*line, "--trace=cell:cell.json", "--json"], cwd=folder, capture_output=True, check=False
@@ -267,6 +272,21 @@ def compact(instance: Instance, args: argparse.Namespace) -> Row:
     return found | (cp_sat(instance, quick, args.cp_sat) if args.cp_sat else {})
 
 
+def cheapest(instance: Instance, args: argparse.Namespace) -> Row:
+    """Return the machines that a choice among the types needs."""
+    words = "compact --catalogue types.csv --threads 1 --placements"
+    (report, rows, seconds), packing = optimizer(instance, args, words), Packing(instance)
+    require(sorted(map(task_of, rows)) == [(at, 0) for at in range(len(instance.jobs))], "a task is missing")
+    for row in rows:
+        of_type, _, number = row["machine"].partition("#")
+        most, *capacity = instance.types[int(of_type)]
+        require(int(number or 0) < most, f"there is no machine {row['machine']}")
+        packing.free.setdefault(row["machine"], tuple(capacity))
+        packing.add(row["machine"], task_of(row)[0])
+    found = {"bound": report["lower_bound"], "greedy": report["greedy_cost"]}
+    return found | {"optimizer": packing.machines_in_use(), "optimizer_s": seconds}
+
+
 def repack(instance: Instance, args: argparse.Namespace) -> Row:
     """Return the machines that a plan of moves frees."""
     (report, rows, seconds), packing = (
@@ -293,6 +313,8 @@ def summarise(rows: list[Row]) -> None:
     """Print the sum of each column, and its distance from the optima."""
     print(f"# {len(rows)} instances")
     for name in rows[0]:
+        if any(name not in row for row in rows):
+            continue
         values = [row[name] for row in rows]
         if name.endswith("_s"):
             print(f"# {name}: {mean(values):.2f} CPU seconds on average, at most {max(values):.2f}")
@@ -321,7 +343,7 @@ def main() -> None:
     for name, instance in instances(args.path, args.match):
         if args.optima and name not in optima:
             continue
-        row = repack(instance, args) if instance.jobs[0].hosts else compact(instance, args)
+        row = (repack if instance.jobs[0].hosts else cheapest if instance.types else compact)(instance, args)
         if args.optima:
             row["optimum"] = optima[name]
             require(

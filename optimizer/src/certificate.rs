@@ -116,6 +116,12 @@ pub struct Verified {
 }
 
 impl Verified {
+    /// Returns the share of the tasks' price that a machine of each shape holds at most; `None` if they have no price.
+    pub(crate) fn shares(&self) -> Option<Vec<f64>> {
+        (self.total > 0)
+            .then(|| self.values.iter().map(|&it| it as f64 / self.total as f64).collect())
+    }
+
     /// Returns how many machines are needed at least if they are taken in this order, or `None` if
     /// all of them are too few. `shapes` holds the shape of each machine.
     #[must_use]

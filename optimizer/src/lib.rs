@@ -28,6 +28,7 @@
 //!
 //! - [`shrink`]: the search, one machine less at a time.
 //! - [`compact`]: the trials of a compaction: greedy, search and bounds.
+//! - [`cheapest`]: the cheapest mix of the machine types of a catalogue.
 //! - [`against`]: comparison with other policies on the same trials.
 //! - [`pack`]: packs a workload once.
 //!
@@ -55,6 +56,7 @@ pub mod batch;
 pub mod batches;
 pub mod bound;
 pub mod certificate;
+pub mod cheapest;
 pub mod compact;
 pub mod infeasible;
 pub mod pack;

@@ -18,6 +18,7 @@ use indicatif::ProgressBar;
 use optimizer::batches::{self, BatchesOptions};
 use optimizer::bound::Effort;
 use optimizer::budget::Budget;
+use optimizer::cheapest::Market;
 use optimizer::compact::{Setup, Trades};
 use optimizer::infeasible::WorkloadDoesNotFit;
 use optimizer::placements::{Placements, write_moves, write_placements};
@@ -31,6 +32,7 @@ use scheduler::{Policy, QueueOrder};
 use serde::Serialize;
 use terminal::{complain, counted, json, note, say};
 use traces::Trace;
+use traces::catalogue::Catalogue;
 
 /// Proves how many machines a workload needs, and improves greedy's plans within a budget.
 ///
@@ -398,6 +400,10 @@ struct CompactArgs {
     /// Names of other policies to compare with on the same trials; --sample does not apply to them.
     #[arg(long, value_name = "POLICIES", value_delimiter = ',')]
     against: Vec<String>,
+    /// Choose the cheapest mix of these machine types instead: a table with the columns type, cpu, ram, gpu, price, max and
+    /// labels. Every task gets a place by all its hard rules, and a trial is another mix to begin with.
+    #[arg(long, alias = "catalog", value_name = "FILE", conflicts_with_all = ["against", "clone", "certificate"])]
+    catalogue: Option<String>,
 }
 
 /// Options of a search over trials.
@@ -491,7 +497,25 @@ fn run_bound(
     answer(args.json, &report, &report.failures, table::of_bound)
 }
 
+fn run_cheapest(args: &SearchArgs, catalogue: &str, budget: Budget) -> anyhow::Result<ExitCode> {
+    let (shape, catalogue) = (&args.workload.shape, Catalogue::read(catalogue)?);
+    ensure!(
+        [0.0, fauxmaster::PENDING_ALLOWANCE].contains(&shape.pending_allowance),
+        "--pending-allowance does not go with --catalogue, which places every task"
+    );
+    catalogue.doctor.lines(|_| !shape.trace.quiet).iter().for_each(|it| note(NAME, it));
+    let options = shape.options()?;
+    let market = Market::new(shape.load(NAME, &options)?, &catalogue, &options)?;
+    let search =
+        || watched("mixing", args.threads, |_| market.cheapest(&options, args.effort(), budget));
+    let report = args.placements.around(&market.trace, search, |it| from_ref(&it.placements))?;
+    answer(args.json, &report, &report.failures, table::of_cheapest)
+}
+
 fn run_compact(args: &CompactArgs) -> anyhow::Result<ExitCode> {
+    if let Some(catalogue) = &args.catalogue {
+        return run_cheapest(&args.search, catalogue, args.budget);
+    }
     let policies: Vec<Policy> =
         args.against.iter().map(|name| policy_by_name(name)).collect::<Result<_, _>>()?;
     let report = args.search.run(
@@ -624,6 +648,10 @@ fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
 }
 
 impl SearchArgs {
+    fn effort(&self) -> Effort {
+        self.rounds.map_or(Effort { is_cheap: true, ..Effort::default() }, effort)
+    }
+
     /// Runs a search over trials. `search` gets trace and options, the effort for the bound, the
     /// file for certificates, and a function that it calls with the number of finished trials.
     fn run<R: Send>(
@@ -644,13 +672,7 @@ impl SearchArgs {
                     let trials = self.workload.shape.trials;
                     let progress = |done: usize| bar.set_message(format!("{done}/{trials} trials"));
                     let file = &self.certificate.certificate;
-                    search(
-                        trace,
-                        setup,
-                        self.rounds.map_or(Effort { is_cheap: true, ..Effort::default() }, effort),
-                        file,
-                        &progress,
-                    )
+                    search(trace, setup, self.effort(), file, &progress)
                 })
             };
             self.placements.around(trace, search, placements)

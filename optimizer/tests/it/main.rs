@@ -6,6 +6,7 @@
 mod batch;
 mod budgets;
 mod certificates;
+mod cheapest;
 mod checker;
 mod hard_cases;
 mod infeasible;
