@@ -83,12 +83,24 @@ pub(crate) fn of_tasks(view: &View<'_>, name: &str, column: Column<'_, TaskId>) 
     }
 }
 
+/// Returns the price, and the idle and the peak watts; 0 for what is not stated.
+pub(crate) fn terms(of: cell::cost::Terms) -> [f64; 3] {
+    let [idle, peak] = of.power.unwrap_or_default();
+    [of.price.unwrap_or(0.0), idle, peak]
+}
+
 pub(crate) fn of_machines(view: &View<'_>, name: &str, column: Column<'_, usize>) -> Made {
     let snapshot = view.snapshot;
     match (name, name.strip_prefix("free_")) {
         ("row", _) => column.index(Some),
         ("name", _) => column.text(|row| &snapshot.cell().machine(snapshot.slot(row).machine).name),
         ("type", _) => column.text(|row| view.machine_type(row)),
+        ("state", _) => column.text(|row| view.machine_state(row).name()),
+        ("price", _) => column.of(|row| terms(view.terms(row))[0]),
+        ("idle_watts", _) => column.of(|row| terms(view.terms(row))[1]),
+        ("peak_watts", _) => column.of(|row| terms(view.terms(row))[2]),
+        ("boot", _) => column.of(|row| view.terms(row).boot_s),
+        ("spot", _) => column.of(|row| view.terms(row).is_spot),
         ("up", _) => column.of(|row| !snapshot.is_closed(row)),
         ("tasks", _) => column.of(|row| snapshot.tasks_on(row).len() as i64),
         (_, Some(name)) => resource(name).and_then(|at| column.of(|row| view.free(row)[at])),

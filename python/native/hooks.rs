@@ -132,6 +132,10 @@ impl Methods {
                         })
                         .collect()
                 }),
+                "provision" => hooks.provision(self.timing.0, move |view| {
+                    let orders = it.pairs::<i64>(view, &[]).into_iter();
+                    orders.map(|[row, is_wanted]| (row as usize, is_wanted > 0)).collect()
+                }),
                 "schedule" => hooks.schedule(move |round, jobs| {
                     let tasks: Vec<TaskId> = jobs.iter().map(|&job| round.tasks(job)[0]).collect();
                     it.ask::<f64>(Source::Queue(round, jobs), &tasks);

@@ -175,6 +175,15 @@ impl Lens {
         })
     }
 
+    fn carbon(&self, seconds: Vec<f64>) -> PyResult<Vec<f64>> {
+        let all = self.read(|view| {
+            Ok(seconds.into_iter().map(|it| view.carbon(it)).collect::<Option<_>>())
+        })?;
+        all.ok_or_else(|| {
+            PyValueError::new_err("the replay has no series of carbon: pass carbon=FILE")
+        })
+    }
+
     fn size(&self, job: usize) -> PyResult<usize> {
         self.act(job, |round, job| round.tasks(job).len())
     }

@@ -24,9 +24,11 @@ enum Column {
     Rack,
     Power,
     Row,
+    /// The price, the idle or the peak watts.
+    Term(usize),
 }
 
-const COLUMNS: [Column; 22] = [
+const COLUMNS: [Column; 25] = [
     Column::Free(0),
     Column::Free(1),
     Column::Free(2),
@@ -49,6 +51,9 @@ const COLUMNS: [Column; 22] = [
     Column::LeftShare(1),
     Column::LeftShare(2),
     Column::LeftShare(3),
+    Column::Term(0),
+    Column::Term(1),
+    Column::Term(2),
 ];
 
 const RESOURCES: [&str; 4] = ["cpu", "ram", "disk", "gpu"];
@@ -66,6 +71,7 @@ impl Column {
             Self::Row => 13,
             Self::FreeShare(resource) => 14 + resource,
             Self::LeftShare(resource) => 18 + resource,
+            Self::Term(at) => 22 + at,
         }
     }
 }
@@ -160,7 +166,14 @@ impl Machines {
 
     /// Whether the function has read what tells apart machines of the same state.
     pub(crate) fn are_told_apart(&self) -> bool {
-        let columns = [Column::Rack, Column::Power, Column::Row];
+        let columns = [
+            Column::Rack,
+            Column::Power,
+            Column::Row,
+            Column::Term(0),
+            Column::Term(1),
+            Column::Term(2),
+        ];
         columns.iter().any(|column| self.made[column.place()].get().is_some())
     }
 
@@ -217,6 +230,16 @@ impl Machines {
             }
             Column::Rack => array(py, self.read(|of| pick(&of.scene.machines.rack, of.rows))?),
             Column::Power => array(py, self.read(|of| pick(&of.scene.machines.power, of.rows))?),
+            Column::Term(at) => array(
+                py,
+                self.read(|of| {
+                    let view = scheduler::own::View::of(of.scene.snapshot);
+                    of.rows
+                        .iter()
+                        .map(|&row| crate::columns::terms(view.terms(row as usize))[at])
+                        .collect()
+                })?,
+            ),
             Column::Row => {
                 array(py, self.read(|of| of.rows.iter().map(|&row| i64::from(row)).collect())?)
             }
@@ -443,6 +466,24 @@ impl Machines {
     #[getter]
     fn power(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Power)
+    }
+
+    /// Price of an hour; 0 if it is not stated.
+    #[getter]
+    fn price(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::Term(0))
+    }
+
+    /// Power without load; 0 if it is not stated.
+    #[getter]
+    fn idle_watts(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::Term(1))
+    }
+
+    /// Power at full load.
+    #[getter]
+    fn peak_watts(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        self.column(py, Column::Term(2))
     }
 
     /// Where each task of a queue fits now, by its room and by all hard rules: an array of truth

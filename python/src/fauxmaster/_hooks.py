@@ -26,6 +26,7 @@ _PARAMETERS = {
     "peak": "cell",
     "timer": "cell",
     "resize": "cell",
+    "provision": "cell",
     "on_events": "events, cell",
 }
 
@@ -42,6 +43,7 @@ class Policy:
     - `peak(cell)`: `(cpu, ram)`, with a predicted peak for each machine.
     - `timer(cell)`: `{id of a task: row of its new machine, or -1 to evict it}`.
     - `resize(cell)`: `{id of a running task: number of tasks that its elastic job is to have}`.
+    - `provision(cell)`: `{row of a machine: True to rent it, or False to drain and return it}`.
     - `on_events(events, cell)`: hears of the `TaskEvents` since its last call, to keep state in `self`.
 
     `cell` is a `CellView`; `waiting` and `running` are `Tasks`, whose columns `task` and `queue` have too.
@@ -54,9 +56,9 @@ class Policy:
     noise: float = 0
     """The sigma of a seeded log-normal factor by which the oracle errs for each job."""
     every: float = 300
-    """Seconds between two calls of `timer` and `resize`."""
+    """Seconds between two calls of `timer`, `resize` and `provision`."""
     at_events: bool = False
-    """Whether they are also called whenever tasks have arrived or ended, before the pass."""
+    """Whether they are also called whenever tasks have arrived or ended."""
     resize_cost: float | None = None
     """Seconds for which a resized job pauses. `resize` is a hook only if this is stated."""
     migration_cost: float | None = None
@@ -88,10 +90,13 @@ class Bound:
 
     def __init__(self, policy: Policy, name: str, by_class: bool) -> None:
         self._methods = {hook: it for hook in _PARAMETERS if (it := getattr(policy, hook, None)) is not None}
-        # Policies that are older than this hook may have a helper or an attribute of its name.
-        if "on_events" in self._methods and not _takes(self._methods["on_events"], "events, cell"):
-            warnings.warn(f"{name}.on_events is not called: it needs (self, events, cell)", stacklevel=2)
-            del self._methods["on_events"]
+        # Policies that are older than these hooks may have a helper or an attribute of such a name.
+        for hook in ("on_events", "provision"):
+            if hook in self._methods and not _takes(self._methods[hook], _PARAMETERS[hook]):
+                warnings.warn(
+                    f"{name}.{hook} is not called: it needs (self, {_PARAMETERS[hook]})", stacklevel=2
+                )
+                del self._methods[hook]
         if "resize" in self._methods and policy.resize_cost is None:
             warnings.warn(f"{name}.resize is not called: it needs resize_cost", stacklevel=2)
             del self._methods["resize"]
@@ -116,7 +121,7 @@ class Bound:
                 and callable(getattr(policy, other))
             ):
                 problem = f"{name}.{other} is no hook: call it {meant[0]}, or _{other} if it is a helper"
-                if meant[0] not in ("on_events", "resize"):
+                if meant[0] not in ("on_events", "resize", "provision"):
                     raise TypeError(problem)
                 # Policies that are older than these hooks may have such a helper.
                 warnings.warn(problem, stacklevel=2)
@@ -177,9 +182,11 @@ class Bound:
             case "peak":
                 return self._amounts(hook, method(cell), len(cell.machines))
             case "timer":
-                return self._by_task(hook, method(cell), -1, "row of a machine, or -1")
+                return self._pairs(hook, method(cell), -1, "id of a task: row of a machine, or -1")
             case "resize":
-                return self._by_task(hook, method(cell), 0, "number of tasks of its job")
+                return self._pairs(hook, method(cell), 0, "id of a task: number of tasks of its job")
+            case "provision":
+                return self._pairs(hook, method(cell), 0, "row of a machine: whether to have it")
             case "schedule":
                 if method(BatchQueue(tasks, cell), cell) is not None:
                     raise ValueError(f"{self.places[hook]} returned something: it acts by queue.start(job)")
@@ -200,10 +207,10 @@ class Bound:
         both = [np.full(count, np.nan) if it is None else self._numbers(hook, it, count) for it in answer]
         return np.column_stack(both).ravel()
 
-    def _by_task(self, hook: str, answer: Any, least: int, meaning: str) -> np.ndarray:
+    def _pairs(self, hook: str, answer: Any, least: int, meaning: str) -> np.ndarray:
         numbers = {} if answer is None else answer
         if isinstance(numbers, dict):
             flat = [it for pair in numbers.items() for it in pair]
-            if all(isinstance(it, int | np.integer) and it >= least for it in flat):
+            if all(isinstance(it, int | np.integer | np.bool_) and it >= least for it in flat):
                 return np.array(flat, np.int64)
-        raise ValueError(f"{self.places[hook]} has to return {{id of a task: {meaning}}}")
+        raise ValueError(f"{self.places[hook]} has to return {{{meaning}}}")

@@ -166,6 +166,12 @@ class CellMachines(_Table):
     row = _Column("Number of the machine, as in `tasks.machine` and the `machines.row` of a score.")
     name = _Column("Its name in the trace.")
     type = _Column("Its type, as a table of speeds names it; empty if it has none.")
+    price = _Column("Price of an hour; 0 if it is not stated.")
+    idle_watts = _Column("Power without load; 0 if it is not stated.")
+    peak_watts = _Column("Power at full load.")
+    boot = _Column("Seconds from asking for it to its first task.")
+    spot = _Column("Whether it can be taken away.")
+    state = _Column("Under an autoscaler: owned, available, unavailable, booting or rented.")
     up = _Column("Whether it takes tasks now.")
     tasks = _Column("Number of tasks on it.")
     cpu = _Column("Capacity in cores.")
@@ -226,6 +232,11 @@ class CellView:
     def finished(self) -> FinishedJobs:
         """The jobs that have ended."""
         return FinishedJobs(self._lens, np.arange(self._lens.counts()[1]))
+
+    def carbon(self, seconds: ArrayLike) -> np.ndarray:
+        """Return the grams of CO2 for a kWh at these times of the trace's clock, as by a perfect forecast."""
+        times = np.asarray(seconds, float)
+        return np.reshape(self._lens.carbon(times.ravel().tolist()), times.shape)
 
 
 class BatchQueue:
