@@ -14,7 +14,7 @@ use monitoring::{http, logs};
 
 /// Runs the tasks that a cell's master assigns to this machine.
 ///
-/// As root, borglet gives each task its own user. Without root, it runs in a delegated
+/// As root, borglet gives each owner a Unix user. Without root, it runs in a delegated
 /// cgroup (systemd: Delegate=yes). Tasks keep running when borglet exits; a borglet started with the
 /// same --data finds them again.
 ///

@@ -1,0 +1,26 @@
+# Run it from the repository's root:
+#   experiments run examples/cost/autoscalers.yaml --out out/autoscalers
+# The catalogue has AWS's on-demand prices in dollars, as Eva (EuroSys '25) lists them, and a boot delay within its range.
+title: What placement costs under a cluster autoscaler
+run: replay
+options:
+  trace: part:100:google-2011-4h
+  catalogue: examples/cost/catalogue.csv
+  start: empty
+  accounting: limits
+  checkpoint-interval: 10m # an eviction loses the work since the last one
+vary:
+  autoscaler: [cluster-autoscaler-style, karpenter-style]
+  score:
+    LeastAllocated: { policy: kube-default }
+    MostAllocated: { policy: "kube:examples/kube-scheduler/most-allocated.yaml" }
+    Borg-style: { policy: borg-hybrid }
+    shape-fit: { policy: shape-fit }
+    random: { policy: random-fit }
+seeds: 10
+resample: true
+metrics: [cost, cost_lower_bound, tasks_disrupted, preemptions, task_hours_waited]
+baseline: { score: LeastAllocated }
+labels: { cost: Cost ($) }
+figures:
+  - { name: cost-against-waiting, kind: scatter, metric: [task_hours_waited, cost], panels: autoscaler }
