@@ -504,6 +504,9 @@ fn run_cheapest(args: &SearchArgs, catalogue: &str, budget: Budget) -> anyhow::R
         "--pending-allowance does not go with --catalogue, which places every task"
     );
     catalogue.doctor.lines(|_| !shape.trace.quiet).iter().for_each(|it| note(NAME, it));
+    if catalogue.types[0].machine.terms().price.is_none() {
+        note(NAME, "the catalogue has no `price`, so each machine costs 1");
+    }
     let options = shape.options()?;
     let market = Market::new(shape.load(NAME, &options)?, &catalogue, &options)?;
     let search =

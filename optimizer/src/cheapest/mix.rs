@@ -131,6 +131,12 @@ impl<'a> Mixes<'a> {
             / self.cuts.len().max(1) as f64
     }
 
+    pub(super) fn by_size(&self) -> Vec<Offer> {
+        let mut offers = self.market.offers.clone();
+        offers.sort_by(|a, b| self.size(b).total_cmp(&self.size(a)));
+        offers
+    }
+
     /// Returns the offers, those first that hold most for their price.
     pub(super) fn by_value(&self) -> Vec<Offer> {
         let mut offers = self.market.offers.clone();

@@ -134,7 +134,7 @@ impl Market {
             (0..model.tasks.len()).find(|&at| !offers.iter().any(|it| model.fits(at, it.shape)))
         {
             return Err(does_not_fit(format!(
-                "no type has the size and the `labels` that job {} needs",
+                "no type has the size, the `labels` or the name that job {} needs",
                 model.job_names[shape]
             )));
         }
@@ -205,10 +205,16 @@ impl Market {
                 },
             );
             let order = mixes.by_value();
-            // The policy may have spent a scarce type on tasks that do not need it.
+            // The policy may have spent a scarce type on tasks that do not need it, and pods with an affinity may need a large one.
             let Ok(greedy) = self
                 .grow(&plan.end, &order)
                 .or_else(|_| self.grow(&empty, &order))
+                .or_else(|_| {
+                    self.grow(
+                        &Snapshot::empty(self.cell(), &[], options.accounting),
+                        &mixes.by_size(),
+                    )
+                })
                 .map_err(|it| stuck = it)
             else {
                 continue;

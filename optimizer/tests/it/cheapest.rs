@@ -101,7 +101,7 @@ fn a_cluster_keeps_its_daemons_zones_and_labels() {
             controller("Deployment", spec),
         ];
         let types =
-            "type,cpu,ram,price,labels small,2,8Gi,2, medium,3,8Gi,3, large,16,8Gi,16,pool=a";
+            "type,cpu,ram,price,labels small,2,8Gi,1, medium,3,8Gi,3, large,16,8Gi,16,pool=a";
         let report = cheapest(
             "manifests",
             &json!({"apiVersion": "v1", "kind": "List", "items": items}),
@@ -109,11 +109,15 @@ fn a_cluster_keeps_its_daemons_zones_and_labels() {
         );
         report.map(|it| json!([it["cost"], it["present_cost"]]))
     };
-    assert_eq!(run(json!({})), Ok(json!([3.0, 32.0])));
+    assert_eq!(run(json!({})), Ok(json!([2.0, 32.0])));
     let term =
         json!({"topologyKey": ZONE, "labelSelector": {"matchLabels": {"app": "Deployment"}}});
     let apart = json!({"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}});
-    assert_eq!(run(apart), Ok(json!([4.0, 32.0])));
+    assert_eq!(run(apart), Ok(json!([2.0, 32.0])));
+    let term =
+        json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": term["labelSelector"]});
+    let together = json!({"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}});
+    assert_eq!(run(together), Ok(json!([3.0, 32.0])));
     assert_eq!(run(json!({"nodeSelector": {"pool": "a"}})), Ok(json!([16.0, 32.0])));
     assert!(run(json!({"nodeSelector": {"pool": "b"}})).unwrap_err().contains("`labels`"));
 }
