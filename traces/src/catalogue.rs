@@ -60,7 +60,9 @@ impl Catalogue {
         let mut types: Vec<Listed> = Vec::new();
         records.for_each(&mut examiner, |records, _| {
             let wrong = |field, problem: &str| Err(records.place().field(field, problem));
-            let (mut machine, count, most) = machines::row(records, &mapping, 0, true)?;
+            let (mut machine, count) = machines::row(records, &mapping, 0)?;
+            let count = count.unwrap_or(0);
+            let most = machines::terms(records, &mapping, &mut machine, count, true)?;
             let name = machine.name.clone();
             match machine.machine_type() {
                 "" => machines::set_type(&mut machine, &name),

@@ -62,7 +62,16 @@ fn the_examples_load_without_a_finding() {
         let path = entry.unwrap().path();
         // The tests of `manifests` read that example, which has findings. The others are not
         // traces, and neither is a policy of one's own, which is a crate.
-        let others = ["manifests", "kube-scheduler", "cell-file", "master", "table"];
+        let others = [
+            "manifests",
+            "kube-scheduler",
+            "cell-file",
+            "master",
+            "table",
+            "cost",
+            "fidelity",
+            "speeds",
+        ];
         let is_cell =
             !others.iter().any(|other| path.ends_with(other)) && !path.join("Cargo.toml").exists();
         if path.is_dir() && is_cell {

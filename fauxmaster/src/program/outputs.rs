@@ -176,6 +176,21 @@ impl<'a> Outputs<'a> {
         Ok(())
     }
 
+    pub(super) fn write_rental(
+        &mut self,
+        time_us: u64,
+        machine: cell::MachineId,
+        is_up: bool,
+        history: &History,
+    ) -> anyhow::Result<()> {
+        self.export.iter_mut().for_each(|it| it.write_rental(time_us, machine, is_up, history));
+        let written = self
+            .tables
+            .iter_mut()
+            .try_for_each(|it| it.write_rental(time_us, machine, is_up, history));
+        written.with_context(in_folder(self.args.events.as_ref()))
+    }
+
     pub(super) fn write_task(&mut self, mut record: TaskRecord) -> anyhow::Result<()> {
         [&mut record.job_id, &mut record.user]
             .into_iter()

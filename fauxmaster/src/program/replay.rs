@@ -265,6 +265,10 @@ impl Watch for Onlooker<'_> {
         self.write(|it| it.outputs.write_event(event, history));
     }
 
+    fn rental(&mut self, time_us: u64, machine: cell::MachineId, is_up: bool, history: &History) {
+        self.write(|it| it.outputs.write_rental(time_us, machine, is_up, history));
+    }
+
     fn run_ends(&mut self, task: TaskKey, end: RunEnd) {
         self.outputs.run_ends(task, end);
     }

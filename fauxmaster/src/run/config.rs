@@ -230,7 +230,7 @@ pub struct RunConfig {
     pub spot_series: Option<String>,
     /// How power rises from idle to peak with a machine's CPU load [default: linear].
     #[arg(long, value_enum)]
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "PowerModelName::is_default")]
     pub power_model: Option<PowerModelName>,
     /// A table with a column of times, and one of grams of CO2 for a kWh.
     #[arg(long, value_name = "FILE[:COLUMN]")]

@@ -66,9 +66,10 @@ impl Run {
                 .push("its policy was not a built-in one: name it with --policy".to_owned());
         }
         if self.autoscaler.is_some() {
-            settings
-                .caveats
-                .push("it lacks the times at which machines were rented and returned".to_owned());
+            settings.caveats.push(
+                "its machines come and go as they were rented, and their boots are not paid for"
+                    .to_owned(),
+            );
         }
         if self.has_speeds() {
             settings.caveats.push(

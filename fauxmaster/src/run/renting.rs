@@ -42,6 +42,12 @@ pub enum PowerModelName {
     Sqrt,
 }
 
+impl PowerModelName {
+    pub(super) fn is_default(name: &Option<Self>) -> bool {
+        *name != Some(Self::Sqrt)
+    }
+}
+
 fn provision_hook(options: &Options) -> Option<&str> {
     options.policy.hooks()?.first_of(&["provision"])
 }
@@ -179,9 +185,8 @@ impl Run {
                 "machines without idle= and peak= count as drawing no power",
             ),
             (
-                work.has_terms(|it| it.price.is_some())
-                    && work.has_terms(|it| it.is_for_rent && it.price.is_none()),
-                "machines for rent without a price count as free",
+                work.has_terms(|it| it.price.is_some()) && work.has_terms(|it| it.price.is_none()),
+                "machines without a price count as free",
             ),
         ];
         work.warnings.extend(doubts.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()));

@@ -106,6 +106,37 @@ fn a_batch_gets_one_machine_which_a_cheaper_one_replaces() {
     );
 }
 
+#[cfg(feature = "parquet")]
+#[test]
+fn events_and_exports_have_the_rented_machines() {
+    let mut site = site("a,0,100,6 b,1,1000,2");
+    let first = site.replay(
+        "--catalogue types.csv --autoscaler karpenter-style --events events --export export",
+    );
+    for trace in ["google-2011:events", "export"] {
+        site.trace = trace.to_owned();
+        assert_eq!(
+            site.replay("--recorded")["metrics"]["cpu_allocation"],
+            first["metrics"]["cpu_allocation"],
+            "{trace}"
+        );
+    }
+}
+
+#[test]
+fn an_initial_machine_goes_if_no_waiting_task_fits_it() {
+    let options = "--cluster 1:cpu=8 --cluster 3:cpu=1,max=3,price=1 --autoscaler per-task";
+    check(&site("a,0,100,8 b,0,100,8"), options, "100 200", &[("cost", 0.0)]);
+}
+
+#[test]
+fn a_table_of_machines_with_other_meanings_still_reads_and_says_so() {
+    let mut site = site("a,0,100,1");
+    site.write("machines.csv", ["name,cpu,boot", "m,1,uefi"]);
+    site.trace = "jobs:machines.csv,jobs.csv".to_owned();
+    assert!(site.replay("")["notes"].to_string().contains("machines.csv:2: field `boot`"));
+}
+
 #[test]
 fn a_drain_keeps_disruption_budgets() {
     let site = site("a,0,200,6 b,0,2000,2 c,100,2000,3");

@@ -197,6 +197,8 @@ fn the_events_of_every_format_replay_to_the_same_result() {
         let options = format!("--policy {policy} --seed {seed} --warm-up 0s");
         let mut traces = write_all_formats(folder.path(), seed);
         json(folder.path(), &format!("replay --trace {} --export exported", traces[0]));
+        // These are options of a replay, and events keep only its workload.
+        fs::remove_file(folder.path().join("exported/settings.json")).unwrap();
         traces.push("exported".to_owned());
         for trace in traces {
             waited += hours_waited(&assert_round_trip(folder.path(), &trace, &options));

@@ -51,7 +51,7 @@ const ELSEWHERE: &str = "--trace --lenient --quiet --policy --recorded --events 
     --tasks --metrics --json --warm-up --no-equivalence --no-cache --no-index --never-ran --children --back-off \
     --schedulers --service-decision-time --conflicts --commit --cluster --columns --from --for --export --hash-names \
     --oracle --preemption-cost --weights --half-life --thresholds --gang-rack --per-processor \
-    --migrate --migration-budget --fewest-machines --slurm-conf --ignore-settings --speeds --cpu-contention --checkpoint-interval
+    --migrate --migration-budget --fewest-machines --slurm-conf --ignore-settings --speeds --cpu-contention --checkpoint-interval \
     --catalogue --autoscaler --rent-after --spot-rate --spot-series --power-model --carbon";
 
 pub(crate) fn sites() -> [Site; 4] {

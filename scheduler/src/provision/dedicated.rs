@@ -13,12 +13,12 @@ pub(super) fn decide(
 ) {
     let Situation { snapshot, now_us, .. } = *cell;
     let mut spare_counts: Vec<usize> = cell.types.iter().map(|it| it.spare_count).collect();
-    for (&row, lease) in fleet
-        .leases
-        .iter()
-        .filter(|it| it.1.ready_us <= now_us && snapshot.tasks_on(*it.0).is_empty())
-    {
-        if lease.is_dedicated || cell.waiting.is_empty() {
+    for (row, lease) in cell.vacant.iter().map(|row| (*row, &fleet.leases[row])) {
+        // One of the first machines stays for a task that it holds.
+        let bin = Bin::of_type(cell, lease.of_type);
+        if lease.is_dedicated
+            || cell.waiting.iter().all(|it| bin.fit(snapshot, &Need::of(snapshot, it.0)).is_none())
+        {
             decision.orders.push(Order::Return(vec![row], None));
             spare_counts[lease.of_type] += 1;
         }

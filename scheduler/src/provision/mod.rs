@@ -9,7 +9,7 @@ mod dedicated;
 mod node_groups;
 mod trial;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::TaskId;
 use serde::{Deserialize, Serialize};
@@ -92,6 +92,8 @@ pub struct Situation<'a> {
     pub types: &'a [MachineType],
     /// The rows of the machines that are not for rent.
     pub owned: &'a [usize],
+    /// Those of the rented ones that are up and empty.
+    pub vacant: &'a BTreeSet<usize>,
     /// The tasks that the policy has not placed, each with the beginning of its wait and whether it is of a gang, job by job.
     pub waiting: &'a [(TaskId, u64, bool)],
     /// Whether all tasks on these machines may be evicted now.
@@ -158,7 +160,10 @@ impl Fleet {
         let machine =
             cell.snapshot.cell.machine(cell.snapshot.slot(cell.types[of_type].row).machine);
         if !cell.types[of_type].is_spot {
-            self.exhausted.get_or_insert_with(|| machine.machine_type().to_owned());
+            self.exhausted.get_or_insert_with(|| match machine.machine_type() {
+                "" => format!("machines like {}", machine.name),
+                name => format!("type {name}"),
+            });
         }
     }
 }

@@ -32,7 +32,7 @@ impl Need {
 
     fn largest_first(snapshot: &Snapshot<'_>, tasks: impl Iterator<Item = TaskId>) -> Vec<Self> {
         let mut all: Vec<Self> = tasks.map(|it| Self::of(snapshot, it)).collect();
-        all.sort_by_key(|it| Reverse([3, 0, 1].map(|at| it.amounts[at])));
+        all.sort_by_key(|it| Reverse((it.amounts[3], it.amounts[0], it.amounts[1])));
         all
     }
 }
@@ -58,7 +58,6 @@ impl Bin {
     }
 
     /// Returns the GPU devices that a task would get, if it fits.
-    #[inline]
     pub(super) fn fit(&self, snapshot: &Snapshot<'_>, need: &Need) -> Option<u16> {
         let obeys = |(job, limit): (JobId, Option<u32>)| {
             let attributes = &snapshot.cell.machine(snapshot.slot(self.row).machine).attributes;
@@ -69,8 +68,8 @@ impl Bin {
                     there.chain(&self.limited).filter(|&&it| it == job).count() < most as usize
                 })
         };
-        let fits = need.amounts.iter().zip(&self.free).all(|(need, free)| need <= free)
-            && need.rules.is_none_or(obeys);
+        let fits =
+            (0..6).all(|at| need.amounts[at] <= self.free[at]) && need.rules.is_none_or(obeys);
         fits.then(|| self.gpus.choose(need.gpu))?
     }
 
@@ -132,10 +131,13 @@ impl<'a> Trial<'a> {
     }
 
     fn place(&mut self, need: &Need, without: &[usize]) -> bool {
-        let found = self
-            .bins
-            .iter()
-            .position(|it| it.fit(self.snapshot, need).is_some() && !without.contains(&it.row));
+        // Most machines lack CPU or memory, and this loop is the hottest.
+        let found = self.bins.iter().position(|it| {
+            need.amounts[0] <= it.free[0]
+                && need.amounts[1] <= it.free[1]
+                && it.fit(self.snapshot, need).is_some()
+                && !without.contains(&it.row)
+        });
         found.is_some_and(|at| {
             self.log.push((at, self.bins[at].clone()));
             self.bins[at].take(self.snapshot, need)

@@ -176,7 +176,25 @@ impl ReplayExport {
         history: &History,
     ) {
         let id = self.machine_ids[machine.index()];
-        self.tables.machine(stamp(time_us), id, kind, history.cell.machine(machine));
+        // In the tables its times are facts, so it is no longer for rent.
+        let mut machine = history.cell.machine(machine).clone();
+        let mut terms = machine.terms();
+        (terms.is_for_rent, terms.is_spare) = (false, false);
+        machine.set_terms(terms);
+        self.tables.machine(stamp(time_us), id, kind, &machine);
+    }
+
+    /// Adds that a rented machine has come or gone. This is unstable.
+    #[doc(hidden)]
+    pub fn write_rental(
+        &mut self,
+        time_us: u64,
+        machine: MachineId,
+        is_up: bool,
+        history: &History,
+    ) {
+        let kind = if is_up { MachineEventKind::Add } else { MachineEventKind::Remove };
+        self.machine(time_us + self.shift_us, machine, kind, history);
     }
 
     /// Adds what happens to machines in the next stretch of a long history.

@@ -89,24 +89,30 @@ impl Happened {
     }
 }
 
+fn machine_event(
+    history: &History,
+    time: TimeUs,
+    machine: MachineId,
+    kind: MachineEventKind,
+) -> MachineEvent {
+    let of = history.cell.machine(machine);
+    let capacity = Resources { cpu: of.capacity.cpu, ram: of.capacity.ram, ..Resources::default() };
+    MachineEvent {
+        place: Place::default(),
+        time,
+        machine: number_of(machine.index(), of),
+        kind,
+        platform: of.attributes.get(super::snapshot::PLATFORM).cloned().unwrap_or_default(),
+        capacity: Amounts::of(&capacity),
+    }
+}
+
 /// Returns the machines that are in a history's cell at the beginning, and what happens to machines
 /// later, as events of Google's trace.
 #[must_use]
 pub fn machine_events(history: &History) -> Vec<MachineEvent> {
     let cell = &history.cell;
-    let event = |time, machine: MachineId, kind| {
-        let of = cell.machine(machine);
-        let capacity =
-            Resources { cpu: of.capacity.cpu, ram: of.capacity.ram, ..Resources::default() };
-        MachineEvent {
-            place: Place::default(),
-            time,
-            machine: number_of(machine.index(), of),
-            kind,
-            platform: of.attributes.get(super::snapshot::PLATFORM).cloned().unwrap_or_default(),
-            capacity: Amounts::of(&capacity),
-        }
-    };
+    let event = |time, machine, kind| machine_event(history, time, machine, kind);
     let machines = (0..cell.machines.len()).map(MachineId::from_index);
     let present = machines.filter(|machine| history.absent.binary_search(machine).is_err());
     let present = present.map(|machine| event(0, machine, MachineEventKind::Add));
@@ -251,28 +257,50 @@ impl TableWriter {
         is_wanted: impl Fn(&MachineEvent) -> bool,
     ) -> io::Result<()> {
         for event in machine_events(history).iter().filter(|&event| is_wanted(event)) {
-            let MachineEvent { time, machine, kind, platform, capacity, .. } = event;
-            let time = if *time == 0 { 0 } else { time + self.shift_us };
-            let kind = match kind {
-                MachineEventKind::Add => 0,
-                MachineEventKind::Remove => 1,
-                MachineEventKind::Update => 2,
-            };
-            let text = &mut self.row;
-            text.clear();
-            let _ = write!(text, "{time},{machine},{kind},");
-            write_text(text, platform);
-            for (amount, of_one) in [
-                (capacity.cpu.unwrap_or_default().0, self.header.scale.milli_cpu),
-                (capacity.ram.unwrap_or_default().0, self.header.scale.bytes),
-            ] {
-                text.push(',');
-                write_share(text, amount, of_one);
-            }
-            text.push('\n');
-            self.machines.write_all(text.as_bytes())?;
+            self.write_machine(
+                if event.time == 0 { 0 } else { event.time + self.shift_us },
+                event,
+            )?;
         }
         Ok(())
+    }
+
+    /// Writes that a rented machine has come or gone. This is unstable.
+    ///
+    /// # Errors
+    /// If the table cannot be written.
+    #[doc(hidden)]
+    pub fn write_rental(
+        &mut self,
+        time_us: TimeUs,
+        machine: MachineId,
+        is_up: bool,
+        history: &History,
+    ) -> io::Result<()> {
+        let kind = if is_up { MachineEventKind::Add } else { MachineEventKind::Remove };
+        self.write_machine(time_us + self.shift_us, &machine_event(history, time_us, machine, kind))
+    }
+
+    fn write_machine(&mut self, time: TimeUs, event: &MachineEvent) -> io::Result<()> {
+        let MachineEvent { machine, kind, platform, capacity, .. } = event;
+        let kind = match kind {
+            MachineEventKind::Add => 0,
+            MachineEventKind::Remove => 1,
+            MachineEventKind::Update => 2,
+        };
+        let text = &mut self.row;
+        text.clear();
+        let _ = write!(text, "{time},{machine},{kind},");
+        write_text(text, platform);
+        for (amount, of_one) in [
+            (capacity.cpu.unwrap_or_default().0, self.header.scale.milli_cpu),
+            (capacity.ram.unwrap_or_default().0, self.header.scale.bytes),
+        ] {
+            text.push(',');
+            write_share(text, amount, of_one);
+        }
+        text.push('\n');
+        self.machines.write_all(text.as_bytes())
     }
 
     /// Writes an event of a task. Events come in the order of time.

@@ -293,7 +293,15 @@ pub(crate) fn read(
     records.for_each(&mut reader.examiner, |records, examiner| {
         let wrong = |field, problem: String| mapping.error(records, field, &problem);
         let gpus = if has_size { 0 } else { preset.gpus_of_a_node };
-        let (mut machine, count, most) = row(records, &mapping, gpus, false)?;
+        let (mut machine, count) = row(records, &mapping, gpus)?;
+        let count = count.unwrap_or(1);
+        // Tables that are older than these fields may mean something else by their columns.
+        let most = terms(records, &mapping, &mut machine, count, false).unwrap_or_else(|error| {
+            let rows = "machines with a wrong term, read without any price, power or `max`";
+            examiner
+                .remark(FindingKind::MissingValue, rows, &records.place(), || error.to_string());
+            None
+        });
         let gpus = machine.capacity.gpu_count;
         let (parts, capacity) = divided(machine.capacity);
         machine.capacity = capacity;
@@ -332,13 +340,12 @@ pub(crate) fn read(
     Ok(machines)
 }
 
-/// Reads a row of a table or of a catalogue: the machine, how many there are, and how many there can be.
+/// Reads a row of a table or of a catalogue: the machine, and how many there are.
 pub(crate) fn row(
     records: &Records<'_>,
     mapping: &Mapping,
     usual_gpus: u32,
-    is_listed: bool,
-) -> Result<(Machine, u64, Option<u64>), TraceError> {
+) -> Result<(Machine, Option<u64>), TraceError> {
     let amount = |field| mapping.amount(records, field);
     let wrong = |field, problem: String| mapping.error(records, field, &problem);
     let stated = |field| match amount(field)? {
@@ -368,18 +375,29 @@ pub(crate) fn row(
     mapping.name(records, TYPE).iter().for_each(|it| set_type(&mut machine, it));
     let listed = mapping.text(records, FEATURES).unwrap_or_default();
     items(&listed).for_each(|it| features::add(&mut machine, it));
-    let (count, mut offer) = (amount(COUNT)?.unwrap_or((!is_listed).into()), Offer::default());
+    Ok((machine, amount(COUNT)?))
+}
+
+/// Gives that machine its terms, and returns how many there can be.
+pub(crate) fn terms(
+    records: &Records<'_>,
+    mapping: &Mapping,
+    machine: &mut Machine,
+    count: u64,
+    is_listed: bool,
+) -> Result<Option<u64>, TraceError> {
+    let mut offer = Offer::default();
     for (field, key) in (TERMS..).zip(offer::KEYS) {
         let number =
             records.as_number(mapping.value(records, field)).map(|it| it.to_string().into());
         if let Some(text) = number.or_else(|| mapping.text(records, field)) {
-            offer.set(key, &text).map_err(|it| wrong(field, it.to_owned()))?;
+            offer.set(key, &text).map_err(|it| mapping.error(records, field, it))?;
         }
     }
     offer
-        .apply(&mut machine, count, is_listed)
+        .apply(machine, count, is_listed)
         .map_err(|(key, problem)| records.place().field(key, problem))?;
-    Ok((machine, count, offer.most))
+    Ok(offer.most)
 }
 
 /// Checks the GPUs of a node in a table. Our own limit is 16 devices in 16 instances each.

@@ -82,6 +82,10 @@ pub trait Watch {
     #[doc(hidden)]
     fn run_ends(&mut self, _task: TaskKey, _end: RunEnd) {}
 
+    /// Is called when a rented machine comes up, or goes.
+    #[doc(hidden)]
+    fn rental(&mut self, _time_us: u64, _machine: MachineId, _is_up: bool, _history: &History) {}
+
     /// Says whether [`Watch::task_ended`] and [`Watch::job_ended`] are to be called.
     fn wants_records(&self) -> bool {
         false
@@ -389,6 +393,7 @@ impl<'a> Engine<'a, '_> {
 
     fn packing(&mut self) -> [u64; 5] {
         self.meter.iter_mut().for_each(|it| it.changed(self.gauge.changes()));
+        self.note_vacancies();
         let of_machines = self.gauge.read(self.session.snapshot());
         self.pool.as_ref().map_or(of_machines, Pool::packing)
     }

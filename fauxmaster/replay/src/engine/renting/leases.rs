@@ -30,30 +30,23 @@ impl Engine<'_, '_> {
 
     /// Returns how many more machines of each type can be had.
     pub(super) fn spare_counts(&self) -> Vec<usize> {
-        let mut counts: Vec<usize> = (0..self.market.types.len()).map(|it| self.most(it)).collect();
-        self.record
-            .renting
-            .fleet
-            .leases
-            .values()
-            .for_each(|it| counts[it.of_type] = counts[it.of_type].saturating_sub(1));
-        counts
+        let of = |at: usize| {
+            (self.most(at) + self.market.spare[at].len())
+                .saturating_sub(self.market.types[at].1.len())
+        };
+        (0..self.market.types.len()).map(of).collect()
     }
 
     pub(super) fn rent(&mut self, of_type: usize, ready_us: u64, is_dedicated: bool) -> usize {
-        let is_spare = |&&row: &&usize| {
-            !self.is_up[row] && !self.record.renting.fleet.leases.contains_key(&row)
-        };
-        let &row = self.market.types[of_type]
-            .1
-            .iter()
-            .find(is_spare)
-            .expect("an autoscaler asks for what can be had");
+        let &row =
+            self.market.spare[of_type].first().expect("an autoscaler asks for what can be had");
         self.lease(row, of_type, ready_us, is_dedicated);
         row
     }
 
     pub(super) fn lease(&mut self, row: usize, of_type: usize, ready_us: u64, is_dedicated: bool) {
+        self.market.spare[of_type].remove(&row);
+        self.market.timed.insert(row);
         let renting = &mut self.record.renting;
         renting.lease_count += 1;
         let (turn, mean_us) = (
@@ -94,6 +87,7 @@ impl Engine<'_, '_> {
 
     fn cordon(&mut self, row: usize, until_us: Option<u64>) {
         self.record.renting.fleet.leases.entry(row).and_modify(|it| it.leaves_us = until_us);
+        self.market.timed.insert(row);
         self.session.set_open(row, until_us.is_none(), self.now_ms());
         self.gauge.changed(row);
         self.frees_room();
@@ -105,26 +99,38 @@ impl Engine<'_, '_> {
         self.drain.futile_tick_count +=
             u32::from(self.now_us > self.history.end_us && task_count > 0);
         self.note(Event::Returned { task_count, is_interrupted });
+        if self.is_up[row] {
+            self.watch.rental(self.now_us, MachineId::from_index(row), false, self.history);
+        }
         self.leave(MachineId::from_index(row));
-        self.record.renting.fleet.leases.remove(&row);
+        if let Some(lease) = self.record.renting.fleet.leases.remove(&row) {
+            self.market.spare[lease.of_type].insert(row);
+        }
+        self.market.timed.remove(&row);
         self.gauge.changed(row);
     }
 
+    fn timed(&self) -> impl Iterator<Item = (usize, &Lease)> {
+        self.market.timed.iter().map(|row| (*row, &self.record.renting.fleet.leases[row]))
+    }
+
     fn rows_with(&self, is_so: impl Fn(usize, &Lease) -> bool) -> Vec<usize> {
-        self.record
-            .renting
-            .fleet
-            .leases
-            .iter()
-            .filter(|it| is_so(*it.0, it.1))
-            .map(|it| *it.0)
-            .collect()
+        self.timed().filter(|it| is_so(it.0, it.1)).map(|it| it.0).collect()
     }
 
     pub(super) fn follow_leases(&mut self) {
         let now_us = self.now_us;
+        self.market.timed.retain(|row| {
+            let lease = &self.record.renting.fleet.leases[row];
+            !self.is_up[*row]
+                || lease.leaves_us.is_some()
+                || self.market.types[lease.of_type].0.is_spot
+        });
         let ready = self.rows_with(|row, it| it.ready_us <= now_us && !self.is_up[row]);
-        ready.iter().for_each(|&row| self.join(MachineId::from_index(row)));
+        for machine in ready.iter().copied().map(MachineId::from_index) {
+            self.watch.rental(now_us, machine, true, self.history);
+            self.join(machine);
+        }
         if !ready.is_empty() {
             self.start_bound_tasks();
         }
@@ -165,7 +171,7 @@ impl Engine<'_, '_> {
     }
 
     pub(super) fn next_lease_event(&self) -> u64 {
-        let of_leases = self.record.renting.fleet.leases.iter().flat_map(|(&row, it)| {
+        let of_leases = self.timed().flat_map(|(row, it)| {
             [
                 Some(it.ready_us).filter(|_| !self.is_up[row]),
                 it.leaves_us,

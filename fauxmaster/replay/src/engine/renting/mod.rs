@@ -36,13 +36,18 @@ pub(super) struct Renting {
 pub(super) struct Market {
     /// By rising price, each with all its rows.
     types: Vec<(MachineType, Vec<usize>)>,
+    /// The rows of each type that are not rented.
+    spare: Vec<BTreeSet<usize>>,
+    /// The rented rows that boot or have a time to go, those that are empty, and some of which that is no longer so.
+    timed: BTreeSet<usize>,
+    vacant: BTreeSet<usize>,
     owned: Vec<usize>,
     /// The tasks that wait, and some that no longer do.
     waiting: BTreeSet<TaskNumber>,
 }
 
 impl Market {
-    fn of(cell: &Cell) -> Self {
+    fn of(cell: &Cell, fleet: &Fleet) -> Self {
         let (mut market, mut last) = (Self::default(), None);
         let has_prices =
             cell.machines.iter().map(Machine::terms).any(|it| it.is_for_rent && it.price.is_some());
@@ -70,7 +75,10 @@ impl Market {
             market.types.last_mut().into_iter().for_each(|it| it.1.push(row));
         }
         market.types.sort_by(|a, b| a.0.price.total_cmp(&b.0.price));
-        market
+        market.timed = fleet.leases.keys().copied().collect();
+        let spare =
+            |rows: &[usize]| rows.iter().copied().filter(|it| !market.timed.contains(it)).collect();
+        Self { spare: market.types.iter().map(|it| spare(&it.1)).collect(), ..market }
     }
 
     fn type_of(&self, row: usize) -> Option<usize> {
@@ -107,7 +115,7 @@ impl Engine<'_, '_> {
         if self.scenario.autoscaler.is_none() && self.hook_period_us().is_none() {
             return;
         }
-        self.market = Market::of(&self.history.cell);
+        self.market = Market::of(&self.history.cell, &self.record.renting.fleet);
         self.market.waiting =
             (0..).zip(&self.tasks).filter(|it| waits(it.1.phase)).map(|it| it.0).collect();
         if is_first && self.has_autoscaler() {
@@ -147,6 +155,18 @@ impl Engine<'_, '_> {
         if self.has_autoscaler() {
             self.record.renting.passed_us = Some(self.now_us);
             self.alert_autoscaler(self.has_queue());
+        }
+    }
+
+    /// Has to be called before the gauge forgets its changes.
+    pub(super) fn note_vacancies(&mut self) {
+        if self.has_autoscaler() {
+            self.market.vacant.extend(
+                self.gauge
+                    .changes()
+                    .iter()
+                    .filter(|&&row| self.session.snapshot().tasks_on(row).is_empty()),
+            );
         }
     }
 
@@ -202,7 +222,14 @@ impl Engine<'_, '_> {
         let types: Vec<_> =
             types.map(|(it, spare_count)| MachineType { spare_count, ..it.0.clone() }).collect();
         let mut fleet = std::mem::take(&mut self.record.renting.fleet);
+        self.note_vacancies();
+        self.market.vacant.retain(|&row| {
+            self.is_up[row]
+                && fleet.leases.contains_key(&row)
+                && self.session.snapshot().tasks_on(row).is_empty()
+        });
         let cell = Situation {
+            vacant: &self.market.vacant,
             snapshot: self.session.snapshot(),
             now_us: self.now_us,
             types: &types,
@@ -295,10 +322,7 @@ impl Engine<'_, '_> {
             (&self.record.renting, self.hooks.and_then(|it| it.first_of(&["provision"])));
         let last_two = self.scenario.carbon.as_ref().and_then(|it| it.0.last_chunk());
         [
-            fleet
-                .exhausted
-                .as_ref()
-                .map(|it| format!("the autoscaler reached the `max` of type {it:?}")),
+            fleet.exhausted.as_ref().map(|it| format!("the autoscaler reached the `max` of {it}")),
             hook.zip(refused.as_ref()).map(|(hook, (count, first))| {
                 format!("{hook}: {count} of its orders were refused, first that for {first}")
             }),
