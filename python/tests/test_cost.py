@@ -1,6 +1,7 @@
 """Bills, energy and carbon against others' numbers, and as policies see them."""
 
 import math
+from pathlib import Path
 
 import numpy as np
 import pyarrow as pa
@@ -115,3 +116,12 @@ def test_a_score_sees_power_and_admit_sees_carbon(tmp_path):
     cluster = ["5:cpu=1,idle=0,peak=3kW", "1:cpu=1,idle=0,peak=1kW"]
     replay = fm.replay(JOBS, Green, cluster=cluster, carbon=tmp_path / "grid.csv")
     assert metric(replay, "carbon_kg") == pytest.approx(0.3)
+
+
+def test_in_the_study_spreading_costs_most_without_consolidation(example, tmp_path):
+    text = Path("examples/cost/autoscalers.yaml").read_text()
+    (tmp_path / "study.yaml").write_text(text.replace("seeds: 10", "seeds: 1"))
+    study = fm.study(tmp_path / "study.yaml", out=tmp_path / "out")
+    rows = [it for it in study.results.to_pylist() if it["metric"] == "cost"]
+    costs = {it["score"]: it["value"] for it in rows if it["autoscaler"] == "cluster-autoscaler-style"}
+    assert study.failures == {} and costs["LeastAllocated"] > max(costs["MostAllocated"], costs["Borg-style"])

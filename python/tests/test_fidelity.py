@@ -51,3 +51,11 @@ def test_the_master_never_stands_in_for_a_policy(play):
         play(Largest, queue=["easy"])
     with pytest.raises(ValueError, match="only live"):
         play(FailsLive)
+
+
+def test_the_example_workloads_have_preemptions_and_room_for_backfilling(example):
+    def metrics(name, **options):
+        return fm.replay(f"examples/fidelity/{name}.csv", cluster="6:cpu=8", **options).report["metrics"]
+
+    assert metrics("priorities")["preemptions"]["value"] > 10
+    assert metrics("gangs", queue="easy")["wait_s"]["mean"] < metrics("gangs", queue="fcfs")["wait_s"]["mean"]

@@ -169,7 +169,9 @@ def test_a_policy_sees_the_past():
             for name in ("running", "waiting", "finished", "machines"):
                 table = getattr(cell, name)
                 columns = [
-                    it for it in dir(table) if it[0] != "_" and it != "remaining" and "usage" not in it
+                    it
+                    for it in dir(table)
+                    if it[0] != "_" and it != "remaining" and not callable(getattr(table, it))
                 ]
                 seen.update({f"{name}.{it}": getattr(table, it).tolist() for it in columns})
             seen.update(usage=cell.running.cpu_usage(1200), cell=cell)

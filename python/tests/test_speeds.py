@@ -124,3 +124,13 @@ def test_an_example_completes_jobs_sooner_than_its_baseline(example, tmp_path, n
     metrics = module.STUDY["metrics"][:1]
     study = fm.study(module.STUDY, run="replay", metrics=metrics, seeds=2, out=tmp_path / "out")
     assert study.failures == {} and max(study.differences["mean"].to_pylist()) < 0
+
+
+def test_packing_slows_bitbrains_and_spreading_does_not(shared, tmp_path, monkeypatch):
+    monkeypatch.chdir(shared / "traces/opendc")
+    text = (Path(__file__).parents[2] / "examples/speeds/overcommit.yaml").read_text()
+    (tmp_path / "study.yaml").write_text(text.replace("seeds: 10", "seeds: 1"))
+    study = fm.study(tmp_path / "study.yaml", out=tmp_path / "out")
+    rows = [it for it in study.results.to_pylist() if it["metric"] == "placement_slowdown"]
+    slowdowns = {it["policy"]: it["value"] for it in rows if int(it["machines"]) == 4}
+    assert slowdowns["best-fit"] > 1.01 and slowdowns["kube-default"] == 1

@@ -21,13 +21,16 @@ class Machines:
 
     @property
     def free_cpu(self) -> _Floats:
+        """Free CPU in cores."""
     @property
     def price(self) -> _Floats:
+        """Price of an hour; 0 if it is not stated."""
     @property
     def idle_watts(self) -> _Floats:
+        """Power without load; 0 if it is not stated."""
     @property
     def peak_watts(self) -> _Floats:
-        """Free CPU in cores."""
+        """Power at full load."""
     @property
     def free_ram(self) -> _Floats:
         """Free RAM in GiB."""
