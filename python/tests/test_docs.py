@@ -145,7 +145,7 @@ def test_the_written_pages_stay_short():
 def test_the_reference_of_policies_has_every_policy_and_discipline():
     page = (ROOT / "docs/policies.md").read_text("utf-8")
     helped = subprocess.check_output([program("fauxmaster"), "replay", "--help"], text=True)
-    queues = re.findall(r"- ([\w-]+):", helped.partition("--queue <QUEUE>")[2].partition("[default")[0])
+    queues = re.findall(r"- ([\w-]+):", helped.partition("--queue <QUEUE>")[2].partition("\n      --")[0])
     # Versions of Kubernetes have a table of their own.
     names = [it for it in [*fm.policies(), *queues] if not it.startswith("kube-1.")]
     assert len(queues) > 10 and [it for it in names if f"`{it}`" not in page] == []
