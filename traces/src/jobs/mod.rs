@@ -5,12 +5,14 @@
 //!
 //! - `fields`, `units`, `mapping`: find the columns, and read their values. `preset`: what a named format adds.
 //! - `read`: the rows as [`JobRow`]s. `plausibility` warns of what they hardly mean.
+//! - `eligible`: delays the jobs that entered the queue after their submission.
 //! - `machines`: the machines. `infer` finds them from the jobs. `offer`: their prices and other terms.
 //! - `rooms`: which of them a job may use, by its partition and its `features`.
 //! - `build`: makes tasks of the jobs, and the history.
 //! - `span`: divides a job among nodes.
 
 mod build;
+mod eligible;
 pub(crate) mod features;
 pub(crate) mod fields;
 pub(crate) mod infer;

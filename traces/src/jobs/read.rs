@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use cell::{Band, Priority};
 
+use super::eligible::EligibleColumn;
 use super::fields::{
     ACCOUNT, AFTER, CPU, DEFAULTS, DISK, DURATION, ELIGIBLE, END, FEATURES, FIELDS, GANG, GPU,
     HOSTS, ID, KIND, MAX_TASKS, MIN_TASKS, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM, REQUESTED,
@@ -174,7 +175,7 @@ pub(super) fn choices<'a>(reader: &Reader<'a>) -> Result<Vec<Choice<'a>>, TraceE
     Choice::all_of(reader.source, &names)
 }
 
-fn needs_order(error: &TraceError) -> bool {
+pub(super) fn needs_order(error: &TraceError) -> bool {
     matches!(error, TraceError::Field { problem, .. } if problem.ends_with(NEEDS_ORDER))
 }
 
@@ -284,10 +285,10 @@ impl Jobs {
         if jobs.as_ref().is_err_and(needs_order) {
             // One day after the twelfth settles the order.
             let wrong_count = |order| {
-                attempt(Some(order), Examiner::new(ReadOptions { lenient: true }))
-                    .1
-                    .finish()
-                    .count(FindingKind::SkippedRow)
+                let (_, examiner) =
+                    attempt(Some(order), Examiner::new(ReadOptions { lenient: true }));
+                let doctor = examiner.finish();
+                doctor.count(FindingKind::SkippedRow) + doctor.count(FindingKind::MissingValue)
             };
             let order =
                 match wrong_count(DateOrder::DayFirst).cmp(&wrong_count(DateOrder::MonthFirst)) {
@@ -383,6 +384,8 @@ impl Jobs {
         let (mut count, mut ambiguous) = (jobs.rows.len() as u64, None);
         let chosen = [CPU, RAM, GPU, NODES, DURATION]
             .map(|at| user.iter().any(|it| it.field == FIELDS[at].name));
+        let mut eligible =
+            EligibleColumn::new(user.iter().any(|choice| choice.field == FIELDS[ELIGIBLE].name));
         records.for_each(examiner, |records, examiner| {
             count += 1;
             let mut job = match jobs.row(records, &mapping, count, preset) {
@@ -411,18 +414,6 @@ impl Jobs {
             if job.submit.is_none() {
                 let field = if has(SUBMIT) { SUBMIT } else { START };
                 return Err(mapping.error(records, field, "is empty"));
-            }
-            // A scheduler does not see a job before it is eligible, whatever its priority.
-            let eligible = mapping
-                .amount(records, ELIGIBLE)?
-                .map(|it| job.start.map_or(it, |start| start.min(it)));
-            if eligible > job.submit && job.run() != Run::Never {
-                job.submit = eligible;
-                extra.remark(
-                    FindingKind::RecordedArrival,
-                    "jobs that were not eligible at once, and arrive when they were",
-                    &job,
-                );
             }
             if has(DURATION) && job.duration == duration {
                 plausibility::compare_duration(&job, &mut extra);
@@ -454,9 +445,11 @@ impl Jobs {
                         .ok_or_else(|| mapping.error(records, STEPS, "is empty"))?,
                 );
             }
+            eligible.read(records, &mapping, &job, jobs.rows.len(), examiner)?;
             jobs.rows.push(job);
             Ok(())
         })?;
+        eligible.apply(jobs, &file.label, examiner);
         ambiguous.map_or(Ok(columns), Err)
     }
 

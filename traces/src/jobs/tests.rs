@@ -295,3 +295,44 @@ fn a_chain_ends_at_the_same_time_in_any_order_of_rows() {
         [50_000_000; 2]
     );
 }
+
+/// Reads two jobs, submitted at 0 and 10 seconds, with one more column.
+fn read_with_column(options: &str, column: &str, values: [&str; 2]) -> Result<History, String> {
+    let [first, second] = values;
+    let table = format!("id,submit,duration,cpu,{column}\na,0,5,1,{first}\nb,10,5,1,{second}\n");
+    read(&format!("{CLUSTER} {options}"), &table)
+}
+
+fn arrivals(history: &History) -> Vec<u64> {
+    tasks(history).into_iter().map(|[arrival, ..]| arrival).collect()
+}
+
+#[test]
+fn eligible_without_times_is_a_warning_unless_the_user_chose_the_column() {
+    for (values, expected, note) in [
+        (["3", "20"], [3, 20], "were not eligible at once"),
+        (["yes", "no"], [0, 10], "`eligible` is not a time"),
+        (["soon", "20"], [0, 20], "`eligible` is not a time"),
+        (["1", "0"], [0, 10], "`eligible` holds only 0 and 1"),
+    ] {
+        let history = read_with_column("", "eligible", values).unwrap();
+        assert_eq!(arrivals(&history), expected, "{values:?}");
+        assert!(notes(&history).contains(note), "{}", notes(&history));
+    }
+    let error = read_with_column("--columns eligible=ready", "ready", ["yes", "no"]).unwrap_err();
+    assert!(error.contains("`ready`") && error.contains("neither a number nor a date"), "{error}");
+}
+
+/// A field that is added to the list joins this test by itself.
+#[test]
+fn a_column_that_version_0_3_ignored_may_hold_anything() {
+    let newer_fields = &super::fields::FIELDS[super::fields::ELIGIBLE..];
+    let names = newer_fields.iter().flat_map(|field| field.usual.split_whitespace());
+    for column in names.chain(["parents", "jobstate"]) {
+        for values in [["yes", "no"], ["1", "0"], ["-1.5", ""], ["x[", "(y*2"]] {
+            let history = read_with_column("", column, values)
+                .unwrap_or_else(|error| panic!("{column} with {values:?}: {error}"));
+            assert_eq!(arrivals(&history), [0, 10], "{column} with {values:?}");
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! The column `eligible`, which says when a job entered the queue.
+//!
+//! A scheduler does not see a job before it is eligible, so the job arrives at that time. Version 0.3 ignored the column, and
+//! a table may use its name for something else, such as `yes` and `no`. Such values cause a warning instead of an error, unless
+//! `--columns` names the column.
+
+use super::fields::ELIGIBLE;
+use super::mapping::Mapping;
+use super::read::{JobRow, Jobs, needs_order};
+use crate::doctor::{Examiner, FindingKind};
+use crate::error::TraceError;
+use crate::records::Records;
+use crate::submissions::Run;
+
+/// What the number 1 becomes when it is read as a time.
+const ONE_SECOND_US: u64 = 1_000_000;
+
+/// Collects the column's values in one file. Only the whole column shows whether they are times.
+#[derive(Debug, Default)]
+pub(super) struct EligibleColumn {
+    /// Whether the user has named the column, so that every value must be a time.
+    is_chosen: bool,
+    has_value_other_than_0_or_1: bool,
+    has_value_before_submission: bool,
+    late_arrivals: Vec<LateArrival>,
+}
+
+/// A job that became eligible after its submission.
+#[derive(Debug)]
+struct LateArrival {
+    /// Position in [`Jobs::rows`].
+    row: usize,
+    time_us: u64,
+}
+
+impl EligibleColumn {
+    pub(super) fn new(is_chosen: bool) -> Self {
+        Self { is_chosen, ..Self::default() }
+    }
+
+    /// Reads the value of the current record, whose job will have the position `row`.
+    pub(super) fn read(
+        &mut self,
+        records: &Records<'_>,
+        mapping: &Mapping,
+        job: &JobRow,
+        row: usize,
+        examiner: &mut Examiner,
+    ) -> Result<(), TraceError> {
+        let eligible_us = match mapping.amount(records, ELIGIBLE) {
+            Ok(Some(eligible_us)) => eligible_us,
+            Ok(None) => return Ok(()),
+            Err(error) if needs_order(&error) => return Err(error),
+            Err(TraceError::Field { problem, .. }) if !self.is_chosen => {
+                let rows =
+                    "jobs whose `eligible` is not a time, which arrive when they were submitted";
+                examiner.remark(FindingKind::MissingValue, rows, &records.place(), || problem);
+                return Ok(());
+            }
+            Err(error) => return Err(error),
+        };
+        self.has_value_other_than_0_or_1 |= ![0, ONE_SECOND_US].contains(&eligible_us);
+        self.has_value_before_submission |= Some(eligible_us) < job.submit;
+
+        let time_us = job.start.map_or(eligible_us, |start_us| start_us.min(eligible_us));
+        if Some(time_us) > job.submit && job.run() != Run::Never {
+            self.late_arrivals.push(LateArrival { row, time_us });
+        }
+        Ok(())
+    }
+
+    /// Delays the jobs that became eligible after their submission, unless the column holds flags.
+    pub(super) fn apply(self, jobs: &mut Jobs, file: &str, examiner: &mut Examiner) {
+        let holds_flags = self.has_value_before_submission && !self.has_value_other_than_0_or_1;
+        if holds_flags && !self.is_chosen {
+            let note = "`eligible` holds only 0 and 1, so it is not read as a time";
+            return examiner.tell_once(file, note.to_owned());
+        }
+        for LateArrival { row, time_us } in self.late_arrivals {
+            jobs.rows[row].submit = Some(time_us);
+            let rows = "jobs that were not eligible at once, and arrive when they were";
+            jobs.remark(examiner, FindingKind::RecordedArrival, rows, &jobs.rows[row]);
+        }
+    }
+}
