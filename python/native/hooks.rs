@@ -83,6 +83,16 @@ impl Method {
 }
 
 impl Methods {
+    /// Warns that `provision` is not called outside a replay. This is no error, because a policy for version 0.3 may have a
+    /// helper method of that name.
+    pub(crate) fn warn_of_unused_provision(&self, py: Python<'_>) -> PyResult<()> {
+        if let Some(place) = self.places.get("provision") {
+            let warning = format!("{place} is not called: only a replay rents machines");
+            py.import("warnings")?.call_method1("warn", (warning,))?;
+        }
+        Ok(())
+    }
+
     /// Returns the base with these hooks. `judged` is the policy that asks `function` for machines.
     pub(crate) fn policy(&self, mut judged: Policy, function: &Arc<Function>) -> PyResult<Policy> {
         let name = judged.name().to_owned();
@@ -132,10 +142,12 @@ impl Methods {
                         })
                         .collect()
                 }),
-                "provision" => hooks.provision(self.timing.0, move |view| {
-                    let orders = it.pairs::<i64>(view, &[]).into_iter();
-                    orders.map(|[row, is_wanted]| (row as usize, is_wanted > 0)).collect()
-                }),
+                "provision" if function.is_in_replay => {
+                    hooks.provision(self.timing.0, move |view| {
+                        let orders = it.pairs::<i64>(view, &[]).into_iter();
+                        orders.map(|[row, is_wanted]| (row as usize, is_wanted > 0)).collect()
+                    })
+                }
                 "schedule" => hooks.schedule(move |round, jobs| {
                     let tasks: Vec<TaskId> = jobs.iter().map(|&job| round.tasks(job)[0]).collect();
                     it.ask::<f64>(Source::Queue(round, jobs), &tasks);

@@ -37,6 +37,8 @@ pub(crate) struct Function {
     pub sees_cell: bool,
     /// As [`Judge::reads_time`].
     pub reads_time: bool,
+    /// Whether a replay calls the function, and not a packing or a live cell.
+    pub is_in_replay: bool,
     meter: Arc<Meter>,
     failure: Mutex<Option<PyErr>>,
     refused: Mutex<Refused>,
@@ -79,6 +81,7 @@ impl Function {
             failure: Mutex::default(),
             sees_cell: false,
             reads_time: false,
+            is_in_replay: false,
             refused: Mutex::default(),
         }
     }

@@ -45,6 +45,10 @@ impl Wish {
             let text = format!("{} takes `now`, which only replays have", self.place);
             return Err(PyTypeError::new_err(text));
         }
+        let is_in_replay = clock.is_some();
+        if !is_in_replay && let Some(methods) = &self.methods {
+            methods.warn_of_unused_provision(py)?;
+        }
         let asked = match (self.batch, self.by_class) {
             (0, false) => Asked::EachTask,
             (0, true) => Asked::EachClass,
@@ -62,6 +66,7 @@ impl Wish {
         );
         function.sees_cell = self.methods.is_some() && !self.by_class;
         function.reads_time = self.retries;
+        function.is_in_replay = is_in_replay;
         Ok(Some(Arc::new(function)))
     }
 

@@ -154,7 +154,6 @@ fn of_hooks(policy: &Policy) -> Vec<Feature> {
     present([
         (F::HookState, policy.hooks().is_some_and(|it| it.has_state())),
         (F::OrderHook, has("order")),
-        (F::ProvisionHook, has("provision")),
         (F::ScheduleHook, has("schedule")),
     ])
 }

@@ -13,6 +13,7 @@ use sha2::{Digest, Sha256};
 use traces::series;
 
 use super::Run;
+use super::exclusions::Feature;
 use super::values::TimeArg;
 use crate::work::Work;
 
@@ -48,14 +49,18 @@ impl PowerModelName {
     }
 }
 
-fn provision_hook(options: &Options) -> Option<&str> {
-    options.policy.hooks()?.first_of(&["provision"])
-}
-
 impl Work {
+    /// Returns the name and place of the policy's hook `provision`, if the replay calls it.
+    ///
+    /// Without machines for rent the hook is not called: a policy for version 0.3 may have a helper method of this name.
+    fn provision_hook<'o>(&self, options: &'o Options) -> Option<&'o str> {
+        let place = options.policy.hooks()?.first_of(&["provision"])?;
+        self.has_terms(|terms| terms.is_for_rent).then_some(place)
+    }
+
     /// Whether a replay rents machines, and so has no fixed capacity.
     pub(crate) fn rents(&self, options: &Options) -> bool {
-        self.scenario.autoscaler.is_some() || provision_hook(options).is_some()
+        self.scenario.autoscaler.is_some() || self.provision_hook(options).is_some()
     }
 
     fn has_terms(&self, is_so: fn(Terms) -> bool) -> bool {
@@ -108,7 +113,9 @@ impl Run {
 
     /// Refuses options for which no machine has terms.
     pub(super) fn check_renting(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
-        let renter = provision_hook(options).or(self.autoscaler.map(|_| "--autoscaler"));
+        let hook = work.provision_hook(options);
+        self.exclude_for(options, hook.map(|_| Feature::ProvisionHook))?;
+        let renter = hook.or(self.autoscaler.map(|_| "--autoscaler"));
         match renter {
             Some(it) => ensure!(
                 work.has_terms(|it| it.is_for_rent),

@@ -148,8 +148,11 @@ def _replayed(policy: PolicyLike, arguments: list[str], recording: _native.Recor
         replayed = _native.replay(wanted, arguments, bar.show, recording)
     if replayed["notes"] and recording is None:
         print(*replayed["notes"], sep="\n", file=sys.stderr)
+    report = json.loads(replayed["report"])
+    if wanted.methods:
+        wanted.methods.warn_of_uncalled_hooks(report.get("warnings", []))
     return Replay(
-        report=json.loads(replayed["report"]),
+        report=report,
         refused=Refused(replayed["refused_count"], replayed["refused"]),
         _text=replayed["summary"],
         _rows=replayed["tables"],

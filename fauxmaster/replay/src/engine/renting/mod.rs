@@ -323,6 +323,9 @@ impl Engine<'_, '_> {
         let last_two = self.scenario.carbon.as_ref().and_then(|it| it.0.last_chunk());
         [
             fleet.exhausted.as_ref().map(|it| format!("the autoscaler reached the `max` of {it}")),
+            hook.filter(|_| !self.has_autoscaler()).map(|hook| {
+                format!("{hook} is not called: it needs machines for rent, from --catalogue or max= in --cluster")
+            }),
             hook.zip(refused.as_ref()).map(|(hook, (count, first))| {
                 format!("{hook}: {count} of its orders were refused, first that for {first}")
             }),
