@@ -107,6 +107,11 @@ pub(crate) fn run(
     );
     let path = published
         .or(Some(Path::new(PUBLISHED)).filter(|path| paper == Paper::Borg && path.exists()));
+    if published.is_none() && path.is_some() {
+        host.note(&format!(
+            "reading the paper's curves from {PUBLISHED}; --published names another file"
+        ));
+    }
     let curves = path.map(curves).transpose()?;
     let mut sources = Vec::new();
     for (name, text) in paper.studies() {

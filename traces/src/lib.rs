@@ -175,6 +175,8 @@ fn tell_format(doctor: &mut Doctor, given: &str, recognised: &str) {
     let named = Source::new(recognised);
     if let (Ok(format), Some(path)) = (Format::of(&named), named.path)
         && (given != recognised || format.is_job_table)
+        // A generated workload has no file that could have been read in another way.
+        && format.name != generated::FORMAT.name
     {
         let mut examiner = Examiner::of(std::mem::take(doctor));
         examiner.tell_once(path, format!("read in the format `{}`", format.name));

@@ -89,20 +89,44 @@ fn a_suite_gives_a_scorecard_that_resumes_and_verifies() {
 }
 
 #[test]
+fn a_brief_result_has_one_table_one_line_about_skipped_cases_and_the_page() {
+    let site = Site::new(&SUITE.replace("pods:\n", "pods:\n    quick: { until: 1h }\n"));
+    let (said, notes) = site.ends(0, &format!("{RUN} --brief --out out"));
+    assert_eq!(notes, "");
+    assert_eq!(said.matches("shape-fit").count(), 1, "{said}");
+    let ending = "\n\nSkipped 1 case without a usable trace (see `experiments traces`): real.\n\
+        16 runs, 0 of them done before; the page: out/index.html\n";
+    assert!(said.ends_with(ending), "{said}");
+
+    let plan = site.read("out/plan.json");
+    assert!(site.run(&format!("{RUN} --out out")).contains("16 runs, 16 of them"));
+    assert_eq!(site.read("out/plan.json"), plan, "the option changes only what is printed");
+
+    let said = site.run(&format!("{RUN} --brief --quick --scores-only --out quick"));
+    assert!(
+        said.contains("\nSkipped 3 cases without a quick version: packed, alike, real.\n"),
+        "{said}"
+    );
+}
+
+#[test]
 fn a_failed_control_is_an_error_and_an_unsolved_case_no_tie() {
     let small = "until: 2h, cluster: '1:cpu=20,ram=1Ti,gpu=1' }";
     let site = Site::new(&SUITE.replace("until: 2h }", small));
     let said = site.run(&format!("{RUN} --cases pods,packed --scores-only --out out"));
     assert!(said.contains("LEFT OUT pods") && said.contains("In packed the seed draws"), "{said}");
+    let said = site.run(&format!("{RUN} --cases pods,packed --scores-only --brief --out out"));
+    assert!(said.contains("LEFT OUT pods"), "{said}");
     let table = site.read("out/scorecard.tex");
     assert!(
         table.contains("packed &") && !table.contains("pods &") && table.contains("pods"),
         "{table}"
     );
     let site = Site::new(&SUITE.replace("pods:\n", "pods:\n    control: true\n"));
-    assert!(
-        site.ends(1, &format!("{RUN} --cases pods --out out")).0.contains("The control pods FAILS")
-    );
+    for option in ["", "--brief"] {
+        let (said, _) = site.ends(1, &format!("{RUN} --cases pods --out out {option}"));
+        assert!(said.contains("The control pods FAILS"), "{said}");
+    }
 }
 
 #[test]

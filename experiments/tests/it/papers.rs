@@ -40,6 +40,19 @@ fn the_borg_paper_marks_our_cell_on_the_published_curves() {
 }
 
 #[test]
+fn curves_from_outside_the_working_folder_are_not_read_silently() {
+    let site = Site::new("");
+    for folder in ["clone", "shared/reference"] {
+        fs::create_dir_all(site.path(folder)).unwrap();
+    }
+    site.write("shared/reference/borg-published.csv", "figure,series,percent\n");
+    let mut command = site.command("paper borg --quick --dry-run --out out");
+    let notes = String::from_utf8(command.current_dir(site.path("clone")).output().unwrap().stderr)
+        .unwrap();
+    assert!(notes.contains("reading the paper's curves from ../shared/reference/"), "{notes}");
+}
+
+#[test]
 fn the_full_studies_pass_their_checks() {
     let site = Site::new("");
     for paper in ["borg", "omega"] {

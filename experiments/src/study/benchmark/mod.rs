@@ -5,7 +5,9 @@
 //!
 //! - `suite`: the file, and the studies that it stands for.
 //! - `scorecard`: the runs as distances from the best. `tables`: what is shown of them.
+//! - `brief`: the short result for a terminal.
 
+mod brief;
 mod scorecard;
 mod suite;
 mod tables;
@@ -42,6 +44,9 @@ pub struct BenchmarkArgs {
     /// Leave out the whole schedulers, which add a queue order and migration to each score
     #[arg(long)]
     pub scores_only: bool,
+    /// Print only the ranking of the scores, failures and skipped cases; the page has the other tables
+    #[arg(long)]
+    pub brief: bool,
     /// A suite of your own [default: the one that comes with the program]
     #[arg(long, value_name = "FILE")]
     pub suite: Option<PathBuf>,
@@ -67,6 +72,17 @@ pub(crate) struct Benchmark {
     /// Cases that lack a file, each with the reason.
     skipped: Vec<(String, String)>,
     entrants: Vec<Entrant>,
+    /// How this process prints the result. No file depends on it.
+    #[serde(skip)]
+    printing: Printing,
+}
+
+/// What a benchmark prints on the terminal.
+#[derive(Clone, Debug, Default)]
+struct Printing {
+    is_brief: bool,
+    /// The cases that `--quick` has left out.
+    cases_without_quick_version: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -168,6 +184,7 @@ pub fn benchmark(
         cases: Vec::new(),
         skipped: Vec::new(),
         entrants: entrants(&suite, wanted, host)?,
+        printing: Printing { is_brief: wanted.brief, ..Printing::default() },
     };
     let mut sources = Vec::new();
     for (name, written) in
@@ -175,6 +192,7 @@ pub fn benchmark(
     {
         if args.quick && written.quick.is_none() {
             ensure!(wanted.cases.is_empty(), "--cases: `{name}` has no quick version");
+            plan.printing.cases_without_quick_version.push(name.clone());
             continue;
         }
         let options = match written.options_in(&wanted.data.folder()?, args.quick) {

@@ -5,7 +5,7 @@ use replay::metrics::Unit;
 use serde_json::{Value, json};
 
 use super::scorecard::{Entry, Found, Row, mean, rows};
-use super::{Benchmark, Entrant};
+use super::{Benchmark, Entrant, brief};
 use crate::chart::table::{Table, oracles_are};
 use crate::chart::{Axis, Chart, Mark, Panel, Series};
 use crate::number::{counted, decimal, signed_percent, significant};
@@ -343,11 +343,9 @@ pub(in crate::study) fn add_files(
     rows.retain(|it| it.flaw().is_none());
     let left_out = flawed.iter().map(|it| &**it.0).chain(benchmark.skipped.iter().map(|it| &*it.0));
     let oracles = oracles(benchmark, studies, records);
-    let scope = [scope(
-        benchmark,
-        rows.iter().filter(|it| !it.case.is_control).count(),
-        &left_out.collect::<Vec<_>>(),
-    )];
+    let case_count = rows.iter().filter(|row| !row.case.is_control).count();
+    let brief_scope = scope(benchmark, case_count, &[]);
+    let scope = [scope(benchmark, case_count, &left_out.collect::<Vec<_>>())];
     let scope = scope.iter().chain(&oracles).cloned().collect::<Vec<_>>().join(" ");
     let mut headlines: Vec<Headline<'_>> =
         entrants.iter().filter_map(|it| headline(&rows, it)).collect();
@@ -402,8 +400,9 @@ pub(in crate::study) fn add_files(
     let without_cpu = of_replay_costs(&COSTS[..COSTS.len() - 1], &rows, entrants);
     add("costs", &of_replay_costs(&COSTS, &rows, entrants), Some(without_cpu));
     let mut findings = findings(benchmark, &rows, &headlines);
-    findings.extend(oracles);
-    findings.extend(flawed.iter().map(|(name, why)| format!("LEFT OUT {name}: {why}.")));
+    let flaws = flawed.iter().map(|(name, why)| format!("LEFT OUT {name}: {why}."));
+    let caveats = oracles.into_iter().chain(flaws);
+    findings.extend(caveats.clone());
     let fails = |it: &&Row<'_>| {
         it.best_except(None).is_some_and(|best| it.entries.iter().any(|own| own.is_behind(best)))
     };
@@ -414,6 +413,15 @@ pub(in crate::study) fn add_files(
         .map(|it| it.case.name.clone())
         .collect();
     files.text.extend(findings.iter().map(|it| format!("{}\n", it.replace(char::is_control, " "))));
+    if benchmark.printing.is_brief {
+        let legend = (!censored.is_empty()).then(|| censored.trim_end().to_owned());
+        let controls = files
+            .failed_controls
+            .iter()
+            .map(|name| format!("The control {name} FAILS: the scores should tie."));
+        let caveats = legend.into_iter().chain(controls).chain(caveats);
+        files.text = brief::text(benchmark, &brief_scope, &of_headlines(&headlines, true), caveats);
+    }
     let case = |row: &Row<'_>| {
         let costs = of_costs(&COSTS, row.entries.iter().map(|it| (&*it.entrant.name, vec![it])));
         json!({ "name": row.case.name, "about": row.case.about, "run": row.case.run, "costs": costs })
