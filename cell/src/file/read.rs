@@ -157,7 +157,7 @@ impl<R: BufRead> Source<R> {
     }
 
     fn record(&mut self) -> Result<Option<Line>, CellFileError> {
-        Ok(if self.next()? { Some(parse(self.line, &self.buffer)?) } else { None })
+        Ok(if self.next()? { Some(parse_record(self.line, &self.buffer)?) } else { None })
     }
 
     fn header(&mut self) -> Result<Header, CellFileError> {
@@ -190,6 +190,13 @@ impl<R: BufRead> Source<R> {
         self.count();
         Ok(header)
     }
+}
+
+/// Parses a line after the header. This function is not generic, so that the large deserializer of the whole state is
+/// compiled once, and not again in every crate that reads a cell file.
+#[inline(never)]
+fn parse_record(line: u64, bytes: &[u8]) -> Result<Line, CellFileError> {
+    parse(line, bytes)
 }
 
 /// Parses the record in a line; an error names the field.
