@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn all_that_is_in_a_directory_changes_its_owner_and_nothing_else_does() {
-        if !test_support::requires("root", rustix::process::geteuid().is_root()) {
+        if !test_support::requires_root() {
             return;
         }
         let folder = tempfile::tempdir().unwrap();

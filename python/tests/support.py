@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[2]
 def program(name):
     """Find a program of the test build."""
     path = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug" / name
-    return path if path.exists() else pytest.skip("needs the programs that `make test` builds")
+    return path if path.exists() else pytest.skip("needs the programs that `make test-all` builds")
 
 
 def installed(name):
@@ -83,6 +83,8 @@ class LocalCell:
 
     def __enter__(self):
         self.said = self("dev", "up", f"--port={self.port}", f"--prefix=py{self.port}", *self.options)
+        # On a busy host a healthy borglet can miss the default timeout, and its tasks would be restarted.
+        self("settings", "silent_after_ms=86400000")
         return self
 
     def __exit__(self, *_):

@@ -311,6 +311,7 @@ def test_the_map_and_its_table_with_many_machines(browser, tmp_path):
             page.keyboard.press("Enter")
             expect(page.get_by_role("row", name="wide/0 running")).to_be_visible()
         cell.kill(f"py{cell.port}-1")
+        cell("settings", "silent_after_ms=10000")
         page.goto(f"{page.url.split('/machine/')[0]}/machine/py{cell.port}-1")
         expect(page.get_by_role("list", name="Needs attention")).to_contain_text("was declared down")
         page.context.close()

@@ -5,11 +5,9 @@ use rayon::prelude::*;
 use sim::coverage::Coverage;
 use sim::{Fault, Options, Summary, run};
 
-/// Runs some seeds. Each must have enough operations and changes of leader; together they must
-/// include every fault and every cell of the coverage matrix, unless the matrix has a reason why it
-/// is empty.
-fn hold(seeds: std::ops::Range<u64>) {
-    let summaries: Vec<Summary> = seeds
+/// Runs some seeds. Each must keep every invariant, and have enough operations and changes of leader.
+fn simulate(seeds: std::ops::Range<u64>) -> Vec<Summary> {
+    seeds
         .into_par_iter()
         .map(|seed| match run(&Options::new(seed)) {
             Ok(summary) => {
@@ -22,7 +20,20 @@ fn hold(seeds: std::ops::Range<u64>) {
             }
             Err(failure) => panic!("{failure}; rerun: cargo run -p sim -- --seed {seed} --trace"),
         })
-        .collect();
+        .collect()
+}
+
+#[test]
+fn invariants_hold_for_a_few_seeds() {
+    let summaries = simulate(201..204);
+    assert!(summaries.iter().all(|summary| summary.faults.values().any(|&count| count > 0)));
+}
+
+/// Together the seeds must include every fault and every cell of the coverage matrix, unless the matrix has a reason why the
+/// cell is empty. A hundred seeds strike the rarest cells only about twice, so any change of the workload could empty one.
+#[test]
+fn invariants_hold_for_200_seeds_and_they_meet_everything() {
+    let summaries = simulate(1..201);
     let mut coverage = Coverage::default();
     for summary in &summaries {
         coverage.add(&summary.coverage);
@@ -38,12 +49,6 @@ fn hold(seeds: std::ops::Range<u64>) {
     assert!(busy > 0, "no flood was too much for a replica");
     let (_, empty) = coverage.table();
     assert!(empty.is_empty(), "never struck: {empty:?}");
-}
-
-/// A hundred seeds strike the rarest cells of the matrix only about twice, so any change of the workload could empty one.
-#[test]
-fn invariants_hold_for_200_seeds_and_they_meet_everything() {
-    hold(1..201);
 }
 
 #[test]

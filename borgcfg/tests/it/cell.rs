@@ -101,6 +101,7 @@ impl Cell {
 
     /// Adds `count` fake machines, `m-0` and so on, and waits until they are up.
     pub(crate) fn with_machines(mut self, count: usize) -> Self {
+        self.borgcfg(&["settings", test_support::NO_MACHINE_TIMEOUT]).out();
         let mut fleet = Command::new(program("loadgen"));
         let number = count.to_string();
         fleet.args(["borglets", "--listen", "127.0.0.1:0", "--user", "ann", "--count", &number]);

@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn usage_in_the_range_is_signalled() {
-        if !test_support::requires("root", rustix::process::geteuid().is_root()) {
+        if !test_support::requires_root() {
             return;
         }
         let hierarchy = Hierarchy::open(&format!("alarm-{}", std::process::id()), None).unwrap();

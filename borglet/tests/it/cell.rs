@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::NO_MACHINE_TIMEOUT;
 
 use crate::address::free_address;
 pub(crate) use crate::process::{DEADLINE, Process, Said, said, until};
 
-/// Silence after which a machine counts as down, in milliseconds: longer than a restart of a
-/// borglet takes, even on an emulated machine.
-pub(crate) const SILENT_AFTER_MS: u64 = 30_000;
+/// A timeout for [`Cell::with_machine_timeout`], in tests that still pass if a healthy machine misses it.
+pub(crate) const SHORT_SILENCE: Duration = Duration::from_secs(2);
 
 /// Returns the path of a program of this workspace, next to the borglet's.
 pub(crate) fn program(name: &str) -> PathBuf {
@@ -29,7 +29,7 @@ pub(crate) fn program(name: &str) -> PathBuf {
 
 /// Returns whether this machine can run real tasks. On CI it has to.
 pub(crate) fn can_run() -> bool {
-    test_support::requires("root", rustix::process::geteuid().is_root())
+    test_support::requires_root()
 }
 
 /// Returns whether the machine has control groups of version 2 only.
@@ -129,7 +129,7 @@ impl Cell {
 
     pub(crate) fn with_masters(master_count: usize, machine_count: usize) -> Self {
         let addresses = (0..master_count).map(|_| [free_address(), free_address()]).collect();
-        let mut cell = Self::of(addresses, Vec::new(), SILENT_AFTER_MS);
+        let mut cell = Self::of(addresses, Vec::new());
         for _ in 0..machine_count {
             cell.add_machine(&free_address(), &[], Vec::new());
         }
@@ -138,15 +138,11 @@ impl Cell {
     }
 
     /// Starts replicas at these addresses, each with one for clients and one for other replicas.
-    pub(crate) fn of(
-        addresses: Vec<[String; 2]>,
-        before: Vec<String>,
-        silent_after_ms: u64,
-    ) -> Self {
+    pub(crate) fn of(addresses: Vec<[String; 2]>, before: Vec<String>) -> Self {
         let folder = TempDir::new().unwrap();
         let mut text = format!(
             "data = {:?}\n[cell]\nname = \"test\"\nadmins = [\"admin\"]\n[settings]\n\
-             poll_interval_ms = 200\nsilent_after_ms = {silent_after_ms}\nback_off_first_ms = 100\nneeds_quota = false\n",
+             poll_interval_ms = 200\n{NO_MACHINE_TIMEOUT}\nback_off_first_ms = 100\nneeds_quota = false\n",
             folder.path().join("masters")
         );
         for (id, [client, peer]) in (1..).zip(&addresses) {
@@ -226,6 +222,14 @@ impl Cell {
         let mut machine = Machine { name, data, arguments, before, process: None, _claim: claim };
         machine.start();
         self.machines.push(machine);
+    }
+
+    /// Lets the master declare machines down after `silence`, but only while `wait` runs. At all other times a slow
+    /// borglet keeps its tasks.
+    pub(crate) fn with_machine_timeout(&self, silence: Duration, wait: impl FnOnce()) {
+        self.borgcfg(&["settings", &format!("silent_after_ms={}", silence.as_millis())]).out();
+        wait();
+        self.borgcfg(&["settings", NO_MACHINE_TIMEOUT]).out();
     }
 
     pub(crate) fn wait_for_machines(&self) {
@@ -341,6 +345,13 @@ impl Cell {
     pub(crate) fn pid(&self, task: &str) -> u64 {
         until("it has a process", || self.usage(task)?["pid"].as_u64())
     }
+}
+
+/// Returns a command that runs the shell's `kill`: a minimal system has no program of that name.
+pub(crate) fn kill_command() -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"kill "$@""#, "kill"]);
+    command
 }
 
 /// Returns whether a process runs.

@@ -11,7 +11,9 @@ use proto::mutate::Mutation;
 use proto::wire;
 use serde_json::{Value, json};
 
-use crate::cell::{Cell, Process, Said, is_alive, machine_name, once, said, service, until};
+use crate::cell::{
+    Cell, Process, SHORT_SILENCE, Said, is_alive, machine_name, once, said, service, until,
+};
 use crate::host::{Host, MASTER, REPLICA, state};
 
 /// Starts a cell that needs proof, whose administrator has a key on the second host.
@@ -172,9 +174,11 @@ fn a_revoked_machine_loses_its_link_and_its_tasks_go_elsewhere() {
     let link = until("the master has a link to the machine", || links().pop());
     cell.borgcfg(&["revoke", &format!("machine/{first}")]).out();
     until("the link has ended", || (!links().contains(&link)).then_some(()));
-    until("the task runs on the other machine", || {
-        let task = &cell.tasks("web")[0];
-        (task["machine"] == second.as_str() && task["phase"] == "running").then_some(())
+    cell.with_machine_timeout(SHORT_SILENCE, || {
+        until("the task runs on the other machine", || {
+            let task = &cell.tasks("web")[0];
+            (task["machine"] == second.as_str() && task["phase"] == "running").then_some(())
+        });
     });
     assert_eq!(state(&cell, &first).as_deref(), Some("down"));
 }
@@ -267,7 +271,9 @@ fn a_revoked_machine_on_the_masters_host_is_out_until_it_is_invited() {
     cell.machines[0].kill();
     cell.machines[0].start();
     host.wait_for_audit("masters/replica-1", "was revoked");
-    until("the machine is lost", || (state(&cell, &name)? == "down").then_some(()));
+    cell.with_machine_timeout(SHORT_SILENCE, || {
+        until("the machine is lost", || (state(&cell, &name)? == "down").then_some(()));
+    });
     cell.borgcfg(&["machines", "invite", &name]).out();
     cell.submit(&once("back", &["true"]));
     cell.wait("back", "finished");

@@ -17,7 +17,7 @@ use cell::live::view::describe_death;
 use serde_json::{Value, json};
 
 use crate::address::free_address;
-use crate::cell::{Cell, SILENT_AFTER_MS, can_run, is_alive, said, until};
+use crate::cell::{Cell, can_run, is_alive, said, until};
 use crate::containerd::Containerd;
 
 /// A kind of container: the job's settings for it, and the borglet's arguments.
@@ -37,7 +37,7 @@ const ENDS: [(&str, &str, &str); 3] = [
 
 /// Runs the whole suite against one kind of container. The container needs nothing but a shell.
 fn conforms(kind: &Kind) {
-    let mut cell = Cell::of(vec![[free_address(), free_address()]], Vec::new(), SILENT_AFTER_MS);
+    let mut cell = Cell::of(vec![[free_address(), free_address()]], Vec::new());
     // Stand-ins for GPUs, which read as /dev/zero does.
     let devices = tempfile::tempdir_in("/dev").unwrap();
     let gpus = ["nvidia0", "nvidia1"].map(|it| devices.path().join(it).display().to_string());

@@ -4,6 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cell::borglet::{Fence, Wanted};
 use prost::Message as _;
@@ -11,6 +12,7 @@ use proto::link::{MasterMessage, ToMachine};
 use proto::wire;
 use proto::wire::cell_client::CellClient;
 use proto::wire::node_client::NodeClient;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 use tonic::Code;
@@ -23,10 +25,14 @@ struct Local {
     port: u16,
     /// The command that starts `borgcfg`, whose path follows it; may be empty.
     before: Vec<&'static str>,
+    _turn: MutexGuard<'static, ()>,
 }
 
 impl Local {
     fn new(before: Vec<&'static str>) -> Self {
+        // Local cells share the ranges of task ports and user ids, and `cargo test` runs tests as threads of one process.
+        static TURN: Mutex<()> = Mutex::new(());
+        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         // Use ports below those of a user's own local cell and of the kernel's outgoing connections.
         let bases = (11_000..19_000).step_by(10).cycle();
         let mut bases = bases.skip(usize::try_from(std::process::id()).unwrap() % 800).take(100);
@@ -34,7 +40,7 @@ impl Local {
             let ports = [0, 1, 2, 100, 101, 102, 200, 201].map(|offset| base + offset);
             ports.iter().all(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok())
         };
-        Self { folder: TempDir::new().unwrap(), port: bases.find(is_free).unwrap(), before }
+        Self { folder: TempDir::new().unwrap(), port: bases.find(is_free).unwrap(), before, _turn }
     }
 
     fn borgcfg(&self, words: &[&str]) -> Said {
@@ -146,6 +152,62 @@ fn strangers_are_refused(local: &Local, machine: &str) {
     }
 }
 
+/// Returns whether a borglet of this user can start tasks. In an unprivileged container it cannot.
+fn can_isolate_tasks() -> bool {
+    if rustix::process::geteuid().is_root() {
+        return can_run();
+    }
+    let namespaces = ["--map-root-user", "--pid", "--fork", "--mount-proc", "true"];
+    let attempt = Command::new("unshare").args(namespaces).output();
+    test_support::requires(
+        "root or user namespaces",
+        attempt.is_ok_and(|output| output.status.success()),
+    )
+}
+
+/// This test does not need root, so that `make test` starts a real cell for an ordinary user too.
+#[test]
+fn a_local_cell_of_three_masters_runs_jobs_before_and_after_its_leader_is_killed() {
+    if !can_isolate_tasks() {
+        return;
+    }
+    let local = Local::new(Vec::new());
+    let port = local.port.to_string();
+    let prefix = machine_name();
+    local
+        .borgcfg(&[
+            "dev",
+            "up",
+            "--masters",
+            "3",
+            "--borglets",
+            "1",
+            "--port",
+            &port,
+            "--prefix",
+            &prefix,
+        ])
+        .out();
+    local.borgcfg(&["settings", test_support::NO_MACHINE_TIMEOUT]).out();
+    let echo = |word| local.borgcfg(&["run", "--cpu", "100m", "--", "echo", word]).out();
+    let leader = || {
+        let list = local.borgcfg(&["replicas", "--json"]).json();
+        list["replicas"].as_array()?.iter().find(|replica| replica["role"] == "leader")?["id"]
+            .as_u64()
+    };
+    assert_eq!(echo("before"), "before\n");
+
+    let first_leader = until("there is a leader", leader);
+    let pid = local.pid(&format!("master-{first_leader}"));
+    kill_process(Pid::from_raw(pid.try_into().unwrap()).unwrap(), Signal::KILL).unwrap();
+    until("another replica leads", || leader().filter(|&id| id != first_leader));
+    assert_eq!(echo("after"), "after\n");
+
+    let borglet = local.pid(&format!("{prefix}-0"));
+    local.borgcfg(&["dev", "down"]).out();
+    assert!(!is_alive(borglet));
+}
+
 #[test]
 fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     if !can_run()
@@ -159,6 +221,7 @@ fn a_local_cell_comes_up_bears_losses_and_leaves_nothing() {
     let up =
         ["dev", "up", "--masters", "3", "--borglets", "2", "--port", &port, "--prefix", &prefix];
     let told = local.borgcfg(&up).out();
+    local.borgcfg(&["settings", test_support::NO_MACHINE_TIMEOUT]).out();
     assert!(told.contains("\nborgcfg run --cpu 100m -- echo hello\n"), "{told}");
     assert_eq!(local.borgcfg(&["run", "--cpu", "100m", "--", "echo", "hello"]).out(), "hello\n");
     assert_eq!(local.borgcfg(&up).out(), told, "it runs already");
@@ -214,6 +277,7 @@ fn without_root_a_local_cell_runs_jobs_and_says_what_it_cannot_enforce() {
     let up =
         ["dev", "up", "--masters", "1", "--borglets", "1", "--port", &port, "--prefix", &prefix];
     let told = local.borgcfg(&up).out();
+    local.borgcfg(&["settings", test_support::NO_MACHINE_TIMEOUT]).out();
     assert!(told.contains("without root") && told.contains("RAM"), "{told}");
     let file = local.folder.path().join("job.yaml");
     let job = "{name: a, priority: 50, limit: {ram: 64MiB}, run: {command: [sh, -c, 'echo hi; sleep infinity']}}";

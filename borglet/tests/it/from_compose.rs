@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Duration;
 
 use crate::cell::{Cell, Machine, can_run, program, said, until};
 use crate::containerd::Containerd;
@@ -20,7 +21,7 @@ fn the_shop_answers_while_a_machine_dies_a_release_rolls_and_the_service_doubles
         (0..4).map(|host| Containerd::start(&networks.inside(host))).collect();
     let Some(runtimes) = runtimes else { return };
     let at = |host, port| format!("{}:{port}", Networks::ip(host));
-    let mut cell = Cell::of(vec![[at(0, 7100), at(0, 7200)]], networks.inside(0), 10_000);
+    let mut cell = Cell::of(vec![[at(0, 7100), at(0, 7200)]], networks.inside(0));
     let add = |cell: &mut Cell, host: usize| {
         cell.add_machine(
             &at(host, 7300),
@@ -57,11 +58,13 @@ fn the_shop_answers_while_a_machine_dies_a_release_rolls_and_the_service_doubles
     let between_requests = load.answers();
     networks.drop_packets(victim, true, true);
     drop(between_requests);
-    until("the task runs elsewhere", || {
-        cell.tasks("shop-web")
-            .iter()
-            .all(|it| it["machine"] != *cell.machines[victim].name)
-            .then_some(())
+    cell.with_machine_timeout(Duration::from_secs(10), || {
+        until("the task runs elsewhere", || {
+            cell.tasks("shop-web")
+                .iter()
+                .all(|it| it["machine"] != *cell.machines[victim].name)
+                .then_some(())
+        });
     });
     edit();
     apply(&cell);

@@ -27,7 +27,7 @@ impl Host {
         let networks = can_run().then(|| Networks::new(2))?;
         let networks = test_support::requires(HOSTS, networks.is_some()).then_some(networks)??;
         let masters = vec![[MASTER.to_owned(), "10.213.0.2:7200".to_owned()]];
-        let cell = Cell::of(masters, networks.inside(0), 2_000);
+        let cell = Cell::of(masters, networks.inside(0));
         Some((Self { networks, folder: cell.folder.path().to_owned() }, cell))
     }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::address::free_address;
-use crate::cell::{Cell, can_run, once, until};
+use crate::cell::{Cell, SHORT_SILENCE, can_run, once, until};
 
 /// Returns a job that adds a line with its user id to the log in its directory, and tells the whole
 /// log. `then` ends the script.
@@ -60,7 +60,7 @@ fn a_directory_is_free_before_the_next_job_of_that_name_has_it() {
     if !can_run() {
         return;
     }
-    let mut cell = Cell::of(vec![[free_address(), free_address()]], Vec::new(), 1_000);
+    let mut cell = Cell::of(vec![[free_address(), free_address()]], Vec::new());
     cell.add_machine(&free_address(), &[], Vec::new());
     cell.wait_for_machines();
     let ends = "trap 'until test -e $KEPT_DB/go; do :; done; echo end >>$KEPT_DB/log; exit' TERM; \
@@ -70,7 +70,9 @@ fn a_directory_is_free_before_the_next_job_of_that_name_has_it() {
     // The master takes the task for lost with its machine, so the job's name is free.
     cell.machines[0].kill();
     cell.borgcfg(&["kill", "db"]).out();
-    cell.wait("db", "killed");
+    cell.with_machine_timeout(SHORT_SILENCE, || {
+        cell.wait("db", "killed");
+    });
     let mut job = notes("db", "");
     job["run"]["command"] = json!(["cat", "$KEPT_DB/log"]);
     cell.submit(&job);

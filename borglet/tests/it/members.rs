@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::cell::{Cell, Process, once, until};
+use crate::cell::{Cell, Process, SHORT_SILENCE, once, until};
 use crate::host::{Host, REPLICA, state};
 
 /// Adds a second replica to the master by an invitation, lets it lead, and removes it.
@@ -67,8 +67,10 @@ fn a_cell_of_two_hosts_closes_and_only_members_get_in() {
         cell.borgcfg(&["status"]).out.contains("the optimizer places").then_some(())
     });
     cell.borgcfg(&["revoke", "machine/second", "user/admin"]).out();
-    until("the revoked machine is lost", || (state(&cell, "second")? == "down").then_some(()));
-    assert_eq!(state(&cell, &first).as_deref(), Some("up"));
+    cell.with_machine_timeout(SHORT_SILENCE, || {
+        until("the revoked machine is lost", || (state(&cell, "second")? == "down").then_some(()));
+    });
+    until("the other machine is up", || (state(&cell, &first)? == "up").then_some(()));
     let gone = host.borgcfg("admin", &["status"]);
     assert!(gone.code == Some(1) && gone.err.contains("does not know you"), "{gone:?}");
     let ended = until("the optimizer ends", || optimizer.child.try_wait().unwrap());

@@ -4,7 +4,7 @@
 
 use serde_json::json;
 
-use crate::cell::{Cell, can_run, is_alive, service, until};
+use crate::cell::{Cell, SHORT_SILENCE, can_run, is_alive, service, until};
 use crate::networks::{HOSTS, Networks};
 
 #[test]
@@ -18,7 +18,7 @@ fn no_second_copy_outlives_the_bound_once_a_machine_is_heard_again() {
     }
     let networks = networks.unwrap();
     let at = |host, port| format!("{}:{port}", Networks::ip(host));
-    let mut cell = Cell::of(vec![[at(0, 7100), at(0, 7200)]], networks.inside(0), 2_000);
+    let mut cell = Cell::of(vec![[at(0, 7100), at(0, 7200)]], networks.inside(0));
     cell.add_machine(&at(1, 7300), &[], networks.inside(1));
     cell.wait_for_machines();
     let mut job = service("only", 1);
@@ -35,10 +35,12 @@ fn no_second_copy_outlives_the_bound_once_a_machine_is_heard_again() {
     }
     cell.wait_for_machines();
     networks.drop_packets(1, true, true);
-    until("it runs elsewhere", || {
-        let task = cell.tasks("only").remove(0);
-        (task["phase"] == "running" && task["machine"] != cell.machines[0].name.as_str())
-            .then_some(())
+    cell.with_machine_timeout(SHORT_SILENCE, || {
+        until("it runs elsewhere", || {
+            let task = cell.tasks("only").remove(0);
+            (task["phase"] == "running" && task["machine"] != cell.machines[0].name.as_str())
+                .then_some(())
+        });
     });
     assert!(is_alive(first), "a borglet that hears no master goes on");
     networks.drop_packets(1, false, false);

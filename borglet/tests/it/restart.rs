@@ -6,7 +6,9 @@ use std::process::Command;
 use serde_json::json;
 
 use crate::address::free_address;
-use crate::cell::{Cell, Process, can_run, is_alive, once, program, said, service, until};
+use crate::cell::{
+    Cell, Process, SHORT_SILENCE, can_run, is_alive, once, program, said, service, until,
+};
 
 #[test]
 fn a_borglet_that_is_started_again_finds_its_tasks_as_they_are() {
@@ -40,6 +42,30 @@ fn a_borglet_that_is_started_again_finds_its_tasks_as_they_are() {
 }
 
 #[test]
+fn a_borglet_that_returns_after_the_masters_timeout_stops_its_task_and_starts_a_new_one() {
+    if !can_run() {
+        return;
+    }
+    let mut cell = Cell::new(1);
+    cell.submit(&service("stays", 1));
+    cell.wait("stays", "running");
+    let old_pid = cell.pid("stays/0");
+
+    cell.machines[0].kill();
+    cell.with_machine_timeout(SHORT_SILENCE, || {
+        cell.wait("stays", "pending");
+    });
+    assert!(is_alive(old_pid), "the task outlives its borglet");
+
+    cell.machines[0].start();
+    until("the old process has ended", || (!is_alive(old_pid)).then_some(()));
+    cell.wait("stays", "running");
+    let new_pid =
+        until("a new process runs", || Some(cell.pid("stays/0")).filter(|&pid| pid != old_pid));
+    assert!(is_alive(new_pid));
+}
+
+#[test]
 fn tasks_are_known_after_a_crash_that_lost_their_files() {
     if !can_run() {
         return;
@@ -55,7 +81,7 @@ fn tasks_are_known_after_a_crash_that_lost_their_files() {
     for pid in pids {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")).unwrap();
-        said(Command::new("kill").args(["-KILL", parent.trim()]));
+        said(crate::cell::kill_command().args(["-KILL", parent.trim()]));
         until("it has ended", || (!is_alive(pid)).then_some(()));
     }
     // Only the journal is synced. After a crash other files may be missing, or exist without their
@@ -120,7 +146,7 @@ fn containers_wait_for_programs_and_end_with_their_borglet() {
     for pid in in_spares(&name) {
         if let Some(program) = program_of(pid).filter(|&program| program != first) {
             let ended = if are_first { pid } else { program };
-            said(Command::new("kill").args(["-KILL", &ended.to_string()]));
+            said(crate::cell::kill_command().args(["-KILL", &ended.to_string()]));
             are_first = !are_first;
         }
     }

@@ -36,7 +36,7 @@ fn a_secret_reaches_its_task_and_nothing_else() {
     fs::create_dir(secrets.path().join("admin")).unwrap();
     fs::write(&file, SECRET).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
-    let mut cell = Cell::of(vec![[free_address(), free_address()]], Vec::new(), 30_000);
+    let mut cell = Cell::of(vec![[free_address(), free_address()]], Vec::new());
     let folder = secrets.path().to_str().unwrap().to_owned();
     cell.add_machine(&free_address(), &["--secrets", &folder], Vec::new());
     cell.wait_for_machines();

@@ -11,7 +11,7 @@ use proto::status::Consistency;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::cell::{Cell, SILENT_AFTER_MS, can_run, is_alive, service, until};
+use crate::cell::{Cell, SHORT_SILENCE, can_run, is_alive, service, until};
 use crate::load::{Load, enter, get};
 use crate::networks::{HOSTS, Networks};
 
@@ -29,11 +29,7 @@ fn two_hosts_and_master_on(master: usize) -> Option<(Networks, Cell)> {
     test_support::requires(HOSTS, networks.is_some());
     let networks = networks?;
     let at = |host, port| format!("{}:{port}", Networks::ip(host));
-    let mut cell = Cell::of(
-        vec![[at(master, 7100), at(master, 7200)]],
-        networks.inside(master),
-        SILENT_AFTER_MS,
-    );
+    let mut cell = Cell::of(vec![[at(master, 7100), at(master, 7200)]], networks.inside(master));
     for host in 0..2 {
         let more =
             ["--attribute", &format!("host={host}"), "--dns", ["127.0.0.1:53", "0.0.0.0:53"][host]];
@@ -233,8 +229,10 @@ fn no_request_fails_while_all_machines_are_silent() {
     let load = Load::start(format!("{}:8080", Networks::ip(0)), "here");
     // The master no longer reaches the borglets, which still hear from it what their proxies should serve.
     networks.drop_port(2, 7300);
-    until("both tasks are unsure", || {
-        (cell.borgcfg(&["endpoints", "web"]).out().matches("unsure").count() == 2).then_some(())
+    cell.with_machine_timeout(SHORT_SILENCE, || {
+        until("both tasks are unsure", || {
+            (cell.borgcfg(&["endpoints", "web"]).out().matches("unsure").count() == 2).then_some(())
+        });
     });
     assert_eq!(get(TcpStream::connect((Networks::ip(0), 8080))), "here");
     load.saw_only(&["here"]);

@@ -160,7 +160,7 @@ fn run_has_the_streams_and_the_exit_code_of_its_command_and_frees_the_room_howev
             BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap(),
             "ready"
         );
-        said(Command::new("kill").args([signal, &child.id().to_string()])).out();
+        said(crate::cell::kill_command().args([signal, &child.id().to_string()])).out();
         child.wait().unwrap();
         lab.cell.wait(name, phase);
     }
@@ -171,7 +171,7 @@ fn run_has_the_streams_and_the_exit_code_of_its_command_and_frees_the_room_howev
         .unwrap();
     let told = BufReader::new(waits.stderr.take().unwrap()).lines().next().unwrap().unwrap();
     assert!(told.contains("waits for room; `borgcfg why large/0`"), "{told}");
-    said(Command::new("kill").args(["-INT", &waits.id().to_string()])).out();
+    said(crate::cell::kill_command().args(["-INT", &waits.id().to_string()])).out();
     assert_eq!(until("it has ended", || waits.try_wait().unwrap()).code(), Some(130));
     lab.cell.wait("large", "killed");
 }

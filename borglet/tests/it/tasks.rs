@@ -6,8 +6,7 @@ use std::net::TcpListener;
 use serde_json::json;
 
 use crate::cell::{
-    Cell, Process, SILENT_AFTER_MS, can_run, has_version_2, is_alive, once, program, said, service,
-    until,
+    Cell, Process, can_run, has_version_2, is_alive, once, program, said, service, until,
 };
 use crate::conformance::installed;
 
@@ -270,7 +269,6 @@ fn logs_are_rotated_followed_and_kept_and_commands_run_inside() {
     let mut cell = Cell::of(
         vec![[crate::address::free_address(), crate::address::free_address()]],
         Vec::new(),
-        SILENT_AFTER_MS,
     );
     let address = crate::address::free_address();
     cell.add_machine(&address, &["--log-size", "10000", "--log-files", "3"], Vec::new());

@@ -187,7 +187,7 @@ fn a_command_at_a_terminal_gets_one_and_gives_it_back() {
     typist.press("sleep infinity & echo \"it\" waits\r");
     typist.see("it waits");
     assert_ne!(typist.settings(), before);
-    crate::cell::said(Command::new("kill").arg(shell.id().to_string())).out();
+    crate::cell::said(crate::cell::kill_command().arg(shell.id().to_string())).out();
     shell.wait().unwrap();
     assert_eq!(typist.settings(), before);
     until("only the task's own processes are left", || {

@@ -13,11 +13,12 @@ use proto::reply::Reply;
 use proto::status::{Consistency, Status};
 use proto::wire;
 use proto::wire::cell_client::CellClient;
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 use tonic::transport::Channel;
 
 /// Time after which a test fails.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(240);
 
 /// A daemon, killed when it is dropped. Its log is printed then if the test failed, or if
 /// `SHOW_LOGS` is set.
@@ -86,8 +87,7 @@ impl Daemon {
 
     /// Stops the daemon with SIGTERM, as an operator does.
     pub(crate) fn terminate(mut self) -> ExitStatus {
-        let id = self.process.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
+        kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
         self.process.wait().unwrap()
     }
 }

@@ -10,6 +10,7 @@ use borglet_agent::{Action, Config, Input};
 use cell::borglet::{ExitCause, Fence, MachineCapacity, Usage, Wanted, WantedTask};
 use cell::live::Op;
 use proto::link::{FromMachine, MasterMessage, ToMachine, batches, read_from_master};
+use proto::status::Consistency;
 use proto::wire;
 use proto::wire::borglet_server::{Borglet, BorgletServer};
 use tokio::net::TcpListener;
@@ -61,6 +62,10 @@ impl Machines {
             let text = format!(r#"{{"name": "{name}", "cpu": 4, "ram": "4Gi"}}"#);
             (serde_json::from_str(&text).unwrap(), address.clone())
         };
+        // On a busy host these machines can miss the default timeout, and their tasks would be restarted.
+        let mut settings = crate::client::cell(master, Consistency::Linearizable).await.settings;
+        settings.silent_after_ms = 86_400_000;
+        session.ask(master, Op::Configure(settings)).await.unwrap();
         let machines_of = names().map(spec).collect();
         session.ask(master, Op::AddMachines { machines: machines_of }).await.unwrap();
         machines

@@ -3,10 +3,16 @@
 //! Test runners hide the output of a test that passes, so a skipped test also appends a line to the
 //! file that `SKIPPED_TESTS` names. `scripts/test.sh` lists these lines after the run.
 
-use std::fs::OpenOptions;
+use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::{env, thread};
+
+/// The setting with which a master waits a day for a silent machine, as a line of TOML or an argument of `borgcfg settings`.
+///
+/// On a busy host a healthy borglet can miss any shorter timeout, and the master then restarts its tasks. So every test
+/// cell has this setting, except while its test waits for a machine to be lost.
+pub const NO_MACHINE_TIMEOUT: &str = "silent_after_ms=86400000";
 
 /// Returns `is_met`, and reports the test as skipped for lack of `what` if it is `false`.
 ///
@@ -20,6 +26,22 @@ pub fn requires(what: &str, is_met: bool) -> bool {
         skip(&format!("needs {what}"));
     }
     is_met
+}
+
+/// Returns whether this process may mount file systems and create cgroups, or skips the test as [`requires`] does. Root in an
+/// unprivileged container may not.
+pub fn requires_root() -> bool {
+    /// The number of this capability, from capabilities(7).
+    const CAP_SYS_ADMIN: u32 = 21;
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let capabilities = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
+    let capabilities = capabilities.and_then(|hex| u64::from_str_radix(hex.trim(), 16).ok());
+    let may_mount = capabilities.is_some_and(|bits| bits & (1 << CAP_SYS_ADMIN) != 0);
+    // The file of cgroup v2, or that of v1. Opening one changes nothing.
+    let may_write_cgroups = ["/sys/fs/cgroup/cgroup.procs", "/sys/fs/cgroup/memory/cgroup.procs"]
+        .iter()
+        .any(|path| OpenOptions::new().write(true).open(path).is_ok());
+    requires("root with the right to mount and to create cgroups", may_mount && may_write_cgroups)
 }
 
 /// Reports the test as skipped, also in CI: for what no set-up can change, such as the kernel's
@@ -38,16 +60,24 @@ pub fn skip(reason: &str) {
 }
 
 /// Returns the path of a trace in `CELL_TRACES_DIR`, by default `../shared/traces`, or skips the
-/// test as [`requires`] does.
+/// test as [`shared`] does.
 pub fn outside_trace(name: &str) -> Option<PathBuf> {
-    let folder = env::var_os("CELL_TRACES_DIR").map_or_else(|| beside("traces"), PathBuf::from);
-    let path = folder.join(name);
-    requires(&format!("{name} in ../shared/traces or CELL_TRACES_DIR"), path.exists())
-        .then_some(path)
+    let Some(folder) = env::var_os("CELL_TRACES_DIR") else {
+        return shared(&format!("traces/{name}"));
+    };
+    let path = Path::new(&folder).join(name);
+    requires(&format!("{name} in CELL_TRACES_DIR"), path.exists()).then_some(path)
 }
 
-/// Returns a path in `../shared`, or skips the test as [`requires`] does.
+/// Returns a path in `../shared`, or skips the test.
+///
+/// A public clone has no such folder, so its absence is no failure in CI. If the folder exists and lacks the path, the test
+/// is skipped as by [`requires`].
 pub fn shared(name: &str) -> Option<PathBuf> {
+    if !beside("").is_dir() {
+        skip("needs data in ../shared, which is not part of the repository");
+        return None;
+    }
     let path = beside(name);
     requires(&format!("../shared/{name}"), path.exists()).then_some(path)
 }

@@ -113,6 +113,7 @@ fn the_users_cell_keeps_its_jobs_and_its_settings_and_exports_the_workload() {
     borgcfg(&format!(
         "dev up --folder cell --port {port} --prefix own{port} --masters 1 --borglets 2 --cpu 3 --ram 1GiB"
     ));
+    borgcfg(&format!("settings {}", test_support::NO_MACHINE_TIMEOUT));
     let job = "{name: other, priority: 1, count: 2, different_machines: true, limit: {cpu: 1, ram: 32MiB}, \
                run: {command: [sleep, '600'], restart: always}}";
     fs::write(place.0.path().join("other.yaml"), job).unwrap();

@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -417,9 +416,9 @@ jobs:
 pub(crate) fn has_real_cells() -> bool {
     let here = Path::new(env!("CARGO_BIN_EXE_experiments"));
     let programs = ["borgmaster", "borgcfg", "borglet", "borglet-init"];
-    let is_possible = fs::metadata("/proc/self").unwrap().uid() == 0
-        && programs.iter().all(|name| here.with_file_name(name).exists());
-    test_support::requires("root and all programs (test with --workspace)", is_possible)
+    let are_built = programs.iter().all(|name| here.with_file_name(name).exists());
+    test_support::requires_root()
+        && test_support::requires("all programs (test with --workspace)", are_built)
 }
 
 /// Returns a port for a real cell, from `from` on.
