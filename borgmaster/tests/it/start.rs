@@ -5,9 +5,9 @@ use std::fs;
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
+use borgmaster_embedded::RedbEngine;
 use borgmaster_replica::engine::Engine as _;
 use borgmaster_replica::replica::first_write;
-use borgmaster_store::RocksEngine;
 use proto::operate::{ReplicaChange, ReplicaStatus};
 use tempfile::TempDir;
 
@@ -51,7 +51,7 @@ async fn an_address_in_the_log_that_leads_nowhere_is_warned_of() {
     let folder = TempDir::new().unwrap();
     let (data, address) = (folder.path().to_str().unwrap(), free_address());
     // A replica that listened at all addresses has left this log.
-    let mut engine = RocksEngine::open(&folder.path().join("db")).unwrap();
+    let mut engine = RedbEngine::open(&folder.path().join("db")).unwrap();
     engine.write(&first_write(&[(1, "0.0.0.0:7100 0.0.0.0:7100".to_owned())].into())).unwrap();
     engine.sync().unwrap();
     drop(engine);

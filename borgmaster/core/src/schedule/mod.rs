@@ -4,12 +4,15 @@
 //! would be. Replicas may know different releases of the time zone database; what the leader works out goes into the
 //! log.
 
+mod zoned;
+
 use cell::live::{Op, State, Timestamp};
 use cell::spec::{JobSpec, ScheduleSpec, SpecError};
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
-use jiff1::tz::TimeZone;
+use jiff::tz::TimeZone;
 
+use self::zoned::ZonedTime;
 use crate::{Core, Output};
 
 /// Time between two rounds, in milliseconds.
@@ -64,11 +67,9 @@ pub fn next_times(state: &State, now: Timestamp, zones: TimeZones) -> Vec<Op> {
 /// Returns the first time of a schedule after `now`; `None` if there is none in sight.
 fn next(schedule: &ScheduleSpec, now: Timestamp, zones: TimeZones) -> Option<Timestamp> {
     let (cron, zone) = read(schedule, zones).ok()?;
-    let now = jiff1::Timestamp::from_millisecond(i64::try_from(now.0).ok()?)
-        .ok()?
-        .to_zoned_datetime(zone);
-    let next = cron.find_next_occurrence(&now, false).ok()?;
-    u64::try_from(next.timestamp().as_millisecond()).ok().map(Timestamp)
+    let instant = jiff::Timestamp::from_millisecond(i64::try_from(now.0).ok()?).ok()?;
+    let next = cron.find_next_occurrence(&ZonedTime { instant, zone: &zone }, false).ok()?;
+    u64::try_from(next.instant.as_millisecond()).ok().map(Timestamp)
 }
 
 fn read(schedule: &ScheduleSpec, zones: TimeZones) -> Result<(Cron, TimeZone), SpecError> {
@@ -113,11 +114,11 @@ mod tests {
     /// Returns the next times after one another, in UTC.
     fn times_in(zones: TimeZones, cron: &str, zone: &str, from: &str, count: usize) -> Vec<String> {
         let schedule = ScheduleSpec { cron: cron.to_owned(), zone: zone.to_owned() };
-        let from = from.parse::<jiff1::Timestamp>().unwrap().as_millisecond();
+        let from = from.parse::<jiff::Timestamp>().unwrap().as_millisecond();
         let after = |at: &Timestamp| next(&schedule, *at, zones);
         let times = std::iter::successors(after(&Timestamp(from.try_into().unwrap())), after);
         let text = |at: Timestamp| {
-            let at = jiff1::Timestamp::from_millisecond(at.0.try_into().unwrap()).unwrap();
+            let at = jiff::Timestamp::from_millisecond(at.0.try_into().unwrap()).unwrap();
             at.to_string()[8..16].replace('T', " ")
         };
         times.take(count).map(text).collect()
@@ -154,6 +155,9 @@ mod tests {
         // Clocks go from 3:00 to 2:00 on the 31st, so 2:30 comes twice.
         let autumn = times("30 2 * * *", "Europe/Berlin", "2027-10-30T00:00:00Z", 3);
         assert_eq!(autumn, ["30 00:30", "31 00:30", "01 01:30"]);
+        // An hourly job runs in both of these hours.
+        let hourly = times("30 * * * *", "Europe/Berlin", "2027-10-31T00:00:00.5Z", 3);
+        assert_eq!(hourly, ["31 00:30", "31 01:30", "31 02:30"]);
     }
 
     #[test]
