@@ -99,6 +99,37 @@ def test_a_hook_is_the_autoscaler():
     assert (replay.jobs["starting_time"].to_pylist(), metric(replay, "cost")) == ([1800, 9000], 6)
     with pytest.raises(ValueError, match=r"Frugal.provision .*no machine for rent"):
         fm.replay(JOBS, Frugal, cluster=["1:cpu=1m", *cluster])
+    with pytest.raises(ValueError, match="does not go with the hook provision"):
+        fm.replay(JOBS, Frugal, cluster=cluster, autoscaler="per-task")
+
+
+class WithoutHelper(fm.Policy):
+    def order(self, waiting, cell):
+        return -waiting.cpu
+
+
+class WithHelper(fm.Policy):
+    """A policy for version 0.3, in which `provision` was not the name of a hook."""
+
+    def provision(self, tasks):
+        return -tasks.cpu
+
+    def order(self, waiting, cell):
+        return self.provision(waiting)
+
+
+@pytest.mark.parametrize("options", [{}, {"offered_load": 0.9}, {"fewest_machines": "1%"}])
+def test_a_helper_named_provision_is_a_warning_in_a_replay_that_rents_nothing(options):
+    trace, options = "part:20:google-2011-4h", {"until": "1h", "start": "empty", **options}
+    with pytest.warns(UserWarning, match=r"WithHelper.provision .* is not called"):
+        replay = fm.replay(trace, WithHelper, **options)
+    assert replay.report["metrics"] == fm.replay(trace, WithoutHelper, **options).report["metrics"]
+
+
+def test_a_helper_named_provision_is_a_warning_in_a_packing(cell):
+    with pytest.warns(UserWarning, match=r"WithHelper.provision .* is not called"):
+        packing = fm.pack(cell, WithHelper)
+    assert packing.report["assignment_hash"] == fm.pack(cell, WithoutHelper).report["assignment_hash"]
 
 
 def test_a_score_sees_power_and_admit_sees_carbon(tmp_path):
@@ -123,5 +154,5 @@ def test_in_the_study_spreading_costs_most_without_consolidation(example, tmp_pa
     (tmp_path / "study.yaml").write_text(text.replace("seeds: 10", "seeds: 1"))
     study = fm.study(tmp_path / "study.yaml", out=tmp_path / "out")
     rows = [it for it in study.results.to_pylist() if it["metric"] == "cost"]
-    costs = {it["score"]: it["value"] for it in rows if it["autoscaler"] == "cluster-autoscaler-style"}
+    costs = {it["score"]: it["value"] for it in rows}
     assert study.failures == {} and costs["LeastAllocated"] > max(costs["MostAllocated"], costs["Borg-style"])
