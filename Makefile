@@ -17,6 +17,8 @@ HAS_OPENB := $(wildcard $(OPENB)/openb_node_list_all_node.csv.gz)
 KUBE_REFERENCE ?= ../shared/reference
 KUBE := $(addprefix --kube-cases ,cases/kubernetes $(wildcard $(KUBE_REFERENCE)/kube-scheduler-cases)) \
   $(addprefix --kube-decisions ,$(wildcard $(KUBE_REFERENCE)/kube-decisions/small $(KUBE_REFERENCE)/kube-decisions/preempt))
+KUBE_OUTSIDE := $(filter $(KUBE_REFERENCE)/%,$(KUBE))
+NAME_KUBE_OUTSIDE := $(if $(KUBE_OUTSIDE),@echo "also reading recordings of kube-scheduler: $(KUBE_OUTSIDE)")
 # Targets that build and then run once compile quickly, until `make build` has made the fully optimised programs.
 QUICK := --config .cargo/quick.toml
 TUNED := $(or $(CARGO_TARGET_DIR),target)/release/.tuned
@@ -28,7 +30,7 @@ BUILD = $(CARGO) build --release --locked $(FEATURES) -p experiments -p fauxmast
 
 .PHONY: help
 help: ## list these targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: setup
 setup: ## see to the tools that building needs
@@ -49,16 +51,25 @@ build: setup ## the same, fully optimised
 demo: FEATURES := $(if $(IS_TUNED),,--no-default-features)
 demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)
+	$(NAME_KUBE_OUTSIDE)
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
 
 .PHONY: benchmark
-benchmark: setup ## rank policies by the machines that they need, over a suite of workloads: out/benchmark/index.html
+# This shares most of its build with `make test`, and leaves out Parquet, kube-binary and mimalloc.
+FIRST_RESULT := --config .cargo/first-result.toml --locked -p experiments --no-default-features --features pdf
+benchmark: EXPERIMENTS = cargo run $(if $(IS_TUNED),--release --locked -p experiments,$(FIRST_RESULT)) --
+benchmark: setup ## rank four policies by the machines that they need, on small workloads: out/benchmark/index.html
+	@$(EXPERIMENTS) benchmark --quick --scores-only --brief --out out/benchmark
+
+.PHONY: benchmark-full
+benchmark-full: setup ## the benchmark at full size, with all tables: out/benchmark-full/index.html
 	$(BUILD)
-	$(EXPERIMENTS) benchmark --out out/benchmark
+	$(EXPERIMENTS) benchmark --out out/benchmark-full
 
 .PHONY: comparison
 comparison: setup ## the same as the demo on the whole cell: out/comparison/index.html
 	$(BUILD)
+	$(NAME_KUBE_OUTSIDE)
 	$(EXPERIMENTS) compare --trace $(TRACE) $(COMPARISON) --out out/comparison
 	$(EXPERIMENTS) gap --trace $(TRACE) --figure out/comparison/reclamation.svg
 
@@ -66,11 +77,13 @@ comparison: setup ## the same as the demo on the whole cell: out/comparison/inde
 report: setup ## the same with every policy, a sweep, 11 trials, and the GPU experiment: out/report/index.html
 	$(BUILD)
 ifneq ($(HAS_OPENB),)
+	@echo "reading the trace of the GPU experiment from $(OPENB)"
 	$(EXPERIMENTS) gpu --seeds 10 --related ../report/index.html --out out/gpu \
 	  --trace openb:$(OPENB)/openb_node_list_all_node.csv.gz,$(OPENB)/openb_pod_list_default.csv.gz
 else
 	@echo "skipped: the GPU experiment ($(OPENB) is not there; CELL_TRACES_DIR names another place)"
 endif
+	$(NAME_KUBE_OUTSIDE)
 	$(EXPERIMENTS) compare --trace $(TRACE) \
 	  --policies borg-hybrid,best-fit,e-pvm,kube-default,kube-default-all-nodes,kube-most-allocated,nomad-binpack,nomad-spread \
 	  --sweep --trials 11 --seed 1 $(KUBE) $(if $(HAS_OPENB),--gpu-report out/gpu) --out out/report
@@ -119,8 +132,12 @@ check: ## format, clippy and the tests of the crates that differ from HEAD, or f
 	@scripts/check.py $(BASE)
 
 .PHONY: test
-test: ## run the whole test suite, and list what was skipped
-	@scripts/test.sh
+test: ## run the quick tests, which need only Rust and a C compiler
+	@scripts/test.sh quick
+
+.PHONY: test-all
+test-all: ## run every test; first lists and installs what they need, such as Slurm and Chromium
+	@scripts/test.sh all
 
 # In the build that tests use, where known bugs can be switched on.
 SEEDS ?= 100
@@ -128,7 +145,7 @@ SEEDS ?= 100
 sim: setup ## simulate whole cells under faults: make sim SEEDS=1000
 	cargo run --locked -p sim -- --seeds $(SEEDS)
 
-# Hosts with networks of their own, as root. Debug builds check more, and `make test` has built them.
+# Hosts with networks of their own, as root. Debug builds check more, and `make test-all` has built them.
 MINUTES ?= 2
 .PHONY: soak
 soak: ## run a real cell under load and faults: make soak MINUTES=60
@@ -154,6 +171,8 @@ reference: ## generate docs/reference again, from the programs and the Python pa
 	cargo build --workspace --exclude benches --exclude fauxmaster-python --locked --bins
 	scripts/python.sh install
 	scripts/python.sh reference
+	cargo doc --no-deps --workspace --locked
+	scripts/public_api.py --write
 	UPDATE_DOCS=1 cargo test --workspace --exclude benches --exclude fauxmaster-python --locked --tests -- the_manual_has
 
 .PHONY: fmt

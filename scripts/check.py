@@ -3,7 +3,7 @@
 
 usage: scripts/check.py [COMMIT]   compares with this commit instead of HEAD
 
-Crates that depend on the changed ones are left to `make test`.
+Crates that depend on the changed ones are left to `make test-all`.
 """
 
 import json
@@ -71,7 +71,7 @@ def main(base: str) -> None:
     if not files:
         print(f"nothing differs from {base}; `make check BASE=COMMIT` compares with another commit")
     elif others := [file for file in files if file not in OF_ALL and not owner(file, folders)]:
-        print(f"in no crate, and left to `make test`: {', '.join(others)}")
+        print(f"in no crate, and left to `make test-all`: {', '.join(others)}")
 
 
 if __name__ == "__main__":

@@ -10,8 +10,9 @@ step "features and lock files" scripts/check-features.sh
 step "ruff and mypy" scripts/python.sh lint
 step "clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
 RUSTDOCFLAGS="-D warnings" step "rustdoc" cargo doc --no-deps --workspace --locked
+step "list of public Rust items" scripts/public_api.py --check
 if cargo deny --version >/dev/null 2>&1; then
     step "licences and advisories" cargo deny check
 else
-    echo "skipped: cargo deny check (cargo-deny is not installed)"
+    skip "needs cargo-deny" "the check of licences and advisories"
 fi

@@ -1,15 +1,19 @@
 #!/usr/bin/env bash
-# Checks that what worked with the released versions still does, with the programs and libraries that `make test` has
-# just built. Without ../shared/released it is skipped; with CI=true that is an error.
+# Checks that what worked with the released versions still does, with the programs and libraries that `make test-all`
+# has just built. The released versions are in ../shared/released. A clone without ../shared skips this check.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. scripts/step.sh
 
 released=$(realpath -m ../shared/released)
-if [[ ! -x $released/check ]]; then
-    echo "skipped: ../shared/released/check is not there" >&2
-    [[ ${CI:-false} != true ]]
+if [[ ! -d ../shared ]]; then
+    skip "needs ../shared/released" "the check against released versions"
     exit
+elif [[ ! -x $released/check ]]; then
+    echo "../shared exists, but ../shared/released/check does not" >&2
+    exit 1
 fi
+echo "reading the released versions from ../shared/released"
 built=$(realpath "${CARGO_TARGET_DIR:-target}/debug")
 work=$(mktemp -d)
 trap 'rm -r "$work"' EXIT

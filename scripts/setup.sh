@@ -9,7 +9,9 @@
 #        scripts/setup.sh docs        also mdBook, in a cache
 #        scripts/setup.sh test        like optimizer, with the programs that tests run, such as runc and Slurm,
 #                                     and kube-scheduler and a virtual machine with cgroup v2, in a
-#                                     cache (scripts/guest.sh)
+#                                     cache (scripts/guest.sh). It lists all this first, and on a terminal it
+#                                     asks before it changes the system.
+#        scripts/setup.sh test --list only prints that list
 #
 # As root on Debian or Ubuntu it installs what is missing, except Rust; elsewhere it installs
 # nothing. The last line says what is installed (exit code 0), or what is missing and how to get it
@@ -89,7 +91,54 @@ look() {
     command -v clang >/dev/null || lacks+=(clang)
     [[ $1 != package || ! -e /etc/debian_version ]] || command -v dpkg-shlibdeps >/dev/null || lacks+=(dpkg-dev)
 }
+# Sets `tests_lack` to the Debian packages whose programs `make test-all` runs and that are missing.
+look_for_test_programs() {
+    local need
+    tests_lack=()
+    [[ -e /etc/debian_version ]] || return 0
+    for need in ip:iproute2 nsenter:util-linux mount:mount ps:procps python3:python3 runc:runc crun:crun \
+        containerd:containerd busybox:busybox-static nft:nftables faketime:faketime curl:curl ssh:openssh-client \
+        slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge pdffonts:poppler-utils chromium:chromium \
+        prometheus:prometheus openssl:openssl pdflatex:texlive-latex-recommended; do
+        # Search the `PATH` that tasks have.
+        PATH=/usr/sbin:/usr/bin:/sbin:/bin command -v "${need%%:*}" >/dev/null || tests_lack+=("${need##*:}")
+    done
+}
+cache=${XDG_CACHE_HOME:-${HOME:-}/.cache}/cell-manager
+has_kube_scheduler() { [[ -n ${KUBE_SCHEDULER:-} || -x $cache/kube-scheduler-1.34 ]]; }
+has_mdbook() { [[ -x $cache/bin/mdbook ]] || command -v mdbook >/dev/null; }
+
+# Prints all that `make test-all` is about to install, and where.
+list_for_tests() {
+    local packages
+    packages=$(echo "${lacks[*]:-} ${tests_lack[*]:-}" | xargs)
+    echo "set-up: \`make test-all\` installs the following."
+    if [[ -n $packages ]] && can_install; then
+        echo "  On this system, with apt-get and with their dependencies: $packages"
+        echo "    No service is started now, but Debian enables the services of these packages for the next boot."
+    elif [[ -n $packages ]]; then
+        echo "  Nothing on this system, because that needs root and apt-get. Missing: $packages"
+    fi
+    echo "  In $cache:"
+    echo "    a virtual environment with the Python packages of python/constraints.txt, from PyPI"
+    scripts/guest.sh --ready </dev/null || echo "    QEMU and a Linux kernel, unpacked from Debian's packages"
+    if command -v micromamba >/dev/null; then
+        has_kube_scheduler || echo "    kube-scheduler 1.34, from conda-forge"
+        has_mdbook || echo "    mdBook 0.5, from conda-forge"
+    fi
+}
+
 look "${1:-}"
+tests_lack=()
+if [[ ${1:-} == test ]]; then
+    look_for_test_programs
+    list_for_tests
+    [[ ${2:-} != --list ]] || exit 0
+    if ((${#lacks[@]} + ${#tests_lack[@]} > 0)) && can_install && [[ -t 0 && ${CI:-false} != true ]]; then
+        read -r -p "Install these? [y/N] " answer || true
+        [[ $answer == [yY]* ]] || missing "nothing was installed; \`make test\` needs none of these"
+    fi
+fi
 if ((${#lacks[@]} > 0)) && can_install; then
     echo "set-up: installing ${lacks[*]}"
     install "${lacks[@]}" || missing "apt-get could not install ${lacks[*]}"
@@ -98,22 +147,12 @@ fi
 ((${#lacks[@]} == 0)) || missing "building needs ${lacks[*]}: on Debian or Ubuntu \`sudo apt-get install ${lacks[*]}\`, on Fedora \`sudo dnf install make cmake gcc-c++ clang clang-devel\`, on macOS \`xcode-select --install\` and \`brew install cmake llvm\`"
 
 # Missing packages are no error here: the tests that need them are skipped with a message.
-if [[ ${1:-} == test && -e /etc/debian_version ]]; then
-    lacks=()
-    for need in ip:iproute2 nsenter:util-linux mount:mount ps:procps python3:python3 runc:runc crun:crun \
-        containerd:containerd busybox:busybox-static nft:nftables faketime:faketime curl:curl ssh:openssh-client \
-        slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge pdffonts:poppler-utils chromium:chromium \
-        prometheus:prometheus openssl:openssl pdflatex:texlive-latex-recommended; do
-        # Search the `PATH` that tasks have.
-        PATH=/usr/sbin:/usr/bin:/sbin:/bin command -v "${need%%:*}" >/dev/null || lacks+=("${need##*:}")
-    done
-    if ((${#lacks[@]} > 0)) && can_install; then
-        echo "set-up: installing ${lacks[*]} for tests"
-        install "${lacks[@]}" && lacks=()
-    fi
-    ((${#lacks[@]} == 0)) ||
-        echo "set-up: skipping the tests that need ${lacks[*]}: to run them, \`sudo apt-get install ${lacks[*]}\`" >&2
+if ((${#tests_lack[@]} > 0)) && can_install; then
+    echo "set-up: installing ${tests_lack[*]} for tests"
+    install "${tests_lack[@]}" && tests_lack=()
 fi
+((${#tests_lack[@]} == 0)) ||
+    echo "set-up: skipping the tests that need ${tests_lack[*]}: to run them, \`sudo apt-get install ${tests_lack[*]}\`" >&2
 if [[ ${1:-} == test ]]; then
     scripts/guest.sh --fetch </dev/null ||
         echo "set-up: skipping the tests under cgroup v2: no virtual machine (scripts/guest.sh)" >&2
@@ -126,13 +165,11 @@ install_from_conda_forge() (
     CONDA_PKGS_DIRS=$work/packages micromamba create --quiet --yes --no-deps --prefix "$work/env" --override-channels \
         --channel conda-forge "$1" </dev/null >/dev/null && mv "$work/env/bin/$2" "$3"
 )
-cache=${XDG_CACHE_HOME:-${HOME:-}/.cache}/cell-manager
-if [[ ${1:-} == test && -z ${KUBE_SCHEDULER:-} && ! -x $cache/kube-scheduler-1.34 ]]; then
+if [[ ${1:-} == test ]] && ! has_kube_scheduler; then
     install_from_conda_forge kubernetes-server=1.34 kube-scheduler "$cache/kube-scheduler-1.34" ||
         echo "set-up: skipping the tests of the real kube-scheduler: install micromamba, or name one in KUBE_SCHEDULER" >&2
 fi
-if [[ ${1:-} =~ ^(docs|test)$ && ! -x $cache/bin/mdbook ]] && ! command -v mdbook >/dev/null &&
-    ! install_from_conda_forge mdbook=0.5 mdbook "$cache/bin/mdbook"; then
+if [[ ${1:-} =~ ^(docs|test)$ ]] && ! has_mdbook && ! install_from_conda_forge mdbook=0.5 mdbook "$cache/bin/mdbook"; then
     if [[ $1 == docs ]]; then
         cargo install --locked --root "$cache" mdbook@0.5.2 || missing "cargo could not install mdBook"
     else

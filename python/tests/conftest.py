@@ -56,5 +56,5 @@ def example(monkeypatch):
 def shared():
     folder = Path(__file__).parents[3] / "shared"
     if not folder.is_dir():
-        pytest.skip("needs the folder `shared` beside the repository")
+        pytest.skip("needs data in ../shared, which is not part of the repository")
     return folder

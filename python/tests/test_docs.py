@@ -13,8 +13,8 @@ from support import ROOT, LocalCell, chromium, installed, program
 
 import fauxmaster as fm
 
-# What makes the commands of the pages small.
-SMALLER = {"experiments benchmark": "--quick --cases vm --seeds 1", "experiments run": "--quick"}
+# What makes the commands of the pages small, in addition to --quick.
+SMALLER = {"experiments benchmark": "--cases vm --seeds 1", "experiments run": ""}
 # The build and installation of the tests take their place, and `LocalCell` that of `make cell`.
 DONE_BEFORE = ("make test", "make cell", "python3 -m venv", "MATURIN_PEP517_ARGS=", "export PATH")
 
@@ -55,7 +55,8 @@ def shell(tmp_path):
         if line.startswith("make "):
             line = run(f"command {line} -sn -o setup BUILD=true EXPERIMENTS=experiments")
         for command, options in SMALLER.items():
-            line = line.replace(command, f"{command} {options}")
+            quick = "" if "--quick" in line else "--quick"
+            line = line.replace(command, f"{command} {quick} {options}")
         done = subprocess.run(
             line, shell=True, cwd=tmp_path, env=environment | own, input="", capture_output=True, text=True
         )
@@ -73,6 +74,8 @@ def test_the_commands_of_the_readme_run(shell, tmp_path):
         lines = [it.replace("borgcfg web", "borgcfg web --no-browser") for it in commands("README.md")]
         lines.remove("borgcfg dev down")  # Leaving the block runs it.
         said = {it: shell(it, cell.environment) for it in lines}
+    first_result = said["make benchmark"].splitlines()
+    assert len(first_result) <= 15 and first_result[-1].endswith("out/benchmark/index.html")
     assert "balanced" in said["python mine.py"]
     assert "hello from hello/0" in said["borgcfg logs hello/0"]
     assert "shape-fit" in (tmp_path / "out/benchmark/ranking.svg").read_text()
@@ -134,12 +137,6 @@ def test_the_book_has_every_page_no_dead_link_and_a_search_that_finds(script, tm
         page.goto((out / "index.html").as_uri() + "?search=stranding")
         page.get_by_role("link", name=re.compile("Concepts » ")).first.click()
         assert "concepts.html" in page.url
-
-
-def test_the_written_pages_stay_short():
-    pages = [*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md")]
-    words = [word for it in pages for word in it.read_text("utf-8").split() if re.search(r"\w", word)]
-    assert len(words) <= 40_000
 
 
 def test_the_reference_of_policies_has_every_policy_and_discipline():

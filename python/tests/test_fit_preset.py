@@ -3,14 +3,11 @@
 import subprocess
 import sys
 
-import pytest
 from support import ROOT, program
 
 
-def test_the_fit_on_a_part_of_the_cell_is_the_preset_and_is_near_the_record():
-    tables = ROOT.parent / "shared/traces/google-2011"
-    if not tables.exists():
-        pytest.skip("needs Google's trace of 2011")
+def test_the_fit_on_a_part_of_the_cell_is_the_preset_and_is_near_the_record(shared):
+    tables = shared / "traces/google-2011"
     words = [ROOT / "scripts/fit-preset.py", program("fauxmaster"), f"part:2000:google-2011:{tables}"]
     head, *rows = subprocess.check_output([sys.executable, *words, "0.8", "0.86"], text=True).splitlines()
     assert head.startswith("best: 0.86;")

@@ -1,8 +1,16 @@
-"""The scripts behind `make check` and `.ci/run`."""
+"""The scripts behind `make check`, `make test` and `.ci/run`."""
 
+import os
 import runpy
+import shutil
 import subprocess
+from functools import partial
+from importlib import metadata
 from pathlib import Path
+
+import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 SCRIPTS = Path(__file__).parents[2] / "scripts"
 FOLDERS = {"fauxmaster": "fauxmaster", "fauxmaster/replay": "replay", "borglet": "borglet"}
@@ -42,3 +50,107 @@ def test_a_mirror_follows_the_working_tree_and_leaves_equal_files_untouched(tmp_
     assert (mirror / "edited").read_text() == "2\n"
     assert (mirror / "same").stat().st_mtime_ns == written
     assert shell('cd two; "$0" ../one') == 2
+
+
+SAMPLE_CRATE = """
+mod private { pub fn moved() {} pub fn unreachable() {} }
+pub mod internal { pub fn unstable() {} }
+pub mod shapes { #[non_exhaustive] pub enum Shape { Dot, Line { length: u8 } } }
+pub use {private::moved, shapes::Shape};
+#[derive(Clone)] pub struct Machine { pub cpu: u8, secret: u8 }
+impl Machine { pub const MAX: u8 = 9; pub fn fits(&self) {} fn helper(&self) {} }
+pub trait Score { fn score(&self); fn name(&self) {} }
+#[doc(hidden)] pub struct Adapter;
+"""
+
+
+def test_the_list_of_public_items_has_every_documented_item_and_member(tmp_path):
+    (tmp_path / "sample.rs").write_text(SAMPLE_CRATE)
+    subprocess.run(["rustdoc", "--edition=2024", "sample.rs"], cwd=tmp_path, check=True)
+    public_items = runpy.run_path(str(SCRIPTS / "public_api.py"))["public_items"]
+    assert public_items(tmp_path / "doc", ["sample"]) == [
+        "sample mod",
+        "sample::Machine struct",
+        "sample::Machine::MAX constant",
+        "sample::Machine::cpu field",
+        "sample::Machine::fits fn",
+        "sample::Score trait",
+        "sample::Score::name fn",
+        "sample::Score::score required fn",
+        "sample::Shape re-export",
+        "sample::moved fn",
+        "sample::shapes mod",
+        "sample::shapes::Shape enum, non_exhaustive",
+        "sample::shapes::Shape::Dot variant",
+        "sample::shapes::Shape::Line variant",
+        "sample::shapes::Shape::Line::length field",
+    ]
+
+
+def test_every_package_that_the_tests_need_is_pinned():
+    lines = (SCRIPTS.parent / "python/constraints.txt").read_text().splitlines()
+    pinned = {canonicalize_name(line.partition("==")[0]) for line in lines if "==" in line}
+    needed = {canonicalize_name(Requirement(text).name) for text in metadata.requires("fauxmaster")}
+    assert len(needed) > 10 and (needed | {"maturin"}) - pinned == set()
+
+
+FAKE_CARGO = """#!/bin/sh
+echo "cargo $*" >>"$CALLS"
+case $1 in
+nextest) exit 1 ;;
+test)
+    printf 'needs root\\tborglet one\\nneeds root\\tborglet two\\n' >>"$SKIPPED_TESTS"
+    echo "test result: ok. 12 passed; 0 failed"
+    exit "${TEST_STATUS:-0}" ;;
+esac
+"""
+
+
+@pytest.fixture
+def in_clone(tmp_path):
+    """Return a function that runs a command in a copy of the scripts, with fake cargo and installers."""
+    clone, fakes = tmp_path / "clone", tmp_path / "fakes"
+    shutil.copytree(SCRIPTS, clone / "scripts")
+    shutil.copytree(SCRIPTS.parent / ".ci", clone / ".ci")
+    for name in ["Cargo.toml", "Makefile"]:
+        shutil.copy(SCRIPTS.parent / name, clone)
+    fakes.mkdir()
+    for name in ["cargo", "apt-get", "micromamba", "python3"]:
+        (fakes / name).write_text(FAKE_CARGO if name == "cargo" else f'#!/bin/sh\necho {name} >>"$CALLS"\n')
+        (fakes / name).chmod(0o755)
+    environment = {name: value for name, value in os.environ.items() if name.startswith(("HOME", "RUSTUP"))}
+    environment["PATH"] = f"{fakes}:{os.environ['PATH']}"
+    environment |= {"CALLS": str(tmp_path / "calls"), "XDG_CACHE_HOME": str(tmp_path / "cache")}
+    return partial(subprocess.run, shell=True, cwd=clone, env=environment, capture_output=True, text=True)
+
+
+def programs_called(tmp_path):
+    return {line.split()[0] for line in (tmp_path / "calls").read_text().splitlines()}
+
+
+def test_make_test_installs_nothing_and_ends_with_what_it_left_out(in_clone, tmp_path):
+    done = in_clone("make test")
+    assert done.returncode == 0 and programs_called(tmp_path) == {"cargo"}
+    result, _, left_out = done.stdout.partition("== left out")
+    assert "12 Rust tests passed" in result and "needs root: 2 tests" in result
+    assert all(name in left_out for name in ["RocksDB", "HiGHS", "Python", "Slurm", "virtual machine"])
+
+    failed = in_clone("TEST_STATUS=101 make test")
+    assert failed.returncode != 0 and "FAILED" in failed.stdout
+
+
+def test_the_set_up_lists_what_it_will_install_before_it_does(in_clone, tmp_path):
+    listed = in_clone("scripts/setup.sh test --list").stdout
+    assert all(name in listed for name in ["constraints.txt", "QEMU", "kube-scheduler"])
+    assert programs_called(tmp_path) == {"cargo"} and not (tmp_path / "cache").exists()
+
+
+def test_ci_may_skip_only_if_there_is_no_shared_folder(in_clone, tmp_path):
+    (tmp_path / "clone/Makefile").write_text('lint test-all:\n\t@echo "$@ with CI=$$CI."\n')
+    alone = in_clone(".ci/run")
+    assert alone.returncode == 0 and "test-all with CI=." in alone.stdout
+    assert alone.stdout.endswith("the check against released versions\n")
+
+    (tmp_path / "shared").mkdir()
+    incomplete = in_clone(".ci/run")
+    assert incomplete.returncode == 1 and "test-all with CI=true." in incomplete.stdout

@@ -31,7 +31,7 @@ struct Page {
 }
 
 fn pages() -> Vec<Page> {
-    let names = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md"];
+    let names = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md"];
     let mut paths: Vec<PathBuf> = names.iter().map(|name| root().join(name)).collect();
     let is_page = |path: &PathBuf| path.extension().is_some_and(|it| it == "md");
     paths.extend(files(&root().join("docs")).into_iter().filter(is_page));

@@ -1,0 +1,13 @@
+# Sourced by the scripts that build tests: the options of cargo for each of the two test builds.
+#
+# Both builds give every dependency the same features, so the full build reuses the quick one. It compiles only the
+# program `borgmaster` and its tests again, to add RocksDB. scripts/check-features.sh checks that.
+
+# `benches` has no tests, but asks for features with which most of the workspace would be compiled once more.
+full_build=(--workspace --exclude benches --exclude fauxmaster-python)
+
+# The packages that only `make test-all` builds and tests. The first two contain C++.
+full_only_packages=(borgmaster-store optimizer own-policy)
+
+# Of the default features, this turns off only the master's `rocksdb`.
+quick_build=("${full_build[@]}" "${full_only_packages[@]/#/--exclude=}" --no-default-features --features experiments/default)
