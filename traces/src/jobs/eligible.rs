@@ -20,8 +20,8 @@ const ONE_SECOND_US: u64 = 1_000_000;
 pub(super) struct EligibleColumn {
     /// Whether the user has named the column, so that every value must be a time.
     is_chosen: bool,
+    has_value: bool,
     has_value_other_than_0_or_1: bool,
-    has_value_before_submission: bool,
     late_arrivals: Vec<LateArrival>,
 }
 
@@ -52,15 +52,14 @@ impl EligibleColumn {
             Ok(None) => return Ok(()),
             Err(error) if needs_order(&error) => return Err(error),
             Err(TraceError::Field { problem, .. }) if !self.is_chosen => {
-                let rows =
-                    "jobs whose `eligible` is not a time, which arrive when they were submitted";
+                let rows = "jobs that arrive at their submission because `eligible` is not a time (--columns eligible=- ignores the column)";
                 examiner.remark(FindingKind::MissingValue, rows, &records.place(), || problem);
                 return Ok(());
             }
             Err(error) => return Err(error),
         };
+        self.has_value = true;
         self.has_value_other_than_0_or_1 |= ![0, ONE_SECOND_US].contains(&eligible_us);
-        self.has_value_before_submission |= Some(eligible_us) < job.submit;
 
         let time_us = job.start.map_or(eligible_us, |start_us| start_us.min(eligible_us));
         if Some(time_us) > job.submit && job.run() != Run::Never {
@@ -71,7 +70,7 @@ impl EligibleColumn {
 
     /// Delays the jobs that became eligible after their submission, unless the column holds flags.
     pub(super) fn apply(self, jobs: &mut Jobs, file: &str, examiner: &mut Examiner) {
-        let holds_flags = self.has_value_before_submission && !self.has_value_other_than_0_or_1;
+        let holds_flags = self.has_value && !self.has_value_other_than_0_or_1;
         if holds_flags && !self.is_chosen {
             let note = "`eligible` holds only 0 and 1, so it is not read as a time";
             return examiner.tell_once(file, note.to_owned());

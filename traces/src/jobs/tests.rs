@@ -319,6 +319,8 @@ fn eligible_without_times_is_a_warning_unless_the_user_chose_the_column() {
         assert_eq!(arrivals(&history), expected, "{values:?}");
         assert!(notes(&history).contains(note), "{}", notes(&history));
     }
+    let batch = read(CLUSTER, "submit,duration,cpu,eligible\n0,5,1,1\n0,5,1,0\n").unwrap();
+    assert_eq!(arrivals(&batch), [0, 0]);
     let error = read_with_column("--columns eligible=ready", "ready", ["yes", "no"]).unwrap_err();
     assert!(error.contains("`ready`") && error.contains("neither a number nor a date"), "{error}");
 }
