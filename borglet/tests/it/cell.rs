@@ -17,7 +17,7 @@ use test_support::NO_MACHINE_TIMEOUT;
 use crate::address::free_address;
 pub(crate) use crate::process::{DEADLINE, Process, Said, said, until};
 
-/// A timeout for [`Cell::with_machine_timeout`], in tests that still pass if a healthy machine misses it.
+/// A timeout for [`Cell::start_machine_timeout`], in tests that still pass if a healthy machine misses it.
 pub(crate) const SHORT_SILENCE: Duration = Duration::from_secs(2);
 
 /// Returns the path of a program of this workspace, next to the borglet's.
@@ -224,11 +224,15 @@ impl Cell {
         self.machines.push(machine);
     }
 
-    /// Lets the master declare machines down after `silence`, but only while `wait` runs. At all other times a slow
-    /// borglet keeps its tasks.
-    pub(crate) fn with_machine_timeout(&self, silence: Duration, wait: impl FnOnce()) {
+    /// Lets the master declare machines down after `silence`. Until this is called, a slow borglet keeps its tasks.
+    pub(crate) fn start_machine_timeout(&self, silence: Duration) {
         self.borgcfg(&["settings", &format!("silent_after_ms={}", silence.as_millis())]).out();
-        wait();
+    }
+
+    /// Waits until every machine is back, and then ends the timeout. A longer timeout alone would make a lost machine count
+    /// as up again.
+    pub(crate) fn end_machine_timeout(&self) {
+        self.wait_for_machines();
         self.borgcfg(&["settings", NO_MACHINE_TIMEOUT]).out();
     }
 

@@ -174,11 +174,10 @@ fn a_revoked_machine_loses_its_link_and_its_tasks_go_elsewhere() {
     let link = until("the master has a link to the machine", || links().pop());
     cell.borgcfg(&["revoke", &format!("machine/{first}")]).out();
     until("the link has ended", || (!links().contains(&link)).then_some(()));
-    cell.with_machine_timeout(SHORT_SILENCE, || {
-        until("the task runs on the other machine", || {
-            let task = &cell.tasks("web")[0];
-            (task["machine"] == second.as_str() && task["phase"] == "running").then_some(())
-        });
+    cell.start_machine_timeout(SHORT_SILENCE);
+    until("the task runs on the other machine", || {
+        let task = &cell.tasks("web")[0];
+        (task["machine"] == second.as_str() && task["phase"] == "running").then_some(())
     });
     assert_eq!(state(&cell, &first).as_deref(), Some("down"));
 }
@@ -271,10 +270,10 @@ fn a_revoked_machine_on_the_masters_host_is_out_until_it_is_invited() {
     cell.machines[0].kill();
     cell.machines[0].start();
     host.wait_for_audit("masters/replica-1", "was revoked");
-    cell.with_machine_timeout(SHORT_SILENCE, || {
-        until("the machine is lost", || (state(&cell, &name)? == "down").then_some(()));
-    });
+    cell.start_machine_timeout(SHORT_SILENCE);
+    until("the machine is lost", || (state(&cell, &name)? == "down").then_some(()));
     cell.borgcfg(&["machines", "invite", &name]).out();
+    cell.end_machine_timeout();
     cell.submit(&once("back", &["true"]));
     cell.wait("back", "finished");
 }

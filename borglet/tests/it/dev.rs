@@ -20,6 +20,13 @@ use tonic::transport::Endpoint;
 
 use crate::cell::{Said, can_run, is_alive, machine_name, program, said, until};
 
+/// Keeps other tests from starting a local cell until the guard is dropped. Local cells share the ranges of task ports and
+/// user ids, and `cargo test` runs tests as threads of one process.
+pub(crate) fn wait_for_turn() -> MutexGuard<'static, ()> {
+    static TURN: Mutex<()> = Mutex::new(());
+    TURN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 struct Local {
     folder: TempDir,
     port: u16,
@@ -30,9 +37,7 @@ struct Local {
 
 impl Local {
     fn new(before: Vec<&'static str>) -> Self {
-        // Local cells share the ranges of task ports and user ids, and `cargo test` runs tests as threads of one process.
-        static TURN: Mutex<()> = Mutex::new(());
-        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = wait_for_turn();
         // Use ports below those of a user's own local cell and of the kernel's outgoing connections.
         let bases = (11_000..19_000).step_by(10).cycle();
         let mut bases = bases.skip(usize::try_from(std::process::id()).unwrap() % 800).take(100);

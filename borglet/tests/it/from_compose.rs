@@ -58,13 +58,12 @@ fn the_shop_answers_while_a_machine_dies_a_release_rolls_and_the_service_doubles
     let between_requests = load.answers();
     networks.drop_packets(victim, true, true);
     drop(between_requests);
-    cell.with_machine_timeout(Duration::from_secs(10), || {
-        until("the task runs elsewhere", || {
-            cell.tasks("shop-web")
-                .iter()
-                .all(|it| it["machine"] != *cell.machines[victim].name)
-                .then_some(())
-        });
+    cell.start_machine_timeout(Duration::from_secs(10));
+    until("the task runs elsewhere", || {
+        cell.tasks("shop-web")
+            .iter()
+            .all(|it| it["machine"] != *cell.machines[victim].name)
+            .then_some(())
     });
     edit();
     apply(&cell);

@@ -70,13 +70,13 @@ fn a_directory_is_free_before_the_next_job_of_that_name_has_it() {
     // The master takes the task for lost with its machine, so the job's name is free.
     cell.machines[0].kill();
     cell.borgcfg(&["kill", "db"]).out();
-    cell.with_machine_timeout(SHORT_SILENCE, || {
-        cell.wait("db", "killed");
-    });
+    cell.start_machine_timeout(SHORT_SILENCE);
+    cell.wait("db", "killed");
     let mut job = notes("db", "");
     job["run"]["command"] = json!(["cat", "$KEPT_DB/log"]);
     cell.submit(&job);
     cell.machines[0].start();
+    cell.end_machine_timeout();
     until("it has a place", || cell.tasks("db")[0]["machine"].is_string().then_some(()));
     std::fs::write(cell.machines[0].data.join("kept/admin.user/db.0/db/go"), "").unwrap();
     assert_eq!(told(&cell, "db/0", 2)[1], "end");

@@ -67,9 +67,8 @@ fn a_cell_of_two_hosts_closes_and_only_members_get_in() {
         cell.borgcfg(&["status"]).out.contains("the optimizer places").then_some(())
     });
     cell.borgcfg(&["revoke", "machine/second", "user/admin"]).out();
-    cell.with_machine_timeout(SHORT_SILENCE, || {
-        until("the revoked machine is lost", || (state(&cell, "second")? == "down").then_some(()));
-    });
+    cell.start_machine_timeout(SHORT_SILENCE);
+    until("the revoked machine is lost", || (state(&cell, "second")? == "down").then_some(()));
     until("the other machine is up", || (state(&cell, &first)? == "up").then_some(()));
     let gone = host.borgcfg("admin", &["status"]);
     assert!(gone.code == Some(1) && gone.err.contains("does not know you"), "{gone:?}");

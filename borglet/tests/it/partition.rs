@@ -35,25 +35,15 @@ fn no_second_copy_outlives_the_bound_once_a_machine_is_heard_again() {
     }
     cell.wait_for_machines();
     networks.drop_packets(1, true, true);
-    cell.with_machine_timeout(SHORT_SILENCE, || {
-        until("it runs elsewhere", || {
-            let task = cell.tasks("only").remove(0);
-            (task["phase"] == "running" && task["machine"] != cell.machines[0].name.as_str())
-                .then_some(())
-        });
+    cell.start_machine_timeout(SHORT_SILENCE);
+    until("it runs elsewhere", || {
+        let task = cell.tasks("only").remove(0);
+        (task["phase"] == "running" && task["machine"] != cell.machines[0].name.as_str())
+            .then_some(())
     });
     assert!(is_alive(first), "a borglet that hears no master goes on");
     networks.drop_packets(1, false, false);
-    until("the machine is heard again", || {
-        let list = cell.borgcfg(&["machines", "--json"]).json();
-        let machine = &list["machines"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|it| it["name"] == cell.machines[0].name.as_str())
-            .cloned()?;
-        (machine["health"]["state"] == "up").then_some(())
-    });
+    cell.end_machine_timeout();
     // The task ends long before the job's grace period is over. That the bound is five seconds is
     // tested in virtual time.
     until("the first copy is gone", || (!is_alive(first)).then_some(()));

@@ -52,12 +52,12 @@ fn a_borglet_that_returns_after_the_masters_timeout_stops_its_task_and_starts_a_
     let old_pid = cell.pid("stays/0");
 
     cell.machines[0].kill();
-    cell.with_machine_timeout(SHORT_SILENCE, || {
-        cell.wait("stays", "pending");
-    });
+    cell.start_machine_timeout(SHORT_SILENCE);
+    cell.wait("stays", "pending");
     assert!(is_alive(old_pid), "the task outlives its borglet");
 
     cell.machines[0].start();
+    cell.end_machine_timeout();
     until("the old process has ended", || (!is_alive(old_pid)).then_some(()));
     cell.wait("stays", "running");
     let new_pid =
@@ -255,7 +255,7 @@ fn without_a_master_tasks_go_on_unless_their_job_says_otherwise() {
     let mut cell = Cell::new(1);
     cell.submit(&service("goes-on", 1));
     let mut job = service("stops", 1);
-    job["run"]["stop_after_disconnect_seconds"] = json!(1);
+    job["run"]["stop_after_disconnect_seconds"] = json!(10);
     cell.submit(&job);
     cell.wait("goes-on", "running");
     cell.wait("stops", "running");

@@ -229,10 +229,9 @@ fn no_request_fails_while_all_machines_are_silent() {
     let load = Load::start(format!("{}:8080", Networks::ip(0)), "here");
     // The master no longer reaches the borglets, which still hear from it what their proxies should serve.
     networks.drop_port(2, 7300);
-    cell.with_machine_timeout(SHORT_SILENCE, || {
-        until("both tasks are unsure", || {
-            (cell.borgcfg(&["endpoints", "web"]).out().matches("unsure").count() == 2).then_some(())
-        });
+    cell.start_machine_timeout(SHORT_SILENCE);
+    until("both tasks are unsure", || {
+        (cell.borgcfg(&["endpoints", "web"]).out().matches("unsure").count() == 2).then_some(())
     });
     assert_eq!(get(TcpStream::connect((Networks::ip(0), 8080))), "here");
     load.saw_only(&["here"]);

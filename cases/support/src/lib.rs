@@ -11,7 +11,7 @@ use std::{env, thread};
 /// The setting with which a master waits a day for a silent machine, as a line of TOML or an argument of `borgcfg settings`.
 ///
 /// On a busy host a healthy borglet can miss any shorter timeout, and the master then restarts its tasks. So every test
-/// cell has this setting, except while its test waits for a machine to be lost.
+/// cell has this setting, except while its test keeps a machine cut off.
 pub const NO_MACHINE_TIMEOUT: &str = "silent_after_ms=86400000";
 
 /// Returns `is_met`, and reports the test as skipped for lack of `what` if it is `false`.

@@ -85,6 +85,8 @@ impl LocalCell {
         up.args(["--sample-ms", &sample_ms.to_string()]);
         let said: Up = serde_json::from_str(&output_of(&mut up)?).context("borgcfg dev up")?;
         (cell.borgcfg.cell, cell.borglets) = (said.masters.join(","), said.borglets);
+        // All machines are on this host, so one that is silent is only slow. Restarting its tasks would distort the result.
+        cell.borgcfg.ask(&["settings", "silent_after_ms=86400000"])?;
         Ok(cell)
     }
 
