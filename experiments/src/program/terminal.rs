@@ -43,7 +43,7 @@ impl Bar {
                 let _ = write!(out, ", about {:#} left", HumanDuration(state.eta()));
             }
         });
-        let bar = ProgressBar::new(0).with_style(style);
+        let bar = ProgressBar::no_length().with_style(style);
         // Keeps the elapsed time moving during a trial, which may take many seconds.
         bar.enable_steady_tick(Duration::from_secs(1));
         Self(Some(bar))

@@ -11,9 +11,44 @@ use tempfile::TempDir;
 
 use crate::site::{Site, wait_until};
 
-/// Arrays have at most three tasks, so that a study needs several.
-const MORE_SETTINGS: &str =
-    "MaxArraySize=3\nSchedulerParameters=batch_sched_delay=0,sched_min_interval=0\nKillWait=1\n";
+/// Returns a slurm.conf(5) for a controller and two nodes, which listen on loopback and keep their files in `folder`.
+fn slurm_conf(folder: &str) -> String {
+    let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [controller, first_node, second_node] =
+        listeners.map(|listener| listener.local_addr().unwrap().port());
+    format!(
+        "ClusterName=studies
+SlurmUser=root
+AuthInfo=socket={folder}/munge.socket
+
+# Everything stays on loopback.
+CommunicationParameters=NoInAddrAny,NoCtldInAddrAny
+SlurmctldHost=localhost(127.0.0.1)
+SlurmctldPort={controller}
+NodeName=n1 CPUs=4 Port={first_node} NodeAddr=127.0.0.1 NodeHostname=localhost
+NodeName=n2 CPUs=4 Port={second_node} NodeAddr=127.0.0.1 NodeHostname=localhost
+PartitionName=all Default=YES Nodes=ALL
+
+StateSaveLocation={folder}/state
+SlurmdSpoolDir={folder}/%n
+SlurmctldPidFile={folder}/controller.pid
+SlurmdPidFile={folder}/%n.pid
+
+# The host needs neither eight CPUs, nor cgroups, nor a mail program.
+SlurmdParameters=config_overrides
+ProctrackType=proctrack/linuxproc
+MailProg=/bin/true
+ReturnToService=2
+
+# Jobs share nodes, start at once and end at once. A small limit makes a study need several arrays.
+SelectType=select/cons_tres
+SelectTypeParameters=CR_CPU
+SchedulerParameters=batch_sched_delay=0,sched_min_interval=0
+KillWait=1
+MaxArraySize=3
+"
+    )
+}
 
 struct Cluster {
     folder: TempDir,
@@ -22,8 +57,6 @@ struct Cluster {
 
 impl Cluster {
     fn start() -> Option<Self> {
-        let settings =
-            fs::read_to_string(test_support::shared("reference/slurm/slurm.conf")?).unwrap();
         let is_root = fs::metadata("/proc/self").is_ok_and(|it| it.uid() == 0);
         if !test_support::requires(
             "root and Slurm",
@@ -35,16 +68,7 @@ impl Cluster {
         let folder = cluster.folder.path().to_str().unwrap().to_owned();
         // munged wants its socket open to all.
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
-        let mut settings = settings.replace("DIR", &folder) + MORE_SETTINGS;
-        let listeners = ["21817", "21818", "21819"]
-            .map(|usual| (usual, TcpListener::bind("127.0.0.1:0").unwrap()));
-        for (usual, listener) in listeners {
-            settings = settings.replace(
-                &format!("Port={usual}"),
-                &format!("Port={}", listener.local_addr().unwrap().port()),
-            );
-        }
-        fs::write(format!("{folder}/slurm.conf"), settings).unwrap();
+        fs::write(format!("{folder}/slurm.conf"), slurm_conf(&folder)).unwrap();
         cluster.call("mkdir state n1 n2");
         cluster.call(&format!("mungekey -c -k {folder}/munge.key"));
         let files =

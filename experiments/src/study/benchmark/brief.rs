@@ -4,6 +4,10 @@ use super::Benchmark;
 use crate::chart::table::Table;
 use crate::number::counted;
 
+const LEGEND: &str = "\
+    Each row shows how many more machines a score needs than the best score: in its worst case, and on average.\n\
+    The bound is a lower bound for any score. A score loses a case if it is over 1 % and one machine behind.\n";
+
 /// Returns the text. `scope` says what was run, and each of the `caveats` is a sentence that qualifies the ranking.
 pub(super) fn text(
     benchmark: &Benchmark,
@@ -14,8 +18,7 @@ pub(super) fn text(
     let line = |sentence: &str| format!("{}\n", sentence.replace(char::is_control, " "));
     let mut text = line(scope);
     if !ranking.rows.is_empty() {
-        text +=
-            "Extra machines that each score needs, compared with the best score of each case:\n";
+        text += LEGEND;
         text += &format!("\n{}\n\n", ranking.text());
     }
     text.extend(caveats.chain(skipped_cases(benchmark)).map(|sentence| line(&sentence)));
