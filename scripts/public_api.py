@@ -34,7 +34,7 @@ MEMBER_KINDS = {
     "tymethod": "required fn",
     "variant": "variant",
 }
-MEMBER = re.compile(rf'id="({"|".join(MEMBER_KINDS)})\.([\w.]+)')
+MEMBER = re.compile(rf'id="({"|".join(MEMBER_KINDS)})\.(\w+(?:\.field\.\w+)?)["-]')
 # The first section of an item's page whose members belong to other types or traits.
 FOREIGN_SECTION = re.compile(
     r'<h2 id="(?:deref-methods|aliased-type|\w+-implementations|foreign-impls|implementors)'
