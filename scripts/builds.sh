@@ -6,8 +6,13 @@
 # `benches` has no tests, but asks for features with which most of the workspace would be compiled once more.
 full_build=(--workspace --exclude benches --exclude fauxmaster-python)
 
-# The packages that only `make test-all` builds and tests. The first two contain C++.
-full_only_packages=(borgmaster-store optimizer own-policy)
+# The packages that only `make test-all` tests.
+full_only_packages=(
+    # These contain C++.
+    borgmaster-store optimizer
+    # The quick tests use most of these as libraries. Their own tests would compile each of them once more.
+    borgmaster-web callers cell client compose jobfile monitoring optimizer-search own-policy proto
+)
 
 # Of the default features, this turns off only the master's `rocksdb`.
 quick_build=("${full_build[@]}" "${full_only_packages[@]/#/--exclude=}" --no-default-features --features experiments/default)

@@ -19,7 +19,8 @@ for package in cell scheduler traces replay fauxmaster experiments fauxmaster-py
     exit 1
 done
 # `make test` must compile no C++, and `make test-all` must be able to reuse its build.
-quick=$(features "${quick_build[@]}")
+# `tempfile` is also built for build scripts, and `cargo tree` shows the dependencies of only one of its two builds.
+quick=$(features --prune tempfile "${quick_build[@]}")
 if grep -E '^(librocksdb-sys|highs-sys|bindgen|cmake) ' <<<"$quick" >&2; then
     echo "the quick build of scripts/builds.sh needs these packages, and so more than a C compiler" >&2
     exit 1

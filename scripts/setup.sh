@@ -112,7 +112,7 @@ has_mdbook() { [[ -x $cache/bin/mdbook ]] || command -v mdbook >/dev/null; }
 list_for_tests() {
     local packages
     packages=$(echo "${lacks[*]:-} ${tests_lack[*]:-}" | xargs)
-    echo "set-up: \`make test-all\` installs the following."
+    echo "set-up: the full test suite installs the following."
     if [[ -n $packages ]] && can_install; then
         echo "  On this system, with apt-get and with their dependencies: $packages"
         echo "    No service is started now, but Debian enables the services of these packages for the next boot."

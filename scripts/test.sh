@@ -79,7 +79,7 @@ report() {
     if ((status == 0)); then
         echo "$passed Rust tests passed, and no test failed."
     else
-        echo "FAILED: see above. $passed Rust tests passed."
+        echo "FAILED or interrupted: see above. $passed Rust tests passed."
     fi
     report_skipped
     if [[ $scope == quick ]]; then
@@ -89,6 +89,9 @@ report() {
     rm -r "$work"
 }
 trap report EXIT
+# Without these, the report of an interrupted run would see the status 0.
+trap 'exit 130' INT
+trap 'exit 143' TERM HUP
 
 if [[ $scope == all ]]; then
     step "set-up for all tests" scripts/setup.sh test

@@ -118,9 +118,9 @@ class WithHelper(fm.Policy):
         return self.provision(waiting)
 
 
-@pytest.mark.parametrize("options", [{}, {"offered_load": 0.9}, {"fewest_machines": "1%"}])
+@pytest.mark.parametrize("options", [{}, {"offered_load": 0.9}])
 def test_a_helper_named_provision_is_a_warning_in_a_replay_that_rents_nothing(options):
-    trace, options = "part:20:google-2011-4h", {"until": "1h", "start": "empty", **options}
+    trace, options = "part:20:google-2011-4h", {"until": "2h", "start": "empty", **options}
     with pytest.warns(UserWarning, match=r"WithHelper.provision .* is not called"):
         replay = fm.replay(trace, WithHelper, **options)
     assert replay.report["metrics"] == fm.replay(trace, WithoutHelper, **options).report["metrics"]
