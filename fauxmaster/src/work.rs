@@ -8,15 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use replay::internal::replay_with_baseline;
+use replay::internal::{Failure, replay_with_baseline, try_replay};
 use replay::offered_load::OfferedLoad;
 use replay::speeds::Speeds;
 use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
-use replay::{
-    Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole, replay_scenario,
-};
+use replay::{Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole};
 use traces::history::{History, HistoryOptions};
 use traces::speeds::WorkUnit;
 use traces::{ReadOptions, Reading, Spool, Trace};
@@ -291,6 +289,8 @@ impl Work {
     /// Replays the work under a policy. With `pauses`, the observer now and then gets a state from
     /// which the replay can go on, as `paused`.
     ///
+    /// A replay that makes no progress ends there, and the first warning of its report names the cause.
+    ///
     /// # Errors
     /// If tasks were lost or counted twice, which would be an error of this program.
     pub fn replay(
@@ -300,13 +300,25 @@ impl Work {
         pauses: bool,
         paused: Option<Paused>,
     ) -> Result<Report, Unbalanced> {
+        self.try_replay(options, watch, pauses, paused).or_else(Failure::into_partial_report)
+    }
+
+    /// Does the same as [`Work::replay`], but returns an error for a replay that had to be stopped. This is unstable.
+    #[doc(hidden)]
+    pub fn try_replay(
+        &self,
+        options: &Options,
+        watch: &mut dyn Watch,
+        pauses: bool,
+        paused: Option<Paused>,
+    ) -> Result<Report, Failure> {
         let mut stretches = self.stretches(pauses, paused.as_ref());
         let mut report = if options.autoscaling.is_some() {
             let mut second = self.stretches(pauses, paused.as_ref().and_then(Paused::baseline));
             let copies: [&mut dyn Stretches; 2] = [stretches.as_mut(), second.as_mut()];
             replay_with_baseline(copies, options, &self.scenario, watch, pauses, paused)?
         } else {
-            replay_scenario(stretches.as_mut(), options, self.scenario.clone(), watch, paused)?
+            try_replay(stretches.as_mut(), options, &self.scenario, watch, paused)?
         };
         report.offered_load = match self.loads.get(&load::follows_usage(options)) {
             _ if self.rents(options) => None,

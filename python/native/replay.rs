@@ -247,7 +247,7 @@ fn replayed(
     onlooker.meter.expect(minutes(end_us - began_us));
     let mut onlooker =
         Onlooker { began_us, records: has_records.then(Records::default), ..onlooker };
-    let report: Report = work.replay(options, &mut onlooker, false, None).map_err(wrong)?;
+    let report: Report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
     let mut metrics = Rows::default();
     report.metrics.rows().into_iter().for_each(|row| metrics.add(CsvRow::from(row)));
     let records =

@@ -206,7 +206,12 @@ pub(super) fn page(plan: &ReplayPlan, work: &Work) -> anyhow::Result<String> {
         let (texts, machines, samples, preemptions) = Default::default();
         let mut recorder =
             Recorder { policy: &options.policy, texts, machines, samples, preemptions };
-        work.replay(&Options { sample_every_us, ..options.clone() }, &mut recorder, false, None)?;
+        work.try_replay(
+            &Options { sample_every_us, ..options.clone() },
+            &mut recorder,
+            false,
+            None,
+        )?;
         let mut texts: Vec<&String> = recorder.texts.0.keys().collect();
         texts.sort_by_key(|&it| recorder.texts.0[it]);
         let Recorder { machines, samples, .. } = &recorder;

@@ -27,6 +27,7 @@ use fauxmaster::replay::FactorArg;
 use fauxmaster::scenario::check_recorded;
 use fauxmaster::work::Work;
 use rayon::prelude::*;
+use replay::internal::Failure;
 use replay::{Options, Report, Scenario, Unbalanced};
 use scheduler::{Accounting, UnknownPolicy};
 use serde::{Deserialize, Serialize};
@@ -142,7 +143,7 @@ impl ReplayPlan {
             Options { never_ran, warm_up_us, sample_every_us, ..Options::new(policy, accounting) };
         let mut work = work.clone();
         work.follow_record(self.run.drain)?;
-        Ok(Some(work.replay(&options, &mut (), false, None)?))
+        Ok(Some(work.try_replay(&options, &mut (), false, None)?))
     }
 
     /// Returns the workload of a resample at an offered load, for each queue.
@@ -228,8 +229,10 @@ pub fn run(
     let mut plan = plan.clone();
     plan.design.explore = false;
     let ran = Replays { plan, work }.all(&Runner::new(threads, None)?, progress);
-    ran.map(|it| it.0)
-        .map_err(|error| error.downcast::<Unbalanced>().map_or_else(Into::into, Into::into))
+    ran.map(|it| it.0).map_err(|error| match error.downcast_ref() {
+        Some(&Failure::Unbalanced(error)) => error.into(),
+        _ => error.into(),
+    })
 }
 
 /// Lists the name, the workload and the options of each row.
@@ -286,10 +289,10 @@ impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
                 let reports = rows_of(&prepared).into_par_iter().map(|(name, work, options)| {
                     Ok(Report {
                         policy: name.to_owned(),
-                        ..work.replay(options, &mut (), false, None)?
+                        ..work.try_replay(options, &mut (), false, None)?
                     })
                 });
-                Ok((reports.collect::<Result<_, Unbalanced>>()?, None))
+                Ok((reports.collect::<anyhow::Result<_>>()?, None))
             }
             Part::Recorded => Ok((plan.recorded(work)?.into_iter().collect(), None)),
             Part::Explore => Ok((Vec::new(), Some(explore::page(plan, work)?))),

@@ -30,8 +30,12 @@ pub mod describe;
 mod draw;
 mod due;
 mod engine;
+mod failure;
 pub mod fewest;
+#[cfg(test)]
+mod fixtures;
 mod groups;
+mod invariants;
 pub mod metrics;
 pub mod offered_load;
 mod options;
@@ -46,6 +50,7 @@ pub mod synthetic;
 mod tally;
 mod usage;
 mod waits;
+mod watchdog;
 pub mod what_if;
 
 pub use engine::autoscale::{
@@ -68,4 +73,6 @@ pub use waits::Waits;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::engine::autoscale::replay_with_baseline;
+    pub use crate::engine::try_replay;
+    pub use crate::failure::Failure;
 }

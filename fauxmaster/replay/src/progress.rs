@@ -19,6 +19,9 @@ pub struct Progress {
     /// Running time that speeds other than 1 have saved in the present act, with what the present speed will save until its end.
     #[serde(default)]
     pub(crate) saved_us: i64,
+    /// The value of `ran_us` at which all added time has passed, so that the task works again.
+    #[serde(default)]
+    pub(crate) pause_ends_us: u64,
 }
 
 impl Progress {
@@ -48,12 +51,38 @@ impl Progress {
 
     /// Returns the whole work of the present act.
     pub(crate) fn work_us(&self, life: &Life, acts: &[Act]) -> Option<u64> {
-        life.act(self.act).map(|act| acts[act as usize].work_us)
+        self.act(life, acts).map(|act| act.work_us)
     }
 
     /// Returns what is left of an amount of work in the present act.
     pub(crate) fn left_of(&self, work_us: u64) -> u64 {
         work_us.saturating_add(self.added_us).saturating_sub(self.ran_us)
+    }
+
+    /// Returns the present act.
+    pub(crate) fn act(&self, life: &Life, acts: &[Act]) -> Option<Act> {
+        life.act(self.act).map(|act| acts[act as usize])
+    }
+
+    /// Adds running time in which the task does no work. `attempt_us` is the length of the current attempt so far.
+    pub(crate) fn add_pause(&mut self, pause_us: u64, attempt_us: u64) {
+        self.added_us += pause_us;
+        self.pause_ends_us = self.pause_ends_us.max(self.ran_us + attempt_us) + pause_us;
+    }
+
+    /// Returns the added time that has not passed yet, for a task that does not run.
+    fn pause_left_us(&self) -> u64 {
+        self.pause_ends_us.saturating_sub(self.ran_us)
+    }
+
+    /// Returns the running time in the present act without pauses, for a task that does not run.
+    pub(crate) fn active_us(&self) -> u64 {
+        (self.ran_us + self.pause_left_us()).saturating_sub(self.added_us)
+    }
+
+    /// Returns the work done in the present act as a time at speed 1, for a task that does not run.
+    pub(crate) fn work_done_us(&self) -> u64 {
+        self.active_us().saturating_add_signed(self.saved_us)
     }
 
     /// Adds a run that was interrupted or is over.
@@ -65,6 +94,7 @@ impl Progress {
     /// Forgets the work in the present act, and returns it.
     pub fn lose(&mut self) -> u64 {
         self.saved_us = 0;
+        self.pause_ends_us = self.added_us;
         std::mem::take(&mut self.ran_us)
     }
 
@@ -77,6 +107,7 @@ impl Progress {
         let act = acts[act as usize];
         self.act += 1;
         (self.ran_us, self.added_us, self.saved_us) = (0, 0, 0);
+        self.pause_ends_us = 0;
         act
     }
 }

@@ -5,6 +5,7 @@
 
 use cell::Band;
 use serde::{Deserialize, Serialize};
+use traces::history::ActEnd;
 
 /// What became of a job or a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +36,101 @@ impl FinalState {
 
     pub(crate) const fn has_ended(self) -> bool {
         self.is_complete() || matches!(self, Self::Killed)
+    }
+}
+
+/// Why an attempt ended. An attempt is one run of a task on one machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EndCause {
+    /// The task did its work.
+    Finished,
+    /// The task ran to a failure that the trace has.
+    Failed,
+    /// The trace has the task killed and submitted again after this much work.
+    Restarted,
+    /// The trace has the task lost after this much work.
+    Lost,
+    /// The task's user or its parent killed it.
+    Killed,
+    /// The task reached its time limit.
+    Timeout,
+    /// The scheduler took the room for another task, or stopped the rest of a gang that had lost a task.
+    Preempted,
+    /// The hook `timer` evicted the task.
+    Evicted,
+    /// The machine left the cell in the trace.
+    MachineFailed,
+    /// The cluster autoscaler returned the machine.
+    Drained,
+    /// The spot market took the machine away.
+    Interrupted,
+    /// The reservations on the machine rose above its capacity.
+    OutOfRoom,
+    /// The task needed more memory than the limit that autoscaling gave it.
+    OutOfMemory,
+    /// The task moved to another machine.
+    Migrated,
+    /// The job got fewer tasks.
+    ScaledDown,
+}
+
+impl EndCause {
+    /// Returns the name in messages and tables.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Finished => "finished",
+            Self::Failed => "failed",
+            Self::Restarted => "restarted",
+            Self::Lost => "lost",
+            Self::Killed => "killed",
+            Self::Timeout => "timeout",
+            Self::Preempted => "preempted",
+            Self::Evicted => "evicted",
+            Self::MachineFailed => "machine-failed",
+            Self::Drained => "drained",
+            Self::Interrupted => "interrupted",
+            Self::OutOfRoom => "out-of-room",
+            Self::OutOfMemory => "out-of-memory",
+            Self::Migrated => "migrated",
+            Self::ScaledDown => "scaled-down",
+        }
+    }
+
+    /// Whether the metrics count a preemption.
+    pub(crate) const fn is_preemption(self) -> bool {
+        matches!(self, Self::Preempted | Self::Evicted)
+    }
+
+    pub(crate) const fn is_loss_of_machine(self) -> bool {
+        matches!(self, Self::MachineFailed | Self::Drained | Self::Interrupted)
+    }
+
+    /// Whether the task has to wait again, and may lose work.
+    pub(crate) const fn is_eviction(self) -> bool {
+        self.is_preemption()
+            || self.is_loss_of_machine()
+            || matches!(self, Self::OutOfRoom | Self::OutOfMemory)
+    }
+
+    /// Whether the metrics count a kill.
+    pub(crate) const fn is_kill(self) -> bool {
+        matches!(self, Self::Killed | Self::Timeout | Self::ScaledDown)
+    }
+
+    /// Whether the task has done all work of its current segment.
+    pub(crate) const fn ends_segment(self) -> bool {
+        matches!(self, Self::Finished | Self::Failed | Self::Restarted | Self::Lost)
+    }
+}
+
+impl From<ActEnd> for EndCause {
+    fn from(end: ActEnd) -> Self {
+        match end {
+            ActEnd::Finish => Self::Finished,
+            ActEnd::Fail => Self::Failed,
+            ActEnd::Restart => Self::Restarted,
+            ActEnd::Lost => Self::Lost,
+        }
     }
 }
 

@@ -156,6 +156,12 @@ pub struct Scenario {
     pub has_sqrt_power: bool,
     /// Grams of CO₂ for a kilowatt-hour.
     pub carbon: Option<Arc<Series>>,
+    /// Whether every event is checked against the invariants. The first violation stops the replay.
+    #[doc(hidden)]
+    pub checks_invariants: bool,
+    /// Whether the history is a job table, whose tasks are pods even if each has one core.
+    #[doc(hidden)]
+    pub is_job_table: bool,
 }
 
 impl Scenario {

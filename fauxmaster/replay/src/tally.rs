@@ -5,6 +5,19 @@ use std::ops::{Add, AddAssign, Index, IndexMut, Sub, SubAssign};
 use cell::Band;
 use serde::{Deserialize, Serialize};
 
+/// Amounts of the two resources that can be reclaimed and autoscaled.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CpuAndMemory {
+    pub milli_cpu: u64,
+    pub bytes: u64,
+}
+
+impl From<[u64; 2]> for CpuAndMemory {
+    fn from([milli_cpu, bytes]: [u64; 2]) -> Self {
+        Self { milli_cpu, bytes }
+    }
+}
+
 /// Amounts of the tasks that are in one situation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Load {

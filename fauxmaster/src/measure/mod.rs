@@ -334,7 +334,7 @@ impl Setup {
             let mut has_enough = false;
             let measured = afresh(&mut |custom, watch| {
                 let (options, began) = (run.options(custom)?, cpu_seconds());
-                let report = work.replay(&options, watch, false, None)?;
+                let report = work.try_replay(&options, watch, false, None)?;
                 let decision_s = Some((cpu_seconds() - began) / report.tasks.begun.max(1) as f64);
                 ensure!(!watch.is_over(), "stopped");
                 has_enough = is_enough(&report);
@@ -397,7 +397,7 @@ impl Setup {
             (Shape::Replay(run), Read::History(work)) => {
                 let (run, mut work) = (run.with_seed(seed), self.drawn(work, seed));
                 let options = run.prepare(&mut work, run.options(custom)?)?;
-                Ok(values::of_replay(&work.replay(&options, watch, false, None)?))
+                Ok(values::of_replay(&work.try_replay(&options, watch, false, None)?))
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = crate::PackOptions { seed, ..shape.options_with(custom)? };

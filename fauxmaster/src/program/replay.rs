@@ -140,7 +140,8 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     flag::register_conditional_shutdown(SIGINT, INTERRUPTED.into(), Arc::clone(is_interrupted))
         .and_then(|_| flag::register(SIGINT, Arc::clone(is_interrupted)))
         .context("cannot listen for Ctrl-C")?;
-    let report = work.replay(&replay_options, &mut onlooker, args.checkpoint.is_some(), paused)?;
+    let report =
+        work.try_replay(&replay_options, &mut onlooker, args.checkpoint.is_some(), paused)?;
     onlooker.bar.finish_and_clear();
     let is_interrupted = onlooker.is_interrupted.load(Ordering::Relaxed);
     let Onlooker { outputs, failure, checkpoint, .. } = onlooker;

@@ -15,7 +15,8 @@ use crate::kube::real;
 use crate::work::Work;
 
 /// The options that the recorded schedule can honour.
-const WITH_RECORDED: [&str; 11] = [
+const WITH_RECORDED: [&str; 12] = [
+    "check-invariants",
     "ignore-settings",
     "lenient",
     "until",

@@ -266,6 +266,11 @@ pub struct RunConfig {
     #[arg(long, value_name = "FACTOR")]
     pub machines_fail: Option<FactorArg>,
 
+    /// Check every event against the invariants of a replay, such as capacity, hard rules and the conservation of work, and
+    /// end with an error at the first violation.
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub check_invariants: bool,
     /// Score every task afresh instead of once for each equivalence class.
     #[arg(long)]
     pub no_equivalence: bool,

@@ -50,7 +50,8 @@ use crate::kube;
 use crate::work::Work;
 
 /// Options that the heading of a report states, or that change no metric.
-const IN_HEADING: [&str; 20] = [
+const IN_HEADING: [&str; 21] = [
+    "check-invariants",
     "ignore-settings",
     "trace",
     "lenient",

@@ -80,12 +80,13 @@ impl Run {
             self.prepare_for(work, std::slice::from_ref(&options))?;
             if let Some(share) = self.fewest_machines {
                 work.take_fewest_machines(&options, share, |it| {
-                    Ok(is_enough(&it.replay(&options, &mut (), false, None)?))
+                    Ok(is_enough(&it.try_replay(&options, &mut (), false, None)?))
                 })?;
             }
             return Ok(options);
         }
         work.follow_record(self.drain)?;
+        work.scenario.checks_invariants = self.check_invariants;
         self.until.into_iter().for_each(|until| work.run_until(until.micros()));
         // A recording of any length can be described.
         if self.warm_up_time() == WARM_UP && self.check_window(work, work.window_us()).is_err() {

@@ -38,6 +38,15 @@ pub(super) fn set_up<'a>(
     session.set_job_queue(queue);
 }
 
+/// Whether each task stands for one processor of a job, as in an SWF log. Such a task is not a pod.
+pub(super) fn has_processor_tasks(history: &History, scenario: &Scenario) -> bool {
+    let has_only_single_cores =
+        || history.cell.tasks().all(|(_, _, task)| task.limit.cpu.0 == 1000);
+    history.gangs
+        && !scenario.is_job_table
+        && (!history.nodes.is_empty() || has_only_single_cores())
+}
+
 /// Returns the accounts of a log, each with its users.
 fn accounts(history: &History) -> Vec<Account> {
     let mut all = vec![Account::default(); history.log.accounts.len()];

@@ -18,6 +18,8 @@ use super::stretches::{Paused, Stretch};
 use super::tasks::{Children, Phase, Task};
 use super::{Engine, Record, Watch};
 use crate::due::Queue;
+use crate::invariants::{Input, Invariants};
+use crate::metrics::event::{Event, TaskEvent};
 use crate::metrics::packing::Gauge;
 use crate::options::Options;
 use crate::pool::{self, Pool};
@@ -111,6 +113,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             pool.restore(nodes);
         }
         engine.index_dependencies();
+        engine.describe_to_invariants(&tasks);
         match carried {
             Some(carried) => engine.take_over(*carried, (deciding, shared)),
             None => engine.restart_scheduler(&tasks, &devices, (deciding, shared)),
@@ -136,6 +139,26 @@ impl<'a, 'w> Engine<'a, 'w> {
         engine.index_jobs();
         engine.open_market(false);
         engine
+    }
+
+    /// Tells the invariants of the tasks from before a pause. The collectors have heard of them already.
+    fn describe_to_invariants(&mut self, tasks: &[(TaskNumber, Task)]) {
+        let Some(invariants) = &mut self.invariants else { return };
+        let follows_usage = self.options.reclaim.is_some() && self.session.reclaims();
+        for &(number, Task { phase, version, band, load, reserved, .. }) in tasks {
+            let mut tell =
+                |what| invariants.hear(&Event::Task { number, band, load, what }, self.now_us);
+            tell(TaskEvent::Restored { version });
+            if matches!(phase, Phase::Waiting { .. } | Phase::Starting { .. }) {
+                tell(TaskEvent::Submitted);
+            }
+            if let Phase::Starting { on, .. } | Phase::Running { on, .. } = phase {
+                tell(TaskEvent::Assigned { machine: on, is_given: true });
+            }
+            if follows_usage && matches!(phase, Phase::Running { .. }) {
+                tell(TaskEvent::Reserved(reserved.into()));
+            }
+        }
     }
 
     /// Goes on from a checkpoint of `c19999f` or before, which has no scheduler. That begins anew, as when a master
@@ -270,7 +293,19 @@ impl<'a, 'w> Engine<'a, 'w> {
         session.advance(history.begin_us / 1000);
         let budget = Budget::Steps(options.search_steps.unwrap_or(0));
         optimizer_search::internal::add_search(&mut session, budget);
+        let invariants = (scenario.checks_invariants && !options.is_unlimited).then(|| {
+            Box::new(Invariants::new(Input {
+                history,
+                options,
+                scenario: scenario.clone(),
+                speed_classes: pacing.as_ref().map(|pacing| pacing.classes.clone()),
+                has_processor_tasks: super::batch::has_processor_tasks(original, &scenario),
+            }))
+        });
         let mut engine = Self {
+            invariants,
+            watchdog: crate::watchdog::Watchdog::new(history),
+            stall: None,
             discipline: super::batch::named(&scenario),
             pool: Pool::of(&history.nodes),
             pacing,
@@ -313,6 +348,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         for machine in 0..engine.is_up.len() {
             if engine.is_up[machine] {
                 engine.capacity += engine.capacity_of(MachineId::from_index(machine));
+                engine.note_up(MachineId::from_index(machine));
             }
         }
         engine
@@ -356,6 +392,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             self.record.begun_count += self.weight(number);
             self.log_arrival(number);
             self.count(number, TaskEventKind::Submit, None);
+            self.note_task(number, TaskEvent::Assigned { machine: on, is_given: true });
             self.count(number, TaskEventKind::Schedule, Some(on));
             self.runs(number, on);
         }

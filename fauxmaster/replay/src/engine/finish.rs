@@ -8,6 +8,8 @@ use super::Engine;
 use super::tasks::Phase;
 use crate::AfterEviction;
 use crate::due::{Due, DueKind};
+use crate::failure::Failure;
+use crate::metrics::event::Event;
 use crate::metrics::{Metrics, Source};
 use crate::offered_load::OfferedLoad;
 use crate::records::seconds;
@@ -84,7 +86,7 @@ impl Engine<'_, '_> {
     }
 
     /// Checks that no task was lost, and makes the report.
-    pub(super) fn finish(mut self) -> Result<Report, Unbalanced> {
+    pub(super) fn finish(mut self) -> Result<Report, Failure> {
         if self.record.points.last().is_none_or(|point| point.time_us < self.now_us) {
             let _ = self.sample();
         }
@@ -93,7 +95,16 @@ impl Engine<'_, '_> {
         self.follow_up(self.session.unfinished(self.now_us));
         let samples = std::mem::take(&mut self.record.points);
         let report = Report { samples, ..self.report(tasks) };
-        Ok(Report { warnings: self.warnings(&report), ..report })
+        let report = Report { warnings: self.warnings(&report), ..report };
+        self.note(Event::Reported(&report.metrics));
+        let violation = self.invariants.as_ref().and_then(|all| all.violation()).map(str::to_owned);
+        let now_s = seconds(self.now_us);
+        let stall =
+            self.stall.map(|cause| format!("the replay makes no progress at {now_s} s: {cause}"));
+        match violation.or(stall) {
+            Some(message) => Err(Failure::Stopped { message, report: Box::new(report) }),
+            None => Ok(report),
+        }
     }
 
     /// Makes all views of the collectors.

@@ -28,6 +28,9 @@ pub(super) struct TaskLog {
     pub(super) lost_us: u64,
     pub(super) preemptions: u32,
     pub(super) evictions: u32,
+    /// The work that was done when the current attempt started.
+    #[serde(default)]
+    pub(super) work_before_us: u64,
 }
 
 /// Lookups that follow from the tasks, and are made anew for each stretch.

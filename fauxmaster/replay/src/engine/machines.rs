@@ -3,11 +3,13 @@
 use cell::MachineId;
 
 use super::Engine;
-use super::tasks::{Phase, Stop};
+use super::tasks::Phase;
+use crate::metrics::event::{Event, TaskEvent};
+use crate::records::EndCause;
 use crate::tally::Load;
 
 impl Engine<'_, '_> {
-    pub(super) fn leave(&mut self, machine: MachineId) {
+    pub(super) fn leave(&mut self, machine: MachineId, why: EndCause) {
         if !std::mem::replace(&mut self.is_up[machine.index()], false) {
             return;
         }
@@ -17,12 +19,12 @@ impl Engine<'_, '_> {
         }
         self.gauge.changed(machine.index());
         // The trace has evictions of its own, which come a little later.
-        if self.scenario.is_recorded {
-            return;
+        if !self.scenario.is_recorded {
+            for id in self.session.snapshot().tasks_on(machine.index()).to_vec() {
+                self.evict(self.number(id), why);
+            }
         }
-        for id in self.session.snapshot().tasks_on(machine.index()).to_vec() {
-            self.evict(self.number(id), Stop::MachineLeft);
-        }
+        self.note(Event::MachineDown(machine));
     }
 
     pub(super) fn join(&mut self, machine: MachineId) {
@@ -34,6 +36,7 @@ impl Engine<'_, '_> {
             self.session.set_open(machine.index(), true, self.now_ms());
         }
         self.gauge.changed(machine.index());
+        self.note_up(machine);
         for number in self.stranded.remove(&machine).unwrap_or_default() {
             self.bring_home(number, machine);
         }
@@ -55,6 +58,7 @@ impl Engine<'_, '_> {
             self.session.remove(id);
             self.session.put(id, to.index(), devices, self.now_ms());
             let number = self.number(id);
+            self.note_task(number, TaskEvent::Assigned { machine: to, is_given: true });
             self.charge(number, -1);
             let task = &mut self.tasks[number as usize];
             task.reserved = [task.load.milli_cpu, task.load.bytes];
@@ -75,8 +79,16 @@ impl Engine<'_, '_> {
             self.is_up[to.index()] = true;
             self.session.set_open(from.index(), false, self.now_ms());
             self.session.set_open(to.index(), true, self.now_ms());
+            self.note(Event::MachineDown(from));
+            self.note_up(to);
         }
         self.frees_room();
+    }
+
+    pub(super) fn note_up(&mut self, machine: MachineId) {
+        let lease = self.record.renting.fleet.leases.get(&machine.index());
+        let is_dedicated = lease.is_some_and(|lease| lease.is_dedicated);
+        self.note(Event::MachineUp { machine, is_dedicated });
     }
 
     pub(super) fn capacity_of(&self, machine: MachineId) -> Load {

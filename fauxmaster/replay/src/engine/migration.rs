@@ -8,7 +8,8 @@ use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
 use super::Engine;
-use super::tasks::Stop;
+use crate::metrics::event::TaskEvent;
+use crate::records::EndCause;
 
 const HOUR_US: u64 = 3_600_000_000;
 
@@ -97,7 +98,7 @@ impl Engine<'_, '_> {
             self.session.rearrange(&[(id, to)], self.now_ms());
             return self.placed(number, to.row);
         }
-        let from = self.stop(number, Stop::Migrated { cost_us });
+        let from = self.stop(number, EndCause::Migrated, cost_us);
         // The batch queue keeps a gang as one job; a single task gets a new ticket with the cost in it.
         if self.history.is_gang(id.job) {
             self.session.rearrange(&[(id, to)], self.now_ms());
@@ -108,6 +109,7 @@ impl Engine<'_, '_> {
         self.record.begun_count += self.weight(number);
         self.count(number, TaskEventKind::Evict, Some(from));
         self.count(number, TaskEventKind::Submit, None);
+        self.note_task(number, TaskEvent::Assigned { machine: on, is_given: false });
         self.count(number, TaskEventKind::Schedule, Some(on));
         self.tasks[number as usize].is_placed = true;
         self.runs(number, on);

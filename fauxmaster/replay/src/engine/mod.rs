@@ -52,19 +52,22 @@ use traces::sample::EventCounts;
 
 use self::job_log::Jobs;
 pub use self::stretches::{
-    Paused, Stretch, Stretches, Whole, replay, replay_in_stretches, replay_scenario,
+    Paused, Stretch, Stretches, Whole, replay, replay_in_stretches, replay_scenario, try_replay,
 };
 use self::tasks::{Children, Task};
 use crate::due::{self, Due, DueKind, Queue, Rank};
+use crate::invariants::Invariants;
 use crate::metrics::collectors::Collectors;
 use crate::metrics::event::{Clock, Event, State, TaskEvent};
 use crate::metrics::packing::{Gauge, Packing};
 use crate::options::Options;
 use crate::pool::Pool;
+use crate::records::EndCause;
 use crate::records::{JobRecord, TaskRecord};
 use crate::report::{self, Point};
 use crate::scenario::Scenario;
 use crate::tally::{Bands, Load, Tally};
+use crate::watchdog::Watchdog;
 
 /// An observer of a replay.
 pub trait Watch {
@@ -213,6 +216,10 @@ struct Engine<'a, 'w> {
     /// The hooks of the policy, unless there is always room.
     hooks: Option<&'a Hooks>,
     timeline: Option<Arc<RwLock<Timeline>>>,
+    invariants: Option<Box<Invariants<'a>>>,
+    watchdog: Watchdog,
+    /// Why the replay makes no progress.
+    stall: Option<String>,
 }
 
 /// The past of a replay.
@@ -272,6 +279,9 @@ impl<'a> Engine<'a, '_> {
         let is_last = self.end_us >= self.history.end_us;
         let drains = self.scenario.drains && (is_last || is_whole);
         loop {
+            if self.must_stop() {
+                return End::Replay;
+            }
             self.hand_over_room();
             self.update_speeds();
             if self.record.is_tick_wanted {
@@ -287,6 +297,7 @@ impl<'a> Engine<'a, '_> {
             // Endless tasks run at least to the end of the history.
             let is_idle = self.record.tallies.0.iter().all(|tally| tally.running.count == 0);
             if drains && !goes_on && (is_idle || self.now_us > self.end_us) {
+                self.note(Event::Drained);
                 break;
             }
             let others_at = timer_at.min(event_at).min(decide_at);
@@ -347,6 +358,22 @@ impl<'a> Engine<'a, '_> {
         End::Replay
     }
 
+    /// Whether the replay makes no progress, or has broken an invariant.
+    fn must_stop(&mut self) -> bool {
+        if self.watchdog.count_step() {
+            let starts = (0..).zip(&self.tasks).filter_map(|(number, task)| {
+                let tasks::Phase::Running { since, .. } = task.phase else { return None };
+                self.is_finite(number).then_some(since)
+            });
+            let oldest_us = starts.min();
+            let name =
+                |task: TaskNumber| self.history.cell.task_name(self.ids[task as usize]).to_string();
+            self.stall = self.watchdog.diagnose("a timer", oldest_us, name);
+        }
+        self.stall.is_some()
+            || self.invariants.as_ref().is_some_and(|all| all.violation().is_some())
+    }
+
     /// Returns the time and rank of the next event.
     fn next_event(&self) -> Option<(u64, Rank)> {
         let outside = self.next_outside().map(|outside| (outside.time_us, due::rank(outside)));
@@ -375,6 +402,10 @@ impl<'a> Engine<'a, '_> {
 
     /// Lets time pass.
     fn advance(&mut self, to_us: u64) {
+        if to_us > self.now_us {
+            self.note(Event::InstantEnds { next_us: to_us });
+            self.watchdog.clock_moved();
+        }
         let warm_us = self.warm_us();
         let us = to_us.saturating_sub(self.now_us.max(warm_us));
         self.now_us = to_us;
@@ -411,11 +442,14 @@ impl<'a> Engine<'a, '_> {
     fn note(&mut self, event: Event<'_>) {
         let clock = self.clock();
         self.record.collectors.hear(&event, clock);
+        if let Some(invariants) = &mut self.invariants {
+            invariants.hear(&event, self.now_us);
+        }
     }
 
     fn note_task(&mut self, number: TaskNumber, what: TaskEvent) {
         let Task { band, load, .. } = self.tasks[number as usize];
-        self.note(Event::Task(band, load, what));
+        self.note(Event::Task { number, band, load, what });
         if self.has_autoscaler() {
             self.tell_autoscaler(number, what);
         }
@@ -433,7 +467,7 @@ impl<'a> Engine<'a, '_> {
     fn happens(&mut self, what: What) {
         match what {
             What::Kill(task) => self.kill(self.first_of[task as usize]),
-            What::Leave(machine) => self.leave(machine),
+            What::Leave(machine) => self.leave(machine, EndCause::MachineFailed),
             What::Join(machine) => self.join(machine),
             What::Resize(from, to) => self.resize(from, to),
             What::Update(from, to) => self.update(self.first_of[from as usize], to),

@@ -8,8 +8,9 @@ use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
 use super::Engine;
-use super::tasks::{Phase, Stop};
+use super::tasks::Phase;
 use crate::metrics::event::TaskEvent;
+use crate::records::EndCause;
 
 impl Engine<'_, '_> {
     /// Wants a pass, because tasks that wait may find room now.
@@ -43,7 +44,7 @@ impl Engine<'_, '_> {
                         victims.insert(task, None);
                         continue;
                     }
-                    let on = self.stop(number, Stop::Preempted);
+                    let on = self.stop(number, EndCause::Preempted, 0);
                     self.count(number, TaskEventKind::Evict, Some(on));
                     self.watch.preempted(task, by, on, self.history);
                     self.waits_again(number);

@@ -9,8 +9,9 @@ use cell::{Bytes, MachineId, MilliCpu};
 use traces::history::TaskNumber;
 
 use super::Engine;
-use super::tasks::{Phase, Stop};
-use crate::metrics::event::Event;
+use super::tasks::Phase;
+use crate::metrics::event::{Event, TaskEvent};
+use crate::records::EndCause;
 use crate::usage::{self, WINDOW_US};
 
 impl Engine<'_, '_> {
@@ -121,7 +122,7 @@ impl Engine<'_, '_> {
             tasks.sort_by_key(|&id| self.tasks[self.number(id) as usize].start_index);
             let tasks = tasks.into_iter().map(|id| (id, self.history.cell.job(id.job).priority));
             let Some(id) = victim(tasks) else { break };
-            self.evict(self.number(id), Stop::OutOfRoom);
+            self.evict(self.number(id), EndCause::OutOfRoom);
         }
     }
 
@@ -152,6 +153,9 @@ impl Engine<'_, '_> {
             && self.keeps_ledger
         {
             self.gauge.changed(on.index());
+        }
+        if self.session.reclaims() {
+            self.note_task(number, TaskEvent::Reserved(amounts.into()));
         }
         self.session.reserve(self.id(number), MilliCpu(amounts[0]), Bytes(amounts[1]));
     }

@@ -5,7 +5,8 @@ use cell::MachineId;
 use traces::history::{DecisionKind, History, TaskNumber};
 
 use super::Engine;
-use super::tasks::{Phase, Stop};
+use super::tasks::Phase;
+use crate::records::EndCause;
 
 /// Whether the machines of nearly all placements are in the cell. Those of a part's are not.
 pub(super) fn knows_machines(history: &History) -> bool {
@@ -33,7 +34,10 @@ impl Engine<'_, '_> {
             }
         } else if matches!(phase, Phase::Running { .. }) {
             let is_preempted = decision.kind == DecisionKind::Preempt;
-            self.evict(number, if is_preempted { Stop::Preempted } else { Stop::MachineLeft });
+            self.evict(
+                number,
+                if is_preempted { EndCause::Preempted } else { EndCause::MachineFailed },
+            );
         }
     }
 

@@ -12,6 +12,7 @@ use traces::history::TaskNumber;
 use super::Engine;
 use super::tasks::Phase;
 use crate::due::{Due, DueKind};
+use crate::metrics::event::TaskEvent;
 
 /// What a task with a place waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +35,10 @@ impl Engine<'_, '_> {
     /// Follows up a placement by the scheduler.
     pub(super) fn placed(&mut self, number: TaskNumber, row: usize) {
         let on = MachineId::from_index(row);
+        self.note_task(
+            number,
+            TaskEvent::Assigned { machine: on, is_given: self.scenario.is_recorded },
+        );
         let may_lack_room = || {
             self.record.handover.stopping.contains_key(&on.0)
                 || self.history.is_gang(self.id(number).job)
@@ -166,6 +171,12 @@ impl Engine<'_, '_> {
     /// Lets a task that has a place but has not started wait without one, except in the scheduler's view. That is no
     /// eviction. Returns its machine; `None` for any other task.
     pub(super) fn unassign(&mut self, number: TaskNumber) -> Option<MachineId> {
+        let on = self.end_starting_phase(number)?;
+        self.note_task(number, TaskEvent::Unassigned);
+        Some(on)
+    }
+
+    fn end_starting_phase(&mut self, number: TaskNumber) -> Option<MachineId> {
         let task = &mut self.tasks[number as usize];
         let Phase::Starting { since, on, .. } = task.phase else { return None };
         task.phase = Phase::Waiting { since };
@@ -189,7 +200,7 @@ impl Engine<'_, '_> {
 
     /// Starts such a task, whatever it waits for.
     pub(super) fn start_now(&mut self, number: TaskNumber) {
-        if let Some(on) = self.unassign(number) {
+        if let Some(on) = self.end_starting_phase(number) {
             self.start(number, on);
         }
     }

@@ -14,6 +14,7 @@ use super::carried::Carried;
 use super::tasks::{Phase, Task};
 use super::{End, Engine, Record, Watch};
 use crate::due::{Due, DueKind};
+use crate::failure::Failure;
 use crate::metrics::packing::Charges;
 use crate::options::Options;
 use crate::pool::{Pool, Shares};
@@ -154,6 +155,8 @@ impl Paused {
 
 /// Replays a history under a policy.
 ///
+/// A replay that makes no progress ends there, and the first warning of its report names the cause.
+///
 /// # Errors
 /// If tasks were lost or counted twice, which would be an error of this program.
 pub fn replay(
@@ -194,8 +197,25 @@ pub fn replay_scenario(
     watch: &mut dyn Watch,
     paused: Option<Paused>,
 ) -> Result<Report, Unbalanced> {
+    try_replay(stretches, options, &scenario, watch, paused).or_else(Failure::into_partial_report)
+}
+
+/// Does the same as [`replay_scenario`], but returns an error for a replay that had to be stopped.
+///
+/// # Errors
+/// If the replay loses tasks, makes no progress or breaks an invariant.
+///
+/// # Panics
+/// As [`replay_in_stretches`].
+pub fn try_replay(
+    stretches: &mut dyn Stretches,
+    options: &Options,
+    scenario: &Scenario,
+    watch: &mut dyn Watch,
+    paused: Option<Paused>,
+) -> Result<Report, Failure> {
     assert!(options.autoscaling.is_none(), "autoscaling needs `replay_autoscaled`");
-    let mut replay = Replay::new(stretches, options, &scenario, paused);
+    let mut replay = Replay::new(stretches, options, scenario, paused);
     loop {
         match replay.go_on(None, watch)? {
             Some((report, _)) => return Ok(report),
@@ -230,7 +250,7 @@ impl<'s> Replay<'s> {
         &mut self,
         end_us: Option<u64>,
         watch: &mut dyn Watch,
-    ) -> Result<Option<(Report, Efficiency)>, Unbalanced> {
+    ) -> Result<Option<(Report, Efficiency)>, Failure> {
         let is_whole = self.stretches.is_whole();
         let mut charges =
             (self.paused.is_none() && !self.options.is_unlimited).then(Charges::default);

@@ -10,11 +10,10 @@ use super::Engine;
 use super::ledger::TaskLog;
 use super::starts::Awaited;
 use crate::due::{Due, DueKind};
-pub(super) use crate::metrics::event::Stop;
 use crate::metrics::event::TaskEvent;
 use crate::options::{AfterEviction, NeverRan};
 use crate::progress::Progress;
-use crate::records::FinalState;
+use crate::records::{EndCause, FinalState};
 use crate::scenario::Start;
 use crate::tally::Load;
 
@@ -147,11 +146,11 @@ impl Engine<'_, '_> {
     }
 
     /// Evicts a task outside of a pass, and lets it wait again.
-    pub(super) fn evict(&mut self, number: TaskNumber, why: Stop) {
+    pub(super) fn evict(&mut self, number: TaskNumber, why: EndCause) {
         if self.requeue_unstarted(number) {
             return;
         }
-        let on = self.stop(number, why);
+        let on = self.stop(number, why, 0);
         self.session.remove(self.id(number));
         self.count(number, TaskEventKind::Evict, Some(on));
         self.submit(number);
@@ -162,6 +161,7 @@ impl Engine<'_, '_> {
         let task = &self.tasks[number as usize];
         self.record.tallies[task.band].held -= task.load;
         self.session.put(self.id(number), on.index(), None, self.now_ms());
+        self.note_task(number, TaskEvent::Assigned { machine: on, is_given: true });
         self.count(number, TaskEventKind::Schedule, Some(on));
         self.runs(number, on);
     }
@@ -204,6 +204,8 @@ impl Engine<'_, '_> {
         if task.is_placed {
             tally.placed += task.load;
         }
+        task.log.work_before_us = task.progress.work_done_us();
+        self.note_task(number, TaskEvent::Started);
         self.charge(number, 1);
         if self.pacing.is_some() {
             self.begin_pace(number, on);
@@ -229,9 +231,10 @@ impl Engine<'_, '_> {
         self.start_now(number);
         self.count_work(number);
         let task = &mut self.tasks[number as usize];
-        task.progress.added_us += us;
+        task.progress.add_pause(us, task.ran_in_all_us(self.now_us) - task.progress.ran_in_all_us);
         task.log.lost_us += us;
         task.stamp += 1;
+        self.note_task(number, TaskEvent::Paused(us));
         self.note_task(number, TaskEvent::LostWork(us));
         self.foresee(number);
     }
@@ -259,7 +262,7 @@ impl Engine<'_, '_> {
     }
 
     /// Takes a running task off its machine, except in the scheduler's view.
-    pub(super) fn stop(&mut self, number: TaskNumber, why: Stop) -> MachineId {
+    pub(super) fn stop(&mut self, number: TaskNumber, why: EndCause, pause_us: u64) -> MachineId {
         self.hide(number);
         self.charge(number, -1);
         let task = &mut self.tasks[number as usize];
@@ -275,40 +278,38 @@ impl Engine<'_, '_> {
         }
         task.is_placed = false;
         task.log.evictions += u32::from(why.is_eviction());
-        task.log.preemptions += u32::from(why == Stop::Preempted);
+        task.log.preemptions += u32::from(why.is_preemption());
         let key = self.history.lives[number as usize].key;
         let resumes = self.options.after_eviction == AfterEviction::Continue
             || self.scenario.checkpoint_every_us.is_some();
-        let cost_us = match why {
+        let is_rented = self.record.renting.fleet.leases.contains_key(&on.index());
+        let cost_us = match () {
             _ if why.is_eviction() && self.scenario.is_recorded => {
                 self.history.log.lost_us(self.now_us, key).unwrap_or(0)
             }
-            Stop::Preempted if resumes => self.scenario.queueing.preemption_us,
-            Stop::MachineLeft
-                if resumes && self.record.renting.fleet.leases.contains_key(&on.index()) =>
-            {
+            _ if resumes && (why.is_preemption() || why.is_loss_of_machine() && is_rented) => {
                 self.scenario.queueing.preemption_us
             }
-            Stop::Migrated { cost_us } => cost_us,
-            Stop::Preempted
-            | Stop::Ended
-            | Stop::Killed
-            | Stop::MachineLeft
-            | Stop::OutOfRoom
-            | Stop::OutOfMemory => 0,
+            _ => pause_us,
         };
         let lost_us = self.end_pace(number, on, why) + cost_us;
         let task = &mut self.tasks[number as usize];
-        task.progress.added_us += cost_us;
+        task.progress.add_pause(cost_us, 0);
+        let has_kept_work = task.progress.work_done_us() > task.log.work_before_us;
         task.log.lost_us += lost_us;
         let ran_us = task.progress.ran_in_all_us;
-        self.note_task(number, TaskEvent::Stopped(why));
+        let stop = crate::watchdog::Stop { task: number, cause: why };
+        self.watchdog.attempt_ended(stop);
+        if self.now_us > self.history.end_us && self.is_finite(number) {
+            self.watchdog.attempt_ended_in_drain(stop, has_kept_work, self.now_us);
+        }
+        self.note_task(number, TaskEvent::Stopped { cause: why, machine: on, pause_us: cost_us });
         if lost_us > 0 {
             self.note_task(number, TaskEvent::LostWork(lost_us));
             self.watch.run_ends(key, RunEnd::Lost(lost_us));
         }
         self.log_stop(number, on);
-        match why == Stop::Preempted {
+        match why.is_preemption() {
             true => self.give_notice(number, on),
             false => self.vacated(on),
         }
@@ -323,17 +324,28 @@ impl Engine<'_, '_> {
         if let Some(limit_us) =
             self.limit_us(number).filter(|&it| left_us(Some(it)) != left_us(None))
         {
-            self.note_task(number, TaskEvent::ActEnded(None, limit_us));
+            self.note_task(
+                number,
+                TaskEvent::SegmentEnded { end: None, work_us: limit_us, active_us: limit_us },
+            );
             self.watch.run_ends(life.key, RunEnd::TimeLimit);
-            self.take_away(number);
+            self.take_away(number, EndCause::Timeout);
             return self.is_gone(number, FinalState::Timeout);
         }
-        let on = self.stop(number, Stop::Ended);
+        let end = progress.act(life, &self.history.acts).expect("an act ends").end;
+        let on = self.stop(number, end.into(), 0);
         self.session.remove(self.id(number));
         self.frees_room();
         let task = &mut self.tasks[number as usize];
         let act = task.progress.end_act(&self.history.lives[number as usize], &self.history.acts);
-        self.note_task(number, TaskEvent::ActEnded(Some(act.end), act.work_us));
+        self.note_task(
+            number,
+            TaskEvent::SegmentEnded {
+                end: Some(act.end),
+                work_us: act.work_us,
+                active_us: act.work_us,
+            },
+        );
         let kind = match act.end {
             ActEnd::Finish => TaskEventKind::Finish,
             ActEnd::Fail => TaskEventKind::Fail,
@@ -398,13 +410,13 @@ impl Engine<'_, '_> {
 
     pub(super) fn kill(&mut self, number: TaskNumber) {
         if self.tasks[number as usize].phase != Phase::Gone {
-            self.take_away(number);
+            self.take_away(number, EndCause::Killed);
             self.is_gone(number, FinalState::Killed);
         }
     }
 
     /// Ends a task's run or wait as a kill does. The caller gives it its next phase.
-    pub(super) fn take_away(&mut self, number: TaskNumber) {
+    pub(super) fn take_away(&mut self, number: TaskNumber, why: EndCause) {
         self.requeue_unstarted(number);
         let id = self.id(number);
         let task = self.tasks[number as usize];
@@ -434,7 +446,7 @@ impl Engine<'_, '_> {
                 }
             }
             Phase::Running { .. } => {
-                machine = Some(self.stop(number, Stop::Killed));
+                machine = Some(self.stop(number, why, 0));
                 self.session.remove(id);
                 self.frees_room();
             }
@@ -450,6 +462,7 @@ impl Engine<'_, '_> {
         let old = self.id(number);
         self.hide(number);
         self.charge(number, -1);
+        self.note_task(number, TaskEvent::Updated { version: to });
         let Task { band, load, .. } = self.tasks[to as usize];
         let task = &mut self.tasks[number as usize];
         let was = *task;

@@ -8,7 +8,8 @@ use scheduler::Placement;
 use traces::history::{History, TaskNumber};
 
 use super::Engine;
-use super::tasks::{Phase, Stop, Task};
+use super::tasks::{Phase, Task};
+use crate::records::EndCause;
 
 /// A drain gives up on a timer after so many calls with moves in which no task has ended. Our choice.
 const FUTILE_TICK_COUNT_MAX: u32 = 10_000;
@@ -135,7 +136,7 @@ impl Engine<'_, '_> {
                 return Err("its disruption budget is used up");
             }
             None if job.priority.band().is_prod() => return Err("production is never evicted"),
-            None => self.evict(number, Stop::Preempted),
+            None => self.evict(number, EndCause::Evicted),
             Some(row) => {
                 let is_open = !snapshot.is_closed(row) && self.session.leaves_open(task, row);
                 let at = snapshot

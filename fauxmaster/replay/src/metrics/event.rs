@@ -1,14 +1,14 @@
-//! What the engine tells the collectors.
+//! What the engine tells the collectors and the invariants.
 
 use std::collections::BTreeMap;
 
-use cell::{Band, Cell};
+use cell::{Band, Cell, MachineId};
 use scheduler::internal::{JobClass, JobKey, JobUse, Work};
-use traces::history::ActEnd;
+use traces::history::{ActEnd, TaskNumber};
 
 use crate::engine::job_log::JobLog;
-use crate::records::FinalState;
-use crate::tally::{Bands, Load, Tally};
+use crate::records::{EndCause, FinalState};
+use crate::tally::{Bands, CpuAndMemory, Load, Tally};
 
 /// The time of an event.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,17 @@ pub(crate) enum Event<'a> {
     /// So much time after the warm-up has passed with the cell in this state.
     Elapsed(u64, &'a State<'a>),
     /// Something has happened to a task of this band and size. In a pool it stands for [`Load::count`] processors.
-    Task(Band, Load, TaskEvent),
+    Task { number: TaskNumber, band: Band, load: Load, what: TaskEvent },
+    /// A machine has come up. A dedicated one was rented for a single task.
+    MachineUp { machine: MachineId, is_dedicated: bool },
+    /// A machine has gone down, and its tasks have been evicted.
+    MachineDown(MachineId),
+    /// Nothing more happens before `next_us`.
+    InstantEnds { next_us: u64 },
+    /// The drain is over, because no finite task runs or can start.
+    Drained,
+    /// The replay has ended with these metrics.
+    Reported(&'a super::Metrics),
     /// The job with this id in the trace has ended or was censored.
     JobClosed { key: u64, job: &'a JobLog, starts_empty: bool },
     /// The tasks on a machine have used these milli-cores and bytes for five minutes.
@@ -74,7 +84,34 @@ pub(crate) struct State<'a> {
 pub(crate) enum TaskEvent {
     /// It was offered to the policy, for the first time or again.
     Submitted,
+    /// The task has got a machine, where it starts now or later. A given machine is that of the trace, or that from before a
+    /// pause of the replay.
+    Assigned {
+        machine: MachineId,
+        is_given: bool,
+    },
+    /// The task has lost its machine before it started.
+    Unassigned,
+    /// The wait of the task ends, because it starts.
     Placed,
+    /// An attempt begins, at speed 1 unless [`TaskEvent::SpeedSet`] follows.
+    Started,
+    /// The task does this much work per unit of time from now on.
+    SpeedSet(f64),
+    /// The running task does no work for this many more microseconds.
+    Paused(u64),
+    /// The running task is charged this reservation from now on.
+    Reserved(CpuAndMemory),
+    /// The task has the limits and the priority of another version from now on.
+    Updated {
+        version: TaskNumber,
+    },
+    /// The task was there before a pause of the replay, and has this version.
+    Restored {
+        version: TaskNumber,
+    },
+    /// The task is scaled down, and other tasks of its job have done some of its work.
+    Credited,
     /// It was placed in the pass that had preempted it.
     Moved,
     /// A wait has ended, by a placement or censored. The first one of an empty start is initial.
@@ -84,7 +121,12 @@ pub(crate) enum TaskEvent {
         is_initial: bool,
     },
     KilledWaiting,
-    Stopped(Stop),
+    /// An attempt has ended. The next one begins with a pause of `pause_us`.
+    Stopped {
+        cause: EndCause,
+        machine: MachineId,
+        pause_us: u64,
+    },
     /// So much running time was thrown away or added.
     LostWork(u64),
     /// Under a model of speeds: it has held its room for a time.
@@ -93,8 +135,13 @@ pub(crate) enum TaskEvent {
     Undone(u64),
     /// Its elastic job, whose first task it is, has got another size.
     Resized,
-    /// An act with so much work has ended; `None` says at its time limit.
-    ActEnded(Option<ActEnd>, u64),
+    /// A segment of the task's life has ended; `end` is `None` at its time limit. It had `work_us` of work at speed 1, for
+    /// which the task ran `active_us`, without pauses and lost work.
+    SegmentEnded {
+        end: Option<ActEnd>,
+        work_us: u64,
+        active_us: u64,
+    },
     /// It has ended for good or was censored, and was not held back.
     Closed(Closed),
 }
@@ -121,27 +168,4 @@ pub(crate) struct Closed {
     pub needed_us: Option<u64>,
     /// Whether the trace has it finishing.
     pub finishes: bool,
-}
-
-/// Why a task stops running.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stop {
-    Ended,
-    Killed,
-    Preempted,
-    MachineLeft,
-    /// Reservations on its machine rose above the capacity.
-    OutOfRoom,
-    /// The task wanted more memory than the limit that the autoscaler gave it.
-    OutOfMemory,
-    /// The task moves, which adds so much running time.
-    Migrated {
-        cost_us: u64,
-    },
-}
-
-impl Stop {
-    pub(crate) const fn is_eviction(self) -> bool {
-        matches!(self, Self::Preempted | Self::MachineLeft | Self::OutOfRoom | Self::OutOfMemory)
-    }
 }

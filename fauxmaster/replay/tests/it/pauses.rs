@@ -8,7 +8,7 @@ use proptest::sample::select;
 use replay::internal::replay_with_baseline;
 use replay::{
     Autoscaling, DecisionTime, LimitsRule, Options, Paused, Report, ScaleRule, Scenario,
-    Schedulers, Start, Watch, Whole, replay_scenario,
+    Schedulers, Start, Watch, Whole,
 };
 use scheduler::own::Hooks;
 use scheduler::queue::DISCIPLINES;
@@ -43,7 +43,7 @@ fn check(history: &History, (options, scenario): &(Options, Scenario), every_us:
         let ([mut work, mut copy], mut log) =
             ([Whole { history, pause_every_us }; 2], Log::default());
         let report = match options.autoscaling {
-            None => replay_scenario(&mut work, options, scenario.clone(), &mut log, paused),
+            None => replay::internal::try_replay(&mut work, options, scenario, &mut log, paused),
             Some(_) => replay_with_baseline(
                 [&mut work, &mut copy],
                 options,

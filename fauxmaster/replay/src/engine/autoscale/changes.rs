@@ -6,7 +6,9 @@ use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
 use crate::engine::Engine;
-use crate::engine::tasks::{Phase, Stop};
+use crate::engine::tasks::Phase;
+use crate::metrics::event::TaskEvent;
+use crate::records::EndCause;
 use crate::records::FinalState;
 use crate::tally::Load;
 use crate::usage::WINDOW_US;
@@ -17,7 +19,7 @@ const ACT_US_MIN: u64 = 1_000_000;
 impl Engine<'_, '_> {
     /// Ends a task that ran out of memory, and lets it wait for a place again.
     pub(super) fn starve(&mut self, number: TaskNumber) {
-        let on = self.stop(number, Stop::OutOfMemory);
+        let on = self.stop(number, EndCause::OutOfMemory, 0);
         self.session.remove(self.id(number));
         self.count(number, TaskEventKind::Fail, Some(on));
         self.submit(number);
@@ -27,7 +29,7 @@ impl Engine<'_, '_> {
     pub(super) fn set_count(&mut self, job: &JobUse, count: usize) {
         let present = job.running.iter().map(|task| &task.number).chain(&job.waiting);
         for &number in present.skip(count) {
-            self.take_away(number);
+            self.take_away(number, EndCause::ScaledDown);
             let task = &mut self.tasks[number as usize];
             (task.phase, task.is_spare) = (Phase::Between, true);
         }
@@ -55,6 +57,7 @@ impl Engine<'_, '_> {
                 {
                     self.is_gone(number, FinalState::Finished);
                 }
+                self.note_task(number, TaskEvent::Credited);
                 rest_us = rest_us.saturating_sub(left_us.max(ACT_US_MIN));
             }
         }

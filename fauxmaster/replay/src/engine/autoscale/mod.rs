@@ -19,6 +19,7 @@ use traces::history::History;
 
 use super::stretches::Replay;
 use super::{Paused, Stretches, Watch};
+use crate::failure::Failure;
 pub use crate::metrics::collectors::efficiency::{Autoscaled, Efficiency};
 use crate::options::Options;
 use crate::report::{Report, Unbalanced};
@@ -99,6 +100,7 @@ pub fn replay_autoscaled_scenario(
     watch: &mut dyn Watch,
 ) -> Result<Report, Unbalanced> {
     replay_with_baseline(copies, options, &scenario, watch, false, None)
+        .or_else(Failure::into_partial_report)
 }
 
 /// Does the same from the beginning or from a pause. With `pauses` the observer gets these, each with the
@@ -113,7 +115,7 @@ pub fn replay_with_baseline(
     watch: &mut dyn Watch,
     pauses: bool,
     mut paused: Option<Paused>,
-) -> Result<Report, Unbalanced> {
+) -> Result<Report, Failure> {
     let with = |rules| Options { autoscaling: Some(rules), ..options.clone() };
     let options = [options.autoscaling.unwrap_or_default(), Autoscaling::default()].map(with);
     let mut latest = paused.as_mut().and_then(|it| it.baseline.take());

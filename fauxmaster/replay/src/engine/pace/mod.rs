@@ -19,10 +19,11 @@ use serde::{Deserialize, Serialize};
 use traces::history::{History, TaskNumber};
 
 use super::Engine;
-use super::tasks::{Phase, Stop};
+use super::tasks::Phase;
 use crate::due::DueKind;
 use crate::metrics::event::{TaskEvent, Worked};
 use crate::options::AfterEviction;
+use crate::records::EndCause;
 use crate::scenario::Scenario;
 use crate::speeds::classes::Classes;
 
@@ -155,6 +156,8 @@ impl Engine<'_, '_> {
         let left_us = work_us.saturating_sub(ran_us.saturating_add_signed(pace.saved_us));
         let takes_us = (left_us as f64 / pace.rate() + 0.5).min(LEFT_US_MAX) as u64;
         task.progress.saved_us = work_us.cast_signed() - (ran_us + takes_us).cast_signed();
+        let speed = pace.rate();
+        self.note_task(number, TaskEvent::SpeedSet(speed));
     }
 
     fn set_rates(&mut self, number: TaskNumber, rates: [u64; 2], task_counts: [u32; 2]) {
@@ -179,7 +182,7 @@ impl Engine<'_, '_> {
     }
 
     /// Ends a run whose time is in the task's progress already. Returns the running time that an eviction throws away.
-    pub(super) fn end_pace(&mut self, number: TaskNumber, on: MachineId, why: Stop) -> u64 {
+    pub(super) fn end_pace(&mut self, number: TaskNumber, on: MachineId, why: EndCause) -> u64 {
         let loses = why.is_eviction()
             && self.options.after_eviction == AfterEviction::Restart
             && !self.scenario.is_recorded;
@@ -192,7 +195,7 @@ impl Engine<'_, '_> {
         pacing.gangs.extend(self.history.is_gang(job).then_some(job));
         let pace = &mut pacing.paces[number as usize];
         progress.saved_us = pace.saved_us;
-        if why == Stop::Ended {
+        if why.ends_segment() {
             *pace = Pace::default();
         }
         if !loses {
@@ -201,6 +204,7 @@ impl Engine<'_, '_> {
         let [ran_us, work_us, mut lost_us, counted_us] = std::mem::take(&mut pace.unsaved_us);
         if self.scenario.checkpoint_every_us.is_some() {
             progress.ran_us = progress.ran_us.saturating_sub(ran_us);
+            progress.pause_ends_us = progress.pause_ends_us.saturating_sub(ran_us);
             progress.saved_us -= work_us.cast_signed() - ran_us.cast_signed();
         } else if pacing.classes.profile(job).task_counts.is_some() {
             progress.lose();

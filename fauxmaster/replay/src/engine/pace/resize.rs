@@ -10,6 +10,7 @@ use crate::engine::Engine;
 use crate::engine::tasks::Phase;
 use crate::metrics::event::TaskEvent;
 use crate::progress::Progress;
+use crate::records::EndCause;
 use crate::records::FinalState;
 
 impl Engine<'_, '_> {
@@ -52,7 +53,7 @@ impl Engine<'_, '_> {
         all[..old].iter().for_each(|&it| self.count_work(it));
         // What the job would lose by an eviction is counted with the task that stays.
         for &number in all[..old].iter().skip(count as usize) {
-            self.take_away(number);
+            self.take_away(number, EndCause::ScaledDown);
             self.tasks[number as usize].phase = Phase::Between;
             if let Some(pacing) = &mut self.pacing {
                 for at in [2, 3] {
@@ -93,6 +94,7 @@ impl Engine<'_, '_> {
         }
         self.record.begun_count += self.weight(number);
         self.count(number, TaskEventKind::Submit, None);
+        self.note_task(number, TaskEvent::Assigned { machine: on, is_given: false });
         self.count(number, TaskEventKind::Schedule, Some(on));
         self.runs(number, on);
     }

@@ -8,6 +8,7 @@ use scheduler::internal::Lease;
 use crate::draw::Draw;
 use crate::engine::Engine;
 use crate::metrics::event::Event;
+use crate::records::EndCause;
 
 impl Engine<'_, '_> {
     /// Returns when a machine is ready that is asked for now.
@@ -102,7 +103,8 @@ impl Engine<'_, '_> {
         if self.is_up[row] {
             self.watch.rental(self.now_us, MachineId::from_index(row), false, self.history);
         }
-        self.leave(MachineId::from_index(row));
+        let cause = if is_interrupted { EndCause::Interrupted } else { EndCause::Drained };
+        self.leave(MachineId::from_index(row), cause);
         if let Some(lease) = self.record.renting.fleet.leases.remove(&row) {
             self.market.spare[lease.of_type].insert(row);
         }

@@ -146,7 +146,7 @@ impl Engine<'_, '_> {
 
     pub(super) fn tell_autoscaler(&mut self, number: TaskNumber, what: TaskEvent) {
         self.market.waiting.extend(matches!(what, TaskEvent::Submitted).then_some(number));
-        if matches!(what, TaskEvent::Stopped(_) | TaskEvent::KilledWaiting) {
+        if matches!(what, TaskEvent::Stopped { .. } | TaskEvent::KilledWaiting) {
             self.alert_autoscaler(false);
         }
     }

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, HOUR_US, Metric, Scope, TaskEvent, Unit};
-use crate::metrics::event::Stop;
+use crate::records::EndCause;
 use crate::tally::Bands;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -68,12 +68,18 @@ impl Collector for Evictions {
     ];
 
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
-        let Event::Task(band, load, what) = *event else { return };
+        let Event::Task { band, load, what, .. } = *event else { return };
         let counts = &mut self.0[band];
         match what {
-            TaskEvent::Stopped(Stop::Preempted) => counts.preempted += load.count,
-            TaskEvent::Stopped(Stop::MachineLeft) => counts.machine_left += load.count,
-            TaskEvent::Stopped(Stop::OutOfRoom) => counts.out_of_room += load.count,
+            TaskEvent::Stopped { cause, .. } if cause.is_preemption() => {
+                counts.preempted += load.count
+            }
+            TaskEvent::Stopped { cause, .. } if cause.is_loss_of_machine() => {
+                counts.machine_left += load.count
+            }
+            TaskEvent::Stopped { cause: EndCause::OutOfRoom, .. } => {
+                counts.out_of_room += load.count
+            }
             TaskEvent::Moved => counts.moved += load.count,
             TaskEvent::LostWork(us) => {
                 counts.wasted_milli_cpu_us += u128::from(us) * u128::from(load.milli_cpu)

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, Metric, Scope, Source, TaskEvent, Unit, Value, cell};
 use crate::fewest::Probe;
-use crate::metrics::event::Stop;
+use crate::records::EndCause;
 use crate::tally::{Integral, Load};
 
 /// A task is large if the mean machine holds at most so many like it. Our choice.
@@ -81,7 +81,7 @@ impl Collector for Fewest {
     fn hear(&mut self, event: &Event<'_>, clock: Clock) {
         match *event {
             Event::Elapsed(_, state) => self.capacity = state.capacity,
-            Event::Task(_, load, TaskEvent::Waited { since_us, is_over, .. }) => {
+            Event::Task { load, what: TaskEvent::Waited { since_us, is_over, .. }, .. } => {
                 let all = self.capacity;
                 let is_large = |(own, sum): (u64, u64)| {
                     sum > 0 && u128::from(own) * LARGE_ONE_IN * u128::from(all.count) >= sum.into()
@@ -96,9 +96,11 @@ impl Collector for Fewest {
                     self.large_wait_us = wait;
                 }
             }
-            Event::Task(_, load, TaskEvent::Stopped(Stop::Migrated { cost_us })) => {
-                self.moving.add(load, cost_us)
-            }
+            Event::Task {
+                load,
+                what: TaskEvent::Stopped { cause: EndCause::Migrated, pause_us, .. },
+                ..
+            } => self.moving.add(load, pause_us),
             _ => {}
         }
     }

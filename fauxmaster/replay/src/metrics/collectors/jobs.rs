@@ -112,7 +112,7 @@ impl Collector for Jobs {
         {
             self.outcomes.push(job.outcome(key));
             self.timeout_count += u64::from(job.state == Some(FinalState::Timeout));
-        } else if let Event::Task(.., TaskEvent::Closed(task)) = *event {
+        } else if let Event::Task { what: TaskEvent::Closed(task), .. } = *event {
             let is_unfinished = !task.state.has_ended() && task.needed_us.is_some();
             self.unfinished_count += u64::from(is_unfinished);
             let (first_us, last_us) =

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, Metric, Scope, TaskEvent, Unit, cell};
-use crate::metrics::event::Stop;
+use crate::records::EndCause;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Migrations(u64);
@@ -23,7 +23,9 @@ impl Collector for Migrations {
     }];
 
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
-        if let Event::Task(.., TaskEvent::Stopped(Stop::Migrated { .. })) = event {
+        if let Event::Task { what: TaskEvent::Stopped { cause: EndCause::Migrated, .. }, .. } =
+            event
+        {
             self.0 += 1;
         }
     }

@@ -74,7 +74,7 @@ impl Collector for Speed {
 
     #[inline]
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
-        let Event::Task(band, load, what) = event else { return };
+        let Event::Task { band, load, what, .. } = event else { return };
         let (sums, amounts) =
             (&mut self.sums[*band], [load.milli_cpu, load.milli_gpu].map(u128::from));
         match *what {

@@ -6,7 +6,7 @@ use traces::history::ActEnd;
 
 use super::jobs::SLOWDOWN_BOUND_US;
 use super::{Clock, Collector, Collectors, Event, Metric, Scope, TaskEvent, Unit};
-use crate::metrics::event::Stop;
+use crate::records::EndCause;
 use crate::tally::Bands;
 use crate::waits::Waits;
 
@@ -54,16 +54,18 @@ impl Collector for Tasks {
     }];
 
     fn hear(&mut self, event: &Event<'_>, clock: Clock) {
-        let Event::Task(band, load, what) = *event else { return };
+        let Event::Task { band, load, what, .. } = *event else { return };
         let (counts, Clock { now_us, warm_us }) = (&mut self.counts[band], clock);
         match what {
             TaskEvent::Submitted => counts.submitted += load.count,
             TaskEvent::Placed => counts.placed += load.count,
             TaskEvent::KilledWaiting => counts.killed_waiting += load.count,
-            TaskEvent::Stopped(Stop::Killed) => counts.killed_running += load.count,
-            TaskEvent::Stopped(Stop::OutOfMemory) => counts.failed += load.count,
-            TaskEvent::ActEnded(end, work_us) => {
-                let work = u128::from(work_us) * u128::from(load.milli_cpu);
+            TaskEvent::Stopped { cause, .. } if cause.is_kill() => {
+                counts.killed_running += load.count
+            }
+            TaskEvent::Stopped { cause: EndCause::OutOfMemory, .. } => counts.failed += load.count,
+            TaskEvent::SegmentEnded { end, active_us, .. } => {
+                let work = u128::from(active_us) * u128::from(load.milli_cpu);
                 counts.ended_milli_cpu_us += work;
                 counts.finished_milli_cpu_us += if end == Some(ActEnd::Finish) { work } else { 0 };
                 *match end {

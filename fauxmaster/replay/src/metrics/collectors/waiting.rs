@@ -89,11 +89,12 @@ impl Collector for Waiting {
                 self.waited[band].add(tasks.waiting, us);
                 self.initial_waited_us[band] += u128::from(tasks.initial_waiting) * u128::from(us);
             }
-        } else if let Event::Task(
+        } else if let Event::Task {
             band,
             load,
-            TaskEvent::Waited { since_us, is_over, is_initial: true },
-        ) = *event
+            what: TaskEvent::Waited { since_us, is_over, is_initial: true },
+            ..
+        } = *event
         {
             self.initial_left[band] += u64::from(clock.now_us > since_us || !is_over) * load.count;
         }

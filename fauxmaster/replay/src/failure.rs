@@ -1,0 +1,54 @@
+//! Why a replay has no valid result.
+
+use std::fmt;
+
+use crate::report::{Report, Unbalanced};
+
+/// Error: a replay has no valid result.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Failure {
+    /// Tasks were lost or counted twice.
+    Unbalanced(Unbalanced),
+    /// The replay was stopped because it made no progress or broke an invariant.
+    Stopped {
+        /// The cause, for the user.
+        message: String,
+        /// The report up to the stop.
+        report: Box<Report>,
+    },
+}
+
+impl Failure {
+    /// Converts the failure for the functions whose only error is [`Unbalanced`]. A stopped replay gives its report up to the
+    /// stop, with the cause as the first warning.
+    ///
+    /// # Errors
+    /// If tasks were lost or counted twice.
+    pub fn into_partial_report(self) -> Result<Report, Unbalanced> {
+        match self {
+            Self::Unbalanced(error) => Err(error),
+            Self::Stopped { message, mut report } => {
+                report.warnings.insert(0, message);
+                Ok(*report)
+            }
+        }
+    }
+}
+
+impl From<Unbalanced> for Failure {
+    fn from(error: Unbalanced) -> Self {
+        Self::Unbalanced(error)
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unbalanced(error) => error.fmt(f),
+            Self::Stopped { message, .. } => f.write_str(message),
+        }
+    }
+}
+
+impl std::error::Error for Failure {}

@@ -1,0 +1,126 @@
+//! Stops a replay that makes no progress, and names the cause.
+//!
+//! A replay can spin in two ways. Its clock can stand still while events cause each other. Or, in a drain, the clock can run
+//! for ever while evictions throw away all work.
+
+use std::collections::BTreeMap;
+
+use traces::history::{History, TaskNumber};
+
+use crate::records::{EndCause, seconds};
+
+/// The steps that one instant may have, beyond [`STEPS_PER_ITEM`] for each item of the history.
+const STEPS_PER_INSTANT: usize = 100_000;
+const STEPS_PER_ITEM: usize = 20;
+
+/// The evictions that a task may suffer in a drain while no work is kept. Hooks and the spot market are switched off after half
+/// as many, so that their replays still end with a result.
+const FUTILE_EVICTIONS_MAX: u32 = 20_000;
+
+/// The end of an attempt.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stop {
+    pub task: TaskNumber,
+    pub cause: EndCause,
+}
+
+#[derive(Debug)]
+pub(crate) struct Watchdog {
+    step_count_max: usize,
+    /// The steps since the clock last moved, and the last attempt that has ended since then.
+    step_count: usize,
+    last_stop: Option<Stop>,
+    /// For each finite task, its evictions in the drain since any finite task last kept work.
+    futile_evictions: BTreeMap<TaskNumber, u32>,
+    first_futile_eviction_us: u64,
+    /// The eviction that has reached [`FUTILE_EVICTIONS_MAX`].
+    thrashing: Option<Stop>,
+}
+
+impl Watchdog {
+    pub(crate) fn new(history: &History) -> Self {
+        let item_count = history.lives.len()
+            + history.acts.len()
+            + history.outside.len()
+            + history.decisions.len();
+        Self {
+            step_count_max: STEPS_PER_INSTANT + STEPS_PER_ITEM * item_count,
+            step_count: 0,
+            last_stop: None,
+            futile_evictions: BTreeMap::new(),
+            first_futile_eviction_us: 0,
+            thrashing: None,
+        }
+    }
+
+    pub(crate) fn clock_moved(&mut self) {
+        self.step_count = 0;
+        self.last_stop = None;
+    }
+
+    pub(crate) fn attempt_ended(&mut self, stop: Stop) {
+        self.last_stop = Some(stop);
+    }
+
+    /// Notes that an attempt of a finite task has ended after the end of the trace.
+    pub(crate) fn attempt_ended_in_drain(&mut self, stop: Stop, has_kept_work: bool, now_us: u64) {
+        // The work that a migration keeps may still be thrown away by the next eviction.
+        if stop.cause == EndCause::Migrated {
+            return;
+        }
+        if has_kept_work || !stop.cause.is_eviction() {
+            self.futile_evictions.clear();
+            return;
+        }
+
+        if self.futile_evictions.is_empty() {
+            self.first_futile_eviction_us = now_us;
+        }
+        let count = self.futile_evictions.entry(stop.task).or_default();
+        *count += 1;
+        if *count >= FUTILE_EVICTIONS_MAX {
+            self.thrashing = Some(stop);
+        }
+    }
+
+    /// Counts a step of the engine, and returns whether [`Watchdog::diagnose`] should be called.
+    pub(crate) fn count_step(&mut self) -> bool {
+        self.step_count += 1;
+        self.step_count > self.step_count_max || self.thrashing.is_some()
+    }
+
+    /// Returns why the replay makes no progress, or `None` if it still does.
+    ///
+    /// `step` says what the engine did last. `oldest_attempt_us` is the start of the oldest attempt of a finite task.
+    pub(crate) fn diagnose(
+        &mut self,
+        step: &str,
+        oldest_attempt_us: Option<u64>,
+        task_name: impl Fn(TaskNumber) -> String,
+    ) -> Option<String> {
+        if let Some(stop) = self.thrashing.take() {
+            self.futile_evictions.clear();
+            // A task that runs undisturbed will end, which may end the evictions too.
+            if oldest_attempt_us.is_some_and(|start_us| start_us < self.first_futile_eviction_us) {
+                return None;
+            }
+            return Some(format!(
+                "since {} s no task has kept any work, while {FUTILE_EVICTIONS_MAX} attempts of task {} have ended, the last \
+                 as `{}`; shorter checkpoint intervals or cheaper preemptions would keep work, and --until ends a replay",
+                seconds(self.first_futile_eviction_us),
+                task_name(stop.task),
+                stop.cause.name()
+            ));
+        }
+
+        let cause = match self.last_stop {
+            Some(stop) => format!(
+                "attempts end without taking time, last one of task {} as `{}`",
+                task_name(stop.task),
+                stop.cause.name()
+            ),
+            None => format!("{step} is due again and again"),
+        };
+        Some(format!("the clock has stood still for {} steps: {cause}", self.step_count_max))
+    }
+}
