@@ -91,11 +91,14 @@ impl Progress {
         self.ran_in_all_us += us;
     }
 
-    /// Forgets the work in the present act, and returns it.
+    /// Forgets the work in the present act, and returns its running time. A pause that has not passed yet is still to be paid.
     pub fn lose(&mut self) -> u64 {
-        self.saved_us = 0;
+        let lost_us = self.active_us();
+        self.added_us = self.pause_left_us();
         self.pause_ends_us = self.added_us;
-        std::mem::take(&mut self.ran_us)
+        self.ran_us = 0;
+        self.saved_us = 0;
+        lost_us
     }
 
     /// Ends the present act, and returns it.

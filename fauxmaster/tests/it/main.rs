@@ -12,6 +12,7 @@ mod disciplines;
 mod examples;
 #[cfg(feature = "parquet")]
 mod exports;
+mod feature_pairs;
 mod formats;
 mod google;
 mod kube;

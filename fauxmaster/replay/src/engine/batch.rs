@@ -17,9 +17,10 @@ pub(super) fn set_up<'a>(
     (options, scenario): (&Options, &Scenario),
 ) {
     let Queueing { settings, rack, .. } = &scenario.queueing;
-    if history.gangs {
+    if has_processor_tasks(history, scenario) {
         session.lift_pod_limit();
-    } else if !has_discipline(options, scenario) {
+    }
+    if !history.gangs && !has_discipline(options, scenario) {
         return;
     }
     let mut settings = settings.clone();

@@ -281,7 +281,7 @@ impl<'a, 'w> Engine<'a, 'w> {
         if scenario.start == Start::Empty {
             session.shuffle_independently();
         }
-        super::batch::set_up(&mut session, history, (options, scenario));
+        super::batch::set_up(&mut session, original, (options, scenario));
         session.add_stages(super::dispatch::additions(history, options, scenario));
         let mut scenario = scenario.clone();
         scenario.has_master_rules &= !scenario.is_recorded;

@@ -126,7 +126,8 @@ impl Engine<'_, '_> {
             end_us: self.now_us,
             knows_jobs: self.keeps_ledger,
             knows_machines: self.keeps_ledger && self.knows_machines,
-            has_time_limits: super::batch::has_discipline(options, scenario),
+            has_time_limits: scenario.has_master_rules
+                || super::batch::has_discipline(options, scenario),
             has_timer: self.timing_us().is_some(),
             has_speeds: self.pacing.is_some(),
             has_autoscaler: self.has_autoscaler(),

@@ -450,6 +450,10 @@ impl<'a> Engine<'a, '_> {
     fn note_task(&mut self, number: TaskNumber, what: TaskEvent) {
         let Task { band, load, .. } = self.tasks[number as usize];
         self.note(Event::Task { number, band, load, what });
+        if self.meter.is_some() && what.wasted_us() > 0 {
+            let charge = self.options.accounting.charge(self.history.cell.task(self.id(number)));
+            self.note(Event::Wasted { us: what.wasted_us(), charge });
+        }
         if self.has_autoscaler() {
             self.tell_autoscaler(number, what);
         }

@@ -337,14 +337,11 @@ impl Engine<'_, '_> {
         self.session.remove(self.id(number));
         self.frees_room();
         let task = &mut self.tasks[number as usize];
+        let active_us = task.progress.active_us();
         let act = task.progress.end_act(&self.history.lives[number as usize], &self.history.acts);
         self.note_task(
             number,
-            TaskEvent::SegmentEnded {
-                end: Some(act.end),
-                work_us: act.work_us,
-                active_us: act.work_us,
-            },
+            TaskEvent::SegmentEnded { end: Some(act.end), work_us: act.work_us, active_us },
         );
         let kind = match act.end {
             ActEnd::Finish => TaskEventKind::Finish,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cell::{Band, Cell, MachineId};
+use cell::{Band, Cell, MachineId, Resources};
 use scheduler::internal::{JobClass, JobKey, JobUse, Work};
 use traces::history::{ActEnd, TaskNumber};
 
@@ -51,6 +51,8 @@ pub(crate) enum Event<'a> {
     Scheduler(JobClass, Work),
     /// So much time after the warm-up has passed at these rates, and at so many milligrams of CO₂ for a kilowatt-hour.
     Metered(u64, &'a Rates, u64),
+    /// A task with this charge has run for so long in vain: the time was lost work, a pause, or due to a slow machine.
+    Wasted { us: u64, charge: Resources },
     /// A machine was asked for.
     Rented,
     /// A machine on which so many tasks ran was returned, or taken away.
@@ -144,6 +146,19 @@ pub(crate) enum TaskEvent {
     },
     /// It has ended for good or was censored, and was not held back.
     Closed(Closed),
+}
+
+impl TaskEvent {
+    /// Returns the running time that an undisturbed task on its fastest machine type would not have needed.
+    pub(crate) const fn wasted_us(self) -> u64 {
+        if let Self::LostWork(us) = self {
+            us
+        } else if let Self::Worked(worked) = self {
+            worked.ran_us.saturating_sub(worked.best_us)
+        } else {
+            0
+        }
+    }
 }
 
 /// A span of a run after the warm-up, at one speed.

@@ -208,7 +208,7 @@ impl Engine<'_, '_> {
             progress.saved_us -= work_us.cast_signed() - ran_us.cast_signed();
         } else if pacing.classes.profile(job).task_counts.is_some() {
             progress.lose();
-            (progress.added_us, pace.paused_us) = (0, 0);
+            pace.paused_us = 0;
         } else {
             (lost_us, pace.paused_us) = (progress.lose(), 0);
         }

@@ -26,7 +26,7 @@ impl Collector for Cost {
             label: "cost, lower bound",
             unit: Unit::Number,
             negligible: 0.01,
-            definition: "the least price of machine-hours, in any fractions and numbers, that have the core-, memory- and GPU-hours charged to running tasks beyond those of machines without a price",
+            definition: "the least price of machine-hours, in any fractions and numbers, that have the core-, memory- and GPU-hours charged to running tasks beyond those of machines without a price; lost work is left out, and with speeds work counts as on its fastest type",
             scope: Scope::Cell,
             compute: |of| cell(Some(lower_bound(of))),
         },
@@ -41,6 +41,11 @@ impl Collector for Cost {
         if let Event::Metered(us, rates, _) = *event {
             self.price_us += rates.price * i128::from(us);
             (0..3).for_each(|at| self.paid_for_us[at] += rates.paid_for[at] * i128::from(us));
+        } else if let Event::Wasted { us, charge } = *event {
+            let amounts = [charge.cpu.0, charge.ram.0, charge.gpu.total().0];
+            for (paid_for_us, amount) in self.paid_for_us.iter_mut().zip(amounts) {
+                *paid_for_us -= i128::from(amount) * i128::from(us);
+            }
         }
     }
 }
