@@ -78,7 +78,10 @@ pub mod internal {
     };
     pub use crate::migration::{Clearing, MoveLimits};
     pub use crate::policy::{Abilities, Additions, System};
-    pub use crate::provision::{Decision, Fleet, Lease, MachineType, Order, Situation};
+    pub use crate::provision::{
+        Binding, Decision, Fleet, Lease, MachineType, Market, Outlook, Proposal, ReturnCause,
+        Situation, WaitingTask,
+    };
     pub use crate::session::{Improve, Saved, SavedSearch};
     pub use crate::stage::{Renamed, TaskNumber};
     pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};

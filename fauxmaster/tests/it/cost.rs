@@ -248,3 +248,50 @@ fn bad_terms_and_options_without_their_machines_are_refused() {
         assert!(output.status.code() == Some(2) && error.contains(said), "{said}: {error}");
     }
 }
+
+const KUBERNETES_STYLES: [&str; 2] = ["cluster-autoscaler-style", "karpenter-style"];
+
+#[test]
+fn autoscalers_rent_enough_nodes_for_the_pod_limit() {
+    let site = site("");
+    site.write("jobs.csv", ["id,submit,duration,cpus,tasks", "a,0,500,0.01,111"]);
+    for style in KUBERNETES_STYLES {
+        for (policy, count) in [("kube-default", 2.0), ("best-fit", 1.0)] {
+            let report = site
+                .replay(&format!("--catalogue types.csv --autoscaler {style} --policy {policy}"));
+            assert_near(&report["metrics"]["machines_rented"]["value"], count, 0.0);
+        }
+    }
+}
+
+#[test]
+fn a_gang_that_requires_one_rack_gets_its_machines_there() {
+    let site = Site::new("jobs:@/machines.csv,@/jobs.csv");
+    site.write(
+        "machines.csv",
+        ["name,count,cpu,rack,max,price", "x,0,2,east,2,1", "y,0,2,west,3,5"],
+    );
+    site.write("jobs.csv", ["id,submit,duration,cpus,nodes", "a,0,50,6,3"]);
+    for autoscaler in KUBERNETES_STYLES.into_iter().chain(["per-task"]) {
+        site.replay(&format!("--autoscaler {autoscaler} --gang-rack required --tasks out.csv"));
+        assert_eq!(site.column("out.csv", "machine").matches("y-").count(), 3, "{autoscaler}");
+    }
+}
+
+#[test]
+fn an_initial_machine_stays_until_the_policy_has_tried_the_waiting_tasks() {
+    let site = site("a,0,100,2");
+    let options = "--cluster 1:cpu=2,max=3,boot=1m --autoscaler";
+    check(&site, &format!("{options} wait-then-rent --rent-after 10m"), "100", &[]);
+    check(&site, &format!("{options} per-task --decision-time job=5s,task=0s"), "105", &[]);
+}
+
+#[test]
+fn parallel_schedulers_keep_a_job_while_its_machine_boots() {
+    for style in KUBERNETES_STYLES {
+        let options =
+            format!("--cluster 0:cpu=2,max=1,boot=30m --schedulers 2 --autoscaler {style}");
+        let report = site("a,0,100,2").replay(&options);
+        assert_near(&report["metrics"]["wait_s"]["max"], 1806.0, 0.004);
+    }
+}

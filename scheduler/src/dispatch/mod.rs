@@ -119,6 +119,9 @@ pub(crate) trait Dispatch: Debug {
     /// Is told of every start of a task.
     fn started(&mut self, _row: usize) {}
 
+    /// Is told that a rented machine will be ready at a time.
+    fn expect_machine(&mut self, _ready_us: u64) {}
+
     /// Returns the number of tasks that the stage `Admit` holds back here.
     fn unadmitted_count(&self) -> usize {
         0

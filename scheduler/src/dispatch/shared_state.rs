@@ -30,6 +30,7 @@ const ARRIVAL_GAP_US: u64 = 1000;
 const RETRY_AFTER_US: u64 = 1_000_000;
 
 /// A job is abandoned after so many attempts, or after so many in a row that found no room.
+/// An attempt that finds no room while a rented machine boots does not count.
 const ATTEMPTS_MAX: u32 = 1000;
 const FRUITLESS_MAX: u32 = 100;
 
@@ -78,6 +79,9 @@ pub struct SavedShared {
     last_start: Vec<u64>,
     /// The earliest time at which any of this has to be looked at.
     next_at: Option<u64>,
+    /// When the last of the rented machines has booted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    boots_until_us: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -210,6 +214,10 @@ impl Dispatch for SharedState {
     fn started(&mut self, row: usize) {
         self.start_count += 1;
         self.state.last_start[row] = self.start_count;
+    }
+
+    fn expect_machine(&mut self, ready_us: u64) {
+        self.state.boots_until_us = self.state.boots_until_us.max(Some(ready_us));
     }
 
     fn unadmitted_count(&self) -> usize {
@@ -399,7 +407,7 @@ impl SharedState {
         done: &mut Vec<Dispatched>,
     ) {
         done.push(attempt.busy(at.now_us));
-        let Attempt { mut request, claims, snapshot, .. } = attempt;
+        let Attempt { mut request, claims, snapshot, began_us, .. } = attempt;
         let Schedulers { is_coarse, is_all_or_nothing, has_gangs, .. } = self.settings;
         // The owner has not heard yet of what the schedulers commit in this instant.
         let waiting = |cell: &dyn Planner<'_>, number| {
@@ -422,8 +430,13 @@ impl SharedState {
             done.push(Dispatched::Placed(number, row));
         }
         request.tasks.retain(|&number| waiting(cell, number).is_some());
-        request.attempt_count += 1;
-        request.fruitless_count = if claims.is_empty() { request.fruitless_count + 1 } else { 0 };
+        let is_booting = self.state.boots_until_us.is_some_and(|ready_us| began_us <= ready_us);
+        // The first attempt always counts, because it ends the job's wait for a scheduler.
+        if !(is_booting && claims.is_empty()) || request.attempt_count == 0 {
+            request.attempt_count += 1;
+            request.fruitless_count =
+                if claims.is_empty() { request.fruitless_count + 1 } else { 0 };
+        }
         let gives_up =
             request.attempt_count >= ATTEMPTS_MAX || request.fruitless_count >= FRUITLESS_MAX;
         let (has_claims, is_abandoned) =

@@ -8,7 +8,7 @@ use cell::TaskId;
 use super::{Model, World};
 use crate::kube::external::{Changes, Decision, External};
 use crate::kube::{Outcome, PodIndex, fit, node_unschedulable};
-use crate::stage::{Place, Plan, Queue, QueueOrder, SavedPlace, Settings, Step};
+use crate::stage::{Filters, Place, Plan, Queue, QueueOrder, SavedPlace, Settings, Step};
 use crate::state::snapshot::Snapshot;
 
 /// An external scheduler with the cluster that it is told of.
@@ -132,6 +132,10 @@ impl<'c> Place<'c> for Driver<'c> {
         }
         let pending = self.waiting.iter().map(|&pod| self.world.task_of[pod]).collect();
         Plan { assignments, pending, is_complete: true, end: self.world.snapshot }
+    }
+
+    fn filters(&self) -> &dyn Filters {
+        &self.world
     }
 
     fn snapshot(&self) -> &Snapshot<'c> {

@@ -4,10 +4,12 @@
 //! - `translation`: machines, tasks and rules as nodes, pods and rules.
 //! - `standing`: the stage itself, which stays while the cluster changes. `saved` takes it over a pause.
 //! - `extender`: hooks that choose among feasible nodes, and among victims.
+//! - `filters`: what a cluster autoscaler has to know about the filters.
 //! - `driver`: the stage of an external scheduler, such as the real binary.
 
 pub(crate) mod driver;
 pub(crate) mod extender;
+mod filters;
 mod saved;
 pub(crate) mod standing;
 mod translation;

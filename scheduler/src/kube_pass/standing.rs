@@ -11,7 +11,7 @@ use crate::kube::cluster::{PodIndex, PodState};
 use crate::kube::queue::Event;
 use crate::speed::Speed;
 use crate::stage::{
-    Assignment, Place, Plan, Queue, QueueOrder, Renamed, SavedPlace, Settings, Step,
+    Assignment, Filters, Place, Plan, Queue, QueueOrder, Renamed, SavedPlace, Settings, Step,
 };
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -113,6 +113,10 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
 
     fn lift_pod_limit(&mut self) {
         self.world.scheduler.lift_pod_limit();
+    }
+
+    fn filters(&self) -> &dyn Filters {
+        &self.world
     }
 
     fn snapshot(&self) -> &Snapshot<'c> {

@@ -3,154 +3,148 @@
 //!
 //! Source: its defaults, with `WhenEmptyOrUnderutilized` and `consolidateAfter: 0s`.
 
-use super::trial::{Bin, Need, Trial};
-use super::{Decision, Fleet, Order, SCAN_US, SECOND_US, Situation};
+use super::fit::Fit;
+use super::trial::{Drain, Trial};
+use super::{Decision, Fleet, Proposal, ReturnCause, SCAN_US, SECOND_US, Situation};
 
-/// A batch ends so long after its last task, or after its first.
-const BATCH_US: [u64; 2] = [SECOND_US, 10 * SECOND_US];
+/// `batch-idle-duration`: a batch ends this long after its last task.
+const BATCH_IDLE_US: u64 = SECOND_US;
+/// `batch-max-duration`: a batch ends at most this long after its first task.
+const BATCH_MAX_US: u64 = 10 * SECOND_US;
 /// The disruption budget is one in so many machines, rounded up.
 const BUDGET_ONE_IN: usize = 10;
-/// Most machines that are replaced together.
+/// The maximum number of machines that are replaced together.
 const GROUP_MAX: usize = 100;
 /// Karpenter waits for so long before a consolidation, to validate it. Here the pause follows it, and a machine's start.
 const PAUSE_US: u64 = 15 * SECOND_US;
 
-/// A machine that is to come, as each type that holds its tasks, the cheapest first.
-struct Claim(Vec<(usize, Bin)>);
-
-impl Claim {
-    fn new(cell: &Situation<'_>, is_allowed: impl Fn(usize) -> bool) -> Self {
-        Self(
-            (0..cell.types.len())
-                .filter(|&it| is_allowed(it))
-                .map(|it| (it, Bin::of_type(cell, it)))
-                .collect(),
-        )
+pub(super) fn decide(
+    fit: Fit<'_>,
+    situation: &Situation<'_>,
+    fleet: &mut Fleet,
+    decision: &mut Decision,
+) {
+    let now_us = situation.now_us;
+    let scan_us = now_us.max(fleet.pauses_until_us).next_multiple_of(SCAN_US);
+    let batch_us = batch_ends_us(situation, fleet);
+    let rents = batch_us.map_or(now_us.is_multiple_of(SCAN_US), |ends_us| ends_us <= now_us);
+    for at_us in batch_us.into_iter().chain([scan_us]).filter(|&at_us| at_us > now_us) {
+        decision.wake_at(at_us);
     }
-
-    fn take(&mut self, cell: &Situation<'_>, need: &Need) -> bool {
-        let fits = self.0.iter().rev().any(|it| it.1.fit(cell.snapshot, need).is_some());
-        if fits {
-            self.0.retain_mut(|it| it.1.take(cell.snapshot, need));
-        }
-        fits
-    }
-}
-
-pub(super) fn decide(cell: &Situation<'_>, fleet: &mut Fleet, decision: &mut Decision) {
-    let scan_us = cell.now_us.max(fleet.pauses_until_us).next_multiple_of(SCAN_US);
-    let fresh = || cell.waiting.iter().map(|it| it.1).filter(|&it| it >= fleet.batch_from_us);
-    let batch_us = fresh()
-        .max()
-        .zip(fresh().min())
-        .map(|(last, first)| (last + BATCH_US[0]).min(first + BATCH_US[1]));
-    let rents = batch_us.map_or(cell.now_us.is_multiple_of(SCAN_US), |it| it <= cell.now_us);
-    [batch_us, Some(scan_us)]
-        .into_iter()
-        .flatten()
-        .filter(|&it| it > cell.now_us)
-        .for_each(|it| decision.wake_at(it));
-    if !rents && scan_us > cell.now_us {
+    if !rents && scan_us > now_us {
         return;
     }
-    let mut trial = Trial::of(cell, fleet);
+
+    let mut trial = Trial::new(fit, situation, fleet);
     if rents {
-        fleet.batch_from_us = cell.now_us + u64::from(batch_us.is_some());
-        rent(cell, fleet, &trial.unplaced, decision);
+        fleet.batch_from_us = now_us + u64::from(batch_us.is_some());
+        rent(fleet, &mut trial, decision);
     }
-    if scan_us == cell.now_us
-        && decision.orders.is_empty()
-        && let Some(order) = consolidate(cell, fleet, &mut trial, decision)
+    if scan_us == now_us
+        && decision.proposals.is_empty()
+        && trial.rows_for_gangs.is_empty()
+        && let Some(proposal) = consolidate(situation, fleet, &mut trial, decision)
     {
-        decision.orders.push(order);
-        fleet.pauses_until_us = cell.now_us + PAUSE_US;
+        decision.proposals.push(proposal);
+        fleet.pauses_until_us = now_us + PAUSE_US;
     }
-    if !decision.orders.is_empty() {
-        decision.wake_at((cell.now_us + 1).next_multiple_of(SCAN_US));
+    if !decision.proposals.is_empty() {
+        decision.wake_at((now_us + 1).next_multiple_of(SCAN_US));
     }
 }
 
-fn rent(cell: &Situation<'_>, fleet: &mut Fleet, needs: &[Need], decision: &mut Decision) {
-    let mut spare_counts: Vec<usize> = cell.types.iter().map(|it| it.spare_count).collect();
-    // To fill one machine after the other is first fit too.
-    let mut needs = needs.to_vec();
-    while !needs.is_empty() {
-        let (mut claim, count) = (Claim::new(cell, |it| spare_counts[it] > 0), needs.len());
-        if let Some(&(of_type, _)) = Claim::new(cell, |it| spare_counts[it] == 0)
-            .0
-            .iter()
-            .find(|it| it.1.fit(cell.snapshot, &needs[0]).is_some())
-        {
-            fleet.note_exhausted(cell, of_type);
+/// Returns the end of the open batch; `None` if no task has begun to wait since the last batch.
+fn batch_ends_us(situation: &Situation<'_>, fleet: &Fleet) -> Option<u64> {
+    let arrivals = || {
+        let all = situation.tried().map(|waiting| waiting.since_us);
+        all.filter(|&since_us| since_us >= fleet.batch_from_us)
+    };
+    Some((arrivals().max()? + BATCH_IDLE_US).min(arrivals().min()? + BATCH_MAX_US))
+}
+
+/// Rents machines for the unplaced tasks. To fill one machine after the other is first fit too.
+fn rent(fleet: &mut Fleet, trial: &mut Trial<'_>, decision: &mut Decision) {
+    let Trial { fit, stock, unplaced, rows_for_gangs, .. } = trial;
+    decision.proposals.extend(rows_for_gangs.drain(..).map(|row| Proposal::Rent { row }));
+    let types = stock.market.types();
+    while let Some(largest) = unplaced.first() {
+        let exhausted = (0..types.len()).find(|&of_type| {
+            stock.next_row(of_type).is_none() && fit.type_holds(&types[of_type], largest)
+        });
+        if let Some(of_type) = exhausted {
+            fleet.note_exhausted(&types[of_type]);
         }
-        needs.retain(|it| !claim.take(cell, it));
-        if needs.len() == count {
-            return;
-        }
-        spare_counts[claim.0[0].0] -= 1;
-        decision.orders.push(Order::Rent(claim.0[0].0));
+        let Some(machine) = fit.fill_new(stock, 0..types.len(), unplaced) else { return };
+        decision.proposals.push(Proposal::Rent { row: machine.bin.row });
     }
 }
 
 fn consolidate(
-    cell: &Situation<'_>,
+    situation: &Situation<'_>,
     fleet: &Fleet,
     trial: &mut Trial<'_>,
     decision: &mut Decision,
-) -> Option<Order> {
-    let ready = || fleet.leases.iter().filter(|it| it.1.ready_us <= cell.now_us);
-    let leaving_count = ready().filter(|it| it.1.leaves_us.is_some()).count();
-    let budget =
-        ready().count().div_ceil(BUDGET_ONE_IN).checked_sub(leaving_count).filter(|&it| it > 0)?;
+) -> Option<Proposal> {
+    let snapshot = trial.fit.snapshot;
+    let ready = || fleet.leases.iter().filter(|(_, lease)| lease.ready_us <= situation.now_us);
+    let leaving_count = ready().filter(|(_, lease)| lease.leaves_us.is_some()).count();
+    let budget = ready().count().div_ceil(BUDGET_ONE_IN).saturating_sub(leaving_count);
+    if budget == 0 {
+        return None;
+    }
+
     let mut rows = Vec::new();
-    for (&row, lease) in ready().filter(|it| it.1.leaves_us.is_none() && !trial.needs(*it.0)) {
-        match lease.ready_us + PAUSE_US {
-            from_us if from_us > cell.now_us => decision.wake_at(from_us),
-            _ => rows.push(row),
+    for (&row, lease) in ready() {
+        if lease.leaves_us.is_none() && !trial.needs(row) {
+            match lease.ready_us + PAUSE_US {
+                from_us if from_us > situation.now_us => decision.wake_at(from_us),
+                _ => rows.push(row),
+            }
         }
     }
-    rows.sort_by_key(|&row| cell.snapshot.tasks_on(row).len());
-    if let count @ 1.. = rows.partition_point(|&row| cell.snapshot.tasks_on(row).is_empty()) {
-        return Some(Order::Return(rows[..count.min(budget)].to_vec(), None));
+    rows.sort_by_key(|&row| snapshot.tasks_on(row).len());
+    if let count @ 1.. = rows.partition_point(|&row| snapshot.tasks_on(row).is_empty()) {
+        rows.truncate(count.min(budget));
+        return Some(Proposal::Return { rows, cause: ReturnCause::Empty });
     }
-    let group: Vec<usize> = rows
-        .iter()
-        .copied()
-        .filter(|&row| (cell.may_drain)(&[row]))
-        .take(budget.min(GROUP_MAX))
-        .collect();
-    let (mut least, mut most, mut best) = (2, group.len(), None);
-    while least <= most {
-        let count = least.midpoint(most);
-        match replace(cell, fleet, trial, &group[..count]) {
-            Some(order) => (least, best) = (count + 1, Some(order)),
-            None => most = count - 1,
+
+    let drainable = rows.iter().copied().filter(|&row| (situation.may_drain)(&[row]));
+    let group: Vec<usize> = drainable.take(budget.min(GROUP_MAX)).collect();
+    let mut counts = 2..=group.len();
+    let mut best = None;
+    while !counts.is_empty() {
+        let count = usize::midpoint(*counts.start(), *counts.end());
+        match replace(situation, fleet, trial, &group[..count]) {
+            Some(proposal) => {
+                best = Some(proposal);
+                counts = count + 1..=*counts.end();
+            }
+            None => counts = *counts.start()..=count - 1,
         }
     }
-    best.or_else(|| rows.iter().find_map(|&row| replace(cell, fleet, trial, &[row])))
+    best.or_else(|| rows.iter().find_map(|&row| replace(situation, fleet, trial, &[row])))
 }
 
-/// Spot machines are not replaced by spot machines, as by default.
+/// Proposes to replace some machines by at most one cheaper machine. Spot machines are not replaced by spot machines.
 fn replace(
-    cell: &Situation<'_>,
+    situation: &Situation<'_>,
     fleet: &Fleet,
     trial: &mut Trial<'_>,
     rows: &[usize],
-) -> Option<Order> {
-    let old = || rows.iter().map(|row| fleet.leases[row].of_type);
-    let price = old().map(|it| cell.types[it].price).sum::<f64>() * (1.0 - 1e-9);
-    let is_spot = old().all(|it| cell.types[it].is_spot);
-    let is_allowed = |at: usize| {
-        cell.types[at].price < price
-            && cell.types[at].spare_count > 0
-            && !(is_spot && cell.types[at].is_spot)
+) -> Option<Proposal> {
+    let types = situation.market.types();
+    let old_types = || rows.iter().map(|row| fleet.leases[row].of_type);
+    let price = old_types().map(|old| types[old].price).sum::<f64>() * (1.0 - 1e-9);
+    let are_spot = old_types().all(|old| types[old].is_spot);
+    let cheaper = 0..types.partition_point(|machine_type| machine_type.price < price);
+    let allowed = cheaper.filter(|&new| !(are_spot && types[new].is_spot));
+    let proposal = match trial.simulate_drain(rows, allowed) {
+        Drain::Fits => Proposal::Return { rows: rows.to_vec(), cause: ReturnCause::Underused },
+        // Rather than a new machine of the same type, the old one stays.
+        Drain::Needs(new) if old_types().all(|old| old != new.of_type) => {
+            Proposal::Replace { rows: rows.to_vec(), new_row: new.bin.row }
+        }
+        Drain::Needs(_) | Drain::Impossible => return None,
     };
-    let mut claim = None;
-    let fits = trial.drain(rows, rows, false, |it| {
-        claim.get_or_insert_with(|| Claim::new(cell, is_allowed)).take(cell, it)
-    });
-    let new = claim.and_then(|it| Some(it.0.first()?.0));
-    // Rather than a new machine of the same type, the old one stays.
-    (fits && old().all(|it| Some(it) != new) && (cell.may_drain)(rows))
-        .then(|| Order::Return(rows.to_vec(), new))
+    (situation.may_drain)(rows).then_some(proposal)
 }

@@ -1,60 +1,168 @@
-//! A task that has waited for its limit gets the cheapest machine that holds it, which is returned when it ends.
+//! A task that has waited for its limit gets the cheapest machine that holds it. The machine is returned when the task ends.
 //!
-//! Sources: Eva (EuroSys '25) for one machine a task; Starburst (ATC '24) for the limits.
+//! Sources: Eva (EuroSys '25) for one machine per task; Starburst (ATC '24) for the limits.
 
-use super::trial::{Bin, Need};
-use super::{Decision, Fleet, Order, Situation};
+use cell::Cell;
 
-pub(super) fn decide(
-    cell: &Situation<'_>,
+use super::fit::Fit;
+use super::outlook::fits_shared_machines;
+use super::racks::Site;
+use super::stock::Stock;
+use super::{
+    Binding, Decision, Fleet, MachineType, Proposal, ReturnCause, Situation, WaitingTask,
+    requires_one_rack,
+};
+
+/// How long a gang or a single task waits before machines are rented for it: the sum of three parts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct WaitLimit {
+    base_us: u64,
+    per_core_us: u64,
+    per_gpu_us: u64,
+}
+
+impl From<[u64; 3]> for WaitLimit {
+    fn from([base_us, per_core_us, per_gpu_us]: [u64; 3]) -> Self {
+        Self { base_us, per_core_us, per_gpu_us }
+    }
+}
+
+impl WaitLimit {
+    /// Returns the time at which a group has waited long enough.
+    fn ends_us(self, cell: &Cell, group: &[WaitingTask]) -> u64 {
+        let by_size = group.iter().map(|waiting| {
+            let limit = cell.task(waiting.task).limit;
+            self.per_core_us.saturating_mul(limit.cpu.0) / 1000
+                + self.per_gpu_us.saturating_mul(limit.gpu.total().0) / 1000
+        });
+        by_size.fold(group[0].since_us.saturating_add(self.base_us), u64::saturating_add)
+    }
+}
+
+/// A machine for each task of a group, and the plan after renting them.
+pub(super) struct Choice<'a> {
+    bindings: Vec<Binding>,
+    price: f64,
+    fit: Fit<'a>,
+    stock: Stock<'a>,
+}
+
+pub(super) fn decide<'a>(
+    mut fit: Fit<'a>,
+    situation: &Situation<'a>,
     fleet: &mut Fleet,
-    [once_us, core_us, gpu_us]: [u64; 3],
+    limit: WaitLimit,
     decision: &mut Decision,
 ) {
-    let Situation { snapshot, now_us, .. } = *cell;
-    let mut spare_counts: Vec<usize> = cell.types.iter().map(|it| it.spare_count).collect();
-    for (row, lease) in cell.vacant.iter().map(|row| (*row, &fleet.leases[row])) {
-        // One of the first machines stays for a task that it holds.
-        let bin = Bin::of_type(cell, lease.of_type);
-        if lease.is_dedicated
-            || cell.waiting.iter().all(|it| bin.fit(snapshot, &Need::of(snapshot, it.0)).is_none())
+    fit.count_running(situation.waiting);
+    for binding in situation.bound {
+        fit.count_planned(binding.task.job, binding.row);
+    }
+    let mut stock = Stock::now(situation.market, situation.now_us);
+
+    // A machine that the replay began with stays for any waiting task that it holds.
+    let mut kept = Vec::new();
+    for &row in situation.vacant {
+        let bin = fit.empty_bin(row);
+        let holds = |waiting: &WaitingTask| fit.holds(&bin, &fit.need(waiting.task));
+        if !fleet.leases[&row].is_dedicated && situation.waiting.iter().any(holds) {
+            kept.push(row);
+        } else {
+            stock.give_back(row);
+            decision
+                .proposals
+                .push(Proposal::Return { rows: vec![row], cause: ReturnCause::Empty });
+        }
+    }
+
+    for group in due_groups(fit.snapshot.cell, situation, limit, decision) {
+        let mut choice = choose(&fit, &stock, group, &mut |wanted| fleet.note_exhausted(wanted));
+        // The kept machines count against `max`, so they could block a gang for ever that is too large for them.
+        if choice.is_none()
+            && group.len() > 1
+            && !kept.is_empty()
+            && !fits_shared_machines(&fit, situation.market, fleet, group)
         {
-            decision.orders.push(Order::Return(vec![row], None));
-            spare_counts[lease.of_type] += 1;
-        }
-    }
-    let mut due = Vec::new();
-    for job in cell.waiting.chunk_by(|a, b| a.2 && a.0.job == b.0.job) {
-        let limits = job.iter().map(|it| snapshot.cell.task(it.0).limit);
-        let waits_us = limits.map(|it| {
-            core_us.saturating_mul(it.cpu.0) / 1000 + gpu_us.saturating_mul(it.gpu.total().0) / 1000
-        });
-        match waits_us.fold(job[0].1 + once_us, u64::saturating_add) {
-            due_us if due_us > now_us => decision.wake_at(due_us),
-            due_us => due.push((due_us, job)),
-        }
-    }
-    due.sort_by_key(|it| it.0);
-    let bins: Vec<Bin> = (0..cell.types.len())
-        .take_while(|_| !due.is_empty())
-        .map(|it| Bin::of_type(cell, it))
-        .collect();
-    for (_, job) in due {
-        let mut chosen = Vec::new();
-        for &(task, ..) in job {
-            let need = Need::of(snapshot, task);
-            for of_type in (0..bins.len()).filter(|&it| bins[it].fit(snapshot, &need).is_some()) {
-                if spare_counts[of_type] > 0 {
-                    spare_counts[of_type] -= 1;
-                    chosen.push((task, of_type));
-                    break;
-                }
-                fleet.note_exhausted(cell, of_type);
+            let mut larger_stock = stock.clone();
+            for &row in &kept {
+                larger_stock.give_back(row);
+            }
+            choice = choose(&fit, &larger_stock, group, &mut |_| {});
+            if choice.is_some() {
+                let rows = std::mem::take(&mut kept);
+                decision.proposals.push(Proposal::Return { rows, cause: ReturnCause::Empty });
             }
         }
-        match chosen.len() == job.len() {
-            true => decision.orders.push(Order::Dedicate(chosen)),
-            false => chosen.iter().for_each(|it| spare_counts[it.1] += 1),
+        if let Some(choice) = choice {
+            fit = choice.fit;
+            stock = choice.stock;
+            decision.proposals.push(Proposal::Dedicate(choice.bindings));
         }
     }
+}
+
+/// Returns the groups that have waited long enough, in the order in which their waits ended. Asks for a call for the others.
+fn due_groups<'a>(
+    cell: &Cell,
+    situation: &Situation<'a>,
+    limit: WaitLimit,
+    decision: &mut Decision,
+) -> Vec<&'a [WaitingTask]> {
+    let mut due = Vec::new();
+    for group in WaitingTask::groups(situation.waiting) {
+        if group.iter().all(|waiting| waiting.is_tried) {
+            match limit.ends_us(cell, group) {
+                ends_us if ends_us > situation.now_us => decision.wake_at(ends_us),
+                ends_us => due.push((ends_us, group)),
+            }
+        }
+    }
+    due.sort_by_key(|&(ends_us, _)| ends_us);
+    due.into_iter().map(|(_, group)| group).collect()
+}
+
+/// Chooses the cheapest machines for all tasks of a group. Calls `exhausted` for each type that it wanted in vain.
+pub(super) fn choose<'a>(
+    fit: &Fit<'a>,
+    stock: &Stock<'a>,
+    group: &[WaitingTask],
+    exhausted: &mut dyn FnMut(&MachineType),
+) -> Option<Choice<'a>> {
+    if !requires_one_rack(group) {
+        return choose_among(0..stock.market.types().len(), fit, stock, group, exhausted);
+    }
+    Site::racks(fit, &[], stock.market)
+        .iter()
+        .filter(|rack| !rack.is_single_machine)
+        .filter_map(|rack| choose_among(rack.types.iter().copied(), fit, stock, group, exhausted))
+        .min_by(|a, b| a.price.total_cmp(&b.price))
+}
+
+/// Gives each task of a group a machine of the first of `types` that holds it and is in stock.
+fn choose_among<'a>(
+    types: impl Iterator<Item = usize> + Clone,
+    fit: &Fit<'a>,
+    stock: &Stock<'a>,
+    group: &[WaitingTask],
+    exhausted: &mut dyn FnMut(&MachineType),
+) -> Option<Choice<'a>> {
+    let all_types = stock.market.types();
+    let mut choice =
+        Choice { bindings: Vec::new(), price: 0.0, fit: fit.clone(), stock: stock.clone() };
+    for &WaitingTask { task, .. } in group {
+        let need = fit.need(task);
+        let (of_type, row) = types.clone().find_map(|of_type| {
+            let Some(row) = choice.stock.next_row(of_type) else {
+                if choice.fit.type_holds(&all_types[of_type], &need) {
+                    exhausted(&all_types[of_type]);
+                }
+                return None;
+            };
+            choice.fit.place(&mut fit.empty_bin(row), &need).then_some((of_type, row))
+        })?;
+        choice.stock.take(of_type);
+        choice.price += all_types[of_type].price;
+        choice.bindings.push(Binding { task, row });
+    }
+    Some(choice)
 }

@@ -1,24 +1,41 @@
-//! The cluster autoscaler: the stage that asks for machines and returns them.
+//! The cluster autoscaler: the stage that rents machines and returns them.
 //!
-//! In: the snapshot, the tasks that a pass has left waiting, and the [`Fleet`]. Out: [`Order`]s, which the owner of the cell
-//! checks and carries out. As in Kubernetes, the stage plans by first fit in a `trial` of its own, and the policy then places
-//! the tasks as it likes. `dedicated`, `node_groups` and `consolidating` are the autoscalers.
+//! The owner of the cell describes a [`Situation`] to its session, and gets [`Proposal`]s to check and carry out.
+//! As in Kubernetes, an autoscaler plans by first fit under the policy's filters. The policy then places the tasks as it likes.
+//!
+//! - `market`: the machines for rent. `stock`: what is left of them during one decision. `fleet`: the rented machines.
+//! - `fit`: whether a task fits on a planned machine. `trial`: first fit on all machines. `racks`: gangs that require one rack.
+//! - `dedicated`, `node_groups`, `consolidating`: the autoscalers.
+//! - `outlook`: whether a task could ever start.
 
 mod consolidating;
 mod dedicated;
+mod fit;
+mod fleet;
+mod market;
 mod node_groups;
+mod outlook;
+mod racks;
+mod stock;
+#[cfg(test)]
+mod tests;
 mod trial;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cell::TaskId;
-use serde::{Deserialize, Serialize};
+use cell::queue::Rack;
 
-use crate::state::snapshot::Snapshot;
+use self::dedicated::WaitLimit;
+pub(crate) use self::fit::Fit;
+pub use self::fleet::{Fleet, Lease};
+pub use self::market::{MachineType, Market};
+pub use self::outlook::Outlook;
+use crate::queue::Gang;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// The time between two looks at the cell, in both of Kubernetes' autoscalers.
+/// The time between two scans of the cell, in both of Kubernetes' autoscalers.
 const SCAN_US: u64 = 10 * SECOND_US;
 
 /// A built-in cluster autoscaler.
@@ -34,103 +51,122 @@ pub enum ClusterAutoscaler {
     Consolidating,
 }
 
-/// Machines for rent that differ only in their names.
-#[derive(Clone, Debug)]
-pub struct MachineType {
-    /// The row of one.
+/// A task that waits for the policy to place it.
+#[derive(Clone, Copy, Debug)]
+pub struct WaitingTask {
+    /// The task.
+    pub task: TaskId,
+    /// The beginning of its wait.
+    pub since_us: u64,
+    /// The rules of its gang, if its job is one.
+    pub gang: Option<Gang>,
+    /// Whether the policy has had a chance to place the task. No machine is rented for it before that.
+    pub is_tried: bool,
+}
+
+/// A task and the machine that is rented for it alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Binding {
+    /// The task.
+    pub task: TaskId,
+    /// The row of the machine.
     pub row: usize,
-    /// The price of an hour; without any prices, the size stands for it.
-    pub price: f64,
-    /// Whether they can be taken away.
-    pub is_spot: bool,
-    /// How many more can be had now.
-    pub spare_count: usize,
 }
 
-/// A machine that is paid for.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Lease {
-    /// A position in [`Situation::types`].
-    pub of_type: usize,
-    /// Its position among all that were asked for.
-    pub turn: u64,
-    /// The end of its boot.
-    pub ready_us: u64,
-    /// Whether it is for one task, and closed to the policy.
-    pub is_dedicated: bool,
-    /// When it is drained, if it is closed and waits for its replacement.
-    pub leaves_us: Option<u64>,
-    /// When it is taken away.
-    pub ends_us: Option<u64>,
-    /// Since when the autoscaler could have done without it.
-    pub unneeded_us: Option<u64>,
-    /// The time before which the autoscaler does not try to.
-    pub retry_us: u64,
-}
-
-/// The rented machines by their rows, and what the autoscaler remembers.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Fleet {
-    /// Those that boot too.
-    pub leases: BTreeMap<usize, Lease>,
-    /// The time before which no machine is returned.
-    pauses_until_us: u64,
-    /// Tasks that have waited since before this time are of an earlier batch.
-    batch_from_us: u64,
-    /// The name of the first type of which more were wanted than could be had.
-    pub exhausted: Option<String>,
-}
-
-/// The cell at the time of a decision.
+/// What the owner of the cell knows at the time of a decision.
 #[expect(missing_debug_implementations, reason = "it has a closure")]
 pub struct Situation<'a> {
-    /// The machines and their tasks.
-    pub snapshot: &'a Snapshot<'a>,
     /// The time.
     pub now_us: u64,
-    /// By rising price.
-    pub types: &'a [MachineType],
-    /// The rows of the machines that are not for rent.
-    pub owned: &'a [usize],
-    /// Those of the rented ones that are up and empty.
+    /// The machines for rent.
+    pub market: &'a Market,
+    /// The rows of the rented machines that are up and empty.
     pub vacant: &'a BTreeSet<usize>,
-    /// The tasks that the policy has not placed, each with the beginning of its wait and whether it is of a gang, job by job.
-    pub waiting: &'a [(TaskId, u64, bool)],
-    /// Whether all tasks on these machines may be evicted now.
+    /// The waiting tasks, job by job, except for those that are bound or that a hook holds back.
+    pub waiting: &'a [WaitingTask],
+    /// The tasks whose dedicated machines are booting.
+    pub bound: &'a [Binding],
+    /// Whether all tasks on the machines in these rows may be evicted now.
     pub may_drain: &'a dyn Fn(&[usize]) -> bool,
 }
 
-/// What an autoscaler asks for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
-    /// A machine of a type.
-    Rent(usize),
-    /// A machine of a type for each of these tasks, which start together.
-    Dedicate(Vec<(TaskId, usize)>),
-    /// To drain and return these rows: at once, or when a new machine of a type is ready.
-    Return(Vec<usize>, Option<usize>),
+/// Why an autoscaler returns a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReturnCause {
+    /// The machine has no task.
+    Empty,
+    /// The machine's tasks fit on other machines.
+    Underused,
+    /// The machine has reached its maximum age.
+    Expired,
 }
 
-/// The orders of one decision, and when the next is due if nothing happens.
+/// A change of the fleet that an autoscaler asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants describe their fields")]
+pub enum Proposal {
+    /// Rent the machine in `row`, and open it to the policy.
+    Rent { row: usize },
+    /// Rent a machine for each task, and start the tasks together when all machines are ready.
+    Dedicate(Vec<Binding>),
+    /// Drain the machines in `rows` and return them now.
+    Return { rows: Vec<usize>, cause: ReturnCause },
+    /// Rent the machine in `new_row` and close those in `rows`. Drain and return them when the new machine is ready.
+    Replace { rows: Vec<usize>, new_row: usize },
+}
+
+/// The result of one call of an autoscaler. Its times replace those of the last decision.
 #[derive(Debug, Default)]
 pub struct Decision {
-    /// To be carried out in this order.
-    pub orders: Vec<Order>,
-    /// A time after now.
+    /// The changes, to be carried out in this order.
+    pub proposals: Vec<Proposal>,
+    /// When the autoscaler has to be called again, even if nothing happens.
     pub wakes_at_us: Option<u64>,
+    /// When the next machine expires. The autoscaler has to be called then too, but no waiting task gains from that call.
+    pub expiry_at_us: Option<u64>,
 }
 
 impl Decision {
     fn wake_at(&mut self, at_us: u64) {
-        self.wakes_at_us = Some(self.wakes_at_us.map_or(at_us, |it| it.min(at_us)));
+        self.wakes_at_us = Some(self.wakes_at_us.map_or(at_us, |known_us| known_us.min(at_us)));
+    }
+}
+
+impl WaitingTask {
+    /// Splits tasks that are listed job by job into gangs and single tasks.
+    pub fn groups(tasks: &[Self]) -> impl Iterator<Item = &[Self]> {
+        tasks.chunk_by(|a, b| a.gang.is_some() && a.task.job == b.task.job)
+    }
+}
+
+/// Whether the tasks of a group have to run in one rack.
+fn requires_one_rack(group: &[WaitingTask]) -> bool {
+    group.len() > 1 && group[0].gang.is_some_and(|gang| gang.rack == Some(Rack::Required))
+}
+
+impl Situation<'_> {
+    /// Iterates over the waiting tasks that the policy has tried to place.
+    fn tried(&self) -> impl Iterator<Item = &WaitingTask> {
+        self.waiting.iter().filter(|waiting| waiting.is_tried)
     }
 }
 
 #[doc(hidden)]
 impl ClusterAutoscaler {
-    /// Returns when it wants to be asked after a change of the cell.
+    /// Tells the autoscaler of a pass or of the end of a task, and returns when it wants to be called.
     #[must_use]
-    pub const fn reacts_at_us(self, now_us: u64, has_queue: bool) -> u64 {
+    pub fn notice_change(self, fleet: &mut Fleet, now_us: u64, has_queue: bool) -> u64 {
+        fleet.changed_us = now_us;
+        self.reacts_at_us(now_us, has_queue)
+    }
+
+    /// Whether it decides before a pass of the same instant: at the end of its wait, a task takes no room that is freed then.
+    #[must_use]
+    pub fn precedes_pass(self) -> bool {
+        matches!(self, Self::Dedicated(limit) if WaitLimit::from(limit) != WaitLimit::default())
+    }
+
+    const fn reacts_at_us(self, now_us: u64, has_queue: bool) -> u64 {
         match self {
             Self::Dedicated(_) => now_us,
             Self::Consolidating if has_queue => now_us,
@@ -138,32 +174,29 @@ impl ClusterAutoscaler {
         }
     }
 
-    /// Whether it decides before a pass of the same instant: at the end of its wait, a task takes no room that is freed then.
-    #[must_use]
-    pub fn precedes_pass(self) -> bool {
-        matches!(self, Self::Dedicated(waits) if waits != [0; 3])
-    }
-
-    pub fn decide(self, cell: &Situation<'_>, fleet: &mut Fleet) -> Decision {
+    pub(crate) fn decide(
+        self,
+        fit: Fit<'_>,
+        situation: &Situation<'_>,
+        fleet: &mut Fleet,
+    ) -> Decision {
+        let now_us = situation.now_us;
+        let is_repeated = fleet.decided_us.replace(now_us) == Some(now_us);
         let mut decision = Decision::default();
         match self {
-            Self::Dedicated(waits_us) => dedicated::decide(cell, fleet, waits_us, &mut decision),
-            Self::NodeGroups => node_groups::decide(cell, fleet, &mut decision),
-            Self::Consolidating => consolidating::decide(cell, fleet, &mut decision),
+            Self::Dedicated(limit) => {
+                dedicated::decide(fit, situation, fleet, limit.into(), &mut decision);
+            }
+            // An autoscaler that scans does so once per instant.
+            Self::NodeGroups | Self::Consolidating if is_repeated => {
+                decision.wake_at(self.reacts_at_us(now_us + 1, !situation.waiting.is_empty()));
+            }
+            Self::NodeGroups => node_groups::decide(fit, situation, fleet, &mut decision),
+            Self::Consolidating => consolidating::decide(fit, situation, fleet, &mut decision),
+        }
+        if !decision.proposals.is_empty() {
+            fleet.changed_us = now_us;
         }
         decision
-    }
-}
-
-impl Fleet {
-    fn note_exhausted(&mut self, cell: &Situation<'_>, of_type: usize) {
-        let machine =
-            cell.snapshot.cell.machine(cell.snapshot.slot(cell.types[of_type].row).machine);
-        if !cell.types[of_type].is_spot {
-            self.exhausted.get_or_insert_with(|| match machine.machine_type() {
-                "" => format!("machines like {}", machine.name),
-                name => format!("type {name}"),
-            });
-        }
     }
 }

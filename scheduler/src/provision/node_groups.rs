@@ -2,99 +2,166 @@
 //!
 //! Source: the defaults of its flags, which the constants name, and the expander `least-waste`.
 
-use super::trial::{Bin, Need, Trial};
-use super::{Decision, Fleet, Order, SCAN_US, SECOND_US, Situation};
+use super::fit::{Bin, Fit};
+use super::trial::Trial;
+use super::{Decision, Fleet, Lease, Proposal, ReturnCause, SCAN_US, SECOND_US, Situation};
+use crate::state::snapshot::Snapshot;
 
 /// `scale-down-utilization-threshold`.
 const UTILIZATION_MAX: f64 = 0.5;
-/// `scale-down-unneeded-time`, and `scale-down-delay-after-add`.
-const DELAY_US: u64 = 600 * SECOND_US;
+/// `scale-down-unneeded-time`.
+const UNNEEDED_US: u64 = 600 * SECOND_US;
+/// `scale-down-delay-after-add`.
+const DELAY_AFTER_ADD_US: u64 = 600 * SECOND_US;
 /// `unremovable-node-recheck-timeout`.
 const RECHECK_US: u64 = 300 * SECOND_US;
-/// `max-scale-down-parallelism`, of which one may have tasks.
+/// `max-scale-down-parallelism`. Only one of these machines may have tasks.
 const RETURN_COUNT_MAX: usize = 10;
 
-pub(super) fn decide(cell: &Situation<'_>, fleet: &mut Fleet, decision: &mut Decision) {
-    if !cell.now_us.is_multiple_of(SCAN_US) {
-        return decision.wake_at(cell.now_us.next_multiple_of(SCAN_US));
+/// The machines by which one node group would grow.
+struct Expansion {
+    rows: Vec<usize>,
+    /// The mean over the machines of the unused share of CPU plus that of memory.
+    waste: f64,
+}
+
+/// A machine whose utilization is low enough to return it.
+struct Candidate<'f> {
+    row: usize,
+    has_tasks: bool,
+    unneeded_us: u64,
+    lease: &'f mut Lease,
+}
+
+pub(super) fn decide(
+    fit: Fit<'_>,
+    situation: &Situation<'_>,
+    fleet: &mut Fleet,
+    decision: &mut Decision,
+) {
+    let now_us = situation.now_us;
+    if !now_us.is_multiple_of(SCAN_US) {
+        return decision.wake_at(now_us.next_multiple_of(SCAN_US));
     }
-    let mut trial = Trial::of(cell, fleet);
-    if let Some((of_type, count)) = least_waste(cell, fleet, &trial.unplaced) {
-        decision.orders.resize(count, Order::Rent(of_type));
-        fleet.pauses_until_us = cell.now_us + DELAY_US;
-    }
-    scale_down(cell, fleet, &mut trial, decision);
-    if !decision.orders.is_empty() {
-        decision.wake_at(cell.now_us + SCAN_US);
+    let mut trial = Trial::new(fit, situation, fleet);
+    scale_up(now_us, fleet, &trial, decision);
+    scale_down(situation, fleet, &mut trial, decision);
+    if !decision.proposals.is_empty() {
+        decision.wake_at(now_us + SCAN_US);
     }
 }
 
-/// Returns the type that leaves least CPU and memory unused by the tasks that it holds, the cheapest of equals, and the count.
-fn least_waste(cell: &Situation<'_>, fleet: &mut Fleet, needs: &[Need]) -> Option<(usize, usize)> {
-    let options = (0..cell.types.len()).filter_map(|of_type| {
-        let (empty, mut bins) = (Bin::of_type(cell, of_type), Vec::<Bin>::new());
-        let (mut is_short, mut at, mut last) = (false, 0, None);
-        for need in needs.iter().filter(|it| empty.fit(cell.snapshot, it).is_some()) {
-            at = if last.replace(need) == Some(need) { at } else { 0 };
-            at += bins[at..].iter().take_while(|it| it.fit(cell.snapshot, need).is_none()).count();
-            if at == bins.len() && at < cell.types[of_type].spare_count {
-                bins.push(empty.clone());
+/// Grows the node group that wastes least; of equal groups, the cheapest.
+fn scale_up(now_us: u64, fleet: &mut Fleet, trial: &Trial<'_>, decision: &mut Decision) {
+    let mut rows = trial.rows_for_gangs.clone();
+    if !trial.unplaced.is_empty() {
+        let best = (0..trial.stock.market.types().len())
+            .filter_map(|of_type| expand(trial, of_type, fleet))
+            .min_by(|a, b| a.waste.total_cmp(&b.waste));
+        rows.extend(best.into_iter().flat_map(|expansion| expansion.rows));
+    }
+    for row in rows {
+        decision.proposals.push(Proposal::Rent { row });
+        fleet.pauses_until_us = now_us + DELAY_AFTER_ADD_US;
+    }
+}
+
+/// Packs the unplaced tasks on new machines of one type by first fit; `None` if that helps no task.
+fn expand(trial: &Trial<'_>, of_type: usize, fleet: &mut Fleet) -> Option<Expansion> {
+    let machine_type = &trial.stock.market.types()[of_type];
+    let mut fit = trial.fit.clone();
+    let mut stock = trial.stock.clone();
+    let mut bins: Vec<Bin> = Vec::new();
+    for equal_needs in trial.unplaced.chunk_by(|a, b| a == b) {
+        if !fit.type_holds(machine_type, &equal_needs[0]) {
+            continue;
+        }
+        let mut position = 0;
+        for need in equal_needs {
+            while position < bins.len() && !fit.place(&mut bins[position], need) {
+                position += 1;
             }
-            is_short |= !bins.get_mut(at).is_some_and(|it| it.take(cell.snapshot, need));
+            if position < bins.len() {
+                continue;
+            }
+            let Some(row) = stock.next_row(of_type) else {
+                if bins.is_empty() {
+                    fleet.note_exhausted(machine_type);
+                    return None;
+                }
+                break;
+            };
+            let mut bin = fit.empty_bin(row);
+            if fit.place(&mut bin, need) {
+                stock.take(of_type);
+                bins.push(bin);
+            }
         }
-        if is_short && bins.is_empty() {
-            fleet.note_exhausted(cell, of_type);
-        }
-        let waste = bins.iter().map(|it| it.waste(cell.snapshot)).sum::<f64>() / bins.len() as f64;
-        (!bins.is_empty()).then_some((waste, of_type, bins.len()))
-    });
-    options.min_by(|a, b| a.0.total_cmp(&b.0)).map(|it| (it.1, it.2))
+    }
+
+    let capacity = fit.snapshot.hosts[bins.first()?.row].capacity;
+    let waste = |bin: &Bin| share(bin.free.cpu, capacity.cpu) + share(bin.free.ram, capacity.ram);
+    Some(Expansion {
+        rows: bins.iter().map(|bin| bin.row).collect(),
+        waste: bins.iter().map(waste).sum::<f64>() / bins.len() as f64,
+    })
 }
 
-/// Returns the larger requested share of CPU and memory, or that of GPUs on a machine with any.
-fn utilization(cell: &Situation<'_>, row: usize) -> f64 {
-    let (free, all) = (cell.snapshot.free(row), cell.snapshot.capacities(row));
-    let share = |at: usize| (all[at] - free[at] as f64) / all[at].max(1.0);
-    if all[3] > 0.0 { share(3) } else { share(0).max(share(1)) }
+fn share(amount: i64, capacity: i64) -> f64 {
+    amount as f64 / capacity.max(1) as f64
 }
 
+/// Returns the larger requested share of CPU and memory, or the share of GPUs on a machine with any.
+fn utilization(snapshot: &Snapshot<'_>, row: usize) -> f64 {
+    let host = &snapshot.hosts[row];
+    let used = |free: i64, capacity: i64| share(capacity - free, capacity);
+    match host.gpus.count {
+        0 => used(host.free.cpu, host.capacity.cpu).max(used(host.free.ram, host.capacity.ram)),
+        count => used(host.gpus.free_total().into(), i64::from(count) * 1000),
+    }
+}
+
+/// Finds the machines that are not needed, and returns those for which that has been so for long enough.
 fn scale_down(
-    cell: &Situation<'_>,
+    situation: &Situation<'_>,
     fleet: &mut Fleet,
     trial: &mut Trial<'_>,
     decision: &mut Decision,
 ) {
-    let is_busy = |row| !cell.snapshot.tasks_on(row).is_empty();
+    let now_us = situation.now_us;
+    let snapshot = trial.fit.snapshot;
     let mut candidates = Vec::new();
     for (&row, lease) in &mut fleet.leases {
-        let since_us = lease.unneeded_us.take().unwrap_or(cell.now_us);
-        if lease.ready_us <= cell.now_us && utilization(cell, row) < UTILIZATION_MAX {
-            candidates.push((is_busy(row), since_us, row, lease));
+        let unneeded_us = lease.unneeded_us.take().unwrap_or(now_us);
+        if lease.ready_us <= now_us && utilization(snapshot, row) < UTILIZATION_MAX {
+            let has_tasks = !snapshot.tasks_on(row).is_empty();
+            candidates.push(Candidate { row, has_tasks, unneeded_us, lease });
         }
     }
-    candidates.sort_by_key(|it| (it.0, it.1));
-    let (mut unneeded, mut has_drained) = (Vec::new(), false);
-    for (is_busy, since_us, row, lease) in candidates {
-        if lease.retry_us > cell.now_us {
+    candidates.sort_by_key(|candidate| (candidate.has_tasks, candidate.unneeded_us));
+
+    let mut unneeded = Vec::new();
+    let mut has_drained = false;
+    for Candidate { row, has_tasks, unneeded_us, lease } in candidates {
+        if lease.retry_us > now_us {
             decision.wake_at(lease.retry_us);
             continue;
         }
         unneeded.push(row);
-        if trial.needs(row)
-            || !(cell.may_drain)(&[row])
-            || !trial.drain(&[row], &unneeded, true, |_| false)
-        {
+        if trial.needs(row) || !(situation.may_drain)(&[row]) || !trial.drain(row, &unneeded) {
             unneeded.pop();
-            lease.retry_us = cell.now_us + RECHECK_US;
+            lease.retry_us = now_us + RECHECK_US;
             continue;
         }
-        lease.unneeded_us = Some(since_us);
-        let due_us = fleet.pauses_until_us.max(since_us + DELAY_US);
-        if due_us > cell.now_us {
+
+        lease.unneeded_us = Some(unneeded_us);
+        let due_us = fleet.pauses_until_us.max(unneeded_us + UNNEEDED_US);
+        if due_us > now_us {
             decision.wake_at(due_us);
-        } else if decision.orders.len() < RETURN_COUNT_MAX && !has_drained {
-            decision.orders.push(Order::Return(vec![row], None));
-            has_drained = is_busy;
+        } else if decision.proposals.len() < RETURN_COUNT_MAX && !has_drained {
+            let cause = if has_tasks { ReturnCause::Underused } else { ReturnCause::Empty };
+            decision.proposals.push(Proposal::Return { rows: vec![row], cause });
+            has_drained = has_tasks;
         }
     }
 }

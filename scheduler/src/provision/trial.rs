@@ -1,171 +1,194 @@
-//! An autoscaler's own picture of the cell, in which it places tasks by first fit. It knows room, constraints and limits for
-//! each machine, and no rules about racks.
+//! The picture of the cell in which a Kubernetes-style autoscaler places tasks by first fit.
 
-use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
-use cell::{GpuRequest, JobId, TaskId};
+use super::fit::{Bin, Claim, Fit, Need, NewMachine};
+use super::racks::Site;
+use super::stock::Stock;
+use super::{Fleet, Situation, WaitingTask, requires_one_rack};
 
-use super::{Fleet, Situation};
-use crate::state::rule_summary::machine_limit;
-use crate::state::snapshot::{Gpus, Snapshot};
-
-/// What a task needs when it starts.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Need {
-    /// As in [`Snapshot::charged`].
-    amounts: [i64; 6],
-    gpu: GpuRequest,
-    /// Its job if that has rules, with the most tasks on one machine.
-    rules: Option<(JobId, Option<u32>)>,
-}
-
-impl Need {
-    pub(super) fn of(snapshot: &Snapshot<'_>, task: TaskId) -> Self {
-        let (demand, limit) = (snapshot.demand(task), machine_limit(snapshot.cell, task.job));
-        let has_rules = limit.is_some() || !snapshot.cell.job(task.job).constraints.is_empty();
-        Self {
-            amounts: demand.amounts(),
-            gpu: demand.gpu,
-            rules: has_rules.then_some((task.job, limit)),
-        }
-    }
-
-    fn largest_first(snapshot: &Snapshot<'_>, tasks: impl Iterator<Item = TaskId>) -> Vec<Self> {
-        let mut all: Vec<Self> = tasks.map(|it| Self::of(snapshot, it)).collect();
-        all.sort_by_key(|it| Reverse((it.amounts[3], it.amounts[0], it.amounts[1])));
-        all
-    }
-}
-
-/// A machine that is there, or that may come.
-#[derive(Clone)]
-pub(super) struct Bin {
-    free: [i64; 6],
-    row: usize,
-    gpus: Gpus,
-    /// Whether `row` stands only for its type.
-    is_new: bool,
-    /// The job of each task with a limit that the trial has put here.
-    limited: Vec<JobId>,
-}
-
-impl Bin {
-    pub(super) fn of_type(cell: &Situation<'_>, of_type: usize) -> Self {
-        let row = cell.types[of_type].row;
-        let (all, count) = (cell.snapshot.hosts[row].capacity, cell.snapshot.gpus(row).count);
-        let free = [all.cpu, all.ram, all.disk, i64::from(count) * 1000, all.cpu, all.ram];
-        Self { free, row, gpus: Gpus::new(count), is_new: true, limited: Vec::new() }
-    }
-
-    /// Returns the GPU devices that a task would get, if it fits.
-    pub(super) fn fit(&self, snapshot: &Snapshot<'_>, need: &Need) -> Option<u16> {
-        let obeys = |(job, limit): (JobId, Option<u32>)| {
-            let attributes = &snapshot.cell.machine(snapshot.slot(self.row).machine).attributes;
-            let there =
-                snapshot.tasks_on(self.row).iter().filter(|_| !self.is_new).map(|it| &it.job);
-            snapshot.cell.job(job).constraints.iter().all(|it| it.allows(attributes))
-                && limit.is_none_or(|most| {
-                    there.chain(&self.limited).filter(|&&it| it == job).count() < most as usize
-                })
-        };
-        let fits =
-            (0..6).all(|at| need.amounts[at] <= self.free[at]) && need.rules.is_none_or(obeys);
-        fits.then(|| self.gpus.choose(need.gpu))?
-    }
-
-    /// Places a task if it fits.
-    pub(super) fn take(&mut self, snapshot: &Snapshot<'_>, need: &Need) -> bool {
-        let Some(devices) = self.fit(snapshot, need) else { return false };
-        self.free = std::array::from_fn(|at| self.free[at] - need.amounts[at]);
-        self.gpus.take(devices, need.gpu);
-        self.limited.extend(need.rules.and_then(|(job, limit)| limit.map(|_| job)));
-        true
-    }
-
-    /// Returns the free share of its CPU plus that of its memory.
-    pub(super) fn waste(&self, snapshot: &Snapshot<'_>) -> f64 {
-        (0..2).map(|at| self.free[at] as f64 / snapshot.capacities(self.row)[at].max(1.0)).sum()
-    }
-}
-
-/// The machines that are open or booting, the oldest first, with the waiting tasks on them.
+/// The machines that are open or booting, with the waiting tasks planned on them.
 pub(super) struct Trial<'a> {
-    snapshot: &'a Snapshot<'a>,
+    pub fit: Fit<'a>,
+    pub stock: Stock<'a>,
+    /// The owned machines, and then the rented ones from the oldest to the newest.
     bins: Vec<Bin>,
-    /// The position of each machine that has got a task, with its state before.
-    log: Vec<(usize, Bin)>,
-    /// The tasks that fit on none, the largest first.
+    /// The rows on which tasks are planned.
+    needed: BTreeSet<usize>,
+    /// The rows that have to be rented for gangs that require one rack.
+    pub rows_for_gangs: Vec<usize>,
+    /// The other tasks that fit on no machine, the largest first.
     pub unplaced: Vec<Need>,
 }
 
+/// What it takes to move all tasks off some machines.
+pub(super) enum Drain {
+    /// The tasks fit on the other machines.
+    Fits,
+    /// The tasks fit on the other machines and this new one.
+    Needs(NewMachine),
+    Impossible,
+}
+
+/// The state of a trial before a drain.
+struct Undo<'a> {
+    fit: Fit<'a>,
+    /// The position and the earlier state of a machine, for each task that was moved.
+    bins: Vec<(usize, Bin)>,
+}
+
 impl<'a> Trial<'a> {
-    /// The tasks on machines that wait for their replacement count as waiting.
-    pub(super) fn of(cell: &Situation<'a>, fleet: &Fleet) -> Self {
-        let snapshot = cell.snapshot;
+    /// Plans the waiting tasks, and the tasks on machines that wait for their replacement.
+    pub(super) fn new(mut fit: Fit<'a>, situation: &Situation<'a>, fleet: &Fleet) -> Self {
+        let snapshot = fit.snapshot;
+        fit.count_running(situation.waiting);
         let (mut staying, leaving): (Vec<_>, Vec<_>) =
-            fleet.leases.iter().partition(|it| it.1.leaves_us.is_none());
-        staying.sort_by_key(|it| it.1.turn);
-        let rows = cell
-            .owned
-            .iter()
-            .filter(|&&it| !snapshot.is_closed(it))
-            .chain(staying.iter().map(|it| it.0));
-        let bin = |&row: &usize| Bin {
-            free: snapshot.free(row).map(|it| it.max(0)),
-            row,
-            gpus: snapshot.gpus(row),
-            is_new: false,
-            limited: Vec::new(),
+            fleet.leases.iter().partition(|(_, lease)| lease.leaves_us.is_none());
+        staying.sort_by_key(|(_, lease)| lease.turn);
+        let owned = situation.market.owned.iter().filter(|&&row| !snapshot.is_closed(row));
+        let rows = owned.chain(staying.into_iter().map(|(row, _)| row));
+        let mut trial = Self {
+            bins: rows.map(|&row| fit.bin(row)).collect(),
+            fit,
+            stock: Stock::now(situation.market, situation.now_us),
+            needed: BTreeSet::new(),
+            rows_for_gangs: Vec::new(),
+            unplaced: Vec::new(),
         };
-        let mut trial =
-            Self { snapshot, bins: rows.map(bin).collect(), log: Vec::new(), unplaced: Vec::new() };
+
         // A replacement is the newest machine, and was chosen for what the older ones do not hold.
-        let leaving = leaving.iter().flat_map(|it| snapshot.tasks_on(*it.0)).copied();
-        let waiting = Need::largest_first(snapshot, cell.waiting.iter().map(|it| it.0));
-        for need in Need::largest_first(snapshot, leaving).into_iter().chain(waiting) {
-            if trial.unplaced.last() == Some(&need) || !trial.place(&need, &[]) {
-                trial.unplaced.push(need);
+        let displaced = leaving.into_iter().flat_map(|(&row, _)| snapshot.tasks_on(row));
+        trial.place_all(&trial.fit.largest_first(displaced.copied()));
+
+        let mut singles: Vec<&WaitingTask> = Vec::new();
+        let mut hopeless_gangs = Vec::new();
+        for mut group in WaitingTask::groups(situation.waiting) {
+            let quorum = trial.fit.quorum(group);
+            if requires_one_rack(quorum) {
+                if !trial.place_in_one_rack(quorum, &mut hopeless_gangs) {
+                    continue;
+                }
+                group = &group[quorum.len()..];
             }
+            singles.extend(group.iter().filter(|waiting| waiting.is_tried));
         }
+        trial.place_all(&trial.fit.largest_first(singles.iter().map(|waiting| waiting.task)));
         trial
     }
 
-    fn place(&mut self, need: &Need, without: &[usize]) -> bool {
+    /// Plans a gang in the rack where the missing machines cost least. Returns whether any rack holds it.
+    ///
+    /// `hopeless` collects the needs of the gangs for which there is no rack.
+    fn place_in_one_rack(&mut self, gang: &[WaitingTask], hopeless: &mut Vec<Vec<Need>>) -> bool {
+        let needs = self.fit.largest_first(gang.iter().map(|waiting| waiting.task));
+        if gang.iter().any(|waiting| !waiting.is_tried) || hopeless.contains(&needs) {
+            return false;
+        }
+        let cheapest = Site::racks(&self.fit, &self.bins, self.stock.market)
+            .iter()
+            .filter_map(|rack| rack.plan(&self.fit, &self.stock, &self.bins, &needs))
+            .min_by(|a, b| a.price.total_cmp(&b.price).then(a.added.len().cmp(&b.added.len())));
+        let Some(plan) = cheapest else {
+            hopeless.push(needs);
+            return false;
+        };
+
+        self.fit = plan.fit;
+        self.stock = plan.stock;
+        for (position, bin) in plan.changed {
+            self.needed.insert(bin.row);
+            self.bins[position] = bin;
+        }
+        self.rows_for_gangs.extend(plan.added.iter().map(|bin| bin.row));
+        self.bins.extend(plan.added);
+        true
+    }
+
+    fn place_all(&mut self, needs: &[Need]) {
+        for equal_needs in needs.chunk_by(|a, b| a == b) {
+            // A machine that has refused a task refuses its equals too.
+            let mut position = Some(0);
+            for need in equal_needs {
+                position = position.and_then(|from| self.first_fit(need, from, &[]));
+                match position {
+                    Some(position) => {
+                        self.fit.place(&mut self.bins[position], need);
+                        self.needed.insert(self.bins[position].row);
+                    }
+                    None => self.unplaced.push(*need),
+                }
+            }
+        }
+    }
+
+    /// Returns the first position from `from` on whose machine holds a task and is not in the rows `without`.
+    fn first_fit(&self, need: &Need, from: usize, without: &[usize]) -> Option<usize> {
+        let charge = need.demand.charge;
         // Most machines lack CPU or memory, and this loop is the hottest.
-        let found = self.bins.iter().position(|it| {
-            need.amounts[0] <= it.free[0]
-                && need.amounts[1] <= it.free[1]
-                && it.fit(self.snapshot, need).is_some()
-                && !without.contains(&it.row)
-        });
-        found.is_some_and(|at| {
-            self.log.push((at, self.bins[at].clone()));
-            self.bins[at].take(self.snapshot, need)
-        })
+        let offset = self.bins[from..].iter().position(|bin| {
+            charge.cpu <= bin.free.cpu.max(0)
+                && charge.ram <= bin.free.ram.max(0)
+                && self.fit.holds(bin, need)
+                && !without.contains(&bin.row)
+        })?;
+        Some(from + offset)
     }
 
-    /// Whether the trial has put a task on a machine.
+    /// Whether the trial has planned a task on a machine.
     pub(super) fn needs(&self, row: usize) -> bool {
-        self.log.iter().any(|it| it.1.row == row)
+        self.needed.contains(&row)
     }
 
-    /// Places the tasks of `rows` on others than `without`, and offers the rest to `elsewhere`. Returns whether all have
-    /// found room. They stay there only if so, and if it `keeps` them.
-    pub(super) fn drain(
+    /// Plans the tasks of a machine on others than those in the rows `without`. If not all fit, returns false and plans none.
+    pub(super) fn drain(&mut self, row: usize, without: &[usize]) -> bool {
+        let (drain, undo) = self.move_tasks(&[row], without, std::iter::empty());
+        let fits = matches!(drain, Drain::Fits);
+        if fits {
+            self.needed.extend(undo.bins.iter().map(|(_, bin)| bin.row));
+        } else {
+            self.undo(undo);
+        }
+        fits
+    }
+
+    /// Returns what a drain of some machines would take, with at most one new machine of `types`. The trial stays as it is.
+    pub(super) fn simulate_drain(
+        &mut self,
+        rows: &[usize],
+        types: impl Iterator<Item = usize>,
+    ) -> Drain {
+        let (drain, undo) = self.move_tasks(rows, rows, types);
+        self.undo(undo);
+        drain
+    }
+
+    fn move_tasks(
         &mut self,
         rows: &[usize],
         without: &[usize],
-        keeps: bool,
-        mut elsewhere: impl FnMut(&Need) -> bool,
-    ) -> bool {
-        let (known, tasks) =
-            (self.log.len(), rows.iter().flat_map(|&row| self.snapshot.tasks_on(row)));
-        let fits = Need::largest_first(self.snapshot, tasks.copied())
-            .iter()
-            .all(|it| self.place(it, without) || elsewhere(it));
-        if !(fits && keeps) {
-            self.log.drain(known..).rev().for_each(|(at, bin)| self.bins[at] = bin);
+        mut types: impl Iterator<Item = usize>,
+    ) -> (Drain, Undo<'a>) {
+        let mut undo = Undo { fit: self.fit.clone(), bins: Vec::new() };
+        let mut claim = None;
+        let tasks = rows.iter().flat_map(|&row| self.fit.snapshot.tasks_on(row));
+        for need in self.fit.largest_first(tasks.copied()) {
+            if let Some(position) = self.first_fit(&need, 0, without) {
+                undo.bins.push((position, self.bins[position].clone()));
+                self.fit.place(&mut self.bins[position], &need);
+                continue;
+            }
+            let claim = claim.get_or_insert_with(|| Claim::new(&self.fit, &self.stock, &mut types));
+            if !claim.add(&self.fit, &need) {
+                return (Drain::Impossible, undo);
+            }
         }
-        fits
+        (claim.and_then(Claim::cheapest).map_or(Drain::Fits, Drain::Needs), undo)
+    }
+
+    fn undo(&mut self, undo: Undo<'a>) {
+        self.fit = undo.fit;
+        for (position, bin) in undo.bins.into_iter().rev() {
+            self.bins[position] = bin;
+        }
     }
 }

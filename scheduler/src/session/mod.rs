@@ -15,6 +15,7 @@ mod events;
 mod improve;
 mod maintenance;
 mod master;
+mod provisioning;
 mod saved;
 mod unlimited;
 

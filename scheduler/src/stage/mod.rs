@@ -16,6 +16,7 @@
 //! A stage is made for one run, so it may keep state. With [`Listen`] it hears of arrivals, starts and ends.
 
 mod events;
+mod filters;
 mod order;
 mod place;
 mod plan;
@@ -28,6 +29,7 @@ use cell::TaskId;
 
 pub(crate) use self::events::Listen;
 pub use self::events::{Event, EventKind};
+pub(crate) use self::filters::Filters;
 pub(crate) use self::order::{LargestFirst, Order, Queue, sort};
 pub use self::order::{Ordering, QueueOrder};
 pub(crate) use self::place::{Place, Settings};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cell::{Bytes, MilliCpu, TaskId};
 
+use super::filters::{Filters, SharedRulesOnly};
 use super::{
     Assignment, Order, PendingLimit, Plan, QueueOrder, Renamed, SavedPlace, Step, Victims,
 };
@@ -84,6 +85,11 @@ pub(crate) trait Place<'c> {
     /// Whether a decision may depend on random numbers, and so on the number of attempts before it.
     fn draws(&self) -> bool {
         true
+    }
+
+    /// Returns the stage's filters, for the cluster autoscaler.
+    fn filters(&self) -> &dyn Filters {
+        &SharedRulesOnly
     }
 
     fn lift_pod_limit(&mut self) {}

@@ -15,7 +15,7 @@ use cell::{Constraint, DomainKind, TaskId};
 
 pub(crate) use self::rules::HardRules;
 use crate::state::job_state::JobState;
-use crate::state::snapshot::{Amounts, DISK_UNSTATED, Demand, Snapshot};
+use crate::state::snapshot::{Amounts, DISK_UNSTATED, Demand, Gpus, Snapshot};
 
 /// A reason why a host cannot run a task. Reasons are checked and reported in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,13 +89,18 @@ pub(crate) fn shortfall(asked: Amounts, free: Amounts) -> Amounts {
 /// Whether a host takes new tasks and has room for this one. Ignores all other [`HardRules`].
 pub(crate) fn fits(snapshot: &Snapshot<'_>, demand: &Demand, row: usize) -> bool {
     let host = &snapshot.hosts[row];
-    !snapshot.is_closed(row)
-        && shortfall(demand.charge, host.free) == Amounts::default()
+    !snapshot.is_closed(row) && has_room(demand, host.free, host.prod_free, &host.gpus)
+}
+
+/// Whether a demand fits into the free resources, into what production's limits leave, and on the GPUs.
+#[inline]
+pub(crate) fn has_room(demand: &Demand, free: Amounts, prod_free: Amounts, gpus: &Gpus) -> bool {
+    shortfall(demand.charge, free) == Amounts::default()
         && demand.prod_limit.is_none_or(|limit| {
-            let short = shortfall(limit, host.prod_free);
+            let short = shortfall(limit, prod_free);
             (short.cpu, short.ram) == (0, 0)
         })
-        && host.gpus.choose(demand.gpu).is_some()
+        && gpus.choose(demand.gpu).is_some()
 }
 
 /// Returns all reasons why a host cannot run a task, in the order of [`Infeasible`];
@@ -175,11 +180,5 @@ pub(crate) fn fits_without(
         }
         gpus.give_back(placed.at().gpu_devices, theirs.gpu);
     }
-    let prod_fits = demand.prod_limit.is_none_or(|limit| {
-        let short = shortfall(limit, prod_free);
-        (short.cpu, short.ram) == (0, 0)
-    });
-    prod_fits
-        && shortfall(demand.charge, free) == Amounts::default()
-        && gpus.choose(demand.gpu).is_some()
+    has_room(demand, free, prod_free, &gpus)
 }

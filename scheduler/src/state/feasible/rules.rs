@@ -61,6 +61,18 @@ impl<'a> HardRules<'a> {
         self.broken_by(snapshot, row).next().is_none()
     }
 
+    /// Whether a host would break none of the rules if it were open. With `is_emptied`, its ports count as free.
+    pub(crate) fn allow_once_open(
+        self,
+        snapshot: &'a Snapshot<'_>,
+        row: usize,
+        is_emptied: bool,
+    ) -> bool {
+        self.broken_by(snapshot, row).all(|rule| {
+            matches!(rule, BrokenRule::Closed) || is_emptied && matches!(rule, BrokenRule::Port(_))
+        })
+    }
+
     /// Yields the rules that a host breaks, in the order of [`Infeasible`], and then the first of a cluster's.
     pub(crate) fn broken_by(
         self,

@@ -1,9 +1,8 @@
 //! The life of a rented machine: it boots, takes tasks, and is drained, replaced or taken away.
 #![expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "readers limit them")]
 
-use cell::cost::Series;
-use cell::{MachineId, TaskId};
-use scheduler::internal::Lease;
+use cell::MachineId;
+use scheduler::internal::{Binding, Lease};
 
 use crate::draw::Draw;
 use crate::engine::Engine;
@@ -12,66 +11,52 @@ use crate::records::EndCause;
 
 impl Engine<'_, '_> {
     /// Returns when a machine is ready that is asked for now.
-    pub(super) fn ready_us(&self, of_type: usize) -> u64 {
-        self.now_us
-            + (self.history.cell.machines[self.market.types[of_type].0.row].terms().boot_s * 1e6)
-                .round() as u64
+    pub(super) fn ready_us(&self, row: usize) -> u64 {
+        self.now_us + self.market.offers.types()[self.type_of(row)].boot_us
     }
 
-    fn supply(&self, of_type: usize) -> Option<&Series> {
-        let of_type = Some(&self.market.types[of_type].0).filter(|it| it.is_spot)?;
-        self.scenario.spot_supply.get(self.history.cell.machines[of_type.row].machine_type())
+    fn type_of(&self, row: usize) -> usize {
+        self.market.offers.type_of(row).expect("the machine is for rent")
     }
 
-    fn most(&self, of_type: usize) -> usize {
-        self.supply(of_type)
-            .map_or(usize::MAX, |it| it.at(self.now_us).0 as usize)
-            .min(self.market.types[of_type].1.len())
-    }
-
-    /// Returns how many more machines of each type can be had.
-    pub(super) fn spare_counts(&self) -> Vec<usize> {
-        let of = |at: usize| {
-            (self.most(at) + self.market.spare[at].len())
-                .saturating_sub(self.market.types[at].1.len())
-        };
-        (0..self.market.types.len()).map(of).collect()
-    }
-
-    pub(super) fn rent(&mut self, of_type: usize, ready_us: u64, is_dedicated: bool) -> usize {
-        let &row =
-            self.market.spare[of_type].first().expect("an autoscaler asks for what can be had");
-        self.lease(row, of_type, ready_us, is_dedicated);
-        row
-    }
-
-    pub(super) fn lease(&mut self, row: usize, of_type: usize, ready_us: u64, is_dedicated: bool) {
-        self.market.spare[of_type].remove(&row);
+    pub(super) fn lease(&mut self, row: usize, ready_us: u64, is_dedicated: bool) {
+        let of_type = self.type_of(row);
+        self.market.offers.mark_rented(row);
         self.market.timed.insert(row);
         let renting = &mut self.record.renting;
         renting.lease_count += 1;
         let (turn, mean_us) = (
             renting.lease_count,
-            self.scenario.spot_life_us.filter(|_| self.market.types[of_type].0.is_spot),
+            self.scenario.spot_life_us.filter(|_| self.market.offers.types()[of_type].is_spot),
         );
         let ends_us = mean_us.map(|us| {
             ready_us + 1 + (us as f64 * Draw::new(self.options.seed, 31).exponential(turn)) as u64
         });
         renting.fleet.leases.insert(
             row,
-            Lease { of_type, turn, ready_us, is_dedicated, ends_us, ..Lease::default() },
+            Lease {
+                of_type,
+                turn,
+                requested_us: Some(self.now_us),
+                ready_us,
+                is_dedicated,
+                ends_us,
+                ..Lease::default()
+            },
         );
         self.gauge.changed(row);
         if !self.is_up[row] {
+            self.session.expect_machine(ready_us);
             self.note(Event::Rented);
         }
     }
 
     /// Takes tasks out of the queue, to start when all their machines are ready.
-    pub(super) fn dedicate(&mut self, tasks: &[(TaskId, usize)]) {
-        let ready_us = tasks.iter().map(|it| self.ready_us(it.1)).fold(0, u64::max);
-        for &(id, of_type) in tasks {
-            let (row, number) = (self.rent(of_type, ready_us, true), self.number(id));
+    pub(super) fn dedicate(&mut self, tasks: &[Binding]) {
+        let ready_us = tasks.iter().map(|binding| self.ready_us(binding.row)).fold(0, u64::max);
+        for &Binding { task: id, row } in tasks {
+            self.lease(row, ready_us, true);
+            let number = self.number(id);
             self.session.withdraw(id);
             let task = &mut self.tasks[number as usize];
             (task.is_undecided, task.bound_to) = (true, Some(MachineId::from_index(row)));
@@ -80,9 +65,9 @@ impl Engine<'_, '_> {
         self.want_pass();
     }
 
-    pub(super) fn replace(&mut self, rows: &[usize], of_type: usize) {
-        let ready_us = self.ready_us(of_type);
-        self.rent(of_type, ready_us, false);
+    pub(super) fn replace(&mut self, rows: &[usize], new_row: usize) {
+        let ready_us = self.ready_us(new_row);
+        self.lease(new_row, ready_us, false);
         rows.iter().for_each(|&row| self.cordon(row, Some(ready_us)));
     }
 
@@ -105,9 +90,8 @@ impl Engine<'_, '_> {
         }
         let cause = if is_interrupted { EndCause::Interrupted } else { EndCause::Drained };
         self.leave(MachineId::from_index(row), cause);
-        if let Some(lease) = self.record.renting.fleet.leases.remove(&row) {
-            self.market.spare[lease.of_type].insert(row);
-        }
+        self.record.renting.fleet.leases.remove(&row);
+        self.market.offers.mark_returned(row);
         self.market.timed.remove(&row);
         self.gauge.changed(row);
     }
@@ -126,7 +110,7 @@ impl Engine<'_, '_> {
             let lease = &self.record.renting.fleet.leases[row];
             !self.is_up[*row]
                 || lease.leaves_us.is_some()
-                || self.market.types[lease.of_type].0.is_spot
+                || self.market.offers.types()[lease.of_type].is_spot
         });
         let ready = self.rows_with(|row, it| it.ready_us <= now_us && !self.is_up[row]);
         for machine in ready.iter().copied().map(MachineId::from_index) {
@@ -147,13 +131,8 @@ impl Engine<'_, '_> {
         {
             self.give_back(row, true);
         }
-        for of_type in 0..self.market.types.len() {
-            if self.supply(of_type).is_some() {
-                // The newest go first.
-                let mut rows = self.rows_with(|row, it| it.of_type == of_type && self.is_up[row]);
-                rows.sort_by_key(|row| self.record.renting.fleet.leases[row].turn);
-                rows.into_iter().skip(self.most(of_type)).for_each(|row| self.give_back(row, true));
-            }
+        for row in self.market.offers.beyond_supply(&self.record.renting.fleet, now_us) {
+            self.give_back(row, true);
         }
     }
 
@@ -180,7 +159,7 @@ impl Engine<'_, '_> {
                 it.ends_us.filter(|&us| us > self.now_us),
             ]
         });
-        let of_supply = self.scenario.spot_supply.values().map(|it| it.at(self.now_us).1);
+        let of_supply = self.market.offers.supply_changes_at_us(self.now_us);
         of_leases.flatten().chain(of_supply).fold(u64::MAX, u64::min)
     }
 }

@@ -6,9 +6,11 @@ mod leases;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::{Cell, DomainKind, JobId, Machine};
-use scheduler::internal::{Fleet, MachineType, Order, Situation};
+use cell::queue::Rack;
+use cell::{DomainKind, JobId, TaskId};
+use scheduler::internal::{self, Binding, Fleet, Proposal, Situation, WaitingTask};
 use scheduler::own::view::MachineState;
+use scheduler::queue::Gang;
 use serde::{Deserialize, Serialize};
 use traces::history::TaskNumber;
 
@@ -34,56 +36,12 @@ pub(super) struct Renting {
 /// The part that follows from the cell.
 #[derive(Debug, Default)]
 pub(super) struct Market {
-    /// By rising price, each with all its rows.
-    types: Vec<(MachineType, Vec<usize>)>,
-    /// The rows of each type that are not rented.
-    spare: Vec<BTreeSet<usize>>,
+    offers: internal::Market,
     /// The rented rows that boot or have a time to go, those that are empty, and some of which that is no longer so.
     timed: BTreeSet<usize>,
     vacant: BTreeSet<usize>,
-    owned: Vec<usize>,
     /// The tasks that wait, and some that no longer do.
     waiting: BTreeSet<TaskNumber>,
-}
-
-impl Market {
-    fn of(cell: &Cell, fleet: &Fleet) -> Self {
-        let (mut market, mut last) = (Self::default(), None);
-        let has_prices =
-            cell.machines.iter().map(Machine::terms).any(|it| it.is_for_rent && it.price.is_some());
-        for (row, machine) in cell.machines.iter().enumerate() {
-            let (mut model, mut terms) =
-                (Machine { name: String::new(), ..machine.clone() }, machine.terms());
-            if !terms.is_for_rent {
-                market.owned.push(row);
-                continue;
-            }
-            terms.is_spare = false;
-            model.set_terms(terms);
-            if last.as_ref() != Some(&model) {
-                let price = terms.price.unwrap_or(if has_prices {
-                    0.0
-                } else {
-                    model.capacity.cpu.0 as f64
-                });
-                market.types.push((
-                    MachineType { row, price, is_spot: terms.is_spot, spare_count: 0 },
-                    Vec::new(),
-                ));
-                last = Some(model);
-            }
-            market.types.last_mut().into_iter().for_each(|it| it.1.push(row));
-        }
-        market.types.sort_by(|a, b| a.0.price.total_cmp(&b.0.price));
-        market.timed = fleet.leases.keys().copied().collect();
-        let spare =
-            |rows: &[usize]| rows.iter().copied().filter(|it| !market.timed.contains(it)).collect();
-        Self { spare: market.types.iter().map(|it| spare(&it.1)).collect(), ..market }
-    }
-
-    fn type_of(&self, row: usize) -> Option<usize> {
-        self.types.iter().position(|it| it.1.binary_search(&row).is_ok())
-    }
 }
 
 impl Renting {
@@ -103,7 +61,7 @@ impl Renting {
 
 impl Engine<'_, '_> {
     pub(super) fn has_autoscaler(&self) -> bool {
-        !self.market.types.is_empty()
+        !self.market.offers.types().is_empty()
     }
 
     fn hook_period_us(&self) -> Option<u64> {
@@ -115,13 +73,18 @@ impl Engine<'_, '_> {
         if self.scenario.autoscaler.is_none() && self.hook_period_us().is_none() {
             return;
         }
-        self.market = Market::of(&self.history.cell, &self.record.renting.fleet);
+        let fleet = &self.record.renting.fleet;
+        self.market = Market {
+            offers: internal::Market::new(&self.history.cell, &self.scenario.spot_supply, fleet),
+            timed: fleet.leases.keys().copied().collect(),
+            ..Market::default()
+        };
         self.market.waiting =
             (0..).zip(&self.tasks).filter(|it| waits(it.1.phase)).map(|it| it.0).collect();
         if is_first && self.has_autoscaler() {
             for row in 0..self.is_up.len() {
-                if let Some(of_type) = self.market.type_of(row).filter(|_| self.is_up[row]) {
-                    self.lease(row, of_type, self.now_us, false);
+                if self.is_up[row] && self.market.offers.type_of(row).is_some() {
+                    self.lease(row, self.now_us, false);
                 }
             }
             self.record.renting.wake_at(self.now_us);
@@ -136,7 +99,7 @@ impl Engine<'_, '_> {
         let at_us = self
             .scenario
             .autoscaler
-            .map(|it| it.reacts_at_us(self.now_us, has_queue))
+            .map(|it| it.notice_change(&mut self.record.renting.fleet, self.now_us, has_queue))
             .or_else(at_events);
         at_us
             .filter(|_| self.has_autoscaler())
@@ -193,34 +156,46 @@ impl Engine<'_, '_> {
                     self.ask_hook();
                 }
             }
-            None => self.ask_autoscaler(is_again),
+            None => self.ask_autoscaler(),
         }
         self.show_machines();
         self.record.renting.wake_at(self.next_lease_event());
     }
 
-    fn ask_autoscaler(&mut self, is_again: bool) {
+    /// Returns the rules of a task's gang, if its job is one.
+    fn gang_rules(&self, id: TaskId) -> Option<Gang> {
+        self.history.is_gang(id.job).then(|| {
+            let terms = self.history.terms(id.job).copied().unwrap_or_default();
+            let mut gang = Gang::default();
+            gang.min = terms.gang_min;
+            gang.rack = self.scenario.queueing.rack.or(terms.gang_rack);
+            if self.pacing.as_ref().is_some_and(|pacing| pacing.classes.of(id, None).needs_rack()) {
+                gang.rack = Some(Rack::Required);
+            }
+            gang
+        })
+    }
+
+    fn ask_autoscaler(&mut self) {
         let Some(autoscaler) = self.scenario.autoscaler else { return };
-        // One that scans does so once in an instant.
-        if is_again && !matches!(autoscaler, scheduler::ClusterAutoscaler::Dedicated(_)) {
-            return self
-                .record
-                .renting
-                .wake_at(autoscaler.reacts_at_us(self.now_us + 1, self.has_queue()));
-        }
-        let tried = self.market.waiting.iter().filter_map(|&number| {
+        let mut waiting = Vec::new();
+        let mut bound = Vec::new();
+        for &number in &self.market.waiting {
             let (task, id) = (&self.tasks[number as usize], self.id(number));
-            let Phase::Waiting { since } = task.phase else { return None };
-            let is_queued = !task.is_undecided || self.scenario.schedulers.is_some();
-            let is_tried = is_queued
-                && Some(since) <= self.record.renting.passed_us
-                && !self.session.holds_back(id);
-            is_tried.then(|| (id, since, self.history.is_gang(id.job)))
-        });
-        let waiting: Vec<_> = tried.collect();
-        let types = self.market.types.iter().zip(self.spare_counts());
-        let types: Vec<_> =
-            types.map(|(it, spare_count)| MachineType { spare_count, ..it.0.clone() }).collect();
+            let Phase::Waiting { since } = task.phase else { continue };
+            if let Some(machine) = task.bound_to {
+                bound.push(Binding { task: id, row: machine.index() });
+            } else if !self.session.holds_back(id) {
+                let is_queued = !task.is_undecided || self.scenario.schedulers.is_some();
+                let is_tried = is_queued && Some(since) <= self.record.renting.passed_us;
+                waiting.push(WaitingTask {
+                    task: id,
+                    since_us: since,
+                    gang: self.gang_rules(id),
+                    is_tried,
+                });
+            }
+        }
         let mut fleet = std::mem::take(&mut self.record.renting.fleet);
         self.note_vacancies();
         self.market.vacant.retain(|&row| {
@@ -228,26 +203,29 @@ impl Engine<'_, '_> {
                 && fleet.leases.contains_key(&row)
                 && self.session.snapshot().tasks_on(row).is_empty()
         });
-        let cell = Situation {
-            vacant: &self.market.vacant,
-            snapshot: self.session.snapshot(),
+        let situation = Situation {
             now_us: self.now_us,
-            types: &types,
-            owned: &self.market.owned,
+            market: &self.market.offers,
+            vacant: &self.market.vacant,
             waiting: &waiting,
+            bound: &bound,
             may_drain: &|rows| self.check_drain(rows).is_ok(),
         };
-        let decision = autoscaler.decide(&cell, &mut fleet);
+        let decision = self.session.provision(autoscaler, &situation, &mut fleet);
+        // A drain takes every call of the autoscaler for a chance that a waiting task starts.
+        let expiry_at_us = decision.expiry_at_us.filter(|_| waiting.is_empty());
         self.record.renting.fleet = fleet;
-        decision.wakes_at_us.into_iter().for_each(|it| self.record.renting.wake_at(it));
-        for order in decision.orders {
-            match order {
-                Order::Rent(of_type) => _ = self.rent(of_type, self.ready_us(of_type), false),
-                Order::Dedicate(tasks) => self.dedicate(&tasks),
-                Order::Return(rows, None) => {
+        for at_us in decision.wakes_at_us.into_iter().chain(expiry_at_us) {
+            self.record.renting.wake_at(at_us);
+        }
+        for proposal in decision.proposals {
+            match proposal {
+                Proposal::Rent { row } => self.lease(row, self.ready_us(row), false),
+                Proposal::Dedicate(bindings) => self.dedicate(&bindings),
+                Proposal::Return { rows, .. } => {
                     rows.into_iter().for_each(|row| self.give_back(row, false))
                 }
-                Order::Return(rows, Some(of_type)) => self.replace(&rows, of_type),
+                Proposal::Replace { rows, new_row } => self.replace(&rows, new_row),
             }
         }
     }
@@ -255,10 +233,15 @@ impl Engine<'_, '_> {
     fn ask_hook(&mut self) {
         for (row, is_wanted) in self.session.rentals() {
             let is_change = is_wanted != self.record.renting.fleet.leases.contains_key(&row);
-            let Some(of_type) = self.market.type_of(row).filter(|_| is_change) else { continue };
+            if !is_change || self.market.offers.type_of(row).is_none() {
+                continue;
+            }
             let done = match is_wanted {
-                true => (self.spare_counts()[of_type] > 0)
-                    .then(|| self.lease(row, of_type, self.ready_us(of_type), false))
+                true => self
+                    .market
+                    .offers
+                    .can_rent(row, self.now_us)
+                    .then(|| self.lease(row, self.ready_us(row), false))
                     .ok_or("the spot market has no more"),
                 false => self.check_drain(&[row]).map(|()| self.give_back(row, false)),
             };
@@ -300,20 +283,15 @@ impl Engine<'_, '_> {
     fn show_machines(&self) {
         let Some(mut timeline) = self.timeline() else { return };
         timeline.machines.resize(self.is_up.len(), MachineState::Owned);
-        for ((_, rows), mut spare_count) in self.market.types.iter().zip(self.spare_counts()) {
-            for &row in rows {
-                timeline.machines[row] = match self.is_up[row] {
-                    true => MachineState::Rented,
-                    false if self.record.renting.fleet.leases.contains_key(&row) => {
-                        MachineState::Booting
-                    }
-                    false if spare_count == 0 => MachineState::Unavailable,
-                    false => {
-                        spare_count -= 1;
-                        MachineState::Available
-                    }
-                };
-            }
+        for &row in self.market.offers.types().iter().flat_map(|of_type| &of_type.rows) {
+            timeline.machines[row] = MachineState::Unavailable;
+        }
+        for row in self.market.offers.available_rows(self.now_us) {
+            timeline.machines[row] = MachineState::Available;
+        }
+        for &row in self.record.renting.fleet.leases.keys() {
+            timeline.machines[row] =
+                if self.is_up[row] { MachineState::Rented } else { MachineState::Booting };
         }
     }
 

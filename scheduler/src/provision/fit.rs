@@ -1,0 +1,298 @@
+//! Whether a task fits on a machine in an autoscaler's plan.
+//!
+//! A pass cannot answer that, because the machine may be down and the other tasks on it are only planned. This module keeps
+//! the counts of the plan, and takes the rules from the policy's [`Filters`] and from [`feasible`].
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use cell::{DomainKind, JobId, Machine, Spread, TaskId};
+
+use super::stock::Stock;
+use super::{MachineType, WaitingTask};
+use crate::stage::Filters;
+use crate::state::feasible::{self, HardRules};
+use crate::state::snapshot::{Amounts, Demand, Gpus, Snapshot};
+
+/// What a task needs when it starts. Tasks with equal needs fit on the same machines.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Need {
+    pub demand: Demand,
+    /// `None` if only room matters.
+    rules: Option<Rules>,
+}
+
+/// Where to find the hard rules of a task.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Rules {
+    job: JobId,
+    /// The task's position, if the rules may differ from those of the job's other tasks.
+    position: Option<u32>,
+    /// The maximum number of the job's tasks on one machine.
+    per_machine: Option<u32>,
+}
+
+/// A machine with the tasks that are planned on it.
+#[derive(Clone)]
+pub(super) struct Bin {
+    pub row: usize,
+    pub free: Amounts,
+    prod_free: Amounts,
+    gpus: Gpus,
+    /// The number of further tasks that the policy allows.
+    free_slots: usize,
+    /// Whether the tasks that run on the machine now are ignored.
+    starts_empty: bool,
+    /// The job of each planned task that has rules.
+    planned_jobs: Vec<JobId>,
+}
+
+/// The test of fit, with the part of a plan that reaches beyond one machine. A clone is cheap.
+#[derive(Clone)]
+pub(crate) struct Fit<'a> {
+    pub(super) snapshot: &'a Snapshot<'a>,
+    filters: &'a dyn Filters,
+    /// For the waiting jobs with a limit per rack or power domain, the row of each running or planned task.
+    spread_rows: BTreeMap<JobId, Vec<usize>>,
+}
+
+/// Whether a rule limits the tasks in a domain of several machines.
+fn limits_domain(spread: &Spread) -> bool {
+    spread.max_per_domain.is_some() && spread.domain != DomainKind::Machine
+}
+
+impl<'a> Fit<'a> {
+    pub(crate) fn new(snapshot: &'a Snapshot<'a>, filters: &'a dyn Filters) -> Self {
+        Self { snapshot, filters, spread_rows: BTreeMap::new() }
+    }
+
+    pub(super) fn machine(&self, row: usize) -> &'a Machine {
+        self.snapshot.cell.machine(self.snapshot.slot(row).machine)
+    }
+
+    /// Iterates over the rows of a job's running tasks.
+    fn running_rows(&self, job: JobId) -> impl Iterator<Item = usize> {
+        let positions = (0..).take(self.snapshot.cell.job(job).tasks.len());
+        positions
+            .filter_map(move |position| self.snapshot.placement(TaskId { job, position }))
+            .map(|placement| placement.row)
+    }
+
+    /// Returns the first tasks of a group, which have to start together. The others may follow one by one.
+    pub(super) fn quorum<'g>(&self, group: &'g [WaitingTask]) -> &'g [WaitingTask] {
+        let Some(min) = group[0].gang.and_then(|gang| gang.min) else { return group };
+        let missing = (min as usize).saturating_sub(self.running_rows(group[0].task.job).count());
+        &group[..missing.clamp(1, group.len())]
+    }
+
+    /// Counts the running tasks of the waiting jobs against the limits per rack and power domain.
+    pub(super) fn count_running(&mut self, waiting: &[WaitingTask]) {
+        for tasks in waiting.chunk_by(|a, b| a.task.job == b.task.job) {
+            let job = tasks[0].task.job;
+            if self.snapshot.cell.job(job).spread.iter().any(limits_domain) {
+                self.spread_rows.insert(job, self.running_rows(job).collect());
+            }
+        }
+    }
+
+    /// Counts a planned task against its job's limits per rack and power domain.
+    pub(super) fn count_planned(&mut self, job: JobId, row: usize) {
+        if self.snapshot.cell.job(job).spread.iter().any(limits_domain) {
+            self.spread_rows.entry(job).or_default().push(row);
+        }
+    }
+
+    pub(super) fn need(&self, id: TaskId) -> Need {
+        let cell = self.snapshot.cell;
+        let job = cell.job(id.job);
+        let task = cell.task(id);
+        let is_unique = !task.avoid.is_empty() || task.only_on.is_some() || cell.kube.is_some();
+        let has_rules = is_unique
+            || job.different_machines
+            || !(job.constraints.is_empty() && job.spread.is_empty() && job.ports.is_empty());
+        let rules = has_rules.then(|| Rules {
+            job: id.job,
+            position: is_unique.then_some(id.position),
+            per_machine: self.filters.job_limit(cell, id.job),
+        });
+        Need { demand: self.filters.demand(self.snapshot, id), rules }
+    }
+
+    /// Returns the needs of some tasks by falling GPUs, CPU and memory.
+    pub(super) fn largest_first(&self, tasks: impl Iterator<Item = TaskId>) -> Vec<Need> {
+        let mut needs: Vec<Need> = tasks.map(|task| self.need(task)).collect();
+        needs.sort_by_key(|Need { demand, .. }| {
+            Reverse((demand.gpu.total(), demand.charge.cpu, demand.charge.ram))
+        });
+        needs
+    }
+
+    /// Returns a machine with the tasks that run on it.
+    pub(super) fn bin(&self, row: usize) -> Bin {
+        let host = &self.snapshot.hosts[row];
+        Bin {
+            row,
+            free: host.free,
+            prod_free: host.prod_free,
+            gpus: self.filters.free_gpus(self.snapshot, row),
+            free_slots: self.filters.task_limit(row).saturating_sub(host.tasks.len()),
+            starts_empty: false,
+            planned_jobs: Vec::new(),
+        }
+    }
+
+    /// Returns a machine without any task.
+    pub(super) fn empty_bin(&self, row: usize) -> Bin {
+        let host = &self.snapshot.hosts[row];
+        Bin {
+            row,
+            free: host.capacity,
+            prod_free: host.prod_capacity,
+            gpus: Gpus::new(host.gpus.count),
+            free_slots: self.filters.task_limit(row),
+            starts_empty: true,
+            planned_jobs: Vec::new(),
+        }
+    }
+
+    /// Whether a task fits on a machine, by room and all hard rules.
+    pub(super) fn holds(&self, bin: &Bin, need: &Need) -> bool {
+        bin.free_slots > 0
+            && feasible::has_room(&need.demand, bin.free, bin.prod_free, &bin.gpus)
+            && need.rules.is_none_or(|rules| self.allows(bin, rules) && self.has_quota(bin, rules))
+    }
+
+    /// Whether a task fits on an empty machine of a type, whether or not one is left.
+    pub(super) fn type_holds(&self, machine_type: &MachineType, need: &Need) -> bool {
+        // The last row is the least likely to have tasks of the plan.
+        self.holds(&self.empty_bin(machine_type.rows[machine_type.rows.len() - 1]), need)
+    }
+
+    /// Whether the rules that do not count the job's own tasks allow a machine.
+    fn allows(&self, bin: &Bin, rules: Rules) -> bool {
+        let cell = self.snapshot.cell;
+        let job = cell.job(rules.job);
+        let id = TaskId { job: rules.job, position: rules.position.unwrap_or(0) };
+        let task = rules.position.map(|_| cell.task(id));
+        let hard_rules = HardRules {
+            job,
+            task: id,
+            avoid: task.map_or(&[], |task| &task.avoid),
+            only_on: task.and_then(|task| task.only_on),
+            placed: None,
+        };
+        let is_planned =
+            |port| bin.planned_jobs.iter().any(|&other| cell.job(other).ports.contains(port));
+        hard_rules.allow_once_open(self.snapshot, bin.row, bin.starts_empty)
+            && !job.ports.iter().any(is_planned)
+    }
+
+    /// Whether the job may have one more task on a machine, in its rack and in its power domain.
+    fn has_quota(&self, bin: &Bin, rules: Rules) -> bool {
+        let on_machine = || {
+            let running = if bin.starts_empty { &[] } else { self.snapshot.tasks_on(bin.row) };
+            running.iter().filter(|task| task.job == rules.job).count()
+                + bin.planned_jobs.iter().filter(|&&job| job == rules.job).count()
+        };
+        let domain_has_quota = |spread: &Spread| {
+            let Some(domain) = self.machine(bin.row).domain(spread.domain) else { return true };
+            let rows = self.spread_rows.get(&rules.job).into_iter().flatten();
+            let nearby = rows.filter(|&&row| {
+                row != bin.row && self.machine(row).domain(spread.domain) == Some(domain)
+            });
+            spread.max_per_domain.is_none_or(|max| nearby.count() + on_machine() < max as usize)
+        };
+        let spreads = self.snapshot.cell.job(rules.job).spread.iter();
+        rules.per_machine.is_none_or(|max| on_machine() < max as usize)
+            && spreads.filter(|spread| limits_domain(spread)).all(domain_has_quota)
+    }
+
+    /// Plans a task on a machine if it fits, and returns whether it did.
+    pub(super) fn place(&mut self, bin: &mut Bin, need: &Need) -> bool {
+        let fits = self.holds(bin, need);
+        if fits {
+            bin.add(need);
+            if let Some(rules) = need.rules {
+                self.count_planned(rules.job, bin.row);
+            }
+        }
+        fits
+    }
+
+    /// Plans all tasks that fit on a machine, and takes them out of `needs`. Returns whether there were any.
+    pub(super) fn fill(&mut self, bin: &mut Bin, needs: &mut Vec<Need>) -> bool {
+        let count = needs.len();
+        needs.retain(|need| !self.place(bin, need));
+        needs.len() < count
+    }
+
+    /// Plans one new machine for as many tasks as any of `types` holds, and takes these tasks out of `needs`.
+    pub(super) fn fill_new(
+        &mut self,
+        stock: &mut Stock<'_>,
+        types: impl Iterator<Item = usize>,
+        needs: &mut Vec<Need>,
+    ) -> Option<NewMachine> {
+        let mut claim = Claim::new(self, stock, types);
+        let count = needs.len();
+        needs.retain(|need| !claim.add(self, need));
+        let machine = claim.cheapest().filter(|_| needs.len() < count)?;
+        stock.take(machine.of_type);
+        for &job in &machine.bin.planned_jobs {
+            self.count_planned(job, machine.bin.row);
+        }
+        Some(machine)
+    }
+}
+
+impl Bin {
+    /// Adds a task that fits.
+    fn add(&mut self, Need { demand, rules }: &Need) {
+        self.free.subtract(demand.charge);
+        self.prod_free.subtract(demand.prod_limit.unwrap_or_default());
+        self.gpus.take(self.gpus.choose(demand.gpu).unwrap_or_default(), demand.gpu);
+        self.free_slots -= 1;
+        self.planned_jobs.extend(rules.map(|rules| rules.job));
+    }
+}
+
+/// A machine that a plan would rent.
+pub(super) struct NewMachine {
+    pub of_type: usize,
+    pub bin: Bin,
+}
+
+/// A new machine whose type is still open, like Karpenter's `NodeClaim`.
+pub(super) struct Claim {
+    /// A machine of each type that holds the tasks so far, the cheapest first.
+    options: Vec<NewMachine>,
+}
+
+impl Claim {
+    /// Makes a claim without tasks, for those of `types` that are in stock.
+    pub(super) fn new(
+        fit: &Fit<'_>,
+        stock: &Stock<'_>,
+        types: impl Iterator<Item = usize>,
+    ) -> Self {
+        let option =
+            |of_type| Some(NewMachine { of_type, bin: fit.empty_bin(stock.next_row(of_type)?) });
+        Self { options: types.filter_map(option).collect() }
+    }
+
+    /// Adds a task if any type holds it too, and returns whether it did.
+    pub(super) fn add(&mut self, fit: &Fit<'_>, need: &Need) -> bool {
+        let fits = self.options.iter().rev().any(|option| fit.holds(&option.bin, need));
+        if fits {
+            self.options.retain(|option| fit.holds(&option.bin, need));
+            for option in &mut self.options {
+                option.bin.add(need);
+            }
+        }
+        fits
+    }
+
+    pub(super) fn cheapest(self) -> Option<NewMachine> {
+        self.options.into_iter().next()
+    }
+}

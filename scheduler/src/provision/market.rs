@@ -1,0 +1,202 @@
+//! The machines for rent. Each of them is a row of the cell, which is down until it is rented.
+#![expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "readers limit them")]
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::cost::Series;
+use cell::{Cell, Machine};
+
+use super::Fleet;
+
+/// Consecutive machines for rent that differ only in their names. A named type in two racks is two of these.
+#[derive(Clone, Debug)]
+pub struct MachineType {
+    /// The rows of the machines, ascending.
+    pub rows: Vec<usize>,
+    /// The price per hour. If no type has a price, the size stands for it.
+    pub price: f64,
+    /// Whether the machines can be taken away.
+    pub is_spot: bool,
+    /// The time from the request for a machine to its first task.
+    pub boot_us: u64,
+    /// The words for the type in a message.
+    pub(super) description: String,
+    /// The position in [`Market::pools`] of the supply that limits the type.
+    pub(super) pool: Option<usize>,
+    /// The rows that are not rented.
+    pub(super) spare: BTreeSet<usize>,
+}
+
+/// The supply of a named spot type, which all its racks share.
+#[derive(Clone, Debug)]
+pub(super) struct SpotPool {
+    supply: Series,
+    rented: BTreeSet<usize>,
+}
+
+/// The machine types of a cell, and which of their machines are rented.
+#[derive(Clone, Debug, Default)]
+pub struct Market {
+    types: Vec<MachineType>,
+    /// The position of each type, by its first row.
+    type_from_row: BTreeMap<usize, usize>,
+    pub(super) pools: Vec<SpotPool>,
+    /// The rows of the machines that are not for rent.
+    pub(super) owned: Vec<usize>,
+}
+
+impl SpotPool {
+    fn supply_at(&self, now_us: u64) -> usize {
+        self.supply.at(now_us).0 as usize
+    }
+
+    /// Returns how many more machines the pool has now; below 0 if too many are rented.
+    pub(super) fn balance(&self, now_us: u64) -> i64 {
+        self.supply.at(now_us).0 as i64 - self.rented.len() as i64
+    }
+
+    /// Returns the maximum supply from now on.
+    pub(super) fn peak_from(&self, now_us: u64) -> i64 {
+        let later = self.supply.0.iter().filter(|&&(from_us, _)| from_us > now_us);
+        later.map(|&(_, count)| count).fold(self.supply.at(now_us).0, f64::max) as i64
+    }
+}
+
+impl Market {
+    /// Finds the types of a cell. `spot_supply` has the number of machines over time, by the name of a spot type.
+    #[must_use]
+    pub fn new(cell: &Cell, spot_supply: &BTreeMap<String, Series>, fleet: &Fleet) -> Self {
+        let mut market = Self::default();
+        let runs = runs_of_equal_machines(cell, &mut market.owned);
+        let has_prices = runs.iter().any(|rows| cell.machines[rows[0]].terms().price.is_some());
+        for rows in runs {
+            let machine = &cell.machines[rows[0]];
+            let terms = machine.terms();
+            let default_price = if has_prices { 0.0 } else { machine.capacity.cpu.0 as f64 };
+            let pool = spot_supply.keys().position(|name| name == machine.machine_type());
+            market.types.push(MachineType {
+                price: terms.price.unwrap_or(default_price),
+                is_spot: terms.is_spot,
+                boot_us: (terms.boot_s * 1e6).round() as u64,
+                description: match machine.machine_type() {
+                    "" => format!("machines like {}", machine.name),
+                    name => format!("type {name}"),
+                },
+                pool: pool.filter(|_| terms.is_spot),
+                spare: rows.iter().copied().collect(),
+                rows,
+            });
+        }
+        market.types.sort_by(|a, b| a.price.total_cmp(&b.price));
+        market.type_from_row =
+            market.types.iter().map(|machine_type| machine_type.rows[0]).zip(0..).collect();
+
+        for supply in spot_supply.values() {
+            market.pools.push(SpotPool { supply: supply.clone(), rented: BTreeSet::new() });
+        }
+        for &row in fleet.leases.keys() {
+            market.mark_rented(row);
+        }
+        market
+    }
+
+    /// Returns the types by rising price; none if no machine is for rent.
+    #[must_use]
+    pub fn types(&self) -> &[MachineType] {
+        &self.types
+    }
+
+    /// Returns the position of a machine's type; `None` if the machine is not for rent.
+    #[must_use]
+    pub fn type_of(&self, row: usize) -> Option<usize> {
+        let (_, &of_type) = self.type_from_row.range(..=row).next_back()?;
+        self.types[of_type].rows.binary_search(&row).is_ok().then_some(of_type)
+    }
+
+    /// Whether a machine is for rent, is not rented, and is within the spot supply.
+    #[must_use]
+    pub fn can_rent(&self, row: usize, now_us: u64) -> bool {
+        self.type_of(row).is_some_and(|of_type| {
+            let MachineType { spare, pool, .. } = &self.types[of_type];
+            spare.contains(&row) && pool.is_none_or(|pool| self.pools[pool].balance(now_us) > 0)
+        })
+    }
+
+    /// Iterates over the rows that a hook sees as available. Each rack offers the whole remaining supply of its spot type.
+    pub fn available_rows(&self, now_us: u64) -> impl Iterator<Item = usize> {
+        self.types.iter().flat_map(move |MachineType { spare, pool, .. }| {
+            let supply = pool.map(|pool| self.pools[pool].balance(now_us).max(0) as usize);
+            spare.iter().copied().take(supply.unwrap_or(usize::MAX))
+        })
+    }
+
+    /// Has to be called for each new lease.
+    pub fn mark_rented(&mut self, row: usize) {
+        let Some(of_type) = self.type_of(row) else { return };
+        self.types[of_type].spare.remove(&row);
+        if let Some(pool) = self.types[of_type].pool {
+            self.pools[pool].rented.insert(row);
+        }
+    }
+
+    /// Has to be called for each lease that ends.
+    pub fn mark_returned(&mut self, row: usize) {
+        let Some(of_type) = self.type_of(row) else { return };
+        self.types[of_type].spare.insert(row);
+        if let Some(pool) = self.types[of_type].pool {
+            self.pools[pool].rented.remove(&row);
+        }
+    }
+
+    /// Returns the rows of the spot machines that exceed the supply: the newest of those that have booted.
+    #[must_use]
+    pub fn beyond_supply(&self, fleet: &Fleet, now_us: u64) -> Vec<usize> {
+        let mut excess = Vec::new();
+        for pool in self.pools.iter().filter(|pool| pool.balance(now_us) < 0) {
+            let mut rows = Vec::from_iter(pool.rented.iter().copied());
+            rows.retain(|row| fleet.leases[row].ready_us <= now_us);
+            rows.sort_by_key(|row| fleet.leases[row].turn);
+            excess.extend(rows.into_iter().skip(pool.supply_at(now_us)));
+        }
+        excess.sort_by_key(|row| fleet.leases[row].of_type);
+        excess
+    }
+
+    /// Returns the time of the next value in any series of spot supply.
+    #[must_use]
+    pub fn supply_changes_at_us(&self, now_us: u64) -> Option<u64> {
+        let times = self.pools.iter().map(|pool| pool.supply.at(now_us).1);
+        times.min().filter(|&at_us| at_us < u64::MAX)
+    }
+}
+
+/// Returns the rows of each run of equal machines for rent, and adds all other rows to `owned`.
+fn runs_of_equal_machines(cell: &Cell, owned: &mut Vec<usize>) -> Vec<Vec<usize>> {
+    let mut runs: Vec<Vec<usize>> = Vec::new();
+    for (row, machine) in cell.machines.iter().enumerate() {
+        match runs.last_mut() {
+            Some(rows) if is_same_offer(&cell.machines[rows[rows.len() - 1]], machine) => {
+                rows.push(row);
+            }
+            _ if machine.terms().is_for_rent => runs.push(vec![row]),
+            _ => owned.push(row),
+        }
+    }
+    runs
+}
+
+/// Whether two machines differ only in their names, and in whether a replay begins with them.
+fn is_same_offer(a: &Machine, b: &Machine) -> bool {
+    let attributes_when_rented = |machine: &Machine| {
+        let mut terms = machine.terms();
+        terms.is_spare = false;
+        let mut rented = machine.clone();
+        rented.set_terms(terms);
+        rented.attributes
+    };
+    a.capacity == b.capacity
+        && a.rack == b.rack
+        && a.power == b.power
+        && a.packages == b.packages
+        && (a.attributes == b.attributes || attributes_when_rented(a) == attributes_when_rented(b))
+}

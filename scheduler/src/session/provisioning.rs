@@ -1,0 +1,35 @@
+//! Drives the stage that rents and returns machines. These methods are unstable.
+
+use super::Session;
+use crate::provision::{ClusterAutoscaler, Decision, Fit, Fleet, Outlook, Situation, WaitingTask};
+
+#[doc(hidden)]
+impl Session<'_, '_> {
+    /// Returns what an autoscaler proposes, planned with the policy's filters. The owner adds and removes the leases.
+    pub fn provision(
+        &self,
+        autoscaler: ClusterAutoscaler,
+        situation: &Situation<'_>,
+        fleet: &mut Fleet,
+    ) -> Decision {
+        autoscaler.decide(self.fit(), situation, fleet)
+    }
+
+    /// Whether any of the waiting tasks or gangs could start in the best case. The tasks are listed job by job.
+    #[must_use]
+    pub fn could_ever_start(&self, outlook: Outlook<'_>, waiting: &[WaitingTask]) -> bool {
+        let fit = self.fit();
+        WaitingTask::groups(waiting).any(|group| outlook.could_start(&fit, group))
+    }
+
+    /// Has to be called for each machine that is rented, so that no scheduler gives up on a job during the boot.
+    pub fn expect_machine(&mut self, ready_us: u64) {
+        if let Some(dispatch) = &mut self.stages.dispatch {
+            dispatch.expect_machine(ready_us);
+        }
+    }
+
+    fn fit(&self) -> Fit<'_> {
+        Fit::new(self.placer.snapshot(), self.placer.filters())
+    }
+}
