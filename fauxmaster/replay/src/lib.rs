@@ -28,7 +28,6 @@
 
 pub mod describe;
 mod draw;
-mod due;
 mod engine;
 mod failure;
 pub mod fewest;
@@ -36,6 +35,7 @@ pub mod fewest;
 mod fixtures;
 mod groups;
 mod invariants;
+mod kernel;
 pub mod metrics;
 pub mod offered_load;
 mod options;
@@ -50,17 +50,18 @@ pub mod synthetic;
 mod tally;
 mod usage;
 mod waits;
+mod watch;
 mod watchdog;
 pub mod what_if;
 
-pub use engine::autoscale::{
+pub use engine::baseline::{
     Autoscaled, Autoscaling, Efficiency, LimitsRule, ScaleRule, replay_autoscaled,
     replay_autoscaled_scenario,
 };
-pub use engine::{
-    Paused, SampledCell, Stretch, Stretches, Watch, Whole, replay, replay_in_stretches,
-    replay_scenario,
+pub use engine::stretches::{
+    Stretch, Stretches, Whole, replay, replay_in_stretches, replay_scenario,
 };
+pub use kernel::paused::Paused;
 pub use options::{AfterEviction, Away, BackOff, NeverRan, Options};
 pub use progress::Progress;
 pub use report::{Allocation, BandReport, Point, Quantiles, Report, TaskCounts, Unbalanced};
@@ -68,11 +69,12 @@ pub use scenario::{
     Commit, Conflicts, DecisionTime, Migration, Queueing, Scenario, Schedulers, Start,
 };
 pub use waits::Waits;
+pub use watch::{SampledCell, Watch};
 
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::engine::autoscale::replay_with_baseline;
-    pub use crate::engine::try_replay;
+    pub use crate::engine::baseline::replay_with_baseline;
+    pub use crate::engine::stretches::try_replay;
     pub use crate::failure::Failure;
 }

@@ -45,7 +45,8 @@ impl Run {
     }
 
     /// Returns a text that is the same for runs that [read](Run::read) the same.
-    pub(crate) fn input_key(&self) -> String {
+    #[must_use]
+    pub fn input_key(&self) -> String {
         let speeds: String = self.speeds.iter().map(|it| format!(" {it:?}")).collect();
         format!(
             "{} {} {:?} {}{speeds}",

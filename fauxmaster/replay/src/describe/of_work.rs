@@ -8,9 +8,9 @@ use traces::events::{BEGIN_US, Event, Happened, Kinship, MachineEvent, TimeUs, m
 use traces::history::{Arrival, History};
 
 use super::{Description, Observed};
-use crate::engine::{Stretches, Watch, replay_in_stretches};
 use crate::options::Options;
 use crate::report::Unbalanced;
+use crate::{Stretches, Watch, replay_in_stretches};
 
 /// Describes work; `None` if nothing happens after the beginning.
 ///

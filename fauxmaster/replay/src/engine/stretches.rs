@@ -1,25 +1,20 @@
 //! Replays of histories that come in stretches, because they are too long for the memory, or because
 //! the replay is to go on another day.
 
-use std::collections::BTreeMap;
-
 use cell::Cell;
 use scheduler::PassOptions;
-use scheduler::internal::{SavedSerial, SavedShared};
-use serde::{Deserialize, Serialize};
-use traces::history::{History, TaskNumber};
+use traces::history::History;
 
-use super::autoscale::{Efficiency, write_limits};
-use super::carried::Carried;
-use super::tasks::{Phase, Task};
-use super::{End, Engine, Record, Watch};
-use crate::due::{Due, DueKind};
+use super::{End, Engine};
 use crate::failure::Failure;
+use crate::kernel::paused::{Paused, write_limits};
+use crate::kernel::{Kernel, Setup};
+use crate::metrics::collectors::efficiency::Efficiency;
 use crate::metrics::packing::Charges;
 use crate::options::Options;
-use crate::pool::{Pool, Shares};
 use crate::report::{Report, Unbalanced};
 use crate::scenario::Scenario;
+use crate::watch::Watch;
 
 /// A part of a history.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +65,7 @@ impl Stretches for Whole<'_> {
         let History { begin_us, end_us, .. } = *self.history;
         let now_us = match paused {
             None => begin_us,
-            Some(paused) if paused.now_us < end_us => paused.now_us,
+            Some(paused) if paused.now_us() < end_us => paused.now_us(),
             Some(_) => return None,
         };
         let until_us = match self.pause_every_us {
@@ -78,78 +73,6 @@ impl Stretches for Whole<'_> {
             None => end_us,
         };
         Some(Stretch { history: self.history, until_us: until_us.min(end_us) })
-    }
-}
-
-/// A replay between two stretches of its history.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Paused {
-    pub(super) now_us: u64,
-    /// All tasks that have arrived, or were changed before.
-    pub(super) tasks: Vec<(TaskNumber, Task)>,
-    /// `None` in the checkpoints of `c19999f` and before.
-    #[serde(default)]
-    pub(super) carried: Option<Box<Carried>>,
-    /// GPU devices of running tasks, one bit each; only in those.
-    pub(super) devices: BTreeMap<TaskNumber, u16>,
-    pub(super) due: Vec<Due>,
-    pub(super) pass_at: Option<u64>,
-    #[serde(default)]
-    pub(super) deciding: SavedSerial,
-    #[serde(default)]
-    pub(super) shared: SavedShared,
-    /// The nodes of the running jobs of a pool.
-    #[serde(default)]
-    pub(super) nodes: Shares,
-    pub(super) is_up: Vec<bool>,
-    pub(super) record: Record,
-    /// [`Stretches::groups`] at the end of the stretch.
-    pub(crate) groups: Vec<[u64; 2]>,
-    #[serde(default)]
-    pub(super) baseline: Option<Box<Paused>>,
-}
-
-impl Paused {
-    /// Returns the time on the trace's clock.
-    #[must_use]
-    pub fn now_us(&self) -> u64 {
-        self.now_us
-    }
-
-    /// Returns the latest pause of the replay as submitted, if this is one of an autoscaled replay. This is unstable.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn baseline(&self) -> Option<&Self> {
-        self.baseline.as_deref()
-    }
-
-    /// Returns the numbers of the tasks that have arrived and not ended for good.
-    pub fn alive(&self) -> impl Iterator<Item = TaskNumber> {
-        let is_alive = |task: &Task| !matches!(task.phase, Phase::Absent | Phase::Gone);
-        self.tasks.iter().filter(move |(_, task)| is_alive(task)).map(|&(number, _)| number)
-    }
-
-    /// Gives all tasks the numbers of the next stretch. Tasks without one are forgotten.
-    pub fn renumber(&mut self, new: impl Fn(TaskNumber) -> Option<TaskNumber>) {
-        self.tasks.retain_mut(|(number, task)| {
-            let numbers = new(*number).zip(new(task.version));
-            if let Some(numbers) = numbers {
-                (*number, task.version) = numbers;
-            }
-            numbers.is_some()
-        });
-        let devices = std::mem::take(&mut self.devices).into_iter();
-        self.devices = devices.filter_map(|(task, devices)| Some((new(task)?, devices))).collect();
-        let nodes = std::mem::take(&mut self.nodes).into_iter();
-        self.nodes = nodes.filter_map(|(task, nodes)| Some((new(task)?, nodes))).collect();
-        self.deciding.renumber(&new);
-        self.shared.renumber(&new);
-        self.carried.iter_mut().for_each(|it| it.renumber(&new));
-        self.due.retain_mut(|due| {
-            let number = new(due.task);
-            due.task = number.unwrap_or(due.task);
-            number.is_some()
-        });
     }
 }
 
@@ -259,7 +182,7 @@ impl<'s> Replay<'s> {
         }
         let stretch = self.stretches.next(self.paused.as_mut()).expect("the history goes on");
         let (original, end_us) = (stretch.history, end_us.unwrap_or(u64::MAX));
-        let (until_us, settings) = (stretch.until_us.min(end_us), (self.options, self.scenario));
+        let until_us = stretch.until_us.min(end_us);
         if let Some(charges) = charges.as_mut().filter(|it| it.is_empty()) {
             charges.add(&original.cell, self.options.accounting);
         }
@@ -270,61 +193,28 @@ impl<'s> Replay<'s> {
             if let Some((copy, paused)) = copy.as_mut().zip(self.paused.as_ref()) {
                 write_limits(copy, original, paused);
             }
-            let stretch = Stretch { history: copy.as_ref().unwrap_or(original), until_us };
-            let histories = (stretch, original);
-            let mut engine = match self.paused.take() {
-                None => Engine::new(histories, settings, &self.pass_options, watch, large_task),
-                Some(it) => Engine::resume(histories, settings, &self.pass_options, watch, it),
+            let history = copy.as_ref().unwrap_or(original);
+            let setup = Setup::new(history, original, self.options, self.scenario);
+            let kernel = match self.paused.take() {
+                None => Kernel::new(setup, &self.pass_options, watch, large_task),
+                Some(paused) => Kernel::resume(setup, &self.pass_options, watch, paused),
             };
-            let end = engine.run(is_whole);
-            engine.session.flush_events();
-            self.now_us = engine.now_us;
+            let mut engine = Engine { kernel };
+            let end = engine.run(until_us, is_whole);
+            let Engine { kernel } = { engine };
+            self.now_us = kernel.now_us();
             if end == End::Replay || end == End::Stretch && until_us >= original.end_us.min(end_us)
             {
-                let windows = engine.record.collectors.efficiency.clone();
-                let report = engine.finish()?;
+                let windows = kernel.collectors().efficiency.clone();
+                let report = kernel.finish()?;
                 let efficiency = windows.efficiency(&report);
                 return Ok(Some((report, efficiency)));
             }
-            let paused = self.paused.insert(engine.pause());
+            let paused = self.paused.insert(kernel.pause());
             if end == End::Stretch {
                 paused.groups = self.stretches.groups();
                 return Ok(None);
             }
-        }
-    }
-}
-
-impl Engine<'_, '_> {
-    pub(super) fn pause(mut self) -> Paused {
-        self.record.finished =
-            self.timeline().map_or(Vec::new(), |mut it| std::mem::take(&mut it.finished));
-        let carried = Some(Box::new(self.carry()));
-        let (deciding, shared) = self.session.save_dispatch();
-        let tasks = self.tasks;
-        let is_valid =
-            |due: &Due| due.what == DueKind::Kill || tasks[due.task as usize].stamp == due.stamp;
-        let mut due: Vec<Due> = self.due.into_events().filter(is_valid).collect();
-        due.sort_unstable();
-        let is_new = |number: TaskNumber, task: &Task| {
-            task.phase == Phase::Absent && task.version == number && !task.is_blocked
-        };
-        let tasks = (0..).zip(tasks).filter(|(number, task)| !is_new(*number, task)).collect();
-        let Self { now_us, pass_at, is_up, record, .. } = self;
-        Paused {
-            deciding,
-            shared,
-            nodes: self.pool.map(Pool::save).unwrap_or_default(),
-            now_us,
-            tasks,
-            carried,
-            devices: BTreeMap::new(),
-            due,
-            pass_at,
-            is_up,
-            record,
-            groups: Vec::new(),
-            baseline: None,
         }
     }
 }

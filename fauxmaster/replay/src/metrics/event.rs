@@ -6,7 +6,7 @@ use cell::{Band, Cell, MachineId, Resources};
 use scheduler::internal::{JobClass, JobKey, JobUse, Work};
 use traces::history::{ActEnd, TaskNumber};
 
-use crate::engine::job_log::JobLog;
+use crate::kernel::job_log::JobLog;
 use crate::records::{EndCause, FinalState};
 use crate::tally::{Bands, CpuAndMemory, Load, Tally};
 

@@ -28,8 +28,8 @@ use self::machines::Machines;
 use self::recording::{Fate, Group, Recording};
 pub use self::spec::{BadSpec, Spec};
 use crate::draw::Draw;
-use crate::engine::{Paused, Stretch, Stretches};
 use crate::groups::small;
+use crate::{Paused, Stretch, Stretches};
 
 /// Duration of a stretch. Longer ones take more memory, and shorter ones more time.
 const STRETCH_US: u64 = 6 * 3_600_000_000;

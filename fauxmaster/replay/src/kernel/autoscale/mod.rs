@@ -1,0 +1,4 @@
+//! Autoscaling of limits and of numbers of tasks.
+
+mod changes;
+mod window;

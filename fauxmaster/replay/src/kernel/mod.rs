@@ -1,0 +1,428 @@
+//! The events of a replay, in their order, and what follows from each.
+//!
+//! Events of one time happen in this order: ends of acts, kills, machines that leave, machines that
+//! join or change, updates of tasks, submissions, delayed starts, decisions, a scheduling pass. So an end and a start in one
+//! instant never overlap.
+//!
+//! - `tasks`: a task arrives, waits, runs and ends. `machines`, `dependencies`: what else makes it do so.
+//! - `dispatch`, `batch`, `passes`: hand it to the scheduler's session, and follow up its decisions. `recorded`: the trace's own.
+//!   `migration`: makes room after a pass. `starts`: the time from a placement to the start. `pace`: speeds.
+//! - `reclaim`, `autoscale`, `timer`: what happens at regular times. `timeline`: the past that hooks see.
+//! - `renting`: machines that an autoscaler rents. `meter`: what machines cost.
+//! - `ledger`, `job_log`: the records of tasks and jobs. `finish`: the drain, and the report.
+//! - `begin`, `stretches`, `carried`, `released`: the first state, and pauses.
+
+pub(crate) mod agenda;
+pub(crate) mod autoscale;
+mod batch;
+mod begin;
+mod carried;
+mod dependencies;
+mod dispatch;
+mod finish;
+pub(crate) mod job_log;
+mod ledger;
+mod machines;
+mod meter;
+mod migration;
+mod pace;
+mod passes;
+pub(crate) mod paused;
+mod reclaim;
+mod recorded;
+mod released;
+mod renting;
+mod setup;
+mod starts;
+mod tasks;
+mod timeline;
+mod timer;
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::{Arc, RwLock};
+
+use cell::{MachineId, TaskId};
+use scheduler::Session;
+use scheduler::own::view::{FinishedJob, Timeline};
+use serde::{Deserialize, Serialize};
+use traces::events::{Happened, TaskEventKind};
+use traces::history::{TaskNumber, What};
+use traces::sample::EventCounts;
+
+use self::agenda::{Agenda, Entry, EventKind, ExpectedEvent, Moment, Timer, Turn, next_multiple};
+use self::job_log::Jobs;
+pub(crate) use self::setup::Setup;
+use self::tasks::{Children, Task};
+use crate::invariants::Invariants;
+use crate::metrics::collectors::Collectors;
+use crate::metrics::event::{Clock, Event, State, TaskEvent};
+use crate::metrics::packing::{Gauge, Packing};
+use crate::pool::Pool;
+use crate::records::EndCause;
+use crate::report::{self, Point};
+use crate::tally::{Bands, Load, Tally};
+use crate::watch::{SampledCell, Watch};
+use crate::watchdog::Watchdog;
+
+const REVIEW: Timer = Timer::Controller(0);
+const SPEEDS: Timer = Timer::Controller(1);
+const TICK: Timer = Timer::Controller(2);
+const RENT: Timer = Timer::Controller(3);
+const WINDOW: Timer = Timer::Controller(4);
+
+pub(crate) struct Kernel<'a, 'w> {
+    setup: Setup<'a>,
+    agenda: Agenda<'a>,
+    /// Tasks that have other limits than `history` and the session know.
+    resized: Vec<TaskNumber>,
+    watch: &'w mut dyn Watch,
+    session: Session<'a, 'a>,
+    /// The id of each version of a task.
+    ids: Vec<TaskId>,
+    /// The first version of each version's task. A task has its number, here and in the history.
+    first_of: Vec<TaskNumber>,
+    /// Tasks by the numbers of their first versions. Other entries are not used.
+    tasks: Vec<Task>,
+    now_us: u64,
+    children: BTreeMap<TaskNumber, Children>,
+    /// Number of tasks of each family's parent that have not ended.
+    parents_left: Vec<u32>,
+    stranded: BTreeMap<MachineId, Vec<TaskNumber>>,
+    is_up: Vec<bool>,
+    /// Whether the state at the beginning is complete.
+    has_begun: bool,
+    capacity: Load,
+    record: Record,
+    pool: Option<Pool>,
+    market: renting::Market,
+    meter: Option<Box<meter::Meter>>,
+    pacing: Option<Box<pace::Pacing>>,
+    /// Number of the trace's own decisions that were carried out.
+    decision_count: usize,
+    /// Whether jobs and machines are followed for the metrics: not if there is always room, and not
+    /// after a checkpoint that has no such past.
+    keeps_ledger: bool,
+    index: ledger::Index,
+    gauge: Gauge,
+    /// What the running tasks are charged, as in [`scheduler::Snapshot::charged`].
+    charged: [i64; 6],
+    drain: finish::Drain,
+    dependencies: dependencies::Dependencies,
+    timeline: Option<Arc<RwLock<Timeline>>>,
+    invariants: Option<Box<Invariants<'a>>>,
+    watchdog: Watchdog,
+    /// Why the replay makes no progress.
+    stall: Option<String>,
+}
+
+/// The past of a replay.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(from = "released::StoredRecord")]
+struct Record {
+    /// Time at which the replay began.
+    began_us: u64,
+    tallies: Bands<Tally>,
+    events: EventCounts,
+    /// Number of submissions, with the tasks that were there at the beginning, and of ends.
+    begun_count: u64,
+    ended_count: u64,
+    points: Vec<Point>,
+    /// The reference task of fragmentation; `None` if no ledger is kept.
+    large_task: Option<[i64; 3]>,
+    jobs: Jobs,
+    /// Number of starts so far.
+    start_count: u64,
+    /// Whether the discipline has seen a true run time.
+    is_oracle: bool,
+    /// Number of the timer's moves that were refused, and the first one.
+    refused_moves: Option<(u64, String)>,
+    /// [`Timeline::finished`] between two stretches.
+    finished: Vec<FinishedJob>,
+    collectors: Collectors,
+    migration: migration::Spent,
+    renting: renting::Renting,
+    handover: starts::Handover,
+    /// Number of turns in the queue that tasks have got.
+    turn_count: u64,
+    /// Whether the timer is to be asked in this instant.
+    is_tick_wanted: bool,
+}
+
+impl<'a> Kernel<'a, '_> {
+    pub(crate) fn setup(&self) -> &Setup<'a> {
+        &self.setup
+    }
+
+    pub(crate) fn agenda(&self) -> &Agenda<'a> {
+        &self.agenda
+    }
+
+    pub(crate) fn now_us(&self) -> u64 {
+        self.now_us
+    }
+
+    pub(crate) fn collectors(&self) -> &Collectors {
+        &self.record.collectors
+    }
+
+    pub(crate) fn has_new_limits(&self) -> bool {
+        !self.resized.is_empty()
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.record.tallies.0.iter().all(|tally| tally.running.count == 0)
+    }
+
+    pub(crate) fn end_drain(&mut self) {
+        self.note(Event::Drained);
+    }
+
+    /// Sets a timer, or stops it if the time is `u64::MAX`.
+    fn set(&mut self, timer: Timer, time_us: u64, turn: Turn) {
+        self.agenda.set_timer(timer, (time_us < u64::MAX).then_some(Moment { time_us, turn }));
+    }
+
+    pub(crate) fn start_timers(&mut self) {
+        let is_first = self.now_us == self.record.began_us;
+        let next_us = next_multiple(self.now_us, self.setup.options.sample_every_us);
+        self.set(Timer::Sample, if is_first { self.now_us } else { next_us }, Turn::Sample);
+        self.set(REVIEW, self.next_review(), Turn::BeforePass);
+        self.set(TICK, self.next_tick(), Turn::BeforePass);
+        self.set(WINDOW, self.next_window(), Turn::Last);
+    }
+
+    /// Follows up the last step, and brings the timers up to date.
+    pub(crate) fn settle(&mut self) {
+        self.hand_over_room();
+        self.agenda.prune(|event| {
+            event.kind == EventKind::Kill
+                || self.tasks[event.task as usize].generation == event.generation
+        });
+        self.set(Timer::Decision, self.next_decision(), Turn::Decision);
+        if self.has_outdated_speeds() {
+            self.set(SPEEDS, self.now_us, Turn::First);
+        }
+        if self.record.is_tick_wanted {
+            self.set(TICK, self.now_us, Turn::BeforePass);
+        }
+        let turn = if self.autoscaler_precedes_pass() { Turn::BeforePass } else { Turn::AfterPass };
+        self.set(RENT, self.record.renting.next_us(), turn);
+    }
+
+    pub(crate) fn on_timer(&mut self, position: usize) {
+        let timer = Timer::Controller(position);
+        if timer == SPEEDS {
+            self.update_speeds();
+        }
+        if timer == REVIEW {
+            self.review();
+            self.set(REVIEW, self.next_review(), Turn::BeforePass);
+        }
+        if timer == TICK {
+            self.tick();
+            self.set(TICK, self.next_tick(), Turn::BeforePass);
+        }
+        if timer == RENT {
+            self.provision();
+        }
+        if timer == WINDOW {
+            self.close_window();
+            self.set(WINDOW, self.next_window(), Turn::Last);
+        }
+    }
+
+    pub(crate) fn close_last_window(&mut self) {
+        if self.agenda.timer(WINDOW).is_some_and(|due| due.time_us == self.now_us) {
+            self.close_window();
+        }
+    }
+
+    /// Lets time pass up to the first entry of the agenda, and removes that entry.
+    pub(crate) fn advance_to(&mut self, first: &Entry) {
+        self.agenda.remove_first(first);
+        self.advance(first.time_us);
+    }
+
+    /// Whether the replay makes no progress, or has broken an invariant.
+    pub(crate) fn must_stop(&mut self) -> bool {
+        if self.watchdog.count_step() {
+            let starts = (0..).zip(&self.tasks).filter_map(|(number, task)| {
+                let tasks::Phase::Running { since, .. } = task.phase else { return None };
+                self.setup.is_finite(number).then_some(since)
+            });
+            let oldest_us = starts.min();
+            let name = |task: TaskNumber| {
+                self.setup.history.cell.task_name(self.ids[task as usize]).to_string()
+            };
+            self.stall = self.watchdog.diagnose("a timer", oldest_us, name);
+        }
+        self.stall.is_some()
+            || self.invariants.as_ref().is_some_and(|all| all.violation().is_some())
+    }
+
+    /// Lets time pass.
+    pub(crate) fn advance(&mut self, to_us: u64) {
+        if to_us > self.now_us {
+            self.note(Event::InstantEnds { next_us: to_us });
+            self.watchdog.clock_moved();
+        }
+        let warm_us = self.warm_us();
+        let us = to_us.saturating_sub(self.now_us.max(warm_us));
+        self.now_us = to_us;
+        if us > 0 {
+            let packing = if self.keeps_ledger { self.packing() } else { [0; 5] };
+            let (capacity, charged, clock) = (self.capacity, self.charged, self.clock());
+            let state = State { tasks: &self.record.tallies, capacity, charged, packing };
+            self.record.collectors.hear(&Event::Elapsed(us, &state), clock);
+            self.meter_since(to_us - us);
+        }
+        if let Some(mut timeline) = self.timeline() {
+            timeline.now = crate::records::seconds(to_us);
+        }
+        self.session.advance(to_us / 1000);
+    }
+
+    fn packing(&mut self) -> [u64; 5] {
+        self.meter.iter_mut().for_each(|it| it.changed(self.gauge.changes()));
+        self.note_vacancies();
+        let of_machines = self.gauge.read(self.session.snapshot());
+        self.pool.as_ref().map_or(of_machines, Pool::packing)
+    }
+
+    /// Returns for how many tasks one counts: in a pool for its processors, and else for itself.
+    fn weight(&self, task: TaskNumber) -> u64 {
+        self.tasks[task as usize].load.count
+    }
+
+    fn clock(&self) -> Clock {
+        Clock { now_us: self.now_us, warm_us: self.warm_us() }
+    }
+
+    /// Tells the collectors of an event.
+    fn note(&mut self, event: Event<'_>) {
+        let clock = self.clock();
+        self.record.collectors.hear(&event, clock);
+        if let Some(invariants) = &mut self.invariants {
+            invariants.hear(&event, self.now_us);
+        }
+    }
+
+    fn note_task(&mut self, number: TaskNumber, what: TaskEvent) {
+        let Task { band, load, .. } = self.tasks[number as usize];
+        self.note(Event::Task { number, band, load, what });
+        if self.meter.is_some() && what.wasted_us() > 0 {
+            let charge =
+                self.setup.options.accounting.charge(self.setup.history.cell.task(self.id(number)));
+            self.note(Event::Wasted { us: what.wasted_us(), charge });
+        }
+        if self.has_autoscaler() {
+            self.tell_autoscaler(number, what);
+        }
+    }
+
+    /// Returns the time at which the warm-up ends.
+    fn warm_us(&self) -> u64 {
+        self.record.began_us + self.setup.options.warm_up_us
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.now_us / 1000
+    }
+
+    pub(crate) fn on_trace_event(&mut self, what: What) {
+        match what {
+            What::Kill(task) => self.kill(self.first_of[task as usize]),
+            What::Leave(machine) => self.leave(machine, EndCause::MachineFailed),
+            What::Join(machine) => self.join(machine),
+            What::Resize(from, to) => self.resize(from, to),
+            What::Update(from, to) => self.update(self.first_of[from as usize], to),
+            What::Submit(task) => self.arrive(task),
+        }
+    }
+
+    pub(crate) fn on_expected_event(&mut self, due: ExpectedEvent) {
+        let number = due.task;
+        if due.kind == EventKind::Kill {
+            self.kill(self.first_of[number as usize]);
+            return;
+        }
+        if self.tasks[number as usize].generation != due.generation {
+            return;
+        }
+        match due.kind {
+            EventKind::End => self.end_act(number),
+            EventKind::Return => self.come_back(number),
+            EventKind::Vacated => self.look_for_room(number),
+            EventKind::Start => self.start_now(number),
+            EventKind::Submits => {
+                let ran_us = self.tasks[number as usize].ran_in_all_us(self.now_us);
+                self.submit_children(number, ran_us);
+                self.foresee_submissions(number);
+            }
+            EventKind::Kill => {}
+        }
+    }
+
+    /// Counts an event of a task, and tells the observer.
+    fn count(&mut self, task: TaskNumber, kind: TaskEventKind, machine: Option<MachineId>) {
+        self.record.events.add_many(kind, self.weight(task));
+        self.record.ended_count += self.weight(task)
+            * u64::from(matches!(
+                kind,
+                TaskEventKind::Evict
+                    | TaskEventKind::Fail
+                    | TaskEventKind::Finish
+                    | TaskEventKind::Kill
+                    | TaskEventKind::Lost
+            ));
+        let time_us = if self.has_begun { self.now_us } else { 0 };
+        if self.is_held(task) && !self.setup.options.is_unlimited {
+            return;
+        }
+        if self.session.listens() {
+            self.tell(task, kind, machine);
+        }
+        let version = self.tasks[task as usize].version;
+        let event =
+            Happened { time_us, task: version, id: self.ids[version as usize], kind, machine };
+        self.watch.happened(event, self.setup.history);
+        if self.watch.wants_records() {
+            self.record_event(task, event);
+        }
+    }
+
+    pub(crate) fn sample(&mut self) -> ControlFlow<()> {
+        self.set(
+            Timer::Sample,
+            next_multiple(self.now_us, self.setup.options.sample_every_us),
+            Turn::Sample,
+        );
+        let mut point = report::point(
+            self.now_us,
+            self.setup.history,
+            (self.session.snapshot(), self.pool.as_ref()),
+            &self.is_up,
+            &self.record.tallies,
+            self.record.events,
+        );
+        let packing = self.packing().map(|share| share as f64);
+        point.packing =
+            (self.keeps_ledger && self.setup.knows_machines).then(|| Packing::of(packing));
+        if self.watch.wants_cell() {
+            let waiting = self.tasks.iter().filter_map(|task| {
+                let tasks::Phase::Waiting { since } = task.phase else { return None };
+                Some((self.ids[task.version as usize], since))
+            });
+            self.watch.cell_sampled(&SampledCell {
+                point: &point,
+                snapshot: self.session.snapshot(),
+                waiting: waiting.collect(),
+                stranded: self.gauge.stranded(),
+            });
+        }
+        let flow = self.watch.sampled(&point);
+        self.record.points.push(point);
+        flow
+    }
+}

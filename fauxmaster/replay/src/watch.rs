@@ -1,0 +1,106 @@
+//! The observer of a replay.
+
+use std::ops::ControlFlow;
+
+use cell::{MachineId, TaskId};
+use traces::events::{Happened, TaskKey};
+use traces::history::History;
+use traces::internal::RunEnd;
+
+use crate::Paused;
+use crate::records::{JobRecord, TaskRecord};
+use crate::report::Point;
+
+/// An observer of a replay.
+pub trait Watch {
+    /// Is called at the beginning of each stretch of the history.
+    fn begins(&mut self, _history: &History) {}
+
+    /// Is called at the end of each stretch of the history but the last.
+    fn paused(&mut self, _paused: &Paused) {}
+
+    /// Is called for everything that happens to a task that is offered to the policy. The time is 0
+    /// for the state at the beginning.
+    fn happened(&mut self, _event: Happened, _history: &History) {}
+
+    /// Is called before the event that ends a run, if there is more to say about it.
+    #[doc(hidden)]
+    fn run_ends(&mut self, _task: TaskKey, _end: RunEnd) {}
+
+    /// Is called when a rented machine comes up, or goes.
+    #[doc(hidden)]
+    fn rental(&mut self, _time_us: u64, _machine: MachineId, _is_up: bool, _history: &History) {}
+
+    /// Says whether [`Watch::task_ended`] and [`Watch::job_ended`] are to be called.
+    fn wants_records(&self) -> bool {
+        false
+    }
+
+    /// Says whether the job of a [pool](History::nodes) is to be told as a task for each of its processors, on their nodes,
+    /// by [`Watch::task_ended`] and [`Watch::task_event`].
+    #[doc(hidden)]
+    fn wants_processors(&self) -> bool {
+        false
+    }
+
+    /// Is called after [`Watch::happened`] if records are wanted, with the task's index and the name of its machine.
+    #[doc(hidden)]
+    fn task_event(&mut self, _event: Happened, _at: (u32, Option<&str>), _history: &History) {}
+
+    /// Is called once for each task that arrived: when it ends for good, or with the replay.
+    fn task_ended(&mut self, _record: TaskRecord) {}
+
+    /// Is called once for each job that arrived, after its last task.
+    fn job_ended(&mut self, _record: JobRecord) {}
+
+    /// Is called before each scheduling pass, with its time.
+    fn passes(&mut self, _time_us: u64) {}
+
+    /// Is asked after each scheduling pass. True ends the replay there.
+    fn is_over(&mut self) -> bool {
+        false
+    }
+
+    /// Is called when a pass takes a task off a machine for another one, or for its discipline or gang.
+    fn preempted(&mut self, _task: TaskId, _by: TaskId, _on: MachineId, _history: &History) {}
+
+    /// Says whether [`Watch::cell_sampled`] is to be called.
+    fn wants_cell(&self) -> bool {
+        false
+    }
+
+    /// Is called for each sample, with every machine and task.
+    fn cell_sampled(&mut self, _cell: &SampledCell<'_>) {}
+
+    /// Says whether the observer turns the clock of a policy that serves one replay at a time. Then the baseline of
+    /// autoscaling comes after the autoscaled replay, and the observer is told of its passes and events too.
+    #[doc(hidden)]
+    fn follows_baseline(&self) -> bool {
+        false
+    }
+
+    /// Is called before that.
+    #[doc(hidden)]
+    fn baseline_begins(&mut self) {}
+
+    /// Is called for each sample. To break ends the replay there.
+    fn sampled(&mut self, _point: &Point) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
+}
+
+impl Watch for () {}
+
+/// The cell at a sample.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct SampledCell<'a> {
+    /// The sample.
+    pub point: &'a Point,
+    /// The machines, and the tasks on them.
+    pub snapshot: &'a scheduler::Snapshot<'a>,
+    /// The waiting tasks, each with the time at which it began to wait.
+    pub waiting: Vec<(TaskId, u64)>,
+    /// Stranded milli-cores, bytes and milli-GPUs of each machine.
+    pub stranded: Vec<[i64; 3]>,
+}
