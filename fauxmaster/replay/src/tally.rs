@@ -18,6 +18,12 @@ impl From<[u64; 2]> for CpuAndMemory {
     }
 }
 
+impl From<CpuAndMemory> for [u64; 2] {
+    fn from(amounts: CpuAndMemory) -> Self {
+        [amounts.milli_cpu, amounts.bytes]
+    }
+}
+
 /// Amounts of the tasks that are in one situation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Load {

@@ -34,7 +34,8 @@ impl Engine<'_, '_> {
 
             let is_drained = drains && self.kernel.is_drained();
             // Endless tasks run at least to the end of the history.
-            if is_drained && (self.kernel.is_idle() || self.kernel.now_us() > until_us) {
+            if is_drained && (!self.kernel.tasks().any_running() || self.kernel.now_us() > until_us)
+            {
                 self.kernel.end_drain();
                 break;
             }

@@ -51,19 +51,17 @@ fn accounts(history: &History) -> Vec<Account> {
 impl Kernel<'_, '_> {
     /// Hands a waiting task to the scheduler.
     pub(super) fn hand_over(&mut self, number: TaskNumber, since_us: u64) {
-        let id = self.id(number);
+        let id = self.tasks.id(number);
         self.show(number);
         match self.ticket(number) {
             Some(ticket) => self.session.enqueue(id, ticket, since_us / 1000),
-            None => {
-                self.session.submit_in_turn(id, self.tasks[number as usize].turn, since_us / 1000)
-            }
+            None => self.session.submit_in_turn(id, self.tasks[number].turn, since_us / 1000),
         }
     }
 
     pub(super) fn take_turn(&mut self, number: TaskNumber) {
         self.record.turn_count += 1;
-        self.tasks[number as usize].turn = self.record.turn_count;
+        self.tasks[number].turn = self.record.turn_count;
     }
 
     /// Lets a task wait again that had ended. The master's batch queue takes it for a new one.
@@ -76,10 +74,10 @@ impl Kernel<'_, '_> {
 
     /// Whether a task waits in the batch queue. A service does not: unless the trace tells, an endless task of production.
     fn is_queued(&self, number: TaskNumber) -> bool {
-        let job = self.id(number).job;
+        let job = self.tasks.id(number).job;
         let is_service = || match self.setup.history.terms(job) {
             Some(terms) => terms.is_service,
-            None => self.tasks[number as usize].band.is_prod() && !self.setup.is_finite(number),
+            None => self.tasks[number].band.is_prod() && !self.setup.is_finite(number),
         };
         let takes_all = || !self.setup.scenario.has_master_rules || self.setup.has_discipline();
         self.session.job_queue().is_some()
@@ -89,7 +87,7 @@ impl Kernel<'_, '_> {
 
     /// Tells the batch queue of a running task that it has not placed itself.
     pub(super) fn adopt(&mut self, number: TaskNumber, since_us: u64) {
-        let id = self.id(number);
+        let id = self.tasks.id(number);
         if self.session.job_queue().is_some_and(|queue| queue.ticket(id).is_none())
             && let Some(ticket) = self.ticket(number)
         {
@@ -102,9 +100,8 @@ impl Kernel<'_, '_> {
         if !self.is_queued(number) {
             return None;
         }
-        let (task, life) =
-            (&self.tasks[number as usize], &self.setup.history.lives[number as usize]);
-        let job = self.id(number).job;
+        let (task, life) = (&self.tasks[number], &self.setup.history.lives[number as usize]);
+        let job = self.tasks.id(number).job;
         let queueing = &self.setup.scenario.queueing;
         let mut ticket = Ticket::default();
         (ticket.submitted, ticket.submitted_ms) = (task.arrived_us, task.arrived_us / 1000);
@@ -115,7 +112,7 @@ impl Kernel<'_, '_> {
         ticket.ran_ms = task.progress.ran_in_all_us / 1000;
         ticket.restarts = self.setup.options.after_eviction == AfterEviction::Restart;
         ticket.preemption_ms = queueing.preemption_us / 1000;
-        ticket.gang = self.setup.gang(self.id(number));
+        ticket.gang = self.setup.gang(self.tasks.id(number));
         let has_master_rules = self.setup.scenario.has_master_rules;
         if has_master_rules {
             ticket.submitted = task.turn;

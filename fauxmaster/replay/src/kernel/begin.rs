@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Host, MachineId, TaskState};
 use optimizer_search::budget::Budget;
-use optimizer_search::objective::Objective;
 use scheduler::internal::SavedDispatch;
 use scheduler::{PassOptions, Session, Slot, Snapshot};
 use traces::events::TaskEventKind;
@@ -13,16 +12,16 @@ use traces::history::{Arrival, History, TaskNumber};
 use traces::sample::EventCounts;
 
 use super::agenda::Agenda;
+use super::lifecycle::Children;
 use super::meter::Meter;
 use super::pace::Pacing;
 use super::paused::Paused;
-use super::tasks::{Children, Phase, Task};
+use super::tasks::{Phase, Task, Tasks};
 use super::{Kernel, Record, Setup, Watch};
 use crate::invariants::{Input, Invariants};
 use crate::metrics::event::{Event, TaskEvent};
 use crate::metrics::packing::Gauge;
-use crate::pool::{self, Pool};
-use crate::progress::Progress;
+use crate::pool::Pool;
 use crate::scenario::Start;
 use crate::tally::Load;
 
@@ -89,8 +88,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
         kernel.agenda = Agenda::new(&history.outside[past_count..], due);
         kernel.agenda.request_pass(pass_at.unwrap_or(u64::MAX));
         for &(number, task) in &tasks {
-            kernel.tasks[number as usize] = task;
-            kernel.first_of[task.version as usize] = number;
+            kernel.tasks.restore(number, task);
         }
         if let Some(pool) = &mut kernel.pool {
             pool.restore(nodes);
@@ -106,14 +104,14 @@ impl<'a, 'w> Kernel<'a, 'w> {
         for (number, task) in tasks {
             kernel.charge(number, 1);
             if matches!(
-                task.phase,
+                task.phase(),
                 Phase::Running { .. } | Phase::Waiting { .. } | Phase::Starting { .. }
             ) {
                 kernel.show(number);
             }
         }
         for (&parent, children) in &mut kernel.children {
-            let ran_us = kernel.tasks[parent as usize].ran_in_all_us(now_us);
+            let ran_us = kernel.tasks[parent].ran_in_all_us(now_us);
             // Whoever has come already does not come again.
             children.submitted_count =
                 children.sorted.partition_point(|&(after_us, _)| after_us < ran_us);
@@ -128,7 +126,8 @@ impl<'a, 'w> Kernel<'a, 'w> {
     fn describe_to_invariants(&mut self, tasks: &[(TaskNumber, Task)]) {
         let Some(invariants) = &mut self.invariants else { return };
         let follows_usage = self.setup.options.reclaim.is_some() && self.session.reclaims();
-        for &(number, Task { phase, version, band, load, reserved, .. }) in tasks {
+        for &(number, task @ Task { version, band, load, reserved, .. }) in tasks {
+            let phase = task.phase();
             let mut tell =
                 |what| invariants.hear(&Event::Task { number, band, load, what }, self.now_us);
             tell(TaskEvent::Restored { version });
@@ -139,7 +138,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
                 tell(TaskEvent::Assigned { machine: on, is_given: true });
             }
             if follows_usage && matches!(phase, Phase::Running { .. }) {
-                tell(TaskEvent::Reserved(reserved.into()));
+                tell(TaskEvent::Reserved(reserved));
             }
         }
     }
@@ -154,7 +153,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
     ) {
         let (mut running, mut waiting) = (Vec::new(), Vec::new());
         for &(number, task) in tasks {
-            match task.phase {
+            match task.phase() {
                 Phase::Running { since, on } => running.push((since, number, on)),
                 Phase::Waiting { since } | Phase::Starting { since, .. } => {
                     waiting.push((since, number))
@@ -166,11 +165,11 @@ impl<'a, 'w> Kernel<'a, 'w> {
         // Kubernetes' policies evict those first that began last.
         running.sort_unstable();
         for (since, number, on) in running {
-            let id = self.id(number);
+            let id = self.tasks.id(number);
             self.session.put(id, on.index(), devices.get(&number).copied(), since / 1000);
             self.adopt(number, since);
             if self.setup.options.reclaim.is_some() && self.session.reclaims() {
-                self.reserve(number, self.tasks[number as usize].reserved);
+                self.reserve(number, self.tasks[number].reserved.into());
             }
         }
         let current: BTreeSet<&TaskNumber> = dispatch.0.current.iter().collect();
@@ -178,7 +177,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
         self.session.restore_dispatch(dispatch, &|_| None, &|_| None);
         waiting.sort_unstable();
         for (since, number) in waiting {
-            match self.tasks[number as usize].is_undecided {
+            match self.tasks[number].is_undecided {
                 true if self.setup.scenario.schedulers.is_some() => {}
                 true => self.offer(number),
                 false => self.hand_over(number, since),
@@ -210,48 +209,11 @@ impl<'a, 'w> Kernel<'a, 'w> {
             .filter(|&row| !is_up[row] || record.renting.closes(row))
             .for_each(|row| snapshot.close(row));
         let mut children: BTreeMap<TaskNumber, Children> = BTreeMap::new();
-        let mut tasks = Vec::with_capacity(history.lives.len());
-        let objective = Objective::of(&history.cell, options.accounting);
-        let pooled_worth = pool::worth_of_a_processor(history);
-        for ((id, job, task), (number, life)) in history.cell.tasks().zip((0..).zip(&history.lives))
-        {
-            let home = match task.state {
-                TaskState::Running { on: Some(Host::Machine(on)) } if job.tied_to_machines => {
-                    Some(on)
-                }
-                TaskState::Running { .. } | TaskState::Pending => None,
-            };
+        let tasks = Tasks::new(&setup, record.began_us);
+        for (number, life) in (0..).zip(&history.lives) {
             if let Arrival::FromParent { parent, after_us } = life.arrival {
                 children.entry(parent).or_default().sorted.push((after_us, number));
             }
-            let count = pooled_worth.map_or(1, |_| pool::processors(task.limit.cpu).into());
-            tasks.push(Task {
-                phase: Phase::Absent,
-                version: number,
-                home,
-                progress: Progress::new(),
-                generation: 0,
-                is_placed: false,
-                band: job.priority.band(),
-                load: Load {
-                    count,
-                    milli_cpu: task.limit.cpu.0,
-                    bytes: task.limit.ram.0,
-                    worth: pooled_worth.map_or_else(|| objective.worth(id), |it| it * count),
-                    milli_gpu: task.limit.gpu.total().0,
-                },
-                arrived_us: record.began_us,
-                is_changed: false,
-                is_spare: false,
-                failure_count: 0,
-                reserved: [0; 2],
-                start_index: 0,
-                turn: 0,
-                is_undecided: false,
-                is_blocked: false,
-                bound_to: None,
-                log: Default::default(),
-            });
         }
         children.values_mut().for_each(|children| children.sorted.sort_unstable());
         let mut session = match options.is_unlimited || scenario.is_recorded {
@@ -300,8 +262,6 @@ impl<'a, 'w> Kernel<'a, 'w> {
             resized: Vec::new(),
             watch,
             session,
-            ids: history.ids(),
-            first_of: history.first_versions(),
             tasks,
             now_us: history.begin_us,
             children,
@@ -327,10 +287,10 @@ impl<'a, 'w> Kernel<'a, 'w> {
 
     /// Counts the tasks of each family's parent that have not ended.
     fn count_parents(&mut self) {
-        for (number, life) in self.setup.history.lives.iter().enumerate() {
+        for (number, life) in (0..).zip(&self.setup.history.lives) {
             if let Some(family) = life.parent_in
                 && life.arrival != Arrival::ByUpdate
-                && self.tasks[number].phase != Phase::Gone
+                && self.tasks[number].phase() != Phase::Gone
             {
                 self.parents_left[family as usize] += 1;
             }

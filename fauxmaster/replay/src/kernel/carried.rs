@@ -69,11 +69,11 @@ impl Kernel<'_, '_> {
             carried;
         let number = |old: TaskNumber| numbers.as_ref().map_or(Some(old), |it| it[old as usize]);
         let all = |old: Vec<TaskNumber>| old.into_iter().filter_map(number).collect::<Vec<_>>();
-        let ids = self.ids.clone();
+        let ids = self.setup.history.ids();
         let renamed =
             |old: TaskId| Some(ids[number(starts[old.job.index()] + old.position)? as usize]);
         self.session.restore(session, &renamed, self.now_ms());
-        self.session.restore_dispatch(dispatch, &renamed, &undecided(&self.tasks, &ids));
+        self.session.restore_dispatch(dispatch, &renamed, &undecided(&self.tasks));
         self.stranded = stranded.into_iter().map(|(on, tasks)| (on, all(tasks))).collect();
         let turns: BTreeMap<TaskNumber, usize> = all(blocked).into_iter().zip(0..).collect();
         for tasks in self.dependencies.blocked.values_mut() {
@@ -86,14 +86,14 @@ impl Kernel<'_, '_> {
         }
         self.outdate_speeds(None);
         for task in resized {
-            let id = self.id(task);
+            let id = self.tasks.id(task);
             self.session.resized(id, self.now_ms());
             if self.setup.options.reclaim.is_some()
-                && matches!(self.tasks[task as usize].phase, Phase::Running { .. })
+                && matches!(self.tasks[task].phase(), Phase::Running { .. })
             {
-                self.reserve(task, self.tasks[task as usize].reserved);
+                self.reserve(task, self.tasks[task].reserved.into());
             }
-            match self.tasks[task as usize].phase {
+            match self.tasks[task].phase() {
                 Phase::Running { .. } => self.count(task, TaskEventKind::UpdateRunning, None),
                 Phase::Waiting { .. } | Phase::Starting { .. } => {
                     self.count(task, TaskEventKind::UpdatePending, None)

@@ -26,10 +26,10 @@ impl Kernel<'_, '_> {
         if self.dependencies.awaited.is_empty() {
             return;
         }
-        for ((number, life), task) in (0..).zip(&self.setup.history.lives).zip(&self.tasks) {
+        for ((number, life), task) in (0..).zip(&self.setup.history.lives).zip(self.tasks.iter()) {
             if life.arrival != Arrival::ByUpdate
-                && task.phase != Phase::Gone
-                && !self.is_held(number)
+                && task.phase() != Phase::Gone
+                && !self.tasks.is_held(number)
             {
                 self.dependencies.awaited.entry(life.key.job).and_modify(|it| it.0 += 1);
             }
@@ -51,15 +51,15 @@ impl Kernel<'_, '_> {
     /// Submits a task for the first time, now or when the jobs before it have ended.
     pub(super) fn arrive(&mut self, number: TaskNumber) {
         // A task that was killed before it came stays away.
-        if self.tasks[number as usize].phase != Phase::Absent {
+        if self.tasks[number].phase() != Phase::Absent {
             return;
         }
         let job = self.setup.history.lives[number as usize].key.job;
         let is_blocked = self.is_blocked(job);
-        if !self.tasks[number as usize].is_blocked {
+        if !self.tasks[number].is_blocked {
             self.take_turn(number);
         }
-        self.tasks[number as usize].is_blocked = is_blocked;
+        self.tasks[number].is_blocked = is_blocked;
         match is_blocked {
             true => self.dependencies.blocked.entry(job).or_default().push(number),
             false => self.submit(number),
@@ -69,7 +69,7 @@ impl Kernel<'_, '_> {
     /// Follows up the end of a task that does not come back.
     pub(super) fn release_dependents(&mut self, number: TaskNumber) {
         let (job, is_held) =
-            (self.setup.history.lives[number as usize].key.job, self.is_held(number));
+            (self.setup.history.lives[number as usize].key.job, self.tasks.is_held(number));
         let is_counted =
             !is_held && self.setup.history.lives[number as usize].arrival != Arrival::ByUpdate;
         let Some((left, after)) = self.dependencies.awaited.get_mut(&job).filter(|_| is_counted)

@@ -7,7 +7,7 @@ use scheduler::internal::{self, Additions, Arrival, Dispatched};
 use traces::history::{History, TaskNumber};
 
 use super::Kernel;
-use super::tasks::Task;
+use super::tasks::Tasks;
 use crate::Autoscaling;
 use crate::metrics::event::Event;
 use crate::options::Options;
@@ -37,25 +37,25 @@ pub(super) fn additions(history: &History, options: &Options, scenario: &Scenari
 }
 
 /// Returns what tells the id of each task that waits for its decision.
-pub(super) fn undecided(tasks: &[Task], ids: &[TaskId]) -> impl Fn(TaskNumber) -> Option<TaskId> {
+pub(super) fn undecided(tasks: &Tasks<'_>) -> impl Fn(TaskNumber) -> Option<TaskId> {
     |number| {
-        let task = &tasks[number as usize];
-        task.is_undecided.then(|| ids[task.version as usize])
+        let task = &tasks[number];
+        task.is_undecided.then(|| tasks.id(number))
     }
 }
 
 impl Kernel<'_, '_> {
     /// Offers a waiting task to the policy, at once or after its decision time.
     pub(super) fn offer(&mut self, number: TaskNumber) {
-        let log = self.tasks[number as usize].log;
+        let log = self.tasks[number].log;
         let arrival = Arrival {
             number,
-            task: self.id(number),
+            task: self.tasks.id(number),
             job: self.setup.history.lives[number as usize].key.job,
             is_new: !log.is_initial && log.started_us.is_none(),
         };
         if self.has_begun && self.session.dispatch(arrival, self.now_us) {
-            self.tasks[number as usize].is_undecided = true;
+            self.tasks[number].is_undecided = true;
             self.show(number);
         } else {
             self.hand_over(number, self.now_us);
@@ -74,14 +74,14 @@ impl Kernel<'_, '_> {
 
     /// Ends the decisions that are due, and begins the next.
     pub(crate) fn decide(&mut self) -> ControlFlow<()> {
-        let done = self.session.conclude(self.now_us, &undecided(&self.tasks, &self.ids));
+        let done = self.session.conclude(self.now_us, &undecided(&self.tasks));
         self.follow_up(done);
         if self.setup.scenario.schedulers.is_some() {
             // A custom policy reads the time of its passes.
             self.watch.passes(self.now_us);
             self.tell_autoscaler_of_pass();
         }
-        let done = self.session.commence(self.now_us, &undecided(&self.tasks, &self.ids));
+        let done = self.session.commence(self.now_us, &undecided(&self.tasks));
         self.follow_up(done);
         if self.setup.scenario.schedulers.is_some() && self.watch.is_over() {
             return ControlFlow::Break(());
@@ -94,13 +94,13 @@ impl Kernel<'_, '_> {
             match done {
                 Dispatched::Released(number) => {
                     // A task may have been killed meanwhile.
-                    if std::mem::take(&mut self.tasks[number as usize].is_undecided) {
+                    if std::mem::take(&mut self.tasks[number].is_undecided) {
                         self.hand_over(number, self.now_us);
                         self.want_pass();
                     }
                 }
                 Dispatched::Placed(number, row) => {
-                    self.tasks[number as usize].is_undecided = false;
+                    self.tasks[number].is_undecided = false;
                     self.placed(number, row);
                 }
                 Dispatched::Worked(class, work) => self.note(Event::Scheduler(class, work)),

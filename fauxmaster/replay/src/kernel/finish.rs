@@ -63,7 +63,7 @@ impl Kernel<'_, '_> {
             return false;
         }
         let idle_us = self.now_us - *self.drain.idle_since_us.get_or_insert(self.now_us);
-        let has_queue = self.record.tallies.0.iter().any(|tally| tally.waiting.count > 0);
+        let has_queue = self.tasks.any_waiting();
         let (scheduler_at, idle_us_max) = match self.session.unadmitted_count() {
             _ if self.setup.scenario.is_recorded => (scheduler_at, u64::MAX),
             0 if !self.autoscaler_precedes_pass() && self.setup.scenario.spot_supply.is_empty() => {
@@ -78,9 +78,9 @@ impl Kernel<'_, '_> {
     }
 
     fn is_awaited(&self, due: &ExpectedEvent) -> bool {
-        let task = &self.tasks[self.first_of[due.task as usize] as usize];
+        let task = &self.tasks[self.tasks.number_of_version(due.task)];
         match due.kind {
-            EventKind::Kill => task.phase != Phase::Gone,
+            EventKind::Kill => task.phase() != Phase::Gone,
             EventKind::Submits => task.generation == due.generation,
             EventKind::Vacated | EventKind::Start if task.log.started_us.is_none() => {
                 task.generation == due.generation
@@ -227,8 +227,8 @@ impl Kernel<'_, '_> {
     fn count_tasks(&self) -> Result<TaskCounts, Unbalanced> {
         let (begun, ended) = (self.record.begun_count, self.record.ended_count);
         let mut found = TaskCounts { begun, ended, ..TaskCounts::default() };
-        for task in &self.tasks {
-            match task.phase {
+        for task in self.tasks.iter() {
+            match task.phase() {
                 Phase::Absent | Phase::Between | Phase::Gone => {}
                 Phase::Held | Phase::Stranded { .. } => found.held += task.load.count,
                 Phase::Waiting { .. } | Phase::Starting { .. } => found.waiting += task.load.count,
@@ -312,7 +312,7 @@ impl Kernel<'_, '_> {
         let blocked: u64 = self
             .tasks
             .iter()
-            .filter(|it| it.is_blocked && it.phase == Phase::Absent)
+            .filter(|it| it.is_blocked && it.phase() == Phase::Absent)
             .map(|it| it.load.count)
             .sum();
         if blocked > 0 {

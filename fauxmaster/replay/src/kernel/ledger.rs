@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use cell::{JobId, MachineId};
-use serde::{Deserialize, Serialize};
 use traces::events::{Happened, TaskEventKind};
 use traces::history::{Arrival, TaskNumber};
 
@@ -17,21 +16,6 @@ use crate::what_if::job_id;
 
 /// Number of unplaceable jobs that a report names.
 const NAMED_MAX: usize = 10;
-
-/// The past of a task.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(super) struct TaskLog {
-    pub(super) is_initial: bool,
-    pub(super) started_us: Option<u64>,
-    machine: Option<MachineId>,
-    waited_us: u64,
-    pub(super) lost_us: u64,
-    pub(super) preemptions: u32,
-    pub(super) evictions: u32,
-    /// The work that was done when the current attempt started.
-    #[serde(default)]
-    pub(super) work_before_us: u64,
-}
 
 /// Lookups that follow from the tasks, and are made anew for each stretch.
 #[derive(Debug, Default)]
@@ -74,16 +58,16 @@ impl Kernel<'_, '_> {
         self.index.left = vec![0; keys.len()];
         self.index.job_of = Vec::with_capacity(lives.len());
         let mut at = 0;
-        for (life, task) in lives.iter().zip(&self.tasks) {
+        for (life, task) in lives.iter().zip(self.tasks.iter()) {
             // Mostly it is the same job as before, or the next.
             let near = (at..at + 2).find(|&at| keys.get(at) == Some(&life.key.job));
             at = near.unwrap_or_else(|| keys.partition_point(|&key| key < life.key.job));
             self.index.job_of.push(u32::try_from(at).expect("fewer than 2^32 tasks"));
             self.index.left[at] += u32::from(
-                (life.arrival != Arrival::ByUpdate || task.phase != Phase::Absent)
-                    && task.phase != Phase::Gone,
+                (life.arrival != Arrival::ByUpdate || task.phase() != Phase::Absent)
+                    && task.phase() != Phase::Gone,
             );
-            if let Phase::Running { on, .. } = task.phase {
+            if let Phase::Running { on, .. } = task.phase() {
                 self.index.add(life.key.job, on);
             }
         }
@@ -96,11 +80,11 @@ impl Kernel<'_, '_> {
 
     /// Returns the log of a task's job, which the first task to arrive opens.
     fn job_log(&mut self, number: TaskNumber) -> &mut JobLog {
-        let (history, task) = (self.setup.history, &self.tasks[number as usize]);
+        let (history, task) = (self.setup.history, &self.tasks[number]);
         let open = || {
             Box::new(JobLog {
                 id: job_id(history, number),
-                user: history.cell.job(self.ids[number as usize].job).user.0,
+                user: history.cell.job(self.tasks.id_of_version(number).job).user.0,
                 band: task.band as usize,
                 is_initial: task.log.is_initial,
                 submitted_us: task.arrived_us,
@@ -111,7 +95,7 @@ impl Kernel<'_, '_> {
     }
 
     pub(super) fn log_arrival(&mut self, number: TaskNumber) {
-        let task = &mut self.tasks[number as usize];
+        let task = &mut self.tasks[number];
         (task.arrived_us, task.log.is_initial) = (self.now_us, !self.has_begun);
         if self.keeps_ledger {
             self.job_log(number);
@@ -125,28 +109,18 @@ impl Kernel<'_, '_> {
         self.setup.history.lives[number as usize].arrival == Arrival::ByUpdate
     }
 
-    /// Whether a task is still in the wait with which an empty start began.
-    pub(super) fn waits_initially(&self, number: TaskNumber) -> bool {
-        let task = &self.tasks[number as usize];
-        self.setup.scenario.start == Start::Empty
-            && task.phase == Phase::Waiting { since: self.record.began_us }
-            && task.log.is_initial
-            && task.log.started_us.is_none()
-    }
-
     /// Counts a wait that ends now: by a placement, or censored.
     pub(super) fn log_wait(&mut self, number: TaskNumber, since: u64, is_over: bool) {
-        let is_initial = self.waits_initially(number);
-        let task = &mut self.tasks[number as usize];
+        let is_initial = self.tasks.waits_initially(number);
+        let task = &mut self.tasks[number];
         task.log.waited_us += self.now_us - since;
-        self.record.tallies[task.band].initial_waiting -= u64::from(is_initial) * task.load.count;
         self.note_task(number, TaskEvent::Waited { since_us: since, is_over, is_initial });
     }
 
     pub(super) fn log_start(&mut self, number: TaskNumber, on: MachineId) {
         let now_us = self.now_us;
         let known = self.setup.knows_machines.then_some(on);
-        let log = &mut self.tasks[number as usize].log;
+        let log = &mut self.tasks[number].log;
         log.started_us.get_or_insert(now_us);
         log.machine = known;
         if !self.keeps_ledger {
@@ -197,10 +171,10 @@ impl Kernel<'_, '_> {
 
     /// Closes a task that ends for good, or is censored by the end of the replay.
     pub(super) fn close_task(&mut self, number: TaskNumber, state: FinalState) {
-        let has_arrived = self.tasks[number as usize].phase != Phase::Absent;
-        let state = if self.is_held(number) { FinalState::Held } else { state };
+        let has_arrived = self.tasks[number].phase() != Phase::Absent;
+        let state = if self.tasks.is_held(number) { FinalState::Held } else { state };
         if has_arrived && state != FinalState::Held {
-            let task = &self.tasks[number as usize];
+            let task = &self.tasks[number];
             let closed = Closed {
                 state,
                 arrived_us: task.arrived_us,
@@ -216,7 +190,6 @@ impl Kernel<'_, '_> {
         }
         if has_arrived {
             self.add_to_job(number, state);
-            self.check_placeable(number, state);
             if self.watch.wants_records() {
                 self.record_task(number, state);
             }
@@ -231,7 +204,7 @@ impl Kernel<'_, '_> {
     }
 
     fn add_to_job(&mut self, number: TaskNumber, state: FinalState) {
-        let (now_us, task) = (self.now_us, self.tasks[number as usize]);
+        let (now_us, task) = (self.now_us, self.tasks[number]);
         let has_joined = self.has_joined(number);
         let needed_us = self.setup.duration_us(number);
         let width = self.width(number);
@@ -274,14 +247,15 @@ impl Kernel<'_, '_> {
 
     /// Censors all tasks and jobs that have not ended.
     pub(super) fn close_all(&mut self) {
-        for number in (0..).take(self.tasks.len()) {
+        for number in self.tasks.numbers() {
             self.unassign(number);
             self.count_work(number);
-            let state = match self.tasks[number as usize].phase {
+            let state = match self.tasks[number].phase() {
                 Phase::Absent | Phase::Gone => continue,
                 Phase::Running { .. } => FinalState::Running,
                 Phase::Waiting { since } | Phase::Starting { since, .. } => {
                     self.log_wait(number, since, false);
+                    self.check_placeable(number);
                     FinalState::Waiting
                 }
                 Phase::Held | Phase::Stranded { .. } | Phase::Between => FinalState::Waiting,
@@ -299,13 +273,12 @@ impl Kernel<'_, '_> {
     }
 
     /// Names a task that was left waiting because not even the empty cell holds it, or its gang.
-    fn check_placeable(&mut self, number: TaskNumber, state: FinalState) {
-        let is_waiting = matches!(self.tasks[number as usize].phase, Phase::Waiting { .. });
-        if !is_waiting || state == FinalState::Held || self.setup.scenario.is_recorded {
+    pub(super) fn check_placeable(&mut self, number: TaskNumber) {
+        if !self.keeps_ledger || self.setup.scenario.is_recorded {
             return;
         }
         let (id, snapshot, weight) =
-            (self.id(number), self.session.snapshot(), self.weight(number));
+            (self.tasks.id(number), self.session.snapshot(), self.weight(number));
         let (cell, charged) = (&self.setup.history.cell, snapshot.charged(id));
         let job = cell.job(id.job);
         let (count, names) = &mut self.record.jobs.unplaceable;
@@ -372,7 +345,7 @@ impl Kernel<'_, '_> {
     }
 
     fn task_record(&mut self, number: TaskNumber, final_state: FinalState) -> TaskRecord {
-        let (cell, task) = (&self.setup.history.cell, self.tasks[number as usize]);
+        let (cell, task) = (&self.setup.history.cell, self.tasks[number]);
         let ran_us = match final_state.has_ended() {
             true => task.progress.ran_in_all_us,
             false => task.ran_in_all_us(self.now_us),
@@ -388,7 +361,7 @@ impl Kernel<'_, '_> {
             execution_time: seconds(ran_us),
             final_state,
             machine: task.log.machine.map(|id| cell.machine(id).name.clone()),
-            user: cell.users[cell.job(self.id(number).job).user.index()].clone(),
+            user: cell.users[cell.job(self.tasks.id(number).job).user.index()].clone(),
             band: task.band,
             initial: task.log.is_initial,
             requested_cpu: task.load.milli_cpu as f64 / 1e3,

@@ -21,7 +21,7 @@ impl Kernel<'_, '_> {
         // The trace has evictions of its own, which come a little later.
         if !self.setup.scenario.is_recorded {
             for id in self.session.snapshot().tasks_on(machine.index()).to_vec() {
-                self.evict(self.number(id), why);
+                self.evict(self.tasks.number(id), why);
             }
         }
         self.note(Event::MachineDown(machine));
@@ -46,7 +46,7 @@ impl Kernel<'_, '_> {
     /// Puts a machine of another capacity in the place of a machine. Its tasks stay.
     pub(super) fn resize(&mut self, from: MachineId, to: MachineId) {
         for id in self.session.snapshot().tasks_on(from.index()).to_vec() {
-            self.requeue_unstarted(self.number(id));
+            self.requeue_unstarted(self.tasks.number(id));
         }
         let jobs = std::mem::take(&mut self.index.on_machine[from.index()]);
         for (job, count) in jobs {
@@ -57,21 +57,23 @@ impl Kernel<'_, '_> {
             let devices = self.devices_of(id);
             self.session.remove(id);
             self.session.put(id, to.index(), devices, self.now_ms());
-            let number = self.number(id);
+            let number = self.tasks.number(id);
             self.note_task(number, TaskEvent::Assigned { machine: to, is_given: true });
             self.charge(number, -1);
-            let task = &mut self.tasks[number as usize];
-            task.reserved = [task.load.milli_cpu, task.load.bytes];
-            if let Phase::Running { since, .. } = task.phase {
-                task.phase = Phase::Running { since, on: to };
+            let task = &mut self.tasks[number];
+            task.reserved = [task.load.milli_cpu, task.load.bytes].into();
+            if let Phase::Running { since, .. } = task.phase() {
+                self.tasks.set_phase(number, Phase::Running { since, on: to });
                 self.adopt(number, since);
                 self.show(number);
             }
             self.charge(number, 1);
         }
         self.outdate_speeds(Some(to));
-        for task in self.tasks.iter_mut().filter(|task| task.home == Some(from)) {
-            task.home = Some(to);
+        for number in self.tasks.numbers() {
+            if self.tasks[number].home == Some(from) {
+                self.tasks[number].home = Some(to);
+            }
         }
         if std::mem::replace(&mut self.is_up[from.index()], false) {
             self.capacity -= self.capacity_of(from);

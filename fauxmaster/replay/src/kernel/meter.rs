@@ -81,13 +81,13 @@ impl Kernel<'_, '_> {
             for number in snapshot
                 .tasks_on(row)
                 .iter()
-                .map(|&it| self.number(it))
-                .filter(|&it| self.is_running(it))
+                .map(|&it| self.tasks.number(it))
+                .filter(|&it| self.tasks[it].is_running())
             {
                 let key = original(self.setup.history.lives[number as usize].key);
                 let used = self.setup.history.usage.as_ref().and_then(|it| it.cores(key, at_us));
-                let (cores, next_us) = used
-                    .unwrap_or((self.tasks[number as usize].load.milli_cpu as f64 / 1e3, u64::MAX));
+                let (cores, next_us) =
+                    used.unwrap_or((self.tasks[number].load.milli_cpu as f64 / 1e3, u64::MAX));
                 (micro_cores, until_us) =
                     (micro_cores + (cores * 1e6).round() as u128, until_us.min(next_us));
             }

@@ -28,13 +28,10 @@ pub(super) struct Spent {
 }
 
 impl Kernel<'_, '_> {
-    pub(super) fn has_queue(&self) -> bool {
-        self.record.tallies.0.iter().any(|tally| tally.waiting.count > 0)
-    }
-
     /// Moves tasks so that some of those can start that the pass has left waiting.
     pub(crate) fn make_room(&mut self) {
-        let Some(migration) = self.setup.scenario.migration.filter(|_| self.has_queue()) else {
+        let Some(migration) = self.setup.scenario.migration.filter(|_| self.tasks.any_waiting())
+        else {
             return;
         };
         let (hour, pauses_until_us) =
@@ -50,13 +47,12 @@ impl Kernel<'_, '_> {
         }
         let mut moving = std::mem::take(&mut self.record.migration.moving);
         moving.retain(|it| it.0 > self.now_us);
-        let (history, first_of, tasks) = (self.setup.history, &self.first_of, &self.tasks);
+        let (history, tasks) = (self.setup.history, &self.tasks);
         let spare_count = |task: TaskId, _| {
             let job = history.cell.job(task.job);
             let number = history.lives[history.number(task) as usize].key.job;
             let moving_count = || moving.iter().filter(|it| it.1 == number).count();
-            let down_count =
-                || super::timer::down_count(history, first_of, tasks, task.job) + moving_count();
+            let down_count = || tasks.disrupted_count(task.job) + moving_count();
             match job.max_disrupted {
                 // A move would stall the whole gang.
                 _ if history.is_gang(task.job) => 0,
@@ -75,27 +71,27 @@ impl Kernel<'_, '_> {
             moving.extend(
                 budgeted.map(|it| (until_us, history.lives[history.number(it.0) as usize].key.job)),
             );
-            moves
-                .into_iter()
-                .for_each(|(task, to)| self.migrate(self.number(task), to, migration.cost_us));
+            moves.into_iter().for_each(|(task, to)| {
+                self.migrate(self.tasks.number(task), to, migration.cost_us)
+            });
             self.session.rearrange(&starts, self.now_ms());
-            starts.into_iter().for_each(|(task, at)| self.placed(self.number(task), at.row));
+            starts.into_iter().for_each(|(task, at)| self.placed(self.tasks.number(task), at.row));
         }
-        let pause_us = if self.has_queue() { PAUSE_US } else { 0 };
-        if let Some(&(until_us, _)) = moving.first().filter(|_| self.has_queue()) {
+        let pause_us = if self.tasks.any_waiting() { PAUSE_US } else { 0 };
+        if let Some(&(until_us, _)) = moving.first().filter(|_| self.tasks.any_waiting()) {
             self.want_later_pass(until_us);
         }
         self.record.migration =
             Spent { hour, move_count, pauses_until_us: self.now_us + pause_us, moving };
         // The room that is left over may hold others.
-        if has_moves && self.has_queue() {
+        if has_moves && self.tasks.any_waiting() {
             self.want_later_pass(self.now_us);
         }
     }
 
     /// Traces have no event for a migration, so it is an eviction, a submission and a start in one instant.
     pub(super) fn migrate(&mut self, number: TaskNumber, to: Placement, cost_us: u64) {
-        let (id, on) = (self.id(number), MachineId::from_index(to.row));
+        let (id, on) = (self.tasks.id(number), MachineId::from_index(to.row));
         if self.unassign(number).is_some() {
             self.session.rearrange(&[(id, to)], self.now_ms());
             return self.placed(number, to.row);
@@ -113,7 +109,7 @@ impl Kernel<'_, '_> {
         self.count(number, TaskEventKind::Submit, None);
         self.note_task(number, TaskEvent::Assigned { machine: on, is_given: false });
         self.count(number, TaskEventKind::Schedule, Some(on));
-        self.tasks[number as usize].is_placed = true;
+        self.tasks[number].is_placed = true;
         self.runs(number, on);
     }
 }

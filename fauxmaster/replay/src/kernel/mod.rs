@@ -22,6 +22,7 @@ mod dispatch;
 mod finish;
 pub(crate) mod job_log;
 mod ledger;
+mod lifecycle;
 mod machines;
 mod meter;
 mod migration;
@@ -34,7 +35,7 @@ mod released;
 mod renting;
 mod setup;
 mod starts;
-mod tasks;
+pub(crate) mod tasks;
 mod timeline;
 mod timer;
 
@@ -42,7 +43,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::{Arc, RwLock};
 
-use cell::{MachineId, TaskId};
+use cell::MachineId;
 use scheduler::Session;
 use scheduler::own::view::{FinishedJob, Timeline};
 use serde::{Deserialize, Serialize};
@@ -52,8 +53,9 @@ use traces::sample::EventCounts;
 
 use self::agenda::{Agenda, Entry, EventKind, ExpectedEvent, Moment, Timer, Turn, next_multiple};
 use self::job_log::Jobs;
+use self::lifecycle::Children;
 pub(crate) use self::setup::Setup;
-use self::tasks::{Children, Task};
+use self::tasks::{Task, Tasks};
 use crate::invariants::Invariants;
 use crate::metrics::collectors::Collectors;
 use crate::metrics::event::{Clock, Event, State, TaskEvent};
@@ -61,7 +63,7 @@ use crate::metrics::packing::{Gauge, Packing};
 use crate::pool::Pool;
 use crate::records::EndCause;
 use crate::report::{self, Point};
-use crate::tally::{Bands, Load, Tally};
+use crate::tally::Load;
 use crate::watch::{SampledCell, Watch};
 use crate::watchdog::Watchdog;
 
@@ -78,12 +80,7 @@ pub(crate) struct Kernel<'a, 'w> {
     resized: Vec<TaskNumber>,
     watch: &'w mut dyn Watch,
     session: Session<'a, 'a>,
-    /// The id of each version of a task.
-    ids: Vec<TaskId>,
-    /// The first version of each version's task. A task has its number, here and in the history.
-    first_of: Vec<TaskNumber>,
-    /// Tasks by the numbers of their first versions. Other entries are not used.
-    tasks: Vec<Task>,
+    tasks: Tasks<'a>,
     now_us: u64,
     children: BTreeMap<TaskNumber, Children>,
     /// Number of tasks of each family's parent that have not ended.
@@ -122,7 +119,6 @@ pub(crate) struct Kernel<'a, 'w> {
 struct Record {
     /// Time at which the replay began.
     began_us: u64,
-    tallies: Bands<Tally>,
     events: EventCounts,
     /// Number of submissions, with the tasks that were there at the beginning, and of ends.
     begun_count: u64,
@@ -158,6 +154,10 @@ impl<'a> Kernel<'a, '_> {
         &self.agenda
     }
 
+    pub(crate) fn tasks(&self) -> &Tasks<'a> {
+        &self.tasks
+    }
+
     pub(crate) fn now_us(&self) -> u64 {
         self.now_us
     }
@@ -168,10 +168,6 @@ impl<'a> Kernel<'a, '_> {
 
     pub(crate) fn has_new_limits(&self) -> bool {
         !self.resized.is_empty()
-    }
-
-    pub(crate) fn is_idle(&self) -> bool {
-        self.record.tallies.0.iter().all(|tally| tally.running.count == 0)
     }
 
     pub(crate) fn end_drain(&mut self) {
@@ -195,10 +191,7 @@ impl<'a> Kernel<'a, '_> {
     /// Follows up the last step, and brings the timers up to date.
     pub(crate) fn settle(&mut self) {
         self.hand_over_room();
-        self.agenda.prune(|event| {
-            event.kind == EventKind::Kill
-                || self.tasks[event.task as usize].generation == event.generation
-        });
+        self.agenda.prune(|event| self.tasks.is_valid(event));
         self.set(Timer::Decision, self.next_decision(), Turn::Decision);
         if self.has_outdated_speeds() {
             self.set(SPEEDS, self.now_us, Turn::First);
@@ -247,14 +240,12 @@ impl<'a> Kernel<'a, '_> {
     /// Whether the replay makes no progress, or has broken an invariant.
     pub(crate) fn must_stop(&mut self) -> bool {
         if self.watchdog.count_step() {
-            let starts = (0..).zip(&self.tasks).filter_map(|(number, task)| {
-                let tasks::Phase::Running { since, .. } = task.phase else { return None };
+            let starts = (0..).zip(self.tasks.iter()).filter_map(|(number, task)| {
+                let tasks::Phase::Running { since, .. } = task.phase() else { return None };
                 self.setup.is_finite(number).then_some(since)
             });
             let oldest_us = starts.min();
-            let name = |task: TaskNumber| {
-                self.setup.history.cell.task_name(self.ids[task as usize]).to_string()
-            };
+            let name = |task| self.tasks.name(task);
             self.stall = self.watchdog.diagnose("a timer", oldest_us, name);
         }
         self.stall.is_some()
@@ -273,7 +264,7 @@ impl<'a> Kernel<'a, '_> {
         if us > 0 {
             let packing = if self.keeps_ledger { self.packing() } else { [0; 5] };
             let (capacity, charged, clock) = (self.capacity, self.charged, self.clock());
-            let state = State { tasks: &self.record.tallies, capacity, charged, packing };
+            let state = State { tasks: self.tasks.totals(), capacity, charged, packing };
             self.record.collectors.hear(&Event::Elapsed(us, &state), clock);
             self.meter_since(to_us - us);
         }
@@ -292,7 +283,7 @@ impl<'a> Kernel<'a, '_> {
 
     /// Returns for how many tasks one counts: in a pool for its processors, and else for itself.
     fn weight(&self, task: TaskNumber) -> u64 {
-        self.tasks[task as usize].load.count
+        self.tasks[task].load.count
     }
 
     fn clock(&self) -> Clock {
@@ -309,11 +300,14 @@ impl<'a> Kernel<'a, '_> {
     }
 
     fn note_task(&mut self, number: TaskNumber, what: TaskEvent) {
-        let Task { band, load, .. } = self.tasks[number as usize];
+        let Task { band, load, .. } = self.tasks[number];
         self.note(Event::Task { number, band, load, what });
         if self.meter.is_some() && what.wasted_us() > 0 {
-            let charge =
-                self.setup.options.accounting.charge(self.setup.history.cell.task(self.id(number)));
+            let charge = self
+                .setup
+                .options
+                .accounting
+                .charge(self.setup.history.cell.task(self.tasks.id(number)));
             self.note(Event::Wasted { us: what.wasted_us(), charge });
         }
         if self.has_autoscaler() {
@@ -332,11 +326,11 @@ impl<'a> Kernel<'a, '_> {
 
     pub(crate) fn on_trace_event(&mut self, what: What) {
         match what {
-            What::Kill(task) => self.kill(self.first_of[task as usize]),
+            What::Kill(task) => self.kill(self.tasks.number_of_version(task)),
             What::Leave(machine) => self.leave(machine, EndCause::MachineFailed),
             What::Join(machine) => self.join(machine),
             What::Resize(from, to) => self.resize(from, to),
-            What::Update(from, to) => self.update(self.first_of[from as usize], to),
+            What::Update(from, to) => self.update(self.tasks.number_of_version(from), to),
             What::Submit(task) => self.arrive(task),
         }
     }
@@ -344,10 +338,10 @@ impl<'a> Kernel<'a, '_> {
     pub(crate) fn on_expected_event(&mut self, due: ExpectedEvent) {
         let number = due.task;
         if due.kind == EventKind::Kill {
-            self.kill(self.first_of[number as usize]);
+            self.kill(self.tasks.number_of_version(number));
             return;
         }
-        if self.tasks[number as usize].generation != due.generation {
+        if self.tasks[number].generation != due.generation {
             return;
         }
         match due.kind {
@@ -356,7 +350,7 @@ impl<'a> Kernel<'a, '_> {
             EventKind::Vacated => self.look_for_room(number),
             EventKind::Start => self.start_now(number),
             EventKind::Submits => {
-                let ran_us = self.tasks[number as usize].ran_in_all_us(self.now_us);
+                let ran_us = self.tasks[number].ran_in_all_us(self.now_us);
                 self.submit_children(number, ran_us);
                 self.foresee_submissions(number);
             }
@@ -377,15 +371,20 @@ impl<'a> Kernel<'a, '_> {
                     | TaskEventKind::Lost
             ));
         let time_us = if self.has_begun { self.now_us } else { 0 };
-        if self.is_held(task) && !self.setup.options.is_unlimited {
+        if self.tasks.is_held(task) && !self.setup.options.is_unlimited {
             return;
         }
         if self.session.listens() {
             self.tell(task, kind, machine);
         }
-        let version = self.tasks[task as usize].version;
-        let event =
-            Happened { time_us, task: version, id: self.ids[version as usize], kind, machine };
+        let version = self.tasks[task].version;
+        let event = Happened {
+            time_us,
+            task: version,
+            id: self.tasks.id_of_version(version),
+            kind,
+            machine,
+        };
         self.watch.happened(event, self.setup.history);
         if self.watch.wants_records() {
             self.record_event(task, event);
@@ -403,7 +402,7 @@ impl<'a> Kernel<'a, '_> {
             self.setup.history,
             (self.session.snapshot(), self.pool.as_ref()),
             &self.is_up,
-            &self.record.tallies,
+            self.tasks.totals(),
             self.record.events,
         );
         let packing = self.packing().map(|share| share as f64);
@@ -411,8 +410,8 @@ impl<'a> Kernel<'a, '_> {
             (self.keeps_ledger && self.setup.knows_machines).then(|| Packing::of(packing));
         if self.watch.wants_cell() {
             let waiting = self.tasks.iter().filter_map(|task| {
-                let tasks::Phase::Waiting { since } = task.phase else { return None };
-                Some((self.ids[task.version as usize], since))
+                let tasks::Phase::Waiting { since } = task.phase() else { return None };
+                Some((self.tasks.id_of_version(task.version), since))
             });
             self.watch.cell_sampled(&SampledCell {
                 point: &point,

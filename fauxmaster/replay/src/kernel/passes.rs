@@ -16,7 +16,7 @@ use crate::records::EndCause;
 impl Kernel<'_, '_> {
     /// Wants a pass, because tasks that wait may find room now.
     pub(super) fn frees_room(&mut self) {
-        if self.record.tallies.0.iter().any(|tally| tally.waiting.count > 0) {
+        if self.tasks.any_waiting() {
             self.want_pass();
         }
     }
@@ -40,7 +40,7 @@ impl Kernel<'_, '_> {
         for step in self.session.pass(self.now_ms()) {
             match step {
                 Step::Evicted { task, by } => {
-                    let number = self.number(task);
+                    let number = self.tasks.number(task);
                     if self.unassign(number).is_some() {
                         victims.insert(task, None);
                         continue;
@@ -52,7 +52,7 @@ impl Kernel<'_, '_> {
                     victims.insert(task, Some(self.setup.scenario.grace_us));
                 }
                 Step::Placed { task, row } => {
-                    let number = self.number(task);
+                    let number = self.tasks.number(task);
                     if victims.remove(&task).flatten().is_some() {
                         self.note_task(number, TaskEvent::Moved);
                     }
@@ -61,7 +61,7 @@ impl Kernel<'_, '_> {
             }
         }
         for (task, stop_us) in victims {
-            let turn = self.tasks[self.number(task) as usize].turn;
+            let turn = self.tasks[self.tasks.number(task)].turn;
             self.session.hold_victim(
                 task,
                 turn,
@@ -97,23 +97,18 @@ impl Kernel<'_, '_> {
     pub(super) fn waits_again(&mut self, number: TaskNumber) {
         self.record.begun_count += self.weight(number);
         self.count(number, TaskEventKind::Submit, None);
-        let task = &mut self.tasks[number as usize];
-        task.phase = Phase::Waiting { since: self.now_us };
-        let tally = &mut self.record.tallies[task.band];
-        tally.waiting += task.load;
+        self.tasks.set_phase(number, Phase::Waiting { since: self.now_us });
         self.note_task(number, TaskEvent::Submitted);
         self.show(number);
     }
 
     /// Ends the wait of a task that the scheduler has placed.
     pub(super) fn start(&mut self, number: TaskNumber, on: MachineId) {
-        let task = &mut self.tasks[number as usize];
-        let Phase::Waiting { since } = task.phase else {
+        let task = &mut self.tasks[number];
+        let Phase::Waiting { since } = task.phase() else {
             unreachable!("the scheduler places what waits");
         };
         task.is_placed = true;
-        let tally = &mut self.record.tallies[task.band];
-        tally.waiting -= task.load;
         self.note_task(number, TaskEvent::Placed);
         self.log_wait(number, since, true);
         self.count(number, TaskEventKind::Schedule, Some(on));

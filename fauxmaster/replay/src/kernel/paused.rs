@@ -57,7 +57,7 @@ impl Paused {
 
     /// Returns the numbers of the tasks that have arrived and not ended for good.
     pub fn alive(&self) -> impl Iterator<Item = TaskNumber> {
-        let is_alive = |task: &Task| !matches!(task.phase, Phase::Absent | Phase::Gone);
+        let is_alive = |task: &Task| !matches!(task.phase(), Phase::Absent | Phase::Gone);
         self.tasks.iter().filter(move |(_, task)| is_alive(task)).map(|&(number, _)| number)
     }
 
@@ -94,15 +94,18 @@ impl Kernel<'_, '_> {
         let (deciding, shared) = self.session.save_dispatch();
         let tasks = self.tasks;
         let is_valid = |due: &ExpectedEvent| {
-            due.kind == EventKind::Kill || tasks[due.task as usize].generation == due.generation
+            due.kind == EventKind::Kill || tasks[due.task].generation == due.generation
         };
         let mut due: Vec<ExpectedEvent> =
             self.agenda.expected().copied().filter(is_valid).collect();
         due.sort_unstable();
         let is_new = |number: TaskNumber, task: &Task| {
-            task.phase == Phase::Absent && task.version == number && !task.is_blocked
+            task.phase() == Phase::Absent && task.version == number && !task.is_blocked
         };
-        let tasks = (0..).zip(tasks).filter(|(number, task)| !is_new(*number, task)).collect();
+        let tasks = (0..)
+            .zip(tasks.iter().copied())
+            .filter(|(number, task)| !is_new(*number, task))
+            .collect();
         let pass_at = self.agenda.next_pass_us();
         let Self { now_us, is_up, record, .. } = self;
         Paused {

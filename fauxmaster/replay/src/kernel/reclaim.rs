@@ -38,7 +38,7 @@ impl Kernel<'_, '_> {
                 let estimate = [0, 1].map(|resource| {
                     let (used, limit) = (used[resource], limit[resource]);
                     given
-                        .get(&self.id(number))
+                        .get(&self.tasks.id(number))
                         .and_then(|it| it[resource])
                         .unwrap_or_else(|| estimator.next(0, used, limit, estimator.hold_ms, 0))
                 });
@@ -66,7 +66,7 @@ impl Kernel<'_, '_> {
         let given = self.session.reservations();
         let mut has_risen: Vec<MachineId> = Vec::new();
         for number in self.running() {
-            let Phase::Running { since, on } = self.tasks[number as usize].phase else { continue };
+            let Phase::Running { since, on } = self.tasks[number].phase() else { continue };
             let used = usage_of(self, number);
             let limit = self.limit_of(number);
             let machine = &mut used_on[on.index()];
@@ -78,13 +78,13 @@ impl Kernel<'_, '_> {
                 true => u64::MAX,
                 false => (self.now_us - since) / 1000,
             };
-            let reserved = self.tasks[number as usize].reserved;
+            let reserved: [u64; 2] = self.tasks[number].reserved.into();
             let estimate = [0, 1].map(|resource| {
                 let current = reserved[resource].min(limit[resource]);
                 let (used, limit) = (used[resource], limit[resource]);
                 estimator.next(current, used, limit, age_ms, WINDOW_US / 1000)
             });
-            let own = given.get(&self.id(number)).copied().unwrap_or_default();
+            let own = given.get(&self.tasks.id(number)).copied().unwrap_or_default();
             let estimate = [0, 1].map(|resource| own[resource].unwrap_or(estimate[resource]));
             let changes = |at: usize| {
                 own[at].map_or_else(
@@ -120,11 +120,11 @@ impl Kernel<'_, '_> {
         };
         while !self.setup.options.is_unlimited && is_too_full(self) {
             let mut tasks = self.session.snapshot().tasks_on(machine.index()).to_vec();
-            tasks.sort_by_key(|&id| self.tasks[self.number(id) as usize].start_index);
+            tasks.sort_by_key(|&id| self.tasks[self.tasks.number(id)].start_index);
             let tasks =
                 tasks.into_iter().map(|id| (id, self.setup.history.cell.job(id.job).priority));
             let Some(id) = victim(tasks) else { break };
-            self.evict(self.number(id), EndCause::OutOfRoom);
+            self.evict(self.tasks.number(id), EndCause::OutOfRoom);
         }
     }
 
@@ -136,22 +136,22 @@ impl Kernel<'_, '_> {
     /// Adds what a task is charged to the demand, or subtracts it, if the task runs and there is
     /// always room.
     pub(super) fn charge(&mut self, number: TaskNumber, sign: i64) {
-        let task = &self.tasks[number as usize];
-        if !self.setup.options.is_unlimited || !matches!(task.phase, Phase::Running { .. }) {
+        let task = &self.tasks[number];
+        if !self.setup.options.is_unlimited || !matches!(task.phase(), Phase::Running { .. }) {
             return;
         }
-        let mut charged = self.session.snapshot().charged(self.id(number));
+        let mut charged = self.session.snapshot().charged(self.tasks.id(number));
         if self.setup.options.reclaim.is_some() {
-            [charged[0], charged[1]] = task.reserved.map(u64::cast_signed);
+            [charged[0], charged[1]] = <[u64; 2]>::from(task.reserved).map(u64::cast_signed);
         }
         self.charged.iter_mut().zip(charged).for_each(|(sum, amount)| *sum += sign * amount);
     }
 
     pub(super) fn reserve(&mut self, number: TaskNumber, amounts: [u64; 2]) {
         self.charge(number, -1);
-        self.tasks[number as usize].reserved = amounts;
+        self.tasks[number].reserved = amounts.into();
         self.charge(number, 1);
-        if let Phase::Running { on, .. } = self.tasks[number as usize].phase
+        if let Phase::Running { on, .. } = self.tasks[number].phase()
             && self.keeps_ledger
         {
             self.gauge.changed(on.index());
@@ -159,24 +159,23 @@ impl Kernel<'_, '_> {
         if self.session.reclaims() {
             self.note_task(number, TaskEvent::Reserved(amounts.into()));
         }
-        self.session.reserve(self.id(number), MilliCpu(amounts[0]), Bytes(amounts[1]));
+        self.session.reserve(self.tasks.id(number), MilliCpu(amounts[0]), Bytes(amounts[1]));
     }
 
     fn running(&self) -> Vec<TaskNumber> {
-        let is_running = |number: &TaskNumber| {
-            matches!(self.tasks[*number as usize].phase, Phase::Running { .. })
-        };
-        (0..).take(self.tasks.len()).filter(is_running).collect()
+        let is_running =
+            |number: &TaskNumber| matches!(self.tasks[*number].phase(), Phase::Running { .. });
+        self.tasks.numbers().filter(is_running).collect()
     }
 
     pub(super) fn limit_of(&self, number: TaskNumber) -> [u64; 2] {
-        let load = self.tasks[number as usize].load;
+        let load = self.tasks[number].load;
         [load.milli_cpu, load.bytes]
     }
 
     /// Returns the limits that the trace has for a task.
     pub(super) fn submitted_limit(&self, number: TaskNumber) -> [u64; 2] {
-        let limit = self.setup.submitted.cell.task(self.id(number)).limit;
+        let limit = self.setup.submitted.cell.task(self.tasks.id(number)).limit;
         [limit.cpu.0, limit.ram.0]
     }
 

@@ -16,15 +16,15 @@ impl Kernel<'_, '_> {
         if let Some(next) = self.setup.history.decisions.get(self.decision_count) {
             self.agenda.request_pass(next.time_us);
         }
-        let number = self.first_of[decision.task as usize];
-        let phase = self.tasks[number as usize].phase;
+        let number = self.tasks.number_of_version(decision.task);
+        let phase = self.tasks[number].phase();
         if let DecisionKind::Place(machine) = decision.kind {
             // The controller of a closed loop may be late.
             if phase == Phase::Absent {
                 self.submit(number);
             }
-            if matches!(self.tasks[number as usize].phase, Phase::Waiting { .. }) {
-                self.session.withdraw(self.id(number));
+            if matches!(self.tasks[number].phase(), Phase::Waiting { .. }) {
+                self.session.withdraw(self.tasks.id(number));
                 let on = self.put_as_recorded(number, machine);
                 self.placed(number, on.index());
             }
@@ -44,7 +44,7 @@ impl Kernel<'_, '_> {
         on: Option<MachineId>,
     ) -> MachineId {
         let on = on.unwrap_or_else(|| MachineId::from_index(number as usize % self.is_up.len()));
-        self.session.put(self.id(number), on.index(), None, self.now_ms());
+        self.session.put(self.tasks.id(number), on.index(), None, self.now_ms());
         on
     }
 }

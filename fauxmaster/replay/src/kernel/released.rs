@@ -12,13 +12,14 @@ use crate::metrics::collectors::jobs::Outcome;
 use crate::metrics::collectors::schedulers::Work;
 use crate::metrics::collectors::{Collectors, evictions, tasks};
 use crate::report::Point;
-use crate::tally::{Bands, Integral, Load, Tally};
+use crate::tally::{Bands, Integral};
 use crate::waits::Waits;
 
 /// The fields of [`Record`], and those that it had.
 #[derive(Deserialize)]
 pub(super) struct StoredRecord {
     began_us: u64,
+    #[serde(default)]
     tallies: Bands<StoredTally>,
     events: EventCounts,
     begun_count: u64,
@@ -57,11 +58,6 @@ pub(super) struct StoredRecord {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct StoredTally {
-    running: Load,
-    placed: Load,
-    waiting: Load,
-    initial_waiting: u64,
-    held: Load,
     ran: Integral,
     ran_placed: Integral,
     waited: Integral,
@@ -84,14 +80,9 @@ struct StoredJobs {
 
 impl From<StoredRecord> for Record {
     fn from(mut stored: StoredRecord) -> Self {
-        let tally = |it: &StoredTally| {
-            let StoredTally { running, placed, waiting, initial_waiting, held, .. } = *it;
-            Tally { running, placed, waiting, initial_waiting, held }
-        };
         Self {
             collectors: stored.collectors.take().unwrap_or_else(|| collectors(&stored)),
             began_us: stored.began_us,
-            tallies: Bands(stored.tallies.0.each_ref().map(tally)),
             events: stored.events,
             begun_count: stored.begun_count,
             ended_count: stored.ended_count,

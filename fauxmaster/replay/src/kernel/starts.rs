@@ -10,17 +10,9 @@ use serde::{Deserialize, Serialize};
 use traces::history::TaskNumber;
 
 use super::Kernel;
-use super::tasks::Phase;
+use super::tasks::{Awaited, Phase};
 use crate::kernel::agenda::{EventKind, ExpectedEvent};
 use crate::metrics::event::TaskEvent;
-
-/// What a task with a place waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Awaited {
-    Room,
-    Gang,
-    Delay,
-}
 
 /// Room that changes hands.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -41,20 +33,23 @@ impl Kernel<'_, '_> {
         );
         let may_lack_room = || {
             self.record.handover.stopping.contains_key(&on.0)
-                || self.setup.history.is_gang(self.id(number).job)
+                || self.setup.history.is_gang(self.tasks.id(number).job)
         };
         if self.setup.scenario.start_delay_us == 0
             && (self.setup.scenario.grace_us == 0 || !may_lack_room())
         {
             return self.start(number, on);
         }
-        let task = &mut self.tasks[number as usize];
-        let Phase::Waiting { since } = task.phase else {
+        let task = &mut self.tasks[number];
+        let Phase::Waiting { since } = task.phase() else {
             unreachable!("the scheduler places what waits");
         };
-        task.phase = Phase::Starting { since, placed_us: self.now_us, on, awaits: Awaited::Room };
         self.record.start_count += 1;
         task.start_index = self.record.start_count;
+        self.tasks.set_phase(
+            number,
+            Phase::Starting { since, placed_us: self.now_us, on, awaits: Awaited::Room },
+        );
         self.gauge.changed(row);
         self.adopt(number, self.now_us);
         self.show(number);
@@ -66,9 +61,10 @@ impl Kernel<'_, '_> {
         if self.setup.scenario.grace_us == 0 {
             return;
         }
-        let mut held = self.session.snapshot().charged(self.id(number));
+        let mut held = self.session.snapshot().charged(self.tasks.id(number));
         if self.setup.options.reclaim.is_some() && self.session.reclaims() {
-            [held[0], held[1]] = self.tasks[number as usize].reserved.map(u64::cast_signed);
+            [held[0], held[1]] =
+                <[u64; 2]>::from(self.tasks[number].reserved).map(u64::cast_signed);
         }
         let victims = self.record.handover.stopping.entry(on.0).or_default();
         victims.push((self.now_us + self.setup.scenario.grace_us, held));
@@ -82,8 +78,8 @@ impl Kernel<'_, '_> {
 
     /// Has a task's machine looked at now, and again when its next victim has stopped.
     pub(super) fn look_for_room(&mut self, number: TaskNumber) {
-        let task = &self.tasks[number as usize];
-        let Phase::Starting { on, .. } = task.phase else { return };
+        let task = &self.tasks[number];
+        let Phase::Starting { on, .. } = task.phase() else { return };
         self.record.handover.changed.insert(on.0);
         let victims = self.record.handover.stopping.get(&on.0).into_iter().flatten();
         let next_us = victims.map(|it| it.0).find(|&at_us| at_us > self.now_us);
@@ -108,7 +104,7 @@ impl Kernel<'_, '_> {
         for machine in std::mem::take(&mut self.record.handover.changed) {
             for number in self.with_room_on(MachineId(machine)) {
                 self.set_awaited(number, Awaited::Gang);
-                match self.id(number).job {
+                match self.tasks.id(number).job {
                     job if self.setup.history.is_gang(job) => _ = gangs.insert(job),
                     _ => self.begin_delay(number),
                 }
@@ -117,7 +113,7 @@ impl Kernel<'_, '_> {
         for job in gangs {
             let positions = (0..).take(self.setup.history.cell.job(job).tasks.len());
             let all: Vec<_> =
-                positions.map(|position| self.number(TaskId { job, position })).collect();
+                positions.map(|position| self.tasks.number(TaskId { job, position })).collect();
             if all.iter().all(|&it| self.awaited(it) != Some(Awaited::Room)) {
                 all.into_iter().for_each(|it| self.begin_delay(it));
             }
@@ -129,14 +125,14 @@ impl Kernel<'_, '_> {
         let mut victims = self.record.handover.stopping.remove(&on.0).unwrap_or_default();
         victims.retain(|it| it.0 > self.now_us);
         let snapshot = self.session.snapshot();
-        let numbers = snapshot.tasks_on(on.index()).iter().map(|&id| self.number(id));
+        let numbers = snapshot.tasks_on(on.index()).iter().map(|&id| self.tasks.number(id));
         let mut tasks: Vec<_> = numbers.filter(|&it| self.awaited(it).is_some()).collect();
         if victims.is_empty() {
             return tasks;
         }
-        tasks.sort_by_key(|&it| self.tasks[it as usize].start_index);
+        tasks.sort_by_key(|&it| self.tasks[it].start_index);
         let need = |number| match self.awaited(number) {
-            Some(Awaited::Room) => snapshot.charged(self.id(number)),
+            Some(Awaited::Room) => snapshot.charged(self.tasks.id(number)),
             Some(Awaited::Gang | Awaited::Delay) | None => [0; 6],
         };
         let add = |room: &mut [i64; 6], amounts: [i64; 6], sign: i64| {
@@ -155,20 +151,20 @@ impl Kernel<'_, '_> {
     }
 
     fn awaited(&self, number: TaskNumber) -> Option<Awaited> {
-        let Phase::Starting { awaits, .. } = self.tasks[number as usize].phase else { return None };
+        let Phase::Starting { awaits, .. } = self.tasks[number].phase() else { return None };
         Some(awaits).filter(|&it| it != Awaited::Delay)
     }
 
     fn set_awaited(&mut self, number: TaskNumber, next: Awaited) {
-        if let Phase::Starting { awaits, .. } = &mut self.tasks[number as usize].phase {
-            *awaits = next;
+        if let Phase::Starting { since, placed_us, on, .. } = self.tasks[number].phase() {
+            self.tasks.set_phase(number, Phase::Starting { since, placed_us, on, awaits: next });
         }
     }
 
     fn begin_delay(&mut self, number: TaskNumber) {
         if self.awaited(number).is_some() {
             self.set_awaited(number, Awaited::Delay);
-            let task = &mut self.tasks[number as usize];
+            let task = &mut self.tasks[number];
             task.generation += 1;
             let time_us = self.now_us + self.setup.scenario.start_delay_us;
             self.agenda.expect(ExpectedEvent {
@@ -189,10 +185,10 @@ impl Kernel<'_, '_> {
     }
 
     fn end_starting_phase(&mut self, number: TaskNumber) -> Option<MachineId> {
-        let task = &mut self.tasks[number as usize];
-        let Phase::Starting { since, on, .. } = task.phase else { return None };
-        task.phase = Phase::Waiting { since };
+        let task = &mut self.tasks[number];
+        let Phase::Starting { since, on, .. } = task.phase() else { return None };
         task.generation += 1;
+        self.tasks.set_phase(number, Phase::Waiting { since });
         self.gauge.changed(on.index());
         self.vacated(on);
         self.show(number);
@@ -203,7 +199,7 @@ impl Kernel<'_, '_> {
     pub(super) fn requeue_unstarted(&mut self, number: TaskNumber) -> bool {
         let was_starting = self.unassign(number).is_some();
         if was_starting {
-            self.session.remove(self.id(number));
+            self.session.remove(self.tasks.id(number));
             self.hand_over(number, self.now_us);
             self.want_pass();
         }

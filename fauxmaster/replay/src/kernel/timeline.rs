@@ -53,14 +53,13 @@ impl Kernel<'_, '_> {
         };
         let TaskKey { job, index } = self.setup.history.lives[number as usize].key;
         let (time, row) = (seconds(self.now_us), on.map(MachineId::index));
-        self.session.tell(Event::new(time, kind, self.id(number), (job, index), row));
+        self.session.tell(Event::new(time, kind, self.tasks.id(number), (job, index), row));
     }
 
     /// Shows a task that has begun to wait or to run.
     pub(super) fn show(&self, number: TaskNumber) {
         let Some(mut timeline) = self.timeline() else { return };
-        let (task, key) =
-            (&self.tasks[number as usize], self.setup.history.lives[number as usize].key);
+        let (task, key) = (&self.tasks[number], self.setup.history.lives[number as usize].key);
         // Behind a single server, hooks see a task only when its decision time is over.
         if task.is_undecided && self.setup.scenario.schedulers.is_none() {
             return;
@@ -68,7 +67,7 @@ impl Kernel<'_, '_> {
         let mut past = Past::default();
         past.submitted = seconds(task.arrived_us);
         if let Phase::Running { since, on } | Phase::Starting { placed_us: since, on, .. } =
-            task.phase
+            task.phase()
         {
             past.start = Some((seconds(since), on.index()));
         }
@@ -81,13 +80,13 @@ impl Kernel<'_, '_> {
         past.speed = self.speed(number);
         past.key = (key.job, key.index);
         past.submitted_limit = self.setup.options.autoscaling.map(|_| self.submitted_limit(number));
-        timeline.tasks.insert(self.id(number), past);
+        timeline.tasks.insert(self.tasks.id(number), past);
     }
 
     /// Takes a task out that neither waits nor runs any more.
     pub(super) fn hide(&self, number: TaskNumber) {
         if let Some(mut timeline) = self.timeline() {
-            timeline.tasks.remove(&self.id(number));
+            timeline.tasks.remove(&self.tasks.id(number));
         }
     }
 
@@ -102,7 +101,7 @@ impl Kernel<'_, '_> {
         // All tasks of a job err alike: else their mean would give the truth away.
         let factor =
             self.setup.hooks?.oracle_factor(mix(!self.setup.options.seed) ^ life.key.job)?;
-        let left_us = self.tasks[number as usize].progress.left_within(
+        let left_us = self.tasks[number].progress.left_within(
             life,
             &self.setup.history.acts,
             self.setup.time_limit_us(number),

@@ -5,33 +5,12 @@ use std::time::Duration;
 
 use cell::{JobId, TaskId};
 use scheduler::Placement;
-use traces::history::{History, TaskNumber};
 
 use super::Kernel;
-use super::tasks::{Phase, Task};
 use crate::records::EndCause;
 
 /// A drain gives up on a timer after so many calls with moves in which no task has ended. Our choice.
 const FUTILE_TICK_COUNT_MAX: u32 = 10_000;
-
-/// Counts the tasks of a job that wait after an eviction.
-pub(super) fn down_count(
-    history: &History,
-    first_of: &[TaskNumber],
-    tasks: &[Task],
-    job: JobId,
-) -> usize {
-    let positions = (0..).take(history.cell.job(job).tasks.len());
-    let numbers =
-        positions.map(|position| first_of[history.number(TaskId { job, position }) as usize]);
-    let tasks = numbers.map(|number| &tasks[number as usize]);
-    tasks
-        .filter(|it| {
-            it.log.evictions > 0
-                && matches!(it.phase, Phase::Waiting { .. } | Phase::Starting { .. })
-        })
-        .count()
-}
 
 impl Kernel<'_, '_> {
     pub(super) fn is_timer_off(&self) -> bool {
@@ -109,7 +88,7 @@ impl Kernel<'_, '_> {
             for position in (0..).take(self.setup.history.cell.job(job).tasks.len()) {
                 let task = TaskId { job, position };
                 if !moved.contains(&task) && self.session.snapshot().placement(task).is_some() {
-                    self.delay(self.number(task), cost_us);
+                    self.delay(self.tasks.number(task), cost_us);
                 }
             }
         }
@@ -122,12 +101,10 @@ impl Kernel<'_, '_> {
         disrupted: &mut BTreeMap<JobId, usize>,
     ) -> Result<(), &'static str> {
         let (number, cell, snapshot) =
-            (self.number(task), &self.setup.history.cell, self.session.snapshot());
+            (self.tasks.number(task), &self.setup.history.cell, self.session.snapshot());
         let (job, count) = (
             cell.job(task.job),
-            disrupted.entry(task.job).or_insert_with(|| {
-                down_count(self.setup.history, &self.first_of, &self.tasks, task.job)
-            }),
+            disrupted.entry(task.job).or_insert_with(|| self.tasks.disrupted_count(task.job)),
         );
         let size = if self.setup.history.is_gang(task.job) { job.tasks.len() } else { 1 };
         match to {

@@ -20,7 +20,7 @@ impl Kernel<'_, '_> {
     /// Ends a task that ran out of memory, and lets it wait for a place again.
     pub(super) fn starve(&mut self, number: TaskNumber) {
         let on = self.stop(number, EndCause::OutOfMemory, 0);
-        self.session.remove(self.id(number));
+        self.session.remove(self.tasks.id(number));
         self.count(number, TaskEventKind::Fail, Some(on));
         self.submit(number);
     }
@@ -30,12 +30,12 @@ impl Kernel<'_, '_> {
         let present = job.running.iter().map(|task| &task.number).chain(&job.waiting);
         for &number in present.skip(count) {
             self.take_away(number, EndCause::ScaledDown);
-            let task = &mut self.tasks[number as usize];
-            (task.phase, task.is_spare) = (Phase::Between, true);
+            let task = &mut self.tasks[number];
+            task.is_spare = true;
         }
         let lacking = count.saturating_sub(job.running.len() + job.waiting.len());
         for &number in job.spare.iter().take(lacking) {
-            self.tasks[number as usize].is_spare = false;
+            self.tasks[number].is_spare = false;
             self.submit(number);
         }
     }
@@ -46,8 +46,8 @@ impl Kernel<'_, '_> {
         for (number, life) in (0..).zip(&history.lives) {
             let mut rest_us = WINDOW_US;
             loop {
-                let task = &mut self.tasks[number as usize];
-                if !task.is_spare || task.phase == Phase::Gone || rest_us == 0 {
+                let task = &mut self.tasks[number];
+                if !task.is_spare || task.phase() == Phase::Gone || rest_us == 0 {
                     break;
                 }
                 let left_us = task.progress.left_us(life, &history.acts).unwrap_or(u64::MAX);
@@ -74,29 +74,18 @@ impl Kernel<'_, '_> {
         if limit == self.limit_of(number) {
             return;
         }
-        if let Phase::Running { on, .. } | Phase::Starting { on, .. } =
-            self.tasks[number as usize].phase
-        {
+        if let Some(on) = self.tasks[number].machine() {
             limit = self.claim(number, limit, &mut free[on.index()]);
         }
         if limit != self.limit_of(number) {
             self.resized.push(number);
         }
-        let task = &mut self.tasks[number as usize];
+        let task = &mut self.tasks[number];
         let new = Load { milli_cpu: limit[0], bytes: limit[1], ..task.load };
-        let old = std::mem::replace(&mut task.load, new);
-        task.reserved = [0, 1].map(|resource| task.reserved[resource].min(limit[resource]));
-        let tally = &mut self.record.tallies[task.band];
-        let change = |sum: &mut Load| *sum = *sum - old + new;
-        match task.phase {
-            Phase::Running { .. } => change(&mut tally.running),
-            Phase::Waiting { .. } | Phase::Starting { .. } => change(&mut tally.waiting),
-            Phase::Held | Phase::Stranded { .. } => change(&mut tally.held),
-            Phase::Absent | Phase::Between | Phase::Gone => {}
-        }
-        if task.is_placed {
-            change(&mut tally.placed);
-        }
+        task.reserved =
+            [task.reserved.milli_cpu.min(limit[0]), task.reserved.bytes.min(limit[1])].into();
+        let band = task.band;
+        self.tasks.set_size(number, band, new);
         self.frees_room();
     }
 
@@ -104,10 +93,10 @@ impl Kernel<'_, '_> {
     /// [`scheduler::Snapshot::free`], and loses what is claimed.
     fn claim(&self, number: TaskNumber, wanted: [u64; 2], free: &mut [i64; 6]) -> [u64; 2] {
         let (old, accounting) = (self.limit_of(number), self.setup.options.accounting);
-        let task = &self.tasks[number as usize];
+        let task = &self.tasks[number];
         let charge = |[cpu, ram]: [u64; 2]| {
             if self.setup.options.reclaim.is_some() && self.session.reclaims() {
-                return [cpu.min(task.reserved[0]), ram.min(task.reserved[1])];
+                return [cpu.min(task.reserved.milli_cpu), ram.min(task.reserved.bytes)];
             }
             let limit = Resources { cpu: MilliCpu(cpu), ram: Bytes(ram), ..Resources::default() };
             let charged = accounting.charge(&cell::Task::new(0, limit));

@@ -36,7 +36,7 @@ impl Kernel<'_, '_> {
                 capacity: self.capacity,
             });
         }
-        let mut used = vec![[0; 2]; self.tasks.len()];
+        let mut used = vec![[0; 2]; self.setup.history.lives.len()];
         for (key, job) in &jobs {
             for task in &job.running {
                 used[task.number as usize] = task.used();
@@ -62,9 +62,11 @@ impl Kernel<'_, '_> {
 /// Returns the jobs with what their tasks wanted in the five minutes up to now.
 fn measure(kernel: &Kernel<'_, '_>) -> BTreeMap<JobKey, JobUse> {
     let mut jobs: BTreeMap<JobKey, JobUse> = BTreeMap::new();
-    for (number, task) in (0..).zip(&kernel.tasks) {
-        if matches!(task.phase, Phase::Absent | Phase::Held | Phase::Stranded { .. } | Phase::Gone)
-        {
+    for (number, task) in (0..).zip(kernel.tasks.iter()) {
+        if matches!(
+            task.phase(),
+            Phase::Absent | Phase::Held | Phase::Stranded { .. } | Phase::Gone
+        ) {
             continue;
         }
         let key = kernel.setup.history.lives[number as usize].key;
@@ -74,10 +76,10 @@ fn measure(kernel: &Kernel<'_, '_>) -> BTreeMap<JobKey, JobUse> {
             .or_default();
         job.tasks.push(number);
         let demand = kernel.demand_of(number, submitted, kernel.now_us - 1);
-        if let Phase::Running { on, .. } = task.phase {
+        if let Phase::Running { on, .. } = task.phase() {
             let limit = kernel.limit_of(number);
             job.running.push(TaskUse { number, index: key.index, on, limit, demand });
-        } else if task.is_spare || task.phase != Phase::Between {
+        } else if task.is_spare || task.phase() != Phase::Between {
             let others = if task.is_spare { &mut job.spare } else { &mut job.waiting };
             others.push(number);
             job.unplaced_milli_cpu += demand[0];
@@ -95,7 +97,7 @@ fn measure(kernel: &Kernel<'_, '_>) -> BTreeMap<JobKey, JobUse> {
 }
 
 fn kind_of(kernel: &Kernel<'_, '_>, number: TaskNumber) -> JobKind {
-    let task = &kernel.tasks[number as usize];
+    let task = &kernel.tasks[number];
     let has_own_work = || {
         kernel.setup.history.gangs
             || kernel.setup.history.lives[number as usize].parent_in.is_some()

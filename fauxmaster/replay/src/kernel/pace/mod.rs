@@ -87,17 +87,16 @@ fn times(us: u64, factor: f64) -> u64 {
 impl Kernel<'_, '_> {
     /// Returns the speed of a running task in the units of the table.
     pub(super) fn speed(&self, number: TaskNumber) -> Option<f64> {
-        let pacing = self.pacing.as_ref().filter(|_| self.is_running(number))?;
-        Some(pacing.paces[number as usize].rate() * pacing.classes.unit_speed(self.id(number).job))
-    }
-
-    pub(super) fn is_running(&self, number: TaskNumber) -> bool {
-        matches!(self.tasks[number as usize].phase, Phase::Running { .. })
+        let pacing = self.pacing.as_ref().filter(|_| self.tasks[number].is_running())?;
+        Some(
+            pacing.paces[number as usize].rate()
+                * pacing.classes.unit_speed(self.tasks.id(number).job),
+        )
     }
 
     /// Gives a task that starts the speed that it would have alone.
     pub(super) fn begin_pace(&mut self, number: TaskNumber, on: MachineId) {
-        let id = self.id(number);
+        let id = self.tasks.id(number);
         let Some(pacing) = &mut self.pacing else { return };
         let (pace, classes) = (&mut pacing.paces[number as usize], &pacing.classes);
         let class = classes.of(id, None);
@@ -107,7 +106,7 @@ impl Kernel<'_, '_> {
             classes.unit_speed(id.job),
         );
         (pace.at_us, pace.task_counts) = (self.now_us, [1; 2]);
-        pace.saved_us = self.tasks[number as usize].progress.saved_us;
+        pace.saved_us = self.tasks[number].progress.saved_us;
         pacing.machines.extend(pacing.is_coupled.then_some(on));
         pacing.gangs.extend(self.setup.history.is_gang(id.job).then_some(id.job));
         self.project(number);
@@ -116,11 +115,11 @@ impl Kernel<'_, '_> {
     /// Counts the work of a running task up to now.
     pub(super) fn count_work(&mut self, number: TaskNumber) {
         let (warm_us, is_running) =
-            (self.now_us.saturating_sub(self.warm_us()), self.is_running(number));
+            (self.now_us.saturating_sub(self.warm_us()), self.tasks[number].is_running());
         let Some(pacing) = self.pacing.as_mut().filter(|_| is_running) else { return };
         let pace = &mut pacing.paces[number as usize];
         let held_us = self.now_us - std::mem::replace(&mut pace.at_us, self.now_us);
-        let added_us = self.tasks[number as usize].progress.added_us;
+        let added_us = self.tasks[number].progress.added_us;
         let ran_us = held_us.saturating_sub(added_us.saturating_sub(pace.paused_us));
         let (rate, [submitted, present]) = (pace.rate(), pace.task_counts.map(f64::from));
         let amounts =
@@ -143,9 +142,8 @@ impl Kernel<'_, '_> {
 
     /// Lets a task whose work is counted end when its present speed has done the rest.
     fn project(&mut self, number: TaskNumber) {
-        let (task, life) =
-            (&mut self.tasks[number as usize], &self.setup.history.lives[number as usize]);
-        let (Some(pacing), Phase::Running { since, .. }) = (&self.pacing, task.phase) else {
+        let (task, life) = (&mut self.tasks[number], &self.setup.history.lives[number as usize]);
+        let (Some(pacing), Phase::Running { since, .. }) = (&self.pacing, task.phase()) else {
             return;
         };
         let pace = &pacing.paces[number as usize];
@@ -167,7 +165,7 @@ impl Kernel<'_, '_> {
         let Some(pacing) = &mut self.pacing else { return };
         let pace = &mut pacing.paces[number as usize];
         (pace.rates, pace.task_counts) = (rates, task_counts);
-        self.tasks[number as usize].generation += 1;
+        self.tasks[number].generation += 1;
         self.project(number);
         self.foresee(number);
     }
@@ -180,7 +178,7 @@ impl Kernel<'_, '_> {
         if self.pacing.is_some() {
             self.count_work(number);
         }
-        let (job, progress) = (self.id(number).job, &mut self.tasks[number as usize].progress);
+        let (job, progress) = (self.tasks.id(number).job, &mut self.tasks[number].progress);
         let Some(pacing) = &mut self.pacing else { return if loses { progress.lose() } else { 0 } };
         pacing.machines.extend(pacing.is_coupled.then_some(on));
         pacing.gangs.extend(self.setup.history.is_gang(job).then_some(job));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cell::{JobId, MachineId, TaskId};
+use cell::{MachineId, TaskId};
 use traces::history::TaskNumber;
 
 use crate::kernel::Kernel;
@@ -75,25 +75,19 @@ impl Kernel<'_, '_> {
         }
         for job in gangs {
             let place = |number: TaskNumber| {
-                let Phase::Running { on, .. } = self.tasks[number as usize].phase else {
+                let Phase::Running { on, .. } = self.tasks[number].phase() else {
                     return None;
                 };
                 Some((number, on))
             };
-            let tasks: Vec<_> = self.numbers_of(job).filter_map(place).collect();
+            let tasks: Vec<_> = self.tasks.of_job(job).filter_map(place).collect();
             self.update_group(&tasks, &classes, &mut seen);
         }
     }
 
-    pub(super) fn numbers_of(&self, job: JobId) -> impl Iterator<Item = TaskNumber> {
-        (0..)
-            .take(self.setup.history.cell.job(job).tasks.len())
-            .map(move |position| self.number(TaskId { job, position }))
-    }
-
     fn running_on(&self, on: MachineId) -> impl Iterator<Item = (TaskId, TaskNumber)> {
         let tasks = self.session.snapshot().tasks_on(on.index()).iter();
-        tasks.map(|&id| (id, self.number(id))).filter(|it| self.is_running(it.1))
+        tasks.map(|&id| (id, self.tasks.number(id))).filter(|it| self.tasks[it.1].is_running())
     }
 
     /// Sets the speed of tasks that run in step.
@@ -104,7 +98,7 @@ impl Kernel<'_, '_> {
         seen: &mut Seen<'c>,
     ) {
         let Some(&(first, home)) = tasks.first() else { return };
-        let (id, rack) = (self.id(first), |on| &self.setup.history.cell.machine(on).rack);
+        let (id, rack) = (self.tasks.id(first), |on| &self.setup.history.cell.machine(on).rack);
         let others = tasks.iter().filter(|it| it.1 != home);
         let span = others
             .map(|it| if rack(it.1) == rack(home) { Span::Machines } else { Span::Racks })
@@ -113,7 +107,7 @@ impl Kernel<'_, '_> {
         let counts = classes
             .profile(id.job)
             .task_counts
-            .map_or([1; 2], |it| [it[1], self.task_count(id.job)]);
+            .map_or([1; 2], |it| [it[1], self.tasks.elastic_size(id.job)]);
         let (class, unit_speed, mut slowest) =
             (classes.of(id, Some(counts[1])), classes.unit_speed(id.job), f64::INFINITY);
         for &(number, on) in tasks {
@@ -155,7 +149,7 @@ impl Kernel<'_, '_> {
             return 1.0;
         };
         let (own, key) = (
-            self.devices_of(self.id(number)).unwrap_or(0),
+            self.devices_of(self.tasks.id(number)).unwrap_or(0),
             self.setup.history.lives[number as usize].key.job,
         );
         let jobs = seen.jobs.entry(on).or_insert_with(|| self.jobs_on(on, classes));
@@ -196,7 +190,7 @@ impl Kernel<'_, '_> {
             return 1.0;
         }
         let claim = |number: TaskNumber, demand: u64| {
-            let task = &self.tasks[number as usize];
+            let task = &self.tasks[number];
             (capped(demand, task.load.milli_cpu), cpu::weight(task.band, task.load.milli_cpu))
         };
         let level = *seen.levels.entry(on).or_insert_with(|| {

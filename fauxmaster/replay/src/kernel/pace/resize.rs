@@ -14,13 +14,6 @@ use crate::records::EndCause;
 use crate::records::FinalState;
 
 impl Kernel<'_, '_> {
-    pub(super) fn task_count(&self, job: JobId) -> u32 {
-        let is_member = |it: &TaskNumber| {
-            !matches!(self.tasks[*it as usize].phase, Phase::Absent | Phase::Between)
-        };
-        (self.numbers_of(job).take_while(is_member).count() as u32).max(1)
-    }
-
     /// Gives a job another number of tasks within its bounds, or says why not.
     pub(in crate::kernel) fn resize_job(
         &mut self,
@@ -29,9 +22,11 @@ impl Kernel<'_, '_> {
         cost_us: u64,
     ) -> Result<(), &'static str> {
         let (all, old): (Vec<TaskNumber>, _) =
-            (self.numbers_of(job).collect(), self.task_count(job) as usize);
-        let (classes, first) =
-            (&self.pacing.as_ref().ok_or("the replay has no speeds")?.classes, self.id(all[0]));
+            (self.tasks.of_job(job).collect(), self.tasks.elastic_size(job) as usize);
+        let (classes, first) = (
+            &self.pacing.as_ref().ok_or("the replay has no speeds")?.classes,
+            self.tasks.id(all[0]),
+        );
         let [submitted, new] = [None, Some(count)].map(|it| classes.of(first, it));
         // Its constraints are those of the submitted size, and after an eviction it may go to any type that they allow.
         if (0..classes.types.len()).any(|it| submitted.allows(it, false) && !new.allows(it, false))
@@ -39,11 +34,11 @@ impl Kernel<'_, '_> {
         {
             return Err("at that size it has no speed in some place that it may get");
         }
-        if !all[..old].iter().all(|&it| self.is_running(it)) {
+        if !all[..old].iter().all(|&it| self.tasks[it].is_running()) {
             return Err("not all its tasks run");
         }
         let ids: Vec<TaskId> =
-            all.iter().take(count as usize).skip(old).map(|&it| self.id(it)).collect();
+            all.iter().take(count as usize).skip(old).map(|&it| self.tasks.id(it)).collect();
         let plan = if ids.is_empty() { Vec::new() } else { self.session.plan(&ids) };
         if plan.len() < ids.len() {
             return Err("its new tasks do not all fit");
@@ -54,7 +49,6 @@ impl Kernel<'_, '_> {
         // What the job would lose by an eviction is counted with the task that stays.
         for &number in all[..old].iter().skip(count as usize) {
             self.take_away(number, EndCause::ScaledDown);
-            self.tasks[number as usize].phase = Phase::Between;
             if let Some(pacing) = &mut self.pacing {
                 for at in [2, 3] {
                     pacing.paces[all[0] as usize].unsaved_us[at] +=
@@ -64,7 +58,7 @@ impl Kernel<'_, '_> {
         }
         for it in plan {
             self.session.put(it.task, it.row, Some(it.gpu_devices), self.now_ms());
-            self.join_job(self.number(it.task), all[0], MachineId::from_index(it.row));
+            self.join_job(self.tasks.number(it.task), all[0], MachineId::from_index(it.row));
         }
         all.iter().take(count as usize).for_each(|&it| self.delay(it, cost_us));
         all.iter().take(count as usize).for_each(|&it| self.renew_ticket(it));
@@ -74,15 +68,15 @@ impl Kernel<'_, '_> {
 
     /// Starts a task that has a place, as far in its work as the job's first one.
     fn join_job(&mut self, number: TaskNumber, first: TaskNumber, on: MachineId) {
-        let (lead, acts) = (self.tasks[first as usize], &self.setup.history.acts);
-        let (Some(pacing), Phase::Running { since, .. }) = (&mut self.pacing, lead.phase) else {
+        let (lead, acts) = (self.tasks[first], &self.setup.history.acts);
+        let (Some(pacing), Phase::Running { since, .. }) = (&mut self.pacing, lead.phase()) else {
             return;
         };
         // A window may have cut the first one's work.
         let [own_us, lead_us] = [number, first].map(|it| {
             lead.progress.work_us(&self.setup.history.lives[it as usize], acts).unwrap_or(0)
         });
-        let (task, pace) = (&mut self.tasks[number as usize], pacing.paces[first as usize]);
+        let (task, pace) = (&mut self.tasks[number], pacing.paces[first as usize]);
         pacing.paces[number as usize] =
             Pace { unsaved_us: [pace.unsaved_us[0], pace.unsaved_us[1], 0, 0], ..pace };
         let mut progress: Progress = lead.progress;
@@ -90,7 +84,7 @@ impl Kernel<'_, '_> {
         progress.saved_us = pace.saved_us + own_us.cast_signed() - lead_us.cast_signed();
         progress.ran_in_all_us = task.progress.ran_in_all_us;
         (task.progress, task.is_placed, task.turn) = (progress, true, lead.turn);
-        if task.phase == Phase::Absent {
+        if task.phase() == Phase::Absent {
             self.log_arrival(number);
         }
         self.record.begun_count += self.weight(number);
@@ -102,20 +96,20 @@ impl Kernel<'_, '_> {
 
     /// Tells the batch queue of a running task anew, so that it has the gang as one job, with its pause.
     fn renew_ticket(&mut self, number: TaskNumber) {
-        let (id, task) = (self.id(number), self.tasks[number as usize]);
-        let Phase::Running { since, on } = task.phase else { return };
+        let (id, task) = (self.tasks.id(number), self.tasks[number]);
+        let Phase::Running { since, on } = task.phase() else { return };
         let devices = self.devices_of(id);
         self.session.remove(id);
         self.session.put(id, on.index(), devices, self.now_ms());
         self.adopt(number, since);
         if self.setup.options.reclaim.is_some() {
-            self.reserve(number, task.reserved);
+            self.reserve(number, task.reserved.into());
         }
     }
 
     /// Follows up the end of a task: that of an elastic job's first ends those that no event of their own will.
     pub(in crate::kernel) fn end_elastic_job(&mut self, number: TaskNumber, state: FinalState) {
-        let id = self.id(number);
+        let id = self.tasks.id(number);
         if id.position > 0
             || self
                 .pacing
@@ -124,8 +118,8 @@ impl Kernel<'_, '_> {
         {
             return;
         }
-        for other in self.numbers_of(id.job).collect::<Vec<_>>() {
-            let phase = self.tasks[other as usize].phase;
+        for other in self.tasks.of_job(id.job).collect::<Vec<_>>() {
+            let phase = self.tasks[other].phase();
             if phase == Phase::Between {
                 self.is_gone(other, state);
             } else if phase != Phase::Absent && state == FinalState::Killed {

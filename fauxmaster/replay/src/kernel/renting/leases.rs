@@ -61,9 +61,9 @@ impl Kernel<'_, '_> {
         let ready_us = tasks.iter().map(|binding| self.ready_us(binding.row)).fold(0, u64::max);
         for &Binding { task: id, row } in tasks {
             self.lease(row, ready_us, true);
-            let number = self.number(id);
+            let number = self.tasks.number(id);
             self.session.withdraw(id);
-            let task = &mut self.tasks[number as usize];
+            let task = &mut self.tasks[number];
             (task.is_undecided, task.bound_to) = (true, Some(MachineId::from_index(row)));
         }
         // They may have blocked their queue.
@@ -86,7 +86,8 @@ impl Kernel<'_, '_> {
 
     pub(super) fn give_back(&mut self, row: usize, is_interrupted: bool) {
         let tasks = self.session.snapshot().tasks_on(row).iter();
-        let task_count = tasks.filter(|&&it| self.is_running(self.number(it))).count() as u64;
+        let task_count =
+            tasks.filter(|&&it| self.tasks[self.tasks.number(it)].is_running()).count() as u64;
         self.drain.futile_tick_count +=
             u32::from(self.now_us > self.setup.history.end_us && task_count > 0);
         self.note(Event::Returned { task_count, is_interrupted });
@@ -144,15 +145,15 @@ impl Kernel<'_, '_> {
     fn start_bound_tasks(&mut self) {
         let mut starts = Vec::new();
         for &number in &self.market.waiting {
-            let task = &mut self.tasks[number as usize];
+            let task = &mut self.tasks[number];
             if let Some(on) = task.bound_to.take_if(|it| self.is_up[it.index()]) {
                 task.is_undecided = false;
                 starts.push((number, on.index()));
             }
         }
-        starts
-            .iter()
-            .for_each(|&(number, row)| self.session.put(self.id(number), row, None, self.now_ms()));
+        starts.iter().for_each(|&(number, row)| {
+            self.session.put(self.tasks.id(number), row, None, self.now_ms())
+        });
         starts.into_iter().for_each(|(number, row)| self.placed(number, row));
     }
 

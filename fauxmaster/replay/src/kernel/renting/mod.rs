@@ -14,7 +14,6 @@ use traces::history::TaskNumber;
 
 use super::Kernel;
 use super::tasks::Phase;
-use super::timer::down_count;
 use crate::metrics::event::TaskEvent;
 
 /// The part of the state that outlasts a pause.
@@ -82,7 +81,7 @@ impl Kernel<'_, '_> {
             ..Market::default()
         };
         self.market.waiting =
-            (0..).zip(&self.tasks).filter(|it| waits(it.1.phase)).map(|it| it.0).collect();
+            (0..).zip(self.tasks.iter()).filter(|it| waits(it.1.phase())).map(|it| it.0).collect();
         if is_first && self.has_autoscaler() {
             for row in 0..self.is_up.len() {
                 if self.is_up[row] && self.market.offers.type_of(row).is_some() {
@@ -120,7 +119,7 @@ impl Kernel<'_, '_> {
     pub(super) fn tell_autoscaler_of_pass(&mut self) {
         if self.has_autoscaler() {
             self.record.renting.passed_us = Some(self.now_us);
-            self.alert_autoscaler(self.has_queue());
+            self.alert_autoscaler(self.tasks.any_waiting());
         }
     }
 
@@ -142,7 +141,7 @@ impl Kernel<'_, '_> {
 
     /// Lets machines come and go whose time it is, and asks for orders.
     pub(super) fn provision(&mut self) {
-        self.market.waiting.retain(|&it| waits(self.tasks[it as usize].phase));
+        self.market.waiting.retain(|&it| waits(self.tasks[it].phase()));
         self.follow_leases();
         self.show_machines();
         if self.agenda.next_pass_us() == Some(self.now_us) && !self.autoscaler_precedes_pass() {
@@ -172,8 +171,8 @@ impl Kernel<'_, '_> {
         let mut waiting = Vec::new();
         let mut bound = Vec::new();
         for &number in &self.market.waiting {
-            let (task, id) = (&self.tasks[number as usize], self.id(number));
-            let Phase::Waiting { since } = task.phase else { continue };
+            let (task, id) = (&self.tasks[number], self.tasks.id(number));
+            let Phase::Waiting { since } = task.phase() else { continue };
             if let Some(machine) = task.bound_to {
                 bound.push(Binding { task: id, row: machine.index() });
             } else if !self.session.holds_back(id) {
@@ -259,9 +258,8 @@ impl Kernel<'_, '_> {
             } else if self.is_timer_off() {
                 return Err("the last tasks did not end");
             } else if let Some(most) = job.max_disrupted {
-                let count = down.entry(task.job).or_insert_with(|| {
-                    down_count(self.setup.history, &self.first_of, &self.tasks, task.job)
-                });
+                let count =
+                    down.entry(task.job).or_insert_with(|| self.tasks.disrupted_count(task.job));
                 *count += 1;
                 if *count > most as usize {
                     return Err("a disruption budget is used up");
