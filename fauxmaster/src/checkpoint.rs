@@ -21,8 +21,8 @@ use serde_json::Value;
 use crate::program::outputs::SavedOutputs;
 use crate::run::{Run, RunConfig};
 
-/// Version of the format.
-const VERSION: u32 = 1;
+/// Version of the format. The state of version 1 is converted when it is read.
+const VERSION: u32 = 2;
 
 /// The keys of the header that are not options.
 const TRACE_HASH: &str = "trace_sha256";
@@ -137,8 +137,10 @@ impl Checkpoint {
         let header = header.and_then(|_| Ok(serde_json::from_str::<Header>(&line)?));
         let no_checkpoint = || format!("`{name}` is no checkpoint of a replay: name another file");
         let header @ Header { version, .. } = header.with_context(no_checkpoint)?;
-        if version != VERSION {
-            bail!("`{name}` has version {version} of the format, and this program reads {VERSION}");
+        if !(1..=VERSION).contains(&version) {
+            bail!(
+                "`{name}` has version {version} of the format, and this program reads up to {VERSION}"
+            );
         }
         Ok(Some((header, text)))
     }

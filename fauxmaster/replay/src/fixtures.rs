@@ -1,9 +1,12 @@
 //! Small histories for unit tests.
 
+use scheduler::own::Hooks;
 use scheduler::{Accounting, Policy};
 use traces::ReadOptions;
 use traces::history::{History, HistoryOptions};
 
+use crate::kernel::agenda::Item;
+use crate::kernel::{Kernel, Setup};
 use crate::options::Options;
 use crate::scenario::Scenario;
 
@@ -34,4 +37,37 @@ impl Fixture {
         let options = Options { warm_up_us: 0, ..Options::new(policy, Accounting::Limits) };
         Self { history, options, scenario: Scenario::default() }
     }
+
+    pub(crate) fn with_hooks(mut self, hooks: Hooks) -> Self {
+        self.options.policy = self.options.policy.with_hooks("test", hooks).unwrap();
+        self
+    }
+
+    /// Runs a test with a kernel in which nothing has happened yet, and checks that the test breaks no invariant.
+    pub(crate) fn with_kernel(&self, test: impl FnOnce(&mut Kernel<'_, '_>)) {
+        let scenario = Scenario { checks_invariants: true, ..self.scenario.clone() };
+        let setup = Setup::new(&self.history, &self.history, &self.options, &scenario);
+        let pass_options = self.options.of_passes();
+        let watch = &mut ();
+        let mut kernel = Kernel::new(setup, &pass_options, watch, Some([1; 3]));
+        test(&mut kernel);
+        assert_eq!(kernel.violation(), None);
+    }
+}
+
+/// Lets the events up to a time happen, without any timers, and then makes one scheduling pass.
+pub(crate) fn pass_at(kernel: &mut Kernel<'_, '_>, seconds: u64) {
+    let until_us = seconds * SECOND_US;
+    while let Some(next) = kernel.agenda().first().filter(|next| next.time_us <= until_us) {
+        kernel.advance_to(&next);
+        match next.item {
+            Item::Trace(event) => kernel.on_trace_event(event),
+            Item::Expected(event) => kernel.on_expected_event(event),
+            Item::Timer(_) => {}
+        }
+    }
+    kernel.advance(until_us);
+    kernel.pass();
+    assert!(kernel.end_pass().is_continue());
+    kernel.settle();
 }

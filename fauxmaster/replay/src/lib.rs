@@ -26,6 +26,8 @@
 //! This crate is pure: it reads no clock and no file, and draws no random numbers except from the
 //! seed.
 
+mod accounts;
+mod controllers;
 pub mod describe;
 mod draw;
 mod engine;
@@ -58,10 +60,10 @@ pub use engine::baseline::{
     Autoscaled, Autoscaling, Efficiency, LimitsRule, ScaleRule, replay_autoscaled,
     replay_autoscaled_scenario,
 };
+pub use engine::paused::Paused;
 pub use engine::stretches::{
     Stretch, Stretches, Whole, replay, replay_in_stretches, replay_scenario,
 };
-pub use kernel::paused::Paused;
 pub use options::{AfterEviction, Away, BackOff, NeverRan, Options};
 pub use progress::Progress;
 pub use report::{Allocation, BandReport, Point, Quantiles, Report, TaskCounts, Unbalanced};

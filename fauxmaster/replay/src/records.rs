@@ -134,6 +134,23 @@ impl From<ActEnd> for EndCause {
     }
 }
 
+/// Why a rental ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReturnCause {
+    /// The machine had no task.
+    Empty,
+    /// The tasks of the machine fitted on other machines.
+    Underused,
+    /// A cheaper machine took its place.
+    Replaced,
+    /// The machine reached its maximum age.
+    Expired,
+    /// The spot market took the machine away.
+    Interrupted,
+    /// The hook `provision` returned the machine.
+    Hook,
+}
+
 /// The life of a job.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]

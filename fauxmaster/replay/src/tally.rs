@@ -12,6 +12,12 @@ pub(crate) struct CpuAndMemory {
     pub bytes: u64,
 }
 
+impl From<cell::Resources> for CpuAndMemory {
+    fn from(resources: cell::Resources) -> Self {
+        Self { milli_cpu: resources.cpu.0, bytes: resources.ram.0 }
+    }
+}
+
 impl From<[u64; 2]> for CpuAndMemory {
     fn from([milli_cpu, bytes]: [u64; 2]) -> Self {
         Self { milli_cpu, bytes }

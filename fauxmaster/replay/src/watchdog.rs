@@ -13,9 +13,13 @@ use crate::records::{EndCause, seconds};
 const STEPS_PER_INSTANT: usize = 100_000;
 const STEPS_PER_ITEM: usize = 20;
 
-/// The evictions that a task may suffer in a drain while no work is kept. Hooks and the spot market are switched off after half
-/// as many, so that their replays still end with a result.
-const FUTILE_EVICTIONS_MAX: u32 = 20_000;
+/// A drain switches off hooks that disrupt tasks, drains of machines and random spot interruptions after this many rounds of
+/// them in which no task has ended. Our choice.
+pub(crate) const FUTILE_ROUNDS_MAX: u32 = 10_000;
+
+/// The evictions that a task may suffer in a drain while no work is kept. It is above [`FUTILE_ROUNDS_MAX`], so that a replay
+/// still ends with a result if switching disruptions off helps.
+const FUTILE_EVICTIONS_MAX: u32 = 2 * FUTILE_ROUNDS_MAX;
 
 /// The end of an attempt.
 #[derive(Clone, Copy, Debug)]

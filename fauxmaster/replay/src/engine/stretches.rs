@@ -5,9 +5,9 @@ use cell::Cell;
 use scheduler::PassOptions;
 use traces::history::History;
 
+use super::paused::Paused;
 use super::{End, Engine};
 use crate::failure::Failure;
-use crate::kernel::paused::{Paused, write_limits};
 use crate::kernel::{Kernel, Setup};
 use crate::metrics::collectors::efficiency::Efficiency;
 use crate::metrics::packing::Charges;
@@ -191,26 +191,24 @@ impl<'s> Replay<'s> {
         let mut copy = self.options.autoscaling.and_then(|it| it.limits).map(|_| original.clone());
         loop {
             if let Some((copy, paused)) = copy.as_mut().zip(self.paused.as_ref()) {
-                write_limits(copy, original, paused);
+                paused.write_limits(copy, original);
             }
             let history = copy.as_ref().unwrap_or(original);
             let setup = Setup::new(history, original, self.options, self.scenario);
-            let kernel = match self.paused.take() {
-                None => Kernel::new(setup, &self.pass_options, watch, large_task),
-                Some(paused) => Kernel::resume(setup, &self.pass_options, watch, paused),
+            let mut engine = match self.paused.take() {
+                None => Engine::begin(Kernel::new(setup, &self.pass_options, watch, large_task)),
+                Some(paused) => Engine::resume(setup, &self.pass_options, watch, paused),
             };
-            let mut engine = Engine { kernel };
             let end = engine.run(until_us, is_whole);
-            let Engine { kernel } = { engine };
-            self.now_us = kernel.now_us();
+            self.now_us = engine.kernel.now_us();
             if end == End::Replay || end == End::Stretch && until_us >= original.end_us.min(end_us)
             {
-                let windows = kernel.collectors().efficiency.clone();
-                let report = kernel.finish()?;
+                let windows = engine.kernel.collectors().efficiency.clone();
+                let report = engine.finish()?;
                 let efficiency = windows.efficiency(&report);
                 return Ok(Some((report, efficiency)));
             }
-            let paused = self.paused.insert(kernel.pause());
+            let paused = self.paused.insert(engine.pause());
             if end == End::Stretch {
                 paused.groups = self.stretches.groups();
                 return Ok(None);

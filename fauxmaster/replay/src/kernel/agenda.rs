@@ -100,6 +100,8 @@ pub(crate) enum Timer {
     /// A scheduling pass, or the next decision of a recorded schedule.
     Pass,
     Sample,
+    /// A timer of a feature inside the kernel.
+    Kernel(usize),
     /// The controller at this position of the engine's list acts.
     Controller(usize),
 }
@@ -116,6 +118,18 @@ pub(crate) enum Item {
     Trace(What),
     Expected(ExpectedEvent),
     Timer(Timer),
+}
+
+impl Item {
+    /// Returns the kind of item, for a message.
+    pub(super) const fn describe(self) -> &'static str {
+        match self {
+            Self::Trace(_) | Self::Expected(_) => "an event of a task",
+            Self::Timer(Timer::Decision) => "a decision of a scheduler",
+            Self::Timer(Timer::Pass) => "a scheduling pass",
+            Self::Timer(_) => "the timer of an autoscaler or a hook",
+        }
+    }
 }
 
 /// An item with its time.

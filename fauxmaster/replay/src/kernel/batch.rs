@@ -50,7 +50,7 @@ fn accounts(history: &History) -> Vec<Account> {
 
 impl Kernel<'_, '_> {
     /// Hands a waiting task to the scheduler.
-    pub(super) fn hand_over(&mut self, number: TaskNumber, since_us: u64) {
+    pub(super) fn enqueue(&mut self, number: TaskNumber, since_us: u64) {
         let id = self.tasks.id(number);
         self.show(number);
         match self.ticket(number) {

@@ -16,6 +16,19 @@ pub(super) struct Dependencies {
     pub(super) blocked: BTreeMap<u64, Vec<TaskNumber>>,
 }
 
+impl Dependencies {
+    pub(super) fn blocked_tasks(&self) -> Vec<TaskNumber> {
+        self.blocked.values().flatten().copied().collect()
+    }
+
+    pub(super) fn order_blocked_tasks(&mut self, order: &[TaskNumber]) {
+        let positions: BTreeMap<TaskNumber, usize> = order.iter().copied().zip(0..).collect();
+        for tasks in self.blocked.values_mut() {
+            tasks.sort_by_key(|task| positions.get(task));
+        }
+    }
+}
+
 impl Kernel<'_, '_> {
     pub(super) fn index_dependencies(&mut self) {
         for (&job, before) in &self.setup.history.dependencies {

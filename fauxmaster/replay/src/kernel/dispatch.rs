@@ -2,12 +2,11 @@
 
 use std::ops::ControlFlow;
 
-use cell::TaskId;
 use scheduler::internal::{self, Additions, Arrival, Dispatched};
 use traces::history::{History, TaskNumber};
 
 use super::Kernel;
-use super::tasks::Tasks;
+use super::view::Notice;
 use crate::Autoscaling;
 use crate::metrics::event::Event;
 use crate::options::Options;
@@ -36,14 +35,6 @@ pub(super) fn additions(history: &History, options: &Options, scenario: &Scenari
     }
 }
 
-/// Returns what tells the id of each task that waits for its decision.
-pub(super) fn undecided(tasks: &Tasks<'_>) -> impl Fn(TaskNumber) -> Option<TaskId> {
-    |number| {
-        let task = &tasks[number];
-        task.is_undecided.then(|| tasks.id(number))
-    }
-}
-
 impl Kernel<'_, '_> {
     /// Offers a waiting task to the policy, at once or after its decision time.
     pub(super) fn offer(&mut self, number: TaskNumber) {
@@ -58,8 +49,8 @@ impl Kernel<'_, '_> {
             self.tasks[number].is_undecided = true;
             self.show(number);
         } else {
-            self.hand_over(number, self.now_us);
-            self.want_pass();
+            self.enqueue(number, self.now_us);
+            self.request_pass();
         }
     }
 
@@ -74,14 +65,14 @@ impl Kernel<'_, '_> {
 
     /// Ends the decisions that are due, and begins the next.
     pub(crate) fn decide(&mut self) -> ControlFlow<()> {
-        let done = self.session.conclude(self.now_us, &undecided(&self.tasks));
+        let done = self.session.conclude(self.now_us, &|task| self.tasks.id_if_undecided(task));
         self.follow_up(done);
         if self.setup.scenario.schedulers.is_some() {
             // A custom policy reads the time of its passes.
             self.watch.passes(self.now_us);
-            self.tell_autoscaler_of_pass();
+            self.notify(Notice::PassEnded);
         }
-        let done = self.session.commence(self.now_us, &undecided(&self.tasks));
+        let done = self.session.commence(self.now_us, &|task| self.tasks.id_if_undecided(task));
         self.follow_up(done);
         if self.setup.scenario.schedulers.is_some() && self.watch.is_over() {
             return ControlFlow::Break(());
@@ -95,15 +86,15 @@ impl Kernel<'_, '_> {
                 Dispatched::Released(number) => {
                     // A task may have been killed meanwhile.
                     if std::mem::take(&mut self.tasks[number].is_undecided) {
-                        self.hand_over(number, self.now_us);
-                        self.want_pass();
+                        self.enqueue(number, self.now_us);
+                        self.request_pass();
                     }
                 }
                 Dispatched::Placed(number, row) => {
                     self.tasks[number].is_undecided = false;
-                    self.placed(number, row);
+                    self.assign(number, cell::MachineId::from_index(row));
                 }
-                Dispatched::Worked(class, work) => self.note(Event::Scheduler(class, work)),
+                Dispatched::Worked(class, work) => self.emit(Event::Scheduler(class, work)),
             }
         }
     }

@@ -1,14 +1,11 @@
 //! The end of a replay: when a drain is over, and the report.
 
 use scheduler::{Accounting, Ordering, QueueOrder};
-use traces::history::What;
 use traces::sample::Pair;
 
 use super::Kernel;
 use super::tasks::Phase;
 use crate::AfterEviction;
-use crate::failure::Failure;
-use crate::kernel::agenda::{EventKind, ExpectedEvent};
 use crate::metrics::event::Event;
 use crate::metrics::{Metrics, Source};
 use crate::offered_load::OfferedLoad;
@@ -17,82 +14,9 @@ use crate::report::{self, Allocation, Report, TaskCounts, Unbalanced, ratio};
 use crate::scenario::Scenario;
 use crate::tally::Integral;
 
-/// What a draining replay waits for.
-#[derive(Debug, Default)]
-pub(super) struct Drain {
-    /// Number of external events up to the last submission or kill, once it is known.
-    outside_count: Option<usize>,
-    /// The latest scheduled event of a finite task when they were last searched.
-    awaited: Option<ExpectedEvent>,
-    /// Since when no finite task has run.
-    pub(super) idle_since_us: Option<u64>,
-    /// Number of calls of the timer that moved tasks since a task last ended.
-    pub(super) futile_tick_count: u32,
-}
-
-/// Longest time that a drain waits for the scheduler while no finite task runs. Endless tasks that
-/// fail again and again could keep it busy for ever.
-const IDLE_US_MAX: u64 = 86_400_000_000;
-
-/// The same while a hook keeps tasks out of the queue, or they wait for the right time to rent.
-const UNADMITTED_US_MAX: u64 = 31 * IDLE_US_MAX;
-
 impl Kernel<'_, '_> {
-    /// Whether nothing arrives any more and no finite task runs or can start.
-    pub(crate) fn is_drained(&mut self) -> bool {
-        let pass_at = self.agenda.next_pass_us().unwrap_or(u64::MAX);
-        let scheduler_at = pass_at.min(self.next_decision()).min(self.record.renting.next_us());
-        let outside = &self.setup.history.outside;
-        let last =
-            || outside.iter().rposition(|it| matches!(it.what, What::Submit(_) | What::Kill(_)));
-        let count = *self.drain.outside_count.get_or_insert_with(|| last().map_or(0, |at| at + 1));
-        let is_ahead = |due: ExpectedEvent| due.time_us > self.now_us && self.is_awaited(&due);
-        if outside.len() - self.agenda.rest_of_trace().len() < count
-            || self.drain.awaited.is_some_and(is_ahead)
-        {
-            return false;
-        }
-        let soon = self
-            .agenda
-            .first_expected()
-            .filter(|due| due.time_us == self.now_us && self.is_awaited(due));
-        let latest = || self.agenda.expected().filter(|due| self.is_awaited(due)).max();
-        self.drain.awaited = soon.or_else(latest).copied();
-        if self.drain.awaited.is_some() {
-            self.drain.idle_since_us = None;
-            return false;
-        }
-        let idle_us = self.now_us - *self.drain.idle_since_us.get_or_insert(self.now_us);
-        let has_queue = self.tasks.any_waiting();
-        let (scheduler_at, idle_us_max) = match self.session.unadmitted_count() {
-            _ if self.setup.scenario.is_recorded => (scheduler_at, u64::MAX),
-            0 if !self.autoscaler_precedes_pass() && self.setup.scenario.spot_supply.is_empty() => {
-                (scheduler_at, IDLE_US_MAX)
-            }
-            _ => (scheduler_at.min(self.next_tick()), UNADMITTED_US_MAX),
-        };
-        // A machine may still join.
-        let may_start = !self.agenda.rest_of_trace().is_empty()
-            || scheduler_at < u64::MAX && idle_us < idle_us_max;
-        !(has_queue && may_start)
-    }
-
-    fn is_awaited(&self, due: &ExpectedEvent) -> bool {
-        let task = &self.tasks[self.tasks.number_of_version(due.task)];
-        match due.kind {
-            EventKind::Kill => task.phase() != Phase::Gone,
-            EventKind::Submits => task.generation == due.generation,
-            EventKind::Vacated | EventKind::Start if task.log.started_us.is_none() => {
-                task.generation == due.generation
-            }
-            EventKind::End | EventKind::Return | EventKind::Vacated | EventKind::Start => {
-                task.generation == due.generation && self.setup.is_finite(due.task)
-            }
-        }
-    }
-
     /// Checks that no task was lost, and makes the report.
-    pub(crate) fn finish(mut self) -> Result<Report, Failure> {
+    pub(crate) fn finish(&mut self) -> Result<Report, Unbalanced> {
         self.session.flush_events();
         if self.record.points.last().is_none_or(|point| point.time_us < self.now_us) {
             let _ = self.sample();
@@ -103,15 +27,8 @@ impl Kernel<'_, '_> {
         let samples = std::mem::take(&mut self.record.points);
         let report = Report { samples, ..self.report(tasks) };
         let report = Report { warnings: self.warnings(&report), ..report };
-        self.note(Event::Reported(&report.metrics));
-        let violation = self.invariants.as_ref().and_then(|all| all.violation()).map(str::to_owned);
-        let now_s = seconds(self.now_us);
-        let stall =
-            self.stall.map(|cause| format!("the replay makes no progress at {now_s} s: {cause}"));
-        match violation.or(stall) {
-            Some(message) => Err(Failure::Stopped { message, report: Box::new(report) }),
-            None => Ok(report),
-        }
+        self.emit(Event::Reported(&report.metrics));
+        Ok(report)
     }
 
     /// Makes all views of the collectors.
@@ -136,7 +53,7 @@ impl Kernel<'_, '_> {
             has_time_limits: self.setup.has_time_limits(),
             has_timer: self.timing_us().is_some(),
             has_speeds: self.pacing.is_some(),
-            has_autoscaler: self.has_autoscaler(),
+            has_autoscaler: self.machines.has_market(),
             is_pool: self.pool.is_some(),
         };
         let (metrics, all) = (Metrics::of(&source), source.all);
@@ -240,7 +157,19 @@ impl Kernel<'_, '_> {
     }
 
     fn warnings(&self, report: &Report) -> Vec<String> {
-        let mut warnings: Vec<String> = self.renting_warnings().collect();
+        let mut warnings = Vec::new();
+        if let Some(hook) = self.setup.hook(&["provision"]).filter(|_| !self.machines.has_market())
+        {
+            warnings.push(format!("{hook} is not called: it needs machines for rent, from --catalogue or max= in --cluster"));
+        }
+        let last_two = self.setup.scenario.carbon.as_ref().and_then(|series| series.0.last_chunk());
+        if last_two
+            .is_some_and(|[(before_us, _), (last_us, _)]| 2 * last_us - before_us < self.now_us)
+        {
+            warnings.push(
+                "the replay outlasts the series of carbon, whose last value holds on".to_owned(),
+            );
+        }
         if self.now_us <= self.warm_us() && self.setup.options.warm_up_us > 0 {
             warnings.push(
                 "the replay ended within the warm-up, so nothing counts: shorten --warm-up"
@@ -260,10 +189,14 @@ impl Kernel<'_, '_> {
             ));
         }
         for (hook, is_so, what) in [
-            ("timer", self.is_timer_off(), "kept the last tasks from ending, and was switched off"),
+            (
+                "timer",
+                self.disruptions_are_off(),
+                "kept the last tasks from ending, and was switched off",
+            ),
             (
                 "resize",
-                self.is_timer_off(),
+                self.disruptions_are_off(),
                 "kept the last tasks from ending, and was switched off",
             ),
             ("admit", self.session.unadmitted_count() > 0, "still held tasks back at the end"),

@@ -31,6 +31,14 @@ pub(super) struct Index {
 }
 
 impl Index {
+    pub(super) fn rename_machine(&mut self, old: MachineId, new: MachineId) {
+        for (job, count) in std::mem::take(&mut self.on_machine[old.index()]) {
+            for _ in 0..count {
+                self.add(job, new);
+            }
+        }
+    }
+
     /// Counts a task on a machine, and returns how many its job has there.
     pub(super) fn add(&mut self, job: u64, on: MachineId) -> u32 {
         let jobs = &mut self.on_machine[on.index()];
@@ -46,7 +54,7 @@ impl Index {
 impl Kernel<'_, '_> {
     /// Makes the index, and closes the jobs that this stretch no longer has.
     pub(super) fn index_jobs(&mut self) {
-        self.index.on_machine = vec![Vec::new(); self.is_up.len()];
+        self.index.on_machine = vec![Vec::new(); self.machines.row_count()];
         if !self.keeps_ledger {
             return;
         }
@@ -114,7 +122,7 @@ impl Kernel<'_, '_> {
         let is_initial = self.tasks.waits_initially(number);
         let task = &mut self.tasks[number];
         task.log.waited_us += self.now_us - since;
-        self.note_task(number, TaskEvent::Waited { since_us: since, is_over, is_initial });
+        self.emit_task(number, TaskEvent::Waited { since_us: since, is_over, is_initial });
     }
 
     pub(super) fn log_start(&mut self, number: TaskNumber, on: MachineId) {
@@ -183,7 +191,7 @@ impl Kernel<'_, '_> {
                 finishes: self.setup.history.lives[number as usize]
                     .finishes(&self.setup.history.acts),
             };
-            self.note_task(number, TaskEvent::Closed(closed));
+            self.emit_task(number, TaskEvent::Closed(closed));
         }
         if !self.keeps_ledger {
             return;
@@ -234,7 +242,7 @@ impl Kernel<'_, '_> {
 
     fn close_job(&mut self, key: u64) {
         let Some(job) = self.record.jobs.open.remove(&key) else { return };
-        self.note(Event::JobClosed {
+        self.emit(Event::JobClosed {
             key,
             job: &job,
             starts_empty: self.setup.scenario.start == Start::Empty,

@@ -22,10 +22,9 @@ pub(super) struct Children {
 impl Kernel<'_, '_> {
     /// Lets a task wait for a place.
     pub(super) fn submit(&mut self, number: TaskNumber) {
-        self.record.begun_count += self.weight(number);
-        self.count(number, TaskEventKind::Submit, None);
+        self.trace_event(number, TaskEventKind::Submit, None);
         if std::mem::take(&mut self.tasks[number].is_changed) {
-            self.count(number, TaskEventKind::UpdatePending, None);
+            self.trace_event(number, TaskEventKind::UpdatePending, None);
         }
         let is_held = self.tasks.is_held(number);
         if self.tasks[number].phase() == Phase::Absent {
@@ -35,8 +34,8 @@ impl Kernel<'_, '_> {
         let task = &mut self.tasks[number];
         if let Some(on) = task.home {
             self.tasks.set_phase(number, Phase::Stranded { on });
-            if self.is_up[on.index()] {
-                self.bring_home(number, on);
+            if self.machines.is_up(on) {
+                self.start_at_home(number, on);
             } else {
                 self.stranded.entry(on).or_default().push(number);
             }
@@ -47,27 +46,26 @@ impl Kernel<'_, '_> {
             return;
         }
         self.tasks.set_phase(number, Phase::Waiting { since: self.now_us });
-        self.note_task(number, TaskEvent::Submitted);
+        self.emit_task(number, TaskEvent::Submitted);
         self.offer(number);
     }
 
     /// Evicts a task outside of a pass, and lets it wait again.
     pub(super) fn evict(&mut self, number: TaskNumber, why: EndCause) {
-        if self.requeue_unstarted(number) {
+        if self.requeue_if_starting(number) {
             return;
         }
-        let on = self.stop(number, why, 0);
+        let on = self.end_attempt(number, why, 0);
         self.session.remove(self.tasks.id(number));
-        self.count(number, TaskEventKind::Evict, Some(on));
+        self.trace_event(number, TaskEventKind::Evict, Some(on));
         self.submit(number);
     }
 
     /// Lets a task run on the machine to which it is tied.
-    pub(super) fn bring_home(&mut self, number: TaskNumber, on: MachineId) {
+    pub(super) fn start_at_home(&mut self, number: TaskNumber, on: MachineId) {
         self.session.put(self.tasks.id(number), on.index(), None, self.now_ms());
-        self.note_task(number, TaskEvent::Assigned { machine: on, is_given: true });
-        self.count(number, TaskEventKind::Schedule, Some(on));
-        self.runs(number, on);
+        self.emit_task(number, TaskEvent::Assigned { machine: on, is_given: true });
+        self.begin_attempt(number, on);
     }
 
     /// Returns the GPU devices of a running task, if it has any.
@@ -77,7 +75,8 @@ impl Kernel<'_, '_> {
     }
 
     /// Lets a task run that has a place.
-    pub(super) fn runs(&mut self, number: TaskNumber, on: MachineId) {
+    pub(super) fn begin_attempt(&mut self, number: TaskNumber, on: MachineId) {
+        self.trace_event(number, TaskEventKind::Schedule, Some(on));
         self.tasks.set_phase(number, Phase::Running { since: self.now_us, on });
         self.log_start(number, on);
         self.adopt(number, self.now_us);
@@ -87,16 +86,16 @@ impl Kernel<'_, '_> {
         task.start_index = self.record.start_count;
         task.reserved = task.limit();
         task.log.work_before_us = task.progress.work_done_us();
-        self.note_task(number, TaskEvent::Started);
+        self.emit_task(number, TaskEvent::Started);
         self.charge(number, 1);
         if self.pacing.is_some() {
             self.begin_pace(number, on);
         }
-        self.foresee(number);
+        self.expect_events_of_attempt(number);
     }
 
     /// Foresees the end of a running task's act, and its next submissions.
-    pub(super) fn foresee(&mut self, number: TaskNumber) {
+    pub(super) fn expect_events_of_attempt(&mut self, number: TaskNumber) {
         let (task, life) = (&self.tasks[number], &self.setup.history.lives[number as usize]);
         let stops_us = self
             .setup
@@ -117,16 +116,16 @@ impl Kernel<'_, '_> {
     }
 
     /// Adds running time to a task that stays where it is.
-    pub(super) fn delay(&mut self, number: TaskNumber, us: u64) {
+    pub(super) fn pause_task(&mut self, number: TaskNumber, us: u64) {
         self.start_now(number);
         self.count_work(number);
         let task = &mut self.tasks[number];
         task.progress.add_pause(us, task.ran_in_all_us(self.now_us) - task.progress.ran_in_all_us);
         task.log.lost_us += us;
         task.generation += 1;
-        self.note_task(number, TaskEvent::Paused(us));
-        self.note_task(number, TaskEvent::LostWork(us));
-        self.foresee(number);
+        self.emit_task(number, TaskEvent::Paused(us));
+        self.emit_task(number, TaskEvent::LostWork(us));
+        self.expect_events_of_attempt(number);
     }
 
     /// Foresees when a running task submits others next.
@@ -157,7 +156,12 @@ impl Kernel<'_, '_> {
     }
 
     /// Takes a running task off its machine, except in the scheduler's view.
-    pub(super) fn stop(&mut self, number: TaskNumber, why: EndCause, pause_us: u64) -> MachineId {
+    pub(super) fn end_attempt(
+        &mut self,
+        number: TaskNumber,
+        why: EndCause,
+        pause_us: u64,
+    ) -> MachineId {
         self.hide(number);
         self.charge(number, -1);
         let task = &mut self.tasks[number];
@@ -171,7 +175,7 @@ impl Kernel<'_, '_> {
         let key = self.setup.history.lives[number as usize].key;
         let resumes = self.setup.options.after_eviction == AfterEviction::Continue
             || self.setup.scenario.checkpoint_every_us.is_some();
-        let is_rented = self.record.renting.fleet.leases.contains_key(&on.index());
+        let is_rented = self.machines.is_rented(on);
         let cost_us = match () {
             _ if why.is_eviction() && self.setup.scenario.is_recorded => {
                 self.setup.history.log.lost_us(self.now_us, key).unwrap_or(0)
@@ -194,9 +198,9 @@ impl Kernel<'_, '_> {
         if self.now_us > self.setup.history.end_us && self.setup.is_finite(number) {
             self.watchdog.attempt_ended_in_drain(stop, has_kept_work, self.now_us);
         }
-        self.note_task(number, TaskEvent::Stopped { cause: why, machine: on, pause_us: cost_us });
+        self.emit_task(number, TaskEvent::Stopped { cause: why, machine: on, pause_us: cost_us });
         if lost_us > 0 {
-            self.note_task(number, TaskEvent::LostWork(lost_us));
+            self.emit_task(number, TaskEvent::LostWork(lost_us));
             self.watch.run_ends(key, RunEnd::Lost(lost_us));
         }
         self.log_stop(number, on);
@@ -215,24 +219,24 @@ impl Kernel<'_, '_> {
         if let Some(limit_us) =
             self.setup.time_limit_us(number).filter(|&it| left_us(Some(it)) != left_us(None))
         {
-            self.note_task(
+            self.emit_task(
                 number,
                 TaskEvent::SegmentEnded { end: None, work_us: limit_us, active_us: limit_us },
             );
             self.watch.run_ends(life.key, RunEnd::TimeLimit);
             self.take_away(number, EndCause::Timeout);
-            return self.is_gone(number, FinalState::Timeout);
+            return self.retire(number, FinalState::Timeout);
         }
         let end = progress.act(life, &self.setup.history.acts).expect("an act ends").end;
-        let on = self.stop(number, end.into(), 0);
+        let on = self.end_attempt(number, end.into(), 0);
         self.session.remove(self.tasks.id(number));
-        self.frees_room();
+        self.retry_waiting();
         let task = &mut self.tasks[number];
         let active_us = task.progress.active_us();
         let act = task
             .progress
             .end_act(&self.setup.history.lives[number as usize], &self.setup.history.acts);
-        self.note_task(
+        self.emit_task(
             number,
             TaskEvent::SegmentEnded { end: Some(act.end), work_us: act.work_us, active_us },
         );
@@ -242,7 +246,7 @@ impl Kernel<'_, '_> {
             ActEnd::Restart => TaskEventKind::Kill,
             ActEnd::Lost => TaskEventKind::Lost,
         };
-        self.count(number, kind, Some(on));
+        self.trace_event(number, kind, Some(on));
         // A fast parent ends before the running time at which it submitted its last children.
         if act.back_after_us.is_none() && self.pacing.is_some() {
             self.submit_children(number, life.duration_us(&self.setup.history.acts).unwrap_or(0));
@@ -260,8 +264,8 @@ impl Kernel<'_, '_> {
                     generation,
                 });
             }
-            None if act.end == ActEnd::Finish => self.is_gone(number, FinalState::Finished),
-            None => self.is_gone(number, FinalState::Failed),
+            None if act.end == ActEnd::Finish => self.retire(number, FinalState::Finished),
+            None => self.retire(number, FinalState::Failed),
         }
     }
 
@@ -279,10 +283,10 @@ impl Kernel<'_, '_> {
     }
 
     /// Follows up the end of a task that does not come back.
-    pub(super) fn is_gone(&mut self, number: TaskNumber, state: FinalState) {
+    pub(super) fn retire(&mut self, number: TaskNumber, state: FinalState) {
         self.close_task(number, state);
-        if !self.is_timer_off() {
-            self.drain.futile_tick_count = 0;
+        if !self.disruptions_are_off() {
+            self.record.futile_round_count = 0;
         }
         let task = &mut self.tasks[number];
         task.generation += 1;
@@ -310,13 +314,13 @@ impl Kernel<'_, '_> {
     pub(super) fn kill(&mut self, number: TaskNumber) {
         if self.tasks[number].phase() != Phase::Gone {
             self.take_away(number, EndCause::Killed);
-            self.is_gone(number, FinalState::Killed);
+            self.retire(number, FinalState::Killed);
         }
     }
 
     /// Ends a task's run or wait as a kill does. The caller gives it its next phase.
     pub(super) fn take_away(&mut self, number: TaskNumber, why: EndCause) {
-        self.requeue_unstarted(number);
+        self.requeue_if_starting(number);
         let id = self.tasks.id(number);
         let task = self.tasks[number];
         let mut machine = None;
@@ -329,7 +333,7 @@ impl Kernel<'_, '_> {
                 self.stranded.entry(on).or_default().retain(|&other| other != number);
             }
             Phase::Waiting { since } | Phase::Starting { since, .. } => {
-                self.note_task(number, TaskEvent::KilledWaiting);
+                self.emit_task(number, TaskEvent::KilledWaiting);
                 self.log_wait(number, since, false);
                 if why == EndCause::Killed {
                     self.check_placeable(number);
@@ -342,27 +346,27 @@ impl Kernel<'_, '_> {
                 }
                 // It may have blocked its queue.
                 if self.setup.scenario.has_master_rules {
-                    self.frees_room();
+                    self.retry_waiting();
                 }
             }
             Phase::Running { .. } => {
-                machine = Some(self.stop(number, why, 0));
+                machine = Some(self.end_attempt(number, why, 0));
                 self.session.remove(id);
-                self.frees_room();
+                self.retry_waiting();
             }
         }
         if !matches!(task.phase(), Phase::Absent | Phase::Between) {
-            self.count(number, TaskEventKind::Kill, machine);
+            self.trace_event(number, TaskEventKind::Kill, machine);
         }
     }
 
     /// Gives a task other limits or another priority: those of its version `to`.
     pub(super) fn update(&mut self, number: TaskNumber, to: TaskNumber) {
-        self.requeue_unstarted(number);
+        self.requeue_if_starting(number);
         let old = self.tasks.id(number);
         self.hide(number);
         self.charge(number, -1);
-        self.note_task(number, TaskEvent::Updated { version: to });
+        self.emit_task(number, TaskEvent::Updated { version: to });
         let Task { band, load, .. } = self.tasks[to];
         let task = &mut self.tasks[number];
         let was = *task;
@@ -381,8 +385,8 @@ impl Kernel<'_, '_> {
                     self.show(number);
                 } else {
                     self.session.withdraw(old);
-                    self.hand_over(number, self.now_us);
-                    self.want_pass();
+                    self.enqueue(number, self.now_us);
+                    self.request_pass();
                 }
                 TaskEventKind::UpdatePending
             }
@@ -396,10 +400,10 @@ impl Kernel<'_, '_> {
                 self.charge(number, 1);
                 self.gauge.changed(on.index());
                 self.outdate_speeds(Some(on));
-                self.frees_room();
+                self.retry_waiting();
                 TaskEventKind::UpdateRunning
             }
         };
-        self.count(number, kind, None);
+        self.trace_event(number, kind, None);
     }
 }

@@ -1,100 +1,205 @@
-//! The life of a machine: leaving, joining, getting another capacity.
+//! The table of machines. Only this file writes the state of a machine.
+//!
+//! Every machine that can be rented is a row of the cell, and is down until it is rented.
 
-use cell::MachineId;
+use std::collections::BTreeMap;
 
-use super::Kernel;
-use super::tasks::Phase;
-use crate::metrics::event::{Event, TaskEvent};
-use crate::records::EndCause;
+use cell::{Cell, MachineId};
+use scheduler::internal::{Fleet, Market};
+use serde::{Deserialize, Serialize};
+
+use super::Setup;
 use crate::tally::Load;
 
-impl Kernel<'_, '_> {
-    pub(super) fn leave(&mut self, machine: MachineId, why: EndCause) {
-        if !std::mem::replace(&mut self.is_up[machine.index()], false) {
-            return;
+/// What a machine can do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MachineState {
+    /// The machine has failed, has not joined the cell yet, or is not rented.
+    Down,
+    /// The machine is paid for, and takes no tasks yet.
+    Booting,
+    /// The policy may place tasks on the machine.
+    Open,
+    /// The machine is rented for one task, and is closed to the policy.
+    Dedicated,
+    /// The machine keeps its tasks until it is replaced, and takes no new ones.
+    Cordoned,
+}
+
+/// The current rental of a machine.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Rental {
+    pub requested_us: u64,
+    pub ready_us: u64,
+    pub is_dedicated: bool,
+    pub is_cordoned: bool,
+}
+
+/// The part of the table that outlasts a pause.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SavedMachines {
+    pub is_up: Vec<bool>,
+    /// The rentals by row.
+    pub rentals: BTreeMap<usize, Rental>,
+}
+
+pub(crate) struct Machines<'a> {
+    cell: &'a Cell,
+    is_up: Vec<bool>,
+    rentals: BTreeMap<usize, Rental>,
+    /// The machines for rent; none unless the replay has an autoscaler or the hook `provision`.
+    market: Market,
+    /// The sum over the machines that are up.
+    capacity: Load,
+}
+
+impl SavedMachines {
+    /// Returns the machines at the beginning of a trace.
+    pub(super) fn initial(setup: &Setup<'_>) -> Self {
+        let mut is_up = vec![true; setup.history.cell.machines.len()];
+        for machine in &setup.history.absent {
+            is_up[machine.index()] = false;
         }
-        self.capacity -= self.capacity_of(machine);
-        if !self.record.renting.closes(machine.index()) {
-            self.session.set_open(machine.index(), false, self.now_ms());
+        Self { is_up, rentals: BTreeMap::new() }
+    }
+}
+
+impl<'a> Machines<'a> {
+    pub(super) fn new(setup: &Setup<'a>, SavedMachines { is_up, rentals }: SavedMachines) -> Self {
+        let cell = &setup.history.cell;
+        let mut market =
+            if setup.scenario.autoscaler.is_some() || setup.hook(&["provision"]).is_some() {
+                Market::new(cell, &setup.scenario.spot_supply, &Fleet::default())
+            } else {
+                Market::default()
+            };
+        for &row in rentals.keys() {
+            market.mark_rented(row);
         }
-        self.gauge.changed(machine.index());
-        // The trace has evictions of its own, which come a little later.
-        if !self.setup.scenario.is_recorded {
-            for id in self.session.snapshot().tasks_on(machine.index()).to_vec() {
-                self.evict(self.tasks.number(id), why);
+
+        let mut machines = Self { cell, is_up, rentals, market, capacity: Load::default() };
+        for machine in machines.ids() {
+            if machines.is_up(machine) {
+                machines.capacity += machines.capacity_of(machine);
             }
         }
-        self.note(Event::MachineDown(machine));
+        machines
     }
 
-    pub(super) fn join(&mut self, machine: MachineId) {
-        if std::mem::replace(&mut self.is_up[machine.index()], true) {
-            return;
-        }
-        self.capacity += self.capacity_of(machine);
-        if !self.record.renting.closes(machine.index()) {
-            self.session.set_open(machine.index(), true, self.now_ms());
-        }
-        self.gauge.changed(machine.index());
-        self.note_up(machine);
-        for number in self.stranded.remove(&machine).unwrap_or_default() {
-            self.bring_home(number, machine);
-        }
-        self.frees_room();
+    pub(super) fn save(&self) -> SavedMachines {
+        SavedMachines { is_up: self.is_up.clone(), rentals: self.rentals.clone() }
     }
 
-    /// Puts a machine of another capacity in the place of a machine. Its tasks stay.
-    pub(super) fn resize(&mut self, from: MachineId, to: MachineId) {
-        for id in self.session.snapshot().tasks_on(from.index()).to_vec() {
-            self.requeue_unstarted(self.tasks.number(id));
+    pub(super) fn set_up(&mut self, machine: MachineId, is_up: bool) {
+        if std::mem::replace(&mut self.is_up[machine.index()], is_up) {
+            self.capacity -= self.capacity_of(machine);
         }
-        let jobs = std::mem::take(&mut self.index.on_machine[from.index()]);
-        for (job, count) in jobs {
-            (0..count).for_each(|_| _ = self.index.add(job, to));
+        if is_up {
+            self.capacity += self.capacity_of(machine);
         }
-        [from, to].into_iter().for_each(|machine| self.gauge.changed(machine.index()));
-        for id in self.session.snapshot().tasks_on(from.index()).to_vec() {
-            let devices = self.devices_of(id);
-            self.session.remove(id);
-            self.session.put(id, to.index(), devices, self.now_ms());
-            let number = self.tasks.number(id);
-            self.note_task(number, TaskEvent::Assigned { machine: to, is_given: true });
-            self.charge(number, -1);
-            let task = &mut self.tasks[number];
-            task.reserved = [task.load.milli_cpu, task.load.bytes].into();
-            if let Phase::Running { since, .. } = task.phase() {
-                self.tasks.set_phase(number, Phase::Running { since, on: to });
-                self.adopt(number, since);
-                self.show(number);
-            }
-            self.charge(number, 1);
-        }
-        self.outdate_speeds(Some(to));
-        for number in self.tasks.numbers() {
-            if self.tasks[number].home == Some(from) {
-                self.tasks[number].home = Some(to);
-            }
-        }
-        if std::mem::replace(&mut self.is_up[from.index()], false) {
-            self.capacity -= self.capacity_of(from);
-            self.capacity += self.capacity_of(to);
-            self.is_up[to.index()] = true;
-            self.session.set_open(from.index(), false, self.now_ms());
-            self.session.set_open(to.index(), true, self.now_ms());
-            self.note(Event::MachineDown(from));
-            self.note_up(to);
-        }
-        self.frees_room();
     }
 
-    pub(super) fn note_up(&mut self, machine: MachineId) {
-        let lease = self.record.renting.fleet.leases.get(&machine.index());
-        let is_dedicated = lease.is_some_and(|lease| lease.is_dedicated);
-        self.note(Event::MachineUp { machine, is_dedicated });
+    pub(super) fn begin_rental(&mut self, machine: MachineId, rental: Rental) {
+        self.market.mark_rented(machine.index());
+        self.rentals.insert(machine.index(), rental);
     }
 
-    pub(super) fn capacity_of(&self, machine: MachineId) -> Load {
-        let capacity = &self.setup.history.cell.machine(machine).capacity;
+    pub(super) fn end_rental(&mut self, machine: MachineId) {
+        self.market.mark_returned(machine.index());
+        self.rentals.remove(&machine.index());
+    }
+
+    pub(super) fn set_cordoned(&mut self, machine: MachineId, is_cordoned: bool) {
+        if let Some(rental) = self.rentals.get_mut(&machine.index()) {
+            rental.is_cordoned = is_cordoned;
+        }
+    }
+
+    /// Whether the market has all these machines at once. The market is the same afterwards.
+    pub(super) fn can_rent(&mut self, machines: &[MachineId], now_us: u64) -> bool {
+        let mut taken_count = 0;
+        while let Some(machine) = machines.get(taken_count)
+            && self.market.can_rent(machine.index(), now_us)
+        {
+            self.market.mark_rented(machine.index());
+            taken_count += 1;
+        }
+        for machine in &machines[..taken_count] {
+            self.market.mark_returned(machine.index());
+        }
+        taken_count == machines.len()
+    }
+
+    pub(crate) fn state(&self, machine: MachineId) -> MachineState {
+        match self.rental(machine) {
+            None if !self.is_up(machine) => MachineState::Down,
+            Some(_) if !self.is_up(machine) => MachineState::Booting,
+            Some(rental) if rental.is_dedicated => MachineState::Dedicated,
+            Some(rental) if rental.is_cordoned => MachineState::Cordoned,
+            Some(_) | None => MachineState::Open,
+        }
+    }
+
+    pub(crate) fn is_up(&self, machine: MachineId) -> bool {
+        self.is_up[machine.index()]
+    }
+
+    /// Returns for each row whether its machine is up.
+    pub(super) fn up_by_row(&self) -> &[bool] {
+        &self.is_up
+    }
+
+    pub(crate) fn rental(&self, machine: MachineId) -> Option<&Rental> {
+        self.rentals.get(&machine.index())
+    }
+
+    pub(crate) fn is_rented(&self, machine: MachineId) -> bool {
+        self.rental(machine).is_some()
+    }
+
+    /// Iterates over the machines that are rented, including those that boot.
+    pub(crate) fn rented(&self) -> impl Iterator<Item = MachineId> {
+        self.rentals.keys().copied().map(MachineId::from_index)
+    }
+
+    /// Whether the boot of a machine is over, and the machine is not up yet.
+    pub(crate) fn has_booted(&self, machine: MachineId, now_us: u64) -> bool {
+        !self.is_up(machine) && self.rental(machine).is_some_and(|rental| rental.ready_us <= now_us)
+    }
+
+    /// Returns the boot time of a machine that is for rent.
+    pub(crate) fn boot_us(&self, machine: MachineId) -> u64 {
+        self.market
+            .type_of(machine.index())
+            .map_or(0, |position| self.market.types()[position].boot_us)
+    }
+
+    pub(crate) fn market(&self) -> &Market {
+        &self.market
+    }
+
+    /// Whether the replay can rent machines.
+    pub(crate) fn has_market(&self) -> bool {
+        !self.market.types().is_empty()
+    }
+
+    /// Returns the number and the resources of the machines that are up.
+    pub(crate) fn capacity(&self) -> Load {
+        self.capacity
+    }
+
+    /// Returns the number of rows, including the machines that are down.
+    pub(crate) fn row_count(&self) -> usize {
+        self.is_up.len()
+    }
+
+    /// Iterates over all machines, without borrowing the table.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = MachineId> + use<> {
+        (0..self.row_count()).map(MachineId::from_index)
+    }
+
+    fn capacity_of(&self, machine: MachineId) -> Load {
+        let capacity = &self.cell.machine(machine).capacity;
         Load {
             count: 1,
             milli_cpu: capacity.cpu.0,

@@ -58,7 +58,7 @@ impl Kernel<'_, '_> {
                 self.setup.scenario.carbon.as_ref().map_or((0.0, u64::MAX), |it| it.at(from_us));
             let to_us =
                 meter.changes.first().map_or(u64::MAX, |it| it.0).min(next_us).min(self.now_us);
-            self.note(Event::Metered(to_us - from_us, &meter.sums, (grams * 1e3).round() as u64));
+            self.emit(Event::Metered(to_us - from_us, &meter.sums, (grams * 1e3).round() as u64));
             from_us = to_us;
         }
         self.meter = Some(meter);
@@ -70,7 +70,9 @@ impl Kernel<'_, '_> {
             (self.session.snapshot(), Rates::default(), u64::MAX);
         let (all, free, price) =
             (snapshot.capacities(row), snapshot.free(row), terms.price.unwrap_or(0.0));
-        if !self.is_up[row] && !self.record.renting.fleet.leases.contains_key(&row) {
+        if self.machines.state(cell::MachineId::from_index(row))
+            == super::machines::MachineState::Down
+        {
             return (rates, until_us);
         }
         rates.price = (price * 1e9).round() as i128;

@@ -18,7 +18,7 @@ const PAUSE_US: u64 = 10_000_000;
 
 /// What migration has used up.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Spent {
+pub(crate) struct Spent {
     /// The hour of the last move, and the moves in it.
     hour: u64,
     move_count: u64,
@@ -37,13 +37,13 @@ impl Kernel<'_, '_> {
         let (hour, pauses_until_us) =
             (self.now_us / HOUR_US, self.record.migration.pauses_until_us);
         if self.now_us < pauses_until_us {
-            return self.want_later_pass(pauses_until_us);
+            return self.request_later_pass(pauses_until_us);
         }
         let spent = Some(&self.record.migration).filter(|it| it.hour == hour);
         let mut move_count = spent.map_or(0, |it| it.move_count);
-        let budget = migration.budget.unwrap_or(self.capacity.count);
+        let budget = migration.budget.unwrap_or(self.machines.capacity().count);
         if move_count >= budget {
-            return self.want_later_pass((hour + 1) * HOUR_US);
+            return self.request_later_pass((hour + 1) * HOUR_US);
         }
         let mut moving = std::mem::take(&mut self.record.migration.moving);
         moving.retain(|it| it.0 > self.now_us);
@@ -75,17 +75,19 @@ impl Kernel<'_, '_> {
                 self.migrate(self.tasks.number(task), to, migration.cost_us)
             });
             self.session.rearrange(&starts, self.now_ms());
-            starts.into_iter().for_each(|(task, at)| self.placed(self.tasks.number(task), at.row));
+            starts.into_iter().for_each(|(task, at)| {
+                self.assign(self.tasks.number(task), cell::MachineId::from_index(at.row))
+            });
         }
         let pause_us = if self.tasks.any_waiting() { PAUSE_US } else { 0 };
         if let Some(&(until_us, _)) = moving.first().filter(|_| self.tasks.any_waiting()) {
-            self.want_later_pass(until_us);
+            self.request_later_pass(until_us);
         }
         self.record.migration =
             Spent { hour, move_count, pauses_until_us: self.now_us + pause_us, moving };
         // The room that is left over may hold others.
         if has_moves && self.tasks.any_waiting() {
-            self.want_later_pass(self.now_us);
+            self.request_later_pass(self.now_us);
         }
     }
 
@@ -94,9 +96,9 @@ impl Kernel<'_, '_> {
         let (id, on) = (self.tasks.id(number), MachineId::from_index(to.row));
         if self.unassign(number).is_some() {
             self.session.rearrange(&[(id, to)], self.now_ms());
-            return self.placed(number, to.row);
+            return self.assign(number, cell::MachineId::from_index(to.row));
         }
-        let from = self.stop(number, EndCause::Migrated, cost_us);
+        let from = self.end_attempt(number, EndCause::Migrated, cost_us);
         // The batch queue keeps a gang as one job; a single task gets a new ticket with the cost in it.
         if self.setup.history.is_gang(id.job) {
             self.session.rearrange(&[(id, to)], self.now_ms());
@@ -104,12 +106,10 @@ impl Kernel<'_, '_> {
             self.session.remove(id);
             self.session.put(id, to.row, Some(to.gpu_devices), self.now_ms());
         }
-        self.record.begun_count += self.weight(number);
-        self.count(number, TaskEventKind::Evict, Some(from));
-        self.count(number, TaskEventKind::Submit, None);
-        self.note_task(number, TaskEvent::Assigned { machine: on, is_given: false });
-        self.count(number, TaskEventKind::Schedule, Some(on));
+        self.trace_event(number, TaskEventKind::Evict, Some(from));
+        self.trace_event(number, TaskEventKind::Submit, None);
+        self.emit_task(number, TaskEvent::Assigned { machine: on, is_given: false });
         self.tasks[number].is_placed = true;
-        self.runs(number, on);
+        self.begin_attempt(number, on);
     }
 }

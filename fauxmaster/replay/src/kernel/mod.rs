@@ -13,33 +13,36 @@
 //! - `begin`, `stretches`, `carried`, `released`: the first state, and pauses.
 
 pub(crate) mod agenda;
+mod apply;
 pub(crate) mod autoscale;
 mod batch;
 mod begin;
-mod carried;
+pub(crate) mod checks;
+pub(crate) mod command;
 mod dependencies;
 mod dispatch;
 mod finish;
 pub(crate) mod job_log;
 mod ledger;
 mod lifecycle;
-mod machines;
+pub(crate) mod machines;
 mod meter;
-mod migration;
+pub(crate) mod migration;
 mod pace;
 mod passes;
-pub(crate) mod paused;
+mod pause;
 mod reclaim;
 mod recorded;
-mod released;
-mod renting;
+pub(crate) mod saved;
 mod setup;
-mod starts;
+pub(crate) mod starts;
 pub(crate) mod tasks;
 mod timeline;
 mod timer;
+mod transitions;
+pub(crate) mod view;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::{Arc, RwLock};
 
@@ -51,11 +54,14 @@ use traces::events::{Happened, TaskEventKind};
 use traces::history::{TaskNumber, What};
 use traces::sample::EventCounts;
 
+use self::agenda::Item;
 use self::agenda::{Agenda, Entry, EventKind, ExpectedEvent, Moment, Timer, Turn, next_multiple};
 use self::job_log::Jobs;
 use self::lifecycle::Children;
+use self::machines::Machines;
 pub(crate) use self::setup::Setup;
 use self::tasks::{Task, Tasks};
+use self::view::Notice;
 use crate::invariants::Invariants;
 use crate::metrics::collectors::Collectors;
 use crate::metrics::event::{Clock, Event, State, TaskEvent};
@@ -63,15 +69,13 @@ use crate::metrics::packing::{Gauge, Packing};
 use crate::pool::Pool;
 use crate::records::EndCause;
 use crate::report::{self, Point};
-use crate::tally::Load;
 use crate::watch::{SampledCell, Watch};
 use crate::watchdog::Watchdog;
 
-const REVIEW: Timer = Timer::Controller(0);
-const SPEEDS: Timer = Timer::Controller(1);
-const TICK: Timer = Timer::Controller(2);
-const RENT: Timer = Timer::Controller(3);
-const WINDOW: Timer = Timer::Controller(4);
+const REVIEW: Timer = Timer::Kernel(0);
+const SPEEDS: Timer = Timer::Kernel(1);
+const TICK: Timer = Timer::Kernel(2);
+const WINDOW: Timer = Timer::Kernel(4);
 
 pub(crate) struct Kernel<'a, 'w> {
     setup: Setup<'a>,
@@ -86,13 +90,16 @@ pub(crate) struct Kernel<'a, 'w> {
     /// Number of tasks of each family's parent that have not ended.
     parents_left: Vec<u32>,
     stranded: BTreeMap<MachineId, Vec<TaskNumber>>,
-    is_up: Vec<bool>,
     /// Whether the state at the beginning is complete.
     has_begun: bool,
-    capacity: Load,
     record: Record,
     pool: Option<Pool>,
-    market: renting::Market,
+    machines: Machines<'a>,
+    notices: VecDeque<Notice>,
+    /// The number of each job's tasks that have migrated in this instant.
+    moved_now: BTreeMap<cell::JobId, usize>,
+    /// When the states of machines that hooks see are out of date.
+    show_rentals_at_us: u64,
     meter: Option<Box<meter::Meter>>,
     pacing: Option<Box<pace::Pacing>>,
     /// Number of the trace's own decisions that were carried out.
@@ -104,45 +111,42 @@ pub(crate) struct Kernel<'a, 'w> {
     gauge: Gauge,
     /// What the running tasks are charged, as in [`scheduler::Snapshot::charged`].
     charged: [i64; 6],
-    drain: finish::Drain,
     dependencies: dependencies::Dependencies,
     timeline: Option<Arc<RwLock<Timeline>>>,
     invariants: Option<Box<Invariants<'a>>>,
     watchdog: Watchdog,
-    /// Why the replay makes no progress.
-    stall: Option<String>,
 }
 
 /// The past of a replay.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(from = "released::StoredRecord")]
-struct Record {
+pub(crate) struct Record {
     /// Time at which the replay began.
-    began_us: u64,
-    events: EventCounts,
+    pub began_us: u64,
+    pub events: EventCounts,
     /// Number of submissions, with the tasks that were there at the beginning, and of ends.
-    begun_count: u64,
-    ended_count: u64,
-    points: Vec<Point>,
+    pub begun_count: u64,
+    pub ended_count: u64,
+    pub points: Vec<Point>,
     /// The reference task of fragmentation; `None` if no ledger is kept.
-    large_task: Option<[i64; 3]>,
-    jobs: Jobs,
+    pub large_task: Option<[i64; 3]>,
+    pub jobs: Jobs,
     /// Number of starts so far.
-    start_count: u64,
+    pub start_count: u64,
     /// Whether the discipline has seen a true run time.
-    is_oracle: bool,
+    pub is_oracle: bool,
     /// Number of the timer's moves that were refused, and the first one.
-    refused_moves: Option<(u64, String)>,
+    pub refused_moves: Option<(u64, String)>,
     /// [`Timeline::finished`] between two stretches.
-    finished: Vec<FinishedJob>,
-    collectors: Collectors,
-    migration: migration::Spent,
-    renting: renting::Renting,
-    handover: starts::Handover,
+    pub finished: Vec<FinishedJob>,
+    pub collectors: Collectors,
+    pub migration: migration::Spent,
+    /// The rounds of voluntary disruptions in a drain since a task last ended.
+    pub futile_round_count: u32,
+    pub handover: starts::Handover,
     /// Number of turns in the queue that tasks have got.
-    turn_count: u64,
+    pub turn_count: u64,
     /// Whether the timer is to be asked in this instant.
-    is_tick_wanted: bool,
+    pub is_tick_wanted: bool,
 }
 
 impl<'a> Kernel<'a, '_> {
@@ -171,7 +175,7 @@ impl<'a> Kernel<'a, '_> {
     }
 
     pub(crate) fn end_drain(&mut self) {
-        self.note(Event::Drained);
+        self.emit(Event::Drained);
     }
 
     /// Sets a timer, or stops it if the time is `u64::MAX`.
@@ -191,6 +195,7 @@ impl<'a> Kernel<'a, '_> {
     /// Follows up the last step, and brings the timers up to date.
     pub(crate) fn settle(&mut self) {
         self.hand_over_room();
+        self.show_rentals();
         self.agenda.prune(|event| self.tasks.is_valid(event));
         self.set(Timer::Decision, self.next_decision(), Turn::Decision);
         if self.has_outdated_speeds() {
@@ -199,12 +204,10 @@ impl<'a> Kernel<'a, '_> {
         if self.record.is_tick_wanted {
             self.set(TICK, self.now_us, Turn::BeforePass);
         }
-        let turn = if self.autoscaler_precedes_pass() { Turn::BeforePass } else { Turn::AfterPass };
-        self.set(RENT, self.record.renting.next_us(), turn);
     }
 
     pub(crate) fn on_timer(&mut self, position: usize) {
-        let timer = Timer::Controller(position);
+        let timer = Timer::Kernel(position);
         if timer == SPEEDS {
             self.update_speeds();
         }
@@ -215,9 +218,6 @@ impl<'a> Kernel<'a, '_> {
         if timer == TICK {
             self.tick();
             self.set(TICK, self.next_tick(), Turn::BeforePass);
-        }
-        if timer == RENT {
-            self.provision();
         }
         if timer == WINDOW {
             self.close_window();
@@ -237,33 +237,78 @@ impl<'a> Kernel<'a, '_> {
         self.advance(first.time_us);
     }
 
-    /// Whether the replay makes no progress, or has broken an invariant.
-    pub(crate) fn must_stop(&mut self) -> bool {
-        if self.watchdog.count_step() {
-            let starts = (0..).zip(self.tasks.iter()).filter_map(|(number, task)| {
-                let tasks::Phase::Running { since, .. } = task.phase() else { return None };
-                self.setup.is_finite(number).then_some(since)
-            });
-            let oldest_us = starts.min();
-            let name = |task| self.tasks.name(task);
-            self.stall = self.watchdog.diagnose("a timer", oldest_us, name);
+    /// Counts a step of the engine, and returns the cause if the replay makes no progress.
+    pub(crate) fn check_progress(&mut self, step: Item) -> Option<String> {
+        if !self.watchdog.count_step() {
+            return None;
         }
-        self.stall.is_some()
-            || self.invariants.as_ref().is_some_and(|all| all.violation().is_some())
+        let finite = self.tasks.numbers().filter(|&task| self.setup.is_finite(task));
+        let oldest_us =
+            finite.map(|task| self.now_us - self.tasks[task].attempt_us(self.now_us)).min();
+        self.watchdog.diagnose(step.describe(), oldest_us, |task| self.tasks.name(task))
+    }
+
+    pub(crate) fn violation(&self) -> Option<&str> {
+        self.invariants.as_ref()?.violation()
+    }
+
+    pub(crate) fn disruptions_are_off(&self) -> bool {
+        self.record.futile_round_count >= crate::watchdog::FUTILE_ROUNDS_MAX
+    }
+
+    fn count_disruption_round(&mut self) {
+        self.record.futile_round_count += u32::from(self.now_us > self.setup.history.end_us);
+    }
+
+    pub(crate) fn machines(&self) -> &Machines<'a> {
+        &self.machines
+    }
+
+    pub(crate) fn session(&self) -> &Session<'a, 'a> {
+        &self.session
+    }
+
+    pub(crate) fn snapshot(&self) -> &scheduler::Snapshot<'a> {
+        self.session.snapshot()
+    }
+
+    pub(crate) fn began_us(&self) -> u64 {
+        self.record.began_us
+    }
+
+    pub(crate) fn tasks_on(&self, machine: MachineId) -> impl Iterator<Item = TaskNumber> {
+        self.snapshot().tasks_on(machine.index()).iter().map(|&id| self.tasks.number(id))
+    }
+
+    fn reservations_follow_usage(&self) -> bool {
+        self.setup.options.reclaim.is_some() && self.session.reclaims()
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        self.notices.push_back(notice);
+    }
+
+    pub(crate) fn next_notice(&mut self) -> Option<Notice> {
+        self.notices.pop_front()
+    }
+
+    pub(crate) fn set_controller_timer(&mut self, position: usize, due: Option<Moment>) {
+        self.agenda.set_timer(Timer::Controller(position), due);
     }
 
     /// Lets time pass.
     pub(crate) fn advance(&mut self, to_us: u64) {
         if to_us > self.now_us {
-            self.note(Event::InstantEnds { next_us: to_us });
+            self.emit(Event::InstantEnds { next_us: to_us });
             self.watchdog.clock_moved();
+            self.moved_now.clear();
         }
         let warm_us = self.warm_us();
         let us = to_us.saturating_sub(self.now_us.max(warm_us));
         self.now_us = to_us;
         if us > 0 {
             let packing = if self.keeps_ledger { self.packing() } else { [0; 5] };
-            let (capacity, charged, clock) = (self.capacity, self.charged, self.clock());
+            let (capacity, charged, clock) = (self.machines.capacity(), self.charged, self.clock());
             let state = State { tasks: self.tasks.totals(), capacity, charged, packing };
             self.record.collectors.hear(&Event::Elapsed(us, &state), clock);
             self.meter_since(to_us - us);
@@ -276,7 +321,6 @@ impl<'a> Kernel<'a, '_> {
 
     fn packing(&mut self) -> [u64; 5] {
         self.meter.iter_mut().for_each(|it| it.changed(self.gauge.changes()));
-        self.note_vacancies();
         let of_machines = self.gauge.read(self.session.snapshot());
         self.pool.as_ref().map_or(of_machines, Pool::packing)
     }
@@ -291,7 +335,7 @@ impl<'a> Kernel<'a, '_> {
     }
 
     /// Tells the collectors of an event.
-    fn note(&mut self, event: Event<'_>) {
+    fn emit(&mut self, event: Event<'_>) {
         let clock = self.clock();
         self.record.collectors.hear(&event, clock);
         if let Some(invariants) = &mut self.invariants {
@@ -299,19 +343,23 @@ impl<'a> Kernel<'a, '_> {
         }
     }
 
-    fn note_task(&mut self, number: TaskNumber, what: TaskEvent) {
+    fn emit_task(&mut self, number: TaskNumber, what: TaskEvent) {
         let Task { band, load, .. } = self.tasks[number];
-        self.note(Event::Task { number, band, load, what });
+        self.emit(Event::Task { number, band, load, what });
         if self.meter.is_some() && what.wasted_us() > 0 {
             let charge = self
                 .setup
                 .options
                 .accounting
                 .charge(self.setup.history.cell.task(self.tasks.id(number)));
-            self.note(Event::Wasted { us: what.wasted_us(), charge });
+            self.emit(Event::Wasted { us: what.wasted_us(), charge });
         }
-        if self.has_autoscaler() {
-            self.tell_autoscaler(number, what);
+        if let TaskEvent::Stopped { machine, .. } = what {
+            self.notify(Notice::Stopped { task: number, machine });
+        } else if let TaskEvent::Submitted = what {
+            self.notify(Notice::Waits(number));
+        } else if let TaskEvent::KilledWaiting = what {
+            self.notify(Notice::Withdrawn);
         }
     }
 
@@ -329,7 +377,7 @@ impl<'a> Kernel<'a, '_> {
             What::Kill(task) => self.kill(self.tasks.number_of_version(task)),
             What::Leave(machine) => self.leave(machine, EndCause::MachineFailed),
             What::Join(machine) => self.join(machine),
-            What::Resize(from, to) => self.resize(from, to),
+            What::Resize(from, to) => self.change_capacity(from, to),
             What::Update(from, to) => self.update(self.tasks.number_of_version(from), to),
             What::Submit(task) => self.arrive(task),
         }
@@ -359,8 +407,11 @@ impl<'a> Kernel<'a, '_> {
     }
 
     /// Counts an event of a task, and tells the observer.
-    fn count(&mut self, task: TaskNumber, kind: TaskEventKind, machine: Option<MachineId>) {
+    fn trace_event(&mut self, task: TaskNumber, kind: TaskEventKind, machine: Option<MachineId>) {
         self.record.events.add_many(kind, self.weight(task));
+        if kind == TaskEventKind::Submit {
+            self.record.begun_count += self.weight(task);
+        }
         self.record.ended_count += self.weight(task)
             * u64::from(matches!(
                 kind,
@@ -401,7 +452,7 @@ impl<'a> Kernel<'a, '_> {
             self.now_us,
             self.setup.history,
             (self.session.snapshot(), self.pool.as_ref()),
-            &self.is_up,
+            self.machines.up_by_row(),
             self.tasks.totals(),
             self.record.events,
         );

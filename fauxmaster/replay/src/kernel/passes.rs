@@ -10,18 +10,19 @@ use traces::history::TaskNumber;
 
 use super::Kernel;
 use super::tasks::Phase;
+use super::view::Notice;
 use crate::metrics::event::TaskEvent;
 use crate::records::EndCause;
 
 impl Kernel<'_, '_> {
     /// Wants a pass, because tasks that wait may find room now.
-    pub(super) fn frees_room(&mut self) {
+    pub(super) fn retry_waiting(&mut self) {
         if self.tasks.any_waiting() {
-            self.want_pass();
+            self.request_pass();
         }
     }
 
-    pub(super) fn want_pass(&mut self) {
+    pub(super) fn request_pass(&mut self) {
         if self.setup.scenario.is_recorded {
             return;
         }
@@ -45,8 +46,8 @@ impl Kernel<'_, '_> {
                         victims.insert(task, None);
                         continue;
                     }
-                    let on = self.stop(number, EndCause::Preempted, 0);
-                    self.count(number, TaskEventKind::Evict, Some(on));
+                    let on = self.end_attempt(number, EndCause::Preempted, 0);
+                    self.trace_event(number, TaskEventKind::Evict, Some(on));
                     self.watch.preempted(task, by, on, self.setup.history);
                     self.waits_again(number);
                     victims.insert(task, Some(self.setup.scenario.grace_us));
@@ -54,9 +55,9 @@ impl Kernel<'_, '_> {
                 Step::Placed { task, row } => {
                     let number = self.tasks.number(task);
                     if victims.remove(&task).flatten().is_some() {
-                        self.note_task(number, TaskEvent::Moved);
+                        self.emit_task(number, TaskEvent::Moved);
                     }
-                    self.placed(number, row);
+                    self.assign(number, cell::MachineId::from_index(row));
                 }
             }
         }
@@ -72,9 +73,9 @@ impl Kernel<'_, '_> {
 
     /// Follows up a pass and its migrations. To break ends the replay.
     pub(crate) fn end_pass(&mut self) -> ControlFlow<()> {
-        self.tell_autoscaler_of_pass();
+        self.notify(Notice::PassEnded);
         if let Some(wakes_ms) = self.session.wakes_at_ms() {
-            self.want_later_pass(wakes_ms * 1000);
+            self.request_later_pass(wakes_ms * 1000);
         }
         let gives_up = self
             .setup
@@ -88,17 +89,16 @@ impl Kernel<'_, '_> {
         }
     }
 
-    pub(super) fn want_later_pass(&mut self, at_us: u64) {
+    pub(super) fn request_later_pass(&mut self, at_us: u64) {
         let at = self.setup.options.pass_at(self.record.began_us, at_us.max(self.now_us + 1));
         self.agenda.request_pass(at);
     }
 
     /// Lets a preempted task wait. The scheduler has it in its queue already.
     pub(super) fn waits_again(&mut self, number: TaskNumber) {
-        self.record.begun_count += self.weight(number);
-        self.count(number, TaskEventKind::Submit, None);
+        self.trace_event(number, TaskEventKind::Submit, None);
         self.tasks.set_phase(number, Phase::Waiting { since: self.now_us });
-        self.note_task(number, TaskEvent::Submitted);
+        self.emit_task(number, TaskEvent::Submitted);
         self.show(number);
     }
 
@@ -109,9 +109,8 @@ impl Kernel<'_, '_> {
             unreachable!("the scheduler places what waits");
         };
         task.is_placed = true;
-        self.note_task(number, TaskEvent::Placed);
+        self.emit_task(number, TaskEvent::Placed);
         self.log_wait(number, since, true);
-        self.count(number, TaskEventKind::Schedule, Some(on));
-        self.runs(number, on);
+        self.begin_attempt(number, on);
     }
 }

@@ -10,6 +10,7 @@ use traces::history::TaskNumber;
 
 use super::Kernel;
 use super::tasks::Phase;
+use super::view::Notice;
 use crate::metrics::event::{Event, TaskEvent};
 use crate::records::EndCause;
 use crate::usage::{self, WINDOW_US};
@@ -62,7 +63,7 @@ impl Kernel<'_, '_> {
     /// Does so with the usage that the caller knows.
     pub(super) fn review_by(&mut self, usage_of: impl Fn(&Self, TaskNumber) -> [u64; 2]) {
         let Some(estimator) = self.setup.options.reclaim else { return };
-        let mut used_on = vec![[0; 2]; self.is_up.len()];
+        let mut used_on = vec![[0; 2]; self.machines.row_count()];
         let given = self.session.reservations();
         let mut has_risen: Vec<MachineId> = Vec::new();
         for number in self.running() {
@@ -101,15 +102,15 @@ impl Kernel<'_, '_> {
         }
         for (machine, used) in self.setup.history.cell.machines.iter().zip(used_on) {
             let capacity = [machine.capacity.cpu.0, machine.capacity.ram.0];
-            self.note(Event::Reviewed { used, capacity });
+            self.emit(Event::Reviewed { used, capacity });
         }
         has_risen.sort_unstable();
         has_risen.dedup();
         for machine in has_risen {
             self.make_fit(machine);
         }
-        self.alert_autoscaler(false);
-        self.frees_room();
+        self.notify(Notice::Reviewed);
+        self.retry_waiting();
     }
 
     /// Takes tasks off a machine until the reservations of the others fit.
@@ -157,9 +158,23 @@ impl Kernel<'_, '_> {
             self.gauge.changed(on.index());
         }
         if self.session.reclaims() {
-            self.note_task(number, TaskEvent::Reserved(amounts.into()));
+            self.emit_task(number, TaskEvent::Reserved(amounts.into()));
         }
         self.session.reserve(self.tasks.id(number), MilliCpu(amounts[0]), Bytes(amounts[1]));
+    }
+
+    pub(super) fn restore_reservation(&mut self, number: TaskNumber) {
+        if self.reservations_follow_usage() && self.tasks[number].is_running() {
+            self.reserve(number, self.tasks[number].reserved.into());
+        }
+    }
+
+    pub(super) fn put_again(&mut self, number: TaskNumber, old_id: cell::TaskId) {
+        let Phase::Running { since, on } = self.tasks[number].phase() else { return };
+        let devices = self.devices_of(old_id);
+        self.session.remove(old_id);
+        self.session.put(self.tasks.id(number), on.index(), devices, self.now_ms());
+        self.adopt(number, since);
     }
 
     fn running(&self) -> Vec<TaskNumber> {

@@ -26,7 +26,7 @@ impl Kernel<'_, '_> {
             if matches!(self.tasks[number].phase(), Phase::Waiting { .. }) {
                 self.session.withdraw(self.tasks.id(number));
                 let on = self.put_as_recorded(number, machine);
-                self.placed(number, on.index());
+                self.assign(number, on);
             }
         } else if matches!(phase, Phase::Running { .. }) {
             let is_preempted = decision.kind == DecisionKind::Preempt;
@@ -43,7 +43,8 @@ impl Kernel<'_, '_> {
         number: TaskNumber,
         on: Option<MachineId>,
     ) -> MachineId {
-        let on = on.unwrap_or_else(|| MachineId::from_index(number as usize % self.is_up.len()));
+        let on = on
+            .unwrap_or_else(|| MachineId::from_index(number as usize % self.machines.row_count()));
         self.session.put(self.tasks.id(number), on.index(), None, self.now_ms());
         on
     }

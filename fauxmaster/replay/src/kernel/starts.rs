@@ -11,12 +11,13 @@ use traces::history::TaskNumber;
 
 use super::Kernel;
 use super::tasks::{Awaited, Phase};
+use super::view::Notice;
 use crate::kernel::agenda::{EventKind, ExpectedEvent};
 use crate::metrics::event::TaskEvent;
 
 /// Room that changes hands.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Handover {
+pub(crate) struct Handover {
     /// For each machine, when each victim has stopped and what it holds until then, the earliest first.
     stopping: BTreeMap<u32, Vec<(u64, [i64; 6])>>,
     /// Machines on which a task may have got its room in this instant.
@@ -25,9 +26,9 @@ pub(super) struct Handover {
 
 impl Kernel<'_, '_> {
     /// Follows up a placement by the scheduler.
-    pub(super) fn placed(&mut self, number: TaskNumber, row: usize) {
-        let on = MachineId::from_index(row);
-        self.note_task(
+    pub(super) fn assign(&mut self, number: TaskNumber, on: MachineId) {
+        let row = on.index();
+        self.emit_task(
             number,
             TaskEvent::Assigned { machine: on, is_given: self.setup.scenario.is_recorded },
         );
@@ -180,7 +181,8 @@ impl Kernel<'_, '_> {
     /// eviction. Returns its machine; `None` for any other task.
     pub(super) fn unassign(&mut self, number: TaskNumber) -> Option<MachineId> {
         let on = self.end_starting_phase(number)?;
-        self.note_task(number, TaskEvent::Unassigned);
+        self.emit_task(number, TaskEvent::Unassigned);
+        self.notify(Notice::RoomFreed(on));
         Some(on)
     }
 
@@ -196,12 +198,12 @@ impl Kernel<'_, '_> {
     }
 
     /// Sends such a task back to its queue outside of a pass. Returns whether it was one.
-    pub(super) fn requeue_unstarted(&mut self, number: TaskNumber) -> bool {
+    pub(super) fn requeue_if_starting(&mut self, number: TaskNumber) -> bool {
         let was_starting = self.unassign(number).is_some();
         if was_starting {
             self.session.remove(self.tasks.id(number));
-            self.hand_over(number, self.now_us);
-            self.want_pass();
+            self.enqueue(number, self.now_us);
+            self.request_pass();
         }
         was_starting
     }

@@ -301,6 +301,11 @@ impl<'a> Tasks<'a> {
         self.id_of_version(self[number].version)
     }
 
+    /// Returns the id of a task if the task waits outside the policy's queue.
+    pub(super) fn id_if_undecided(&self, number: TaskNumber) -> Option<TaskId> {
+        self[number].is_undecided.then(|| self.id(number))
+    }
+
     pub(super) fn id_of_version(&self, version: TaskNumber) -> TaskId {
         self.id_of_version[version as usize]
     }

@@ -4,7 +4,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
 use cell::MachineId;
 use scheduler::mix;
-use scheduler::own::view::{FinishedJob, Past, Timeline};
+use scheduler::own::view::{FinishedJob, MachineState, Past, Timeline};
 use scheduler::own::{Event, EventKind};
 use traces::events::{TaskEventKind, TaskKey};
 use traces::history::{History, TaskNumber};
@@ -38,6 +38,32 @@ pub(super) fn begin(
 impl Kernel<'_, '_> {
     pub(super) fn timeline(&self) -> Option<RwLockWriteGuard<'_, Timeline>> {
         self.timeline.as_ref().map(|it| it.write().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn show_rentals(&mut self) {
+        if self.timeline.is_none()
+            || self.now_us < self.show_rentals_at_us
+            || !self.machines.has_market()
+        {
+            return;
+        }
+        let market = self.machines.market();
+        self.show_rentals_at_us = market.supply_changes_at_us(self.now_us).unwrap_or(u64::MAX);
+        let Some(mut timeline) = self.timeline() else { return };
+        timeline.machines.resize(self.machines.row_count(), MachineState::Owned);
+        for &row in market.types().iter().flat_map(|of_type| &of_type.rows) {
+            timeline.machines[row] = MachineState::Unavailable;
+        }
+        for row in market.available_rows(self.now_us) {
+            timeline.machines[row] = MachineState::Available;
+        }
+        for machine in self.machines.rented() {
+            timeline.machines[machine.index()] = if self.machines.is_up(machine) {
+                MachineState::Rented
+            } else {
+                MachineState::Booting
+            };
+        }
     }
 
     pub(super) fn tell(&mut self, number: TaskNumber, kind: TaskEventKind, on: Option<MachineId>) {

@@ -9,14 +9,7 @@ use scheduler::Placement;
 use super::Kernel;
 use crate::records::EndCause;
 
-/// A drain gives up on a timer after so many calls with moves in which no task has ended. Our choice.
-const FUTILE_TICK_COUNT_MAX: u32 = 10_000;
-
 impl Kernel<'_, '_> {
-    pub(super) fn is_timer_off(&self) -> bool {
-        self.drain.futile_tick_count >= FUTILE_TICK_COUNT_MAX
-    }
-
     /// Returns the period of the timer and the cost of a migration.
     pub(super) fn timing_us(&self) -> Option<[u64; 2]> {
         let times: [Duration; 2] = self.session.timing()?.into();
@@ -25,15 +18,16 @@ impl Kernel<'_, '_> {
 
     pub(super) fn next_tick(&self) -> u64 {
         self.timing_us()
-            .filter(|_| !self.is_timer_off())
+            .filter(|_| !self.disruptions_are_off())
             .map_or(u64::MAX, |[every_us, _]| (self.now_us / every_us + 1) * every_us)
     }
 
     pub(super) fn tick(&mut self) {
         let mut disrupted = BTreeMap::new();
         let moves = self.session.moves();
-        self.drain.futile_tick_count +=
-            u32::from(self.now_us > self.setup.history.end_us && !moves.is_empty());
+        if !moves.is_empty() {
+            self.count_disruption_round();
+        }
         let before: Vec<_> =
             moves.iter().map(|it| self.session.snapshot().placement(it.0)).collect();
         for &(task, to) in &moves {
@@ -52,8 +46,9 @@ impl Kernel<'_, '_> {
         if let Some(cost) = self.setup.hooks.and_then(|it| it.resize_cost()) {
             let (sizes, cost_us) =
                 (self.session.resizes(), u64::try_from(cost.as_micros()).expect("at most a year"));
-            self.drain.futile_tick_count +=
-                u32::from(self.now_us > self.setup.history.end_us && !sizes.is_empty());
+            if !sizes.is_empty() {
+                self.count_disruption_round();
+            }
             for (task, count) in sizes {
                 self.resize_job(task.job, count, cost_us)
                     .unwrap_or_else(|reason| self.refuse(task, reason));
@@ -61,7 +56,7 @@ impl Kernel<'_, '_> {
         }
         self.record.is_tick_wanted = false;
         // The policy may also have changed its mind about tasks that it holds back.
-        self.frees_room();
+        self.retry_waiting();
     }
 
     fn refuse(&mut self, task: TaskId, reason: &str) {
@@ -88,7 +83,7 @@ impl Kernel<'_, '_> {
             for position in (0..).take(self.setup.history.cell.job(job).tasks.len()) {
                 let task = TaskId { job, position };
                 if !moved.contains(&task) && self.session.snapshot().placement(task).is_some() {
-                    self.delay(self.tasks.number(task), cost_us);
+                    self.pause_task(self.tasks.number(task), cost_us);
                 }
             }
         }

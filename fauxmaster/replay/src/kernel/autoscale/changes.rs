@@ -19,9 +19,9 @@ const ACT_US_MIN: u64 = 1_000_000;
 impl Kernel<'_, '_> {
     /// Ends a task that ran out of memory, and lets it wait for a place again.
     pub(super) fn starve(&mut self, number: TaskNumber) {
-        let on = self.stop(number, EndCause::OutOfMemory, 0);
+        let on = self.end_attempt(number, EndCause::OutOfMemory, 0);
         self.session.remove(self.tasks.id(number));
-        self.count(number, TaskEventKind::Fail, Some(on));
+        self.trace_event(number, TaskEventKind::Fail, Some(on));
         self.submit(number);
     }
 
@@ -55,9 +55,9 @@ impl Kernel<'_, '_> {
                 if left_us <= rest_us
                     && task.progress.end_act(life, &history.acts).back_after_us.is_none()
                 {
-                    self.is_gone(number, FinalState::Finished);
+                    self.retire(number, FinalState::Finished);
                 }
-                self.note_task(number, TaskEvent::Credited);
+                self.emit_task(number, TaskEvent::Credited);
                 rest_us = rest_us.saturating_sub(left_us.max(ACT_US_MIN));
             }
         }
@@ -86,7 +86,7 @@ impl Kernel<'_, '_> {
             [task.reserved.milli_cpu.min(limit[0]), task.reserved.bytes.min(limit[1])].into();
         let band = task.band;
         self.tasks.set_size(number, band, new);
-        self.frees_room();
+        self.retry_waiting();
     }
 
     /// Returns the wanted limits, but the old one of a resource for which the machine has no room. `free` is as in

@@ -30,10 +30,10 @@ impl Kernel<'_, '_> {
         let jobs = measure(self);
         // After a drain has begun, the two replays no longer cover the same time.
         if self.now_us <= self.setup.history.end_us {
-            self.note(Event::Window {
+            self.emit(Event::Window {
                 jobs: &jobs,
                 cell: &self.setup.history.cell,
-                capacity: self.capacity,
+                capacity: self.machines.capacity(),
             });
         }
         let mut used = vec![[0; 2]; self.setup.history.lives.len()];
@@ -52,7 +52,7 @@ impl Kernel<'_, '_> {
             size.count.into_iter().for_each(|count| self.set_count(&jobs[key], count));
         }
         let mut free: Vec<_> =
-            (0..self.is_up.len()).map(|row| self.session.snapshot().free(row)).collect();
+            (0..self.machines.row_count()).map(|row| self.session.snapshot().free(row)).collect();
         for (key, limit) in sizes.iter().filter_map(|(key, size)| Some((key, size.limit?))) {
             jobs[key].tasks.iter().for_each(|&number| self.set_limit(number, limit, &mut free));
         }

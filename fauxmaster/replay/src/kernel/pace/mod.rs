@@ -44,7 +44,7 @@ pub(super) struct Pacing {
 
 /// The speed of a task, and its work up to the last change. Floats are kept as bits, so that a checkpoint has them exactly.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     /// Work in a unit of time, and the same at best.
     rates: [u64; 2],
     /// The submitted number of tasks of an elastic job, and the present one.
@@ -134,7 +134,7 @@ impl Kernel<'_, '_> {
             };
         let [held_us, ran_us] = [held_us, ran_us].map(|it| it.min(warm_us));
         let best_us = times(ran_us, rate / f64::from_bits(pace.rates[1]));
-        self.note_task(
+        self.emit_task(
             number,
             TaskEvent::Worked(Worked { held_us, ran_us, best_us, work_us: done[3] }),
         );
@@ -153,7 +153,7 @@ impl Kernel<'_, '_> {
         let takes_us = (left_us as f64 / pace.rate() + 0.5).min(LEFT_US_MAX) as u64;
         task.progress.saved_us = work_us.cast_signed() - (ran_us + takes_us).cast_signed();
         let speed = pace.rate();
-        self.note_task(number, TaskEvent::SpeedSet(speed));
+        self.emit_task(number, TaskEvent::SpeedSet(speed));
     }
 
     fn set_rates(&mut self, number: TaskNumber, rates: [u64; 2], task_counts: [u32; 2]) {
@@ -167,7 +167,7 @@ impl Kernel<'_, '_> {
         (pace.rates, pace.task_counts) = (rates, task_counts);
         self.tasks[number].generation += 1;
         self.project(number);
-        self.foresee(number);
+        self.expect_events_of_attempt(number);
     }
 
     /// Ends a run whose time is in the task's progress already. Returns the running time that an eviction throws away.
@@ -201,7 +201,7 @@ impl Kernel<'_, '_> {
         } else {
             (lost_us, pace.paused_us) = (progress.lose(), 0);
         }
-        self.note_task(number, TaskEvent::Undone(counted_us));
+        self.emit_task(number, TaskEvent::Undone(counted_us));
         lost_us
     }
 }

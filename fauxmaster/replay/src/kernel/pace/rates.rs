@@ -47,7 +47,7 @@ impl Kernel<'_, '_> {
     /// Notes that the speeds on a machine may have changed, or on all.
     pub(in crate::kernel) fn outdate_speeds(&mut self, on: Option<MachineId>) {
         if let Some(pacing) = &mut self.pacing {
-            let rows = on.map_or(0..self.is_up.len(), |it| it.index()..it.index() + 1);
+            let rows = on.map_or(0..self.machines.row_count(), |it| it.index()..it.index() + 1);
             pacing.machines.extend(rows.map(MachineId::from_index));
         }
     }

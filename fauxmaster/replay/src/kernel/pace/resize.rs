@@ -60,9 +60,9 @@ impl Kernel<'_, '_> {
             self.session.put(it.task, it.row, Some(it.gpu_devices), self.now_ms());
             self.join_job(self.tasks.number(it.task), all[0], MachineId::from_index(it.row));
         }
-        all.iter().take(count as usize).for_each(|&it| self.delay(it, cost_us));
+        all.iter().take(count as usize).for_each(|&it| self.pause_task(it, cost_us));
         all.iter().take(count as usize).for_each(|&it| self.renew_ticket(it));
-        self.note_task(all[0], TaskEvent::Resized);
+        self.emit_task(all[0], TaskEvent::Resized);
         Ok(())
     }
 
@@ -87,11 +87,9 @@ impl Kernel<'_, '_> {
         if task.phase() == Phase::Absent {
             self.log_arrival(number);
         }
-        self.record.begun_count += self.weight(number);
-        self.count(number, TaskEventKind::Submit, None);
-        self.note_task(number, TaskEvent::Assigned { machine: on, is_given: false });
-        self.count(number, TaskEventKind::Schedule, Some(on));
-        self.runs(number, on);
+        self.trace_event(number, TaskEventKind::Submit, None);
+        self.emit_task(number, TaskEvent::Assigned { machine: on, is_given: false });
+        self.begin_attempt(number, on);
     }
 
     /// Tells the batch queue of a running task anew, so that it has the gang as one job, with its pause.
@@ -121,7 +119,7 @@ impl Kernel<'_, '_> {
         for other in self.tasks.of_job(id.job).collect::<Vec<_>>() {
             let phase = self.tasks[other].phase();
             if phase == Phase::Between {
-                self.is_gone(other, state);
+                self.retire(other, state);
             } else if phase != Phase::Absent && state == FinalState::Killed {
                 self.kill(other);
             }

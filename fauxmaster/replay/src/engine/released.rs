@@ -1,25 +1,153 @@
-//! Reads the record of a checkpoint. Releases up to `c19999f` have no collectors, and keep their numbers among the kernel's.
+//! Reads a paused replay in any released format.
+//!
+//! Version 1, of releases 0.2 to 0.4, has the state of the kernel and the controllers in one flat object. Before 0.4 it has no
+//! collectors either, and keeps their numbers in the record.
 
 use std::collections::BTreeMap;
 
+use scheduler::internal::{self, Lease, SavedSerial, SavedShared};
 use scheduler::own::view::FinishedJob;
 use serde::Deserialize;
+use traces::history::TaskNumber;
 use traces::sample::EventCounts;
 
-use super::Record;
-use super::job_log::{JobLog, Jobs};
+use super::paused::Paused;
+use crate::controllers::{self, Refused};
+use crate::kernel::Record;
+use crate::kernel::agenda::ExpectedEvent;
+use crate::kernel::job_log::{JobLog, Jobs};
+use crate::kernel::machines::{Rental, SavedMachines};
+use crate::kernel::saved::{
+    Numbering, SavedKernel, SavedScheduler, SavedTask, SavedWork, Stranded,
+};
+use crate::kernel::starts::Handover;
 use crate::metrics::collectors::jobs::Outcome;
 use crate::metrics::collectors::schedulers::Work;
 use crate::metrics::collectors::{Collectors, evictions, tasks};
+use crate::pool::Shares;
 use crate::report::Point;
 use crate::tally::{Bands, Integral};
 use crate::waits::Waits;
 
-/// The fields of [`Record`], and those that it had.
+/// The fields of [`Paused`] in all versions. An untagged enum could not read their 128-bit numbers.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct StoredPaused {
+    groups: Vec<[u64; 2]>,
+    baseline: Option<Box<Paused>>,
+
+    // Version 2.
+    kernel: Option<SavedKernel>,
+    controllers: controllers::Saved,
+    idle_since_us: Option<u64>,
+    mistakes: Option<Refused>,
+
+    // Version 1.
+    now_us: Option<u64>,
+    tasks: Option<Vec<SavedTask>>,
+    due: Option<Vec<ExpectedEvent>>,
+    is_up: Option<Vec<bool>>,
+    record: Option<StoredRecord>,
+    carried: Option<StoredScheduler>,
+    devices: BTreeMap<TaskNumber, u16>,
+    pass_at: Option<u64>,
+    deciding: SavedSerial,
+    shared: SavedShared,
+    nodes: Shares,
+}
+
 #[derive(Deserialize)]
-pub(super) struct StoredRecord {
-    began_us: u64,
+struct StoredScheduler {
+    session: internal::Saved,
+    stranded: Vec<Stranded>,
+    blocked: Vec<TaskNumber>,
+    drain: StoredDrain,
     #[serde(default)]
+    paces: Vec<SavedWork>,
+    starts: Vec<TaskNumber>,
+    numbers: Option<Vec<Option<TaskNumber>>>,
+}
+
+#[derive(Clone, Copy, Default, Deserialize)]
+struct StoredDrain {
+    idle_since_us: Option<u64>,
+    futile_round_count: u32,
+}
+
+impl TryFrom<StoredPaused> for Paused {
+    type Error = &'static str;
+
+    fn try_from(mut stored: StoredPaused) -> Result<Self, Self::Error> {
+        let Some(kernel) = stored.kernel.take() else {
+            return from_version_1(stored).ok_or("a part of the replay's state is missing");
+        };
+        let StoredPaused { controllers, idle_since_us, mistakes, groups, baseline, .. } = stored;
+        Ok(Self { kernel, controllers, idle_since_us, mistakes, groups, baseline })
+    }
+}
+
+fn from_version_1(stored: StoredPaused) -> Option<Paused> {
+    let mut record = stored.record?;
+    let controllers = controllers::Saved { provisioning: std::mem::take(&mut record.renting) };
+    let rentals = controllers
+        .provisioning
+        .fleet
+        .leases
+        .iter()
+        .map(|(&row, lease)| (row, rental_of(lease)))
+        .collect();
+    let drain = stored.carried.as_ref().map(|scheduler| scheduler.drain).unwrap_or_default();
+
+    let kernel = SavedKernel {
+        now_us: stored.now_us?,
+        tasks: stored.tasks?,
+        machines: SavedMachines { is_up: stored.is_up?, rentals },
+        expected: stored.due?,
+        next_pass_us: stored.pass_at,
+        record: Record { futile_round_count: drain.futile_round_count, ..record.into() },
+        scheduler: stored.carried.map(|scheduler| Box::new(scheduler.into())),
+        devices: stored.devices,
+        serial_dispatch: stored.deciding,
+        shared_dispatch: stored.shared,
+        pool: stored.nodes,
+    };
+    Some(Paused {
+        kernel,
+        controllers,
+        idle_since_us: drain.idle_since_us,
+        mistakes: None,
+        groups: stored.groups,
+        baseline: stored.baseline,
+    })
+}
+
+/// Version 1 lacks the time of the request. Only the table of rentals shows it, which such a replay does not write.
+fn rental_of(lease: &Lease) -> Rental {
+    Rental {
+        requested_us: lease.ready_us,
+        ready_us: lease.ready_us,
+        is_dedicated: lease.is_dedicated,
+        is_cordoned: lease.leaves_us.is_some(),
+    }
+}
+
+impl From<StoredScheduler> for SavedScheduler {
+    fn from(stored: StoredScheduler) -> Self {
+        Self {
+            session: stored.session,
+            stranded: stored.stranded,
+            blocked: stored.blocked,
+            work: stored.paces,
+            numbering: Numbering { first_of_job: stored.starts, new_numbers: stored.numbers },
+            resized: Vec::new(),
+        }
+    }
+}
+
+/// The fields of the record in version 1.
+#[derive(Deserialize)]
+struct StoredRecord {
+    began_us: u64,
     tallies: Bands<StoredTally>,
     events: EventCounts,
     begun_count: u64,
@@ -37,13 +165,13 @@ pub(super) struct StoredRecord {
     finished: Vec<FinishedJob>,
     collectors: Option<Collectors>,
     #[serde(default)]
-    migration: super::migration::Spent,
+    migration: crate::kernel::migration::Spent,
     #[serde(default)]
-    handover: super::starts::Handover,
+    handover: Handover,
     #[serde(default)]
     turn_count: u64,
     #[serde(default)]
-    renting: super::renting::Renting,
+    renting: controllers::provisioning::State,
     #[serde(default)]
     is_tick_wanted: bool,
     capacity_us: Option<[u128; 2]>,
@@ -96,7 +224,7 @@ impl From<StoredRecord> for Record {
             migration: stored.migration,
             handover: stored.handover,
             turn_count: stored.turn_count,
-            renting: stored.renting,
+            futile_round_count: 0,
             is_tick_wanted: stored.is_tick_wanted,
         }
     }

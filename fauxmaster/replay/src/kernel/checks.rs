@@ -1,0 +1,121 @@
+//! The rules that [`Kernel::apply`] checks. No function here changes anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::queue::Rack;
+use cell::{DomainKind, Job, JobId, TaskId};
+use traces::history::TaskNumber;
+
+use super::Kernel;
+use super::command::{BoundTask, Refusal};
+use super::machines::MachineState;
+use super::tasks::Phase;
+use crate::accounts::Accounts;
+
+/// Checks that a task waits in the policy's queue.
+pub(super) fn is_queued(kernel: &Kernel<'_, '_>, number: TaskNumber) -> Result<(), Refusal> {
+    let task = &kernel.tasks[number];
+    Refusal::WrongPhase.unless(matches!(task.phase(), Phase::Waiting { .. }) && !task.is_undecided)
+}
+
+/// Returns how many more tasks of a job may be disrupted in this instant.
+pub(crate) fn disruptions_left(kernel: &Kernel<'_, '_>, job: JobId) -> usize {
+    let Some(budget) = kernel.setup.history.cell.job(job).max_disrupted else { return usize::MAX };
+    let moved_count =
+        kernel.moved_now.get(&job).copied().unwrap_or(0) * disruption_size(kernel, job);
+    (budget as usize).saturating_sub(kernel.tasks.disrupted_count(job) + moved_count)
+}
+
+/// Returns how many tasks it disrupts to move or evict one task of a job: a gang stalls as a whole.
+fn disruption_size(kernel: &Kernel<'_, '_>, job: JobId) -> usize {
+    let history = kernel.setup.history;
+    if history.is_gang(job) { history.cell.job(job).tasks.len() } else { 1 }
+}
+
+/// Checks that `count` tasks, of which this is one, are enough to start their gang.
+fn whole_gang(kernel: &Kernel<'_, '_>, number: TaskNumber, count: usize) -> Result<(), Refusal> {
+    let id = kernel.tasks.id(number);
+    // Beyond its minimum, the tasks of a gang start one by one.
+    if kernel.setup.gang(id).is_none_or(|gang| gang.min.is_some()) {
+        return Ok(());
+    }
+    let waits = |&task: &TaskNumber| matches!(kernel.tasks[task].phase(), Phase::Waiting { .. });
+    Refusal::SplitsGang.unless(kernel.tasks.of_job(id.job).filter(waits).count() == count)
+}
+
+/// Checks the start of a task or a gang on dedicated machines. The policy's filters cannot, because these are closed to it.
+pub(super) fn dedicated_start(kernel: &Kernel<'_, '_>, tasks: &[BoundTask]) -> Result<(), Refusal> {
+    let cell = &kernel.setup.history.cell;
+    let snapshot = kernel.snapshot();
+    for &BoundTask { task, machine } in tasks {
+        let id = kernel.tasks.id(task);
+        let row = machine.index();
+        Refusal::WrongPhase.unless(kernel.tasks[task].bound_to == Some(machine))?;
+        Refusal::WrongMachineState
+            .unless(kernel.machines.state(machine) == MachineState::Dedicated)?;
+
+        let attributes = &cell.machine(machine).attributes;
+        let fits = snapshot.tasks_on(row).is_empty()
+            && Accounts::from(snapshot.free(row)).holds(snapshot.charged(id).into())
+            && snapshot.gpus(row).choose(cell.task(id).limit.gpu).is_some()
+            && cell.job(id.job).constraints.iter().all(|constraint| constraint.allows(attributes));
+        Refusal::DoesNotFit.unless(fits)?;
+    }
+
+    let Some(first) = tasks.first() else { return Ok(()) };
+    whole_gang(kernel, first.task, tasks.len())?;
+    failure_domains(kernel, kernel.tasks.id(first.task), tasks)
+}
+
+/// Checks a job's rules about racks and power domains, if these tasks join those that have a machine.
+fn failure_domains(kernel: &Kernel<'_, '_>, id: TaskId, new: &[BoundTask]) -> Result<(), Refusal> {
+    let cell = &kernel.setup.history.cell;
+    let machines = || {
+        let placed = kernel.tasks.of_job(id.job).filter_map(|task| kernel.tasks[task].machine());
+        placed.chain(new.iter().map(|bound| bound.machine)).map(|machine| cell.machine(machine))
+    };
+
+    if kernel.setup.gang(id).is_some_and(|gang| gang.rack == Some(Rack::Required)) {
+        let racks: BTreeSet<_> = machines().map(|machine| &machine.rack).collect();
+        Refusal::SplitsGang.unless(racks.len() == 1)?;
+    }
+    for spread in
+        cell.job(id.job).spread.iter().filter(|spread| spread.domain != DomainKind::Machine)
+    {
+        let Some(limit) = spread.max_per_domain else { continue };
+        for domain in
+            new.iter().filter_map(|bound| cell.machine(bound.machine).domain(spread.domain))
+        {
+            let count =
+                machines().filter(|machine| machine.domain(spread.domain) == Some(domain)).count();
+            Refusal::DoesNotFit.unless(count <= limit as usize)?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that all tasks on the machines in these rows may be evicted now.
+pub(crate) fn drain(kernel: &Kernel<'_, '_>, rows: &[usize]) -> Result<(), Refusal> {
+    let history = kernel.setup.history;
+    let mut budgets: BTreeMap<JobId, usize> = BTreeMap::new();
+    for task in rows.iter().flat_map(|&row| kernel.snapshot().tasks_on(row)) {
+        let job = history.cell.job(task.job);
+        if job.tied_to_machines || has_limit_per_rack(job) || history.is_gang(task.job) {
+            return Err(Refusal::HasUnmovableTask);
+        }
+        Refusal::DisruptionsAreOff.unless(!kernel.disruptions_are_off())?;
+        if job.max_disrupted.is_some() {
+            let left =
+                budgets.entry(task.job).or_insert_with(|| disruptions_left(kernel, task.job));
+            *left = left.checked_sub(1).ok_or(Refusal::BudgetOnMachine)?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a job limits its tasks per rack or per power domain.
+fn has_limit_per_rack(job: &Job) -> bool {
+    job.spread
+        .iter()
+        .any(|spread| spread.max_per_domain.is_some() && spread.domain != DomainKind::Machine)
+}

@@ -1,0 +1,71 @@
+//! The commands that controllers give the kernel, and the reasons for which the kernel refuses them.
+
+use std::fmt;
+
+use cell::MachineId;
+use traces::history::TaskNumber;
+
+use crate::records::ReturnCause;
+
+/// A change of the cell. [`Kernel::apply`](super::Kernel::apply) carries it out whole, or refuses it and changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Command {
+    /// Rent a machine that will be open to the policy.
+    Rent(MachineId),
+    /// Rent a machine for each task, and take the tasks out of the queue until the slowest machine is ready.
+    RentDedicated(Vec<BoundTask>),
+    /// Bring up a rented machine whose boot is over.
+    FinishBoot(MachineId),
+    /// Start a task, or a whole gang, on the machines that were rented for it.
+    StartBound(Vec<BoundTask>),
+    /// Send a task back to the queue for which a machine was rented.
+    Unbind(TaskNumber),
+    /// Close a rented machine to new tasks, or open it again.
+    Cordon { machine: MachineId, is_cordoned: bool },
+    /// Evict the tasks of a rented machine, and stop paying for it.
+    Return { machine: MachineId, cause: ReturnCause },
+}
+
+/// A task with the machine that is rented for it alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BoundTask {
+    pub task: TaskNumber,
+    pub machine: MachineId,
+}
+
+/// Why the kernel refuses a command. The text completes a sentence that names the task or the machine and says "because".
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    WrongPhase,
+    WrongMachineState,
+    DoesNotFit,
+    SplitsGang,
+    NoSupply,
+    HasUnmovableTask,
+    BudgetOnMachine,
+    DisruptionsAreOff,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::WrongPhase => "the task is not in a phase that allows it",
+            Self::WrongMachineState => "the machine is not in a state that allows it",
+            Self::DoesNotFit => "it does not fit there",
+            Self::SplitsGang => "its gang would start in part, or in several racks",
+            Self::NoSupply => "the spot market has no more",
+            Self::HasUnmovableTask => {
+                "a task there is pinned, of a gang, or has a rule about racks"
+            }
+            Self::BudgetOnMachine => "a disruption budget is used up",
+            Self::DisruptionsAreOff => "the last tasks did not end",
+        })
+    }
+}
+
+impl Refusal {
+    /// Returns this refusal as an error unless a condition holds.
+    pub(super) const fn unless(self, condition: bool) -> Result<(), Self> {
+        if condition { Ok(()) } else { Err(self) }
+    }
+}

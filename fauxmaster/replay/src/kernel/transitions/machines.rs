@@ -1,0 +1,180 @@
+//! The transitions of a machine: it joins, leaves or changes its capacity; it is rented, cordoned and returned.
+
+use cell::MachineId;
+use traces::history::TaskNumber;
+
+use crate::kernel::Kernel;
+use crate::kernel::command::BoundTask;
+use crate::kernel::machines::{MachineState, Machines, Rental};
+use crate::kernel::tasks::Phase;
+use crate::kernel::view::Notice;
+use crate::metrics::event::{Event, TaskEvent};
+use crate::records::{EndCause, ReturnCause};
+
+impl<'a> Kernel<'a, '_> {
+    /// Changes the state of a machine, and brings the scheduler's view and the metrics up to date.
+    fn change_machine(&mut self, machine: MachineId, change: impl FnOnce(&mut Machines<'a>)) {
+        let was_open = self.machines.state(machine) == MachineState::Open;
+        change(&mut self.machines);
+        let is_open = self.machines.state(machine) == MachineState::Open;
+        if is_open != was_open {
+            self.session.set_open(machine.index(), is_open, self.now_ms());
+        }
+        self.gauge.changed(machine.index());
+        self.show_rentals_at_us = self.now_us;
+    }
+
+    pub(in crate::kernel) fn leave(&mut self, machine: MachineId, cause: EndCause) {
+        if !self.machines.is_up(machine) {
+            return;
+        }
+
+        self.change_machine(machine, |machines| machines.set_up(machine, false));
+        // A recorded schedule has evictions of its own, which come a little later.
+        if !self.setup.scenario.is_recorded {
+            for number in self.tasks_on(machine).collect::<Vec<_>>() {
+                self.evict(number, cause);
+            }
+        }
+        self.emit(Event::MachineDown(machine));
+    }
+
+    pub(in crate::kernel) fn join(&mut self, machine: MachineId) {
+        if self.machines.is_up(machine) {
+            return;
+        }
+
+        self.change_machine(machine, |machines| machines.set_up(machine, true));
+        self.emit_machine_up(machine);
+        self.notify(Notice::RoomFreed(machine));
+        for number in self.stranded.remove(&machine).unwrap_or_default() {
+            self.start_at_home(number, machine);
+        }
+        self.retry_waiting();
+    }
+
+    pub(in crate::kernel) fn emit_machine_up(&mut self, machine: MachineId) {
+        let is_dedicated = self.machines.state(machine) == MachineState::Dedicated;
+        self.emit(Event::MachineUp { machine, is_dedicated });
+    }
+
+    /// Follows a machine that changes its capacity in the trace, which has a row for each capacity. Running tasks go on.
+    pub(in crate::kernel) fn change_capacity(&mut self, old: MachineId, new: MachineId) {
+        for number in self.tasks_on(old).collect::<Vec<_>>() {
+            self.requeue_if_starting(number);
+        }
+        self.index.rename_machine(old, new);
+        for number in self.tasks_on(old).collect::<Vec<_>>() {
+            self.carry_over(number, new);
+        }
+        self.outdate_speeds(Some(new));
+        for number in self.tasks.numbers() {
+            if self.tasks[number].home == Some(old) {
+                self.tasks[number].home = Some(new);
+            }
+        }
+
+        let was_up = self.machines.is_up(old);
+        let is_up = was_up || self.machines.is_up(new);
+        self.change_machine(old, |machines| machines.set_up(old, false));
+        self.change_machine(new, |machines| machines.set_up(new, is_up));
+        if was_up {
+            self.emit(Event::MachineDown(old));
+            self.emit_machine_up(new);
+        }
+        self.retry_waiting();
+    }
+
+    /// Lets an attempt go on in another row of the same machine.
+    fn carry_over(&mut self, number: TaskNumber, machine: MachineId) {
+        let Phase::Running { since, .. } = self.tasks[number].phase() else { return };
+        self.charge(number, -1);
+        self.tasks.set_phase(number, Phase::Running { since, on: machine });
+        self.tasks[number].reserved = self.tasks[number].limit();
+        self.put_again(number, self.tasks.id(number));
+        self.emit_task(number, TaskEvent::Assigned { machine, is_given: true });
+        self.show(number);
+        self.charge(number, 1);
+    }
+
+    /// Begins the rentals of the machines for rent that are up when the replay begins.
+    pub(in crate::kernel) fn rent_initial_machines(&mut self) {
+        for machine in self.machines.ids() {
+            if self.machines.is_up(machine)
+                && self.machines.market().type_of(machine.index()).is_some()
+            {
+                self.rent(machine, 0, false);
+            }
+        }
+    }
+
+    pub(in crate::kernel) fn rent(&mut self, machine: MachineId, boot_us: u64, is_dedicated: bool) {
+        let ready_us = self.now_us + boot_us;
+        let rental =
+            Rental { requested_us: self.now_us, ready_us, is_dedicated, is_cordoned: false };
+        self.change_machine(machine, |machines| machines.begin_rental(machine, rental));
+        self.notify(Notice::Rented(machine));
+        if !self.machines.is_up(machine) {
+            self.session.expect_machine(ready_us);
+            self.emit(Event::Rented);
+        }
+    }
+
+    pub(in crate::kernel) fn rent_dedicated(&mut self, tasks: &[BoundTask]) {
+        let boot_us =
+            tasks.iter().map(|bound| self.machines.boot_us(bound.machine)).fold(0, u64::max);
+        for &BoundTask { task, machine } in tasks {
+            self.rent(machine, boot_us, true);
+            self.session.withdraw(self.tasks.id(task));
+            self.tasks[task].is_undecided = true;
+            self.tasks[task].bound_to = Some(machine);
+        }
+        // The tasks may have blocked their queue.
+        self.request_pass();
+    }
+
+    pub(in crate::kernel) fn finish_boot(&mut self, machine: MachineId) {
+        self.watch.rental(self.now_us, machine, true, self.setup.history);
+        self.join(machine);
+    }
+
+    pub(in crate::kernel) fn start_bound(&mut self, tasks: &[BoundTask]) {
+        for &BoundTask { task, machine } in tasks {
+            self.tasks[task].is_undecided = false;
+            self.tasks[task].bound_to = None;
+            self.session.put(self.tasks.id(task), machine.index(), None, self.now_ms());
+        }
+        for bound in tasks {
+            self.assign(bound.task, bound.machine);
+        }
+    }
+
+    pub(in crate::kernel) fn unbind(&mut self, number: TaskNumber) {
+        self.tasks[number].is_undecided = false;
+        self.tasks[number].bound_to = None;
+        self.enqueue(number, self.now_us);
+        self.request_pass();
+    }
+
+    pub(in crate::kernel) fn cordon(&mut self, machine: MachineId, is_cordoned: bool) {
+        self.change_machine(machine, |machines| machines.set_cordoned(machine, is_cordoned));
+        self.retry_waiting();
+    }
+
+    pub(in crate::kernel) fn give_back(&mut self, machine: MachineId, cause: ReturnCause) {
+        let task_count =
+            self.tasks_on(machine).filter(|&task| self.tasks[task].is_running()).count() as u64;
+        if task_count > 0 {
+            self.count_disruption_round();
+        }
+
+        let is_interrupted = cause == ReturnCause::Interrupted;
+        self.emit(Event::Returned { task_count, is_interrupted });
+        if self.machines.is_up(machine) {
+            self.watch.rental(self.now_us, machine, false, self.setup.history);
+        }
+        self.leave(machine, if is_interrupted { EndCause::Interrupted } else { EndCause::Drained });
+        self.change_machine(machine, |machines| machines.end_rental(machine));
+        self.notify(Notice::Returned(machine));
+    }
+}

@@ -1,0 +1,55 @@
+//! What a controller learns from the kernel: notices of what has happened, and a view of the cell.
+
+use std::ops::Deref;
+
+use cell::MachineId;
+use scheduler::own::Rental;
+use traces::history::TaskNumber;
+
+use super::Kernel;
+
+/// Something that has happened. Controllers hear it in the same instant, after the step or the command that caused it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Notice {
+    /// A task has begun to wait for the policy.
+    Waits(TaskNumber),
+    /// A task was killed or scaled down while it waited.
+    Withdrawn,
+    Stopped {
+        task: TaskNumber,
+        machine: MachineId,
+    },
+    /// A machine has come up, or has lost a task that had not started.
+    RoomFreed(MachineId),
+    Rented(MachineId),
+    Returned(MachineId),
+    /// The policy has tried to place the waiting tasks.
+    PassEnded,
+    /// The reservations of all running tasks have been reviewed.
+    Reviewed,
+}
+
+/// The kernel as a controller sees it when it acts. It can read everything and ask the policy, and cannot change the cell.
+pub(crate) struct View<'k, 'a, 'w> {
+    kernel: &'k mut Kernel<'a, 'w>,
+}
+
+impl<'a, 'w> Deref for View<'_, 'a, 'w> {
+    type Target = Kernel<'a, 'w>;
+
+    fn deref(&self) -> &Self::Target {
+        self.kernel
+    }
+}
+
+impl<'k, 'a, 'w> View<'k, 'a, 'w> {
+    pub(crate) fn new(kernel: &'k mut Kernel<'a, 'w>) -> Self {
+        Self { kernel }
+    }
+
+    /// Calls the hook `provision`.
+    pub(crate) fn proposed_rentals(&mut self) -> Vec<Rental> {
+        self.kernel.show_rentals();
+        self.kernel.session.rentals()
+    }
+}
