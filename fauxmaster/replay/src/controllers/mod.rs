@@ -10,6 +10,7 @@
     reason = "a new notice or command is no reason to edit a controller"
 )]
 
+pub(crate) mod migration;
 pub(crate) mod provisioning;
 #[cfg(test)]
 mod testing;
@@ -25,12 +26,13 @@ use crate::kernel::view::{Notice, View};
 type Make = fn(&Kernel<'_, '_>, Option<&Saved>) -> Option<Box<dyn Controller>>;
 
 /// All controllers. Those that are due at the same moment act in this order.
-pub(crate) const CONTROLLERS: &[Make] = &[provisioning::make];
+pub(crate) const CONTROLLERS: &[Make] = &[migration::make, provisioning::make];
 
 /// The state of the controllers between two stretches.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Saved {
+    pub migration: migration::State,
     pub provisioning: provisioning::State,
 }
 
@@ -72,6 +74,8 @@ pub(crate) trait Controller {
 pub(crate) enum Wake {
     /// Not until a notice changes that.
     Never,
+    /// As the last part of each scheduling pass.
+    InEachPass,
     At(Moment),
 }
 
@@ -85,6 +89,10 @@ pub(crate) struct Action {
 }
 
 impl Action {
+    fn last(commands: Vec<Command>) -> Self {
+        Self { commands, continues: false }
+    }
+
     fn and_continue(commands: Vec<Command>) -> Self {
         Self { commands, continues: true }
     }

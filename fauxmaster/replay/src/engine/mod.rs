@@ -124,7 +124,7 @@ impl<'a, 'w> Engine<'a, 'w> {
             Item::Timer(Timer::Decision) => self.kernel.decide()?,
             Item::Timer(Timer::Pass) => {
                 self.kernel.pass();
-                self.kernel.make_room();
+                self.run_controllers_that(Wake::InEachPass);
                 self.kernel.end_pass()?;
             }
             Item::Timer(Timer::Sample) => self.kernel.sample()?,

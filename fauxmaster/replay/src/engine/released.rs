@@ -88,7 +88,10 @@ impl TryFrom<StoredPaused> for Paused {
 
 fn from_version_1(stored: StoredPaused) -> Option<Paused> {
     let mut record = stored.record?;
-    let controllers = controllers::Saved { provisioning: std::mem::take(&mut record.renting) };
+    let controllers = controllers::Saved {
+        migration: std::mem::take(&mut record.migration),
+        provisioning: std::mem::take(&mut record.renting),
+    };
     let rentals = controllers
         .provisioning
         .fleet
@@ -165,7 +168,7 @@ struct StoredRecord {
     finished: Vec<FinishedJob>,
     collectors: Option<Collectors>,
     #[serde(default)]
-    migration: crate::kernel::migration::Spent,
+    migration: controllers::migration::State,
     #[serde(default)]
     handover: Handover,
     #[serde(default)]
@@ -221,7 +224,6 @@ impl From<StoredRecord> for Record {
             is_oracle: stored.is_oracle,
             refused_moves: stored.refused_moves,
             finished: stored.finished,
-            migration: stored.migration,
             handover: stored.handover,
             turn_count: stored.turn_count,
             futile_round_count: 0,

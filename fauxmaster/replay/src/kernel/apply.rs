@@ -10,6 +10,15 @@ impl Kernel<'_, '_> {
     /// Carries out a command, or says why it would break a rule.
     pub(crate) fn apply(&mut self, command: &Command) -> Result<(), Refusal> {
         match *command {
+            Command::Rearrange { ref moves, ref starts, pause_us } => {
+                checks::rearrangement(self, moves, starts)?;
+                Refusal::DoesNotFit.unless(self.fit_together(moves, starts))?;
+                for place in moves {
+                    self.migrate(*place, pause_us);
+                }
+                self.start_from_queue(starts);
+            }
+
             Command::Rent(machine) => {
                 Refusal::NoSupply.unless(self.machines.can_rent(&[machine], self.now_us))?;
                 self.rent(machine, self.machines.boot_us(machine), false);
@@ -50,6 +59,8 @@ impl Kernel<'_, '_> {
                 }
                 self.give_back(machine, cause);
             }
+
+            Command::RequestPass { from_us } => self.request_later_pass(from_us),
         }
         Ok(())
     }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::queue::Rack;
-use cell::{DomainKind, Job, JobId, TaskId};
+use cell::{DomainKind, Job, JobId, MachineId, TaskId};
 use traces::history::TaskNumber;
 
 use super::Kernel;
-use super::command::{BoundTask, Refusal};
+use super::command::{BoundTask, Place, Refusal};
 use super::machines::MachineState;
 use super::tasks::Phase;
 use crate::accounts::Accounts;
@@ -30,6 +30,48 @@ pub(crate) fn disruptions_left(kernel: &Kernel<'_, '_>, job: JobId) -> usize {
 fn disruption_size(kernel: &Kernel<'_, '_>, job: JobId) -> usize {
     let history = kernel.setup.history;
     if history.is_gang(job) { history.cell.job(job).tasks.len() } else { 1 }
+}
+
+/// Checks that a task may be moved or evicted by choice, as one of `count` tasks of its job.
+pub(super) fn disruption(
+    kernel: &Kernel<'_, '_>,
+    number: TaskNumber,
+    count: usize,
+) -> Result<(), Refusal> {
+    let job = kernel.tasks.id(number).job;
+    Refusal::WrongPhase.unless(kernel.tasks[number].machine().is_some())?;
+    Refusal::Pinned.unless(!kernel.setup.history.cell.job(job).tied_to_machines)?;
+    Refusal::BudgetOfTask
+        .unless(count * disruption_size(kernel, job) <= disruptions_left(kernel, job))
+}
+
+/// Checks all about a rearrangement that does not need the policy's filters.
+pub(super) fn rearrangement(
+    kernel: &Kernel<'_, '_>,
+    moves: &[Place],
+    starts: &[Place],
+) -> Result<(), Refusal> {
+    let job_of = |place: &Place| kernel.tasks.id(place.task).job;
+    for place in moves {
+        let count = moves.iter().filter(|other| job_of(other) == job_of(place)).count();
+        disruption(kernel, place.task, count)?;
+    }
+    for place in starts {
+        is_queued(kernel, place.task)?;
+    }
+    if let Some(first) = starts.first() {
+        whole_gang(kernel, first.task, starts.len())?;
+    }
+
+    let is_open =
+        |place: &Place| is_open_to(kernel, place.task, MachineId::from_index(place.at.row));
+    Refusal::DoesNotFit.unless(moves.iter().chain(starts).all(is_open))
+}
+
+/// Whether a machine takes tasks, has no room reserved by the batch queue, and is not ruled out by the rack of a gang.
+pub(super) fn is_open_to(kernel: &Kernel<'_, '_>, number: TaskNumber, machine: MachineId) -> bool {
+    kernel.machines.state(machine) == MachineState::Open
+        && kernel.session.leaves_open(kernel.tasks.id(number), machine.index())
 }
 
 /// Checks that `count` tasks, of which this is one, are enough to start their gang.

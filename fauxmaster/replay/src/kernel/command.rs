@@ -3,6 +3,7 @@
 use std::fmt;
 
 use cell::MachineId;
+use scheduler::Placement;
 use traces::history::TaskNumber;
 
 use crate::records::ReturnCause;
@@ -10,6 +11,9 @@ use crate::records::ReturnCause;
 /// A change of the cell. [`Kernel::apply`](super::Kernel::apply) carries it out whole, or refuses it and changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
+    /// Migrate running tasks, each with a pause, and start waiting tasks in the room that they leave.
+    Rearrange { moves: Vec<Place>, starts: Vec<Place>, pause_us: u64 },
+
     /// Rent a machine that will be open to the policy.
     Rent(MachineId),
     /// Rent a machine for each task, and take the tasks out of the queue until the slowest machine is ready.
@@ -24,6 +28,16 @@ pub(crate) enum Command {
     Cordon { machine: MachineId, is_cordoned: bool },
     /// Evict the tasks of a rented machine, and stop paying for it.
     Return { machine: MachineId, cause: ReturnCause },
+
+    /// Have a scheduling pass after this instant, at the first opportunity from this time on.
+    RequestPass { from_us: u64 },
+}
+
+/// A task with the machine and the GPU devices that it is to get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub task: TaskNumber,
+    pub at: Placement,
 }
 
 /// A task with the machine that is rented for it alone.
@@ -40,6 +54,8 @@ pub(crate) enum Refusal {
     WrongMachineState,
     DoesNotFit,
     SplitsGang,
+    Pinned,
+    BudgetOfTask,
     NoSupply,
     HasUnmovableTask,
     BudgetOnMachine,
@@ -53,6 +69,8 @@ impl fmt::Display for Refusal {
             Self::WrongMachineState => "the machine is not in a state that allows it",
             Self::DoesNotFit => "it does not fit there",
             Self::SplitsGang => "its gang would start in part, or in several racks",
+            Self::Pinned => "it is pinned",
+            Self::BudgetOfTask => "its disruption budget is used up",
             Self::NoSupply => "the spot market has no more",
             Self::HasUnmovableTask => {
                 "a task there is pinned, of a gang, or has a rule about racks"

@@ -27,7 +27,6 @@ mod ledger;
 mod lifecycle;
 pub(crate) mod machines;
 mod meter;
-pub(crate) mod migration;
 mod pace;
 mod passes;
 mod pause;
@@ -139,7 +138,6 @@ pub(crate) struct Record {
     /// [`Timeline::finished`] between two stretches.
     pub finished: Vec<FinishedJob>,
     pub collectors: Collectors,
-    pub migration: migration::Spent,
     /// The rounds of voluntary disruptions in a drain since a task last ended.
     pub futile_round_count: u32,
     pub handover: starts::Handover,

@@ -118,7 +118,10 @@ impl Kernel<'_, '_> {
                     .map(|gpu_devices| Placement { row, gpu_devices });
                 let at = at.filter(|&at| is_open && self.session.admits(task, at));
                 let [_, cost_us] = self.timing_us().unwrap_or_default();
-                self.migrate(number, at.ok_or("it does not fit there")?, cost_us);
+                self.migrate(
+                    super::command::Place { task: number, at: at.ok_or("it does not fit there")? },
+                    cost_us,
+                );
             }
         }
         *count += size;

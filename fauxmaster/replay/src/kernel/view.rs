@@ -2,11 +2,13 @@
 
 use std::ops::Deref;
 
-use cell::MachineId;
+use cell::{MachineId, TaskId};
+use scheduler::internal::{Clearing, MoveLimits};
 use scheduler::own::Rental;
 use traces::history::TaskNumber;
 
 use super::Kernel;
+use super::tasks::Tasks;
 
 /// Something that has happened. Controllers hear it in the same instant, after the step or the command that caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,5 +53,20 @@ impl<'k, 'a, 'w> View<'k, 'a, 'w> {
     pub(crate) fn proposed_rentals(&mut self) -> Vec<Rental> {
         self.kernel.show_rentals();
         self.kernel.session.rentals()
+    }
+
+    /// Plans at most `move_count_max` migrations that let waiting tasks start.
+    ///
+    /// `movable_count` says how many tasks of a running task's job may move, given how many have moved in this instant.
+    pub(crate) fn plan_migrations(
+        &mut self,
+        move_count_max: usize,
+        movable_count: impl Fn(&Tasks<'_>, TaskId, usize) -> usize,
+    ) -> Vec<Clearing> {
+        let Kernel { session, tasks, moved_now, .. } = &mut *self.kernel;
+        let spare_count = |task: TaskId, _| {
+            movable_count(tasks, task, moved_now.get(&task.job).copied().unwrap_or(0))
+        };
+        session.make_room(MoveLimits { move_count_max, spare_count: &spare_count })
     }
 }

@@ -4,3 +4,4 @@
 //! [`Kernel::apply`](super::Kernel::apply) has checked, and nothing outside the kernel can call it.
 
 mod machines;
+mod moves;
