@@ -10,6 +10,7 @@
     reason = "a new notice or command is no reason to edit a controller"
 )]
 
+pub(crate) mod hook_timer;
 pub(crate) mod migration;
 pub(crate) mod provisioning;
 #[cfg(test)]
@@ -26,12 +27,13 @@ use crate::kernel::view::{Notice, View};
 type Make = fn(&Kernel<'_, '_>, Option<&Saved>) -> Option<Box<dyn Controller>>;
 
 /// All controllers. Those that are due at the same moment act in this order.
-pub(crate) const CONTROLLERS: &[Make] = &[migration::make, provisioning::make];
+pub(crate) const CONTROLLERS: &[Make] = &[hook_timer::make, migration::make, provisioning::make];
 
 /// The state of the controllers between two stretches.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Saved {
+    pub hook_timer: hook_timer::State,
     pub migration: migration::State,
     pub provisioning: provisioning::State,
 }

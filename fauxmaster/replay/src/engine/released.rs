@@ -89,6 +89,10 @@ impl TryFrom<StoredPaused> for Paused {
 fn from_version_1(stored: StoredPaused) -> Option<Paused> {
     let mut record = stored.record?;
     let controllers = controllers::Saved {
+        hook_timer: controllers::hook_timer::State {
+            is_due_now: record.is_tick_wanted,
+            refused: record.refused_moves.take(),
+        },
         migration: std::mem::take(&mut record.migration),
         provisioning: std::mem::take(&mut record.renting),
     };
@@ -163,7 +167,7 @@ struct StoredRecord {
     start_count: u64,
     #[serde(default)]
     is_oracle: bool,
-    refused_moves: Option<(u64, String)>,
+    refused_moves: Option<Refused>,
     #[serde(default)]
     finished: Vec<FinishedJob>,
     collectors: Option<Collectors>,
@@ -222,12 +226,10 @@ impl From<StoredRecord> for Record {
             jobs: Jobs { open: stored.jobs.open, unplaceable: stored.jobs.unplaceable },
             start_count: stored.start_count,
             is_oracle: stored.is_oracle,
-            refused_moves: stored.refused_moves,
             finished: stored.finished,
             handover: stored.handover,
             turn_count: stored.turn_count,
             futile_round_count: 0,
-            is_tick_wanted: stored.is_tick_wanted,
         }
     }
 }

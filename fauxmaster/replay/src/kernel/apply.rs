@@ -18,6 +18,26 @@ impl Kernel<'_, '_> {
                 }
                 self.start_from_queue(starts);
             }
+            Command::Move { task, to, .. } if self.tasks[task].machine() == Some(to) => {}
+            Command::Move { task, to, pause_us } => {
+                checks::disruption(self, task, 1)?;
+                let place = self.free_place(task, to).ok_or(Refusal::DoesNotFit)?;
+                self.migrate(place, pause_us);
+            }
+            Command::Evict { task, cause } => {
+                checks::eviction(self, task, cause)?;
+                self.evict(task, cause);
+            }
+            Command::Pause { task, pause_us } => {
+                Refusal::WrongPhase.unless(self.tasks[task].is_running())?;
+                self.pause_task(task, pause_us);
+            }
+            Command::ResizeJob { task, task_count, pause_us } => {
+                let job = self.tasks.id(task).job;
+                checks::resize(self, job, task_count)?;
+                let new_tasks = self.plan_growth(job, task_count)?;
+                self.resize_job(job, task_count, &new_tasks, pause_us);
+            }
 
             Command::Rent(machine) => {
                 Refusal::NoSupply.unless(self.machines.can_rent(&[machine], self.now_us))?;
@@ -61,6 +81,7 @@ impl Kernel<'_, '_> {
             }
 
             Command::RequestPass { from_us } => self.request_later_pass(from_us),
+            Command::RetryWaiting => self.retry_waiting(),
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use super::command::{BoundTask, Place, Refusal};
 use super::machines::MachineState;
 use super::tasks::Phase;
 use crate::accounts::Accounts;
+use crate::records::EndCause;
 
 /// Checks that a task waits in the policy's queue.
 pub(super) fn is_queued(kernel: &Kernel<'_, '_>, number: TaskNumber) -> Result<(), Refusal> {
@@ -72,6 +73,40 @@ pub(super) fn rearrangement(
 pub(super) fn is_open_to(kernel: &Kernel<'_, '_>, number: TaskNumber, machine: MachineId) -> bool {
     kernel.machines.state(machine) == MachineState::Open
         && kernel.session.leaves_open(kernel.tasks.id(number), machine.index())
+}
+
+/// Checks an eviction. Only a hook evicts by choice; a lack of room or memory knows no budget.
+pub(super) fn eviction(
+    kernel: &Kernel<'_, '_>,
+    number: TaskNumber,
+    cause: EndCause,
+) -> Result<(), Refusal> {
+    let task = &kernel.tasks[number];
+    if cause == EndCause::Evicted {
+        disruption(kernel, number, 1)?;
+    }
+    Refusal::WrongPhase.unless(task.machine().is_some())?;
+    Refusal::Production.unless(cause == EndCause::OutOfMemory || !task.band.is_prod())
+}
+
+/// Checks that an elastic job runs, and that it can run at a size.
+pub(super) fn resize(kernel: &Kernel<'_, '_>, job: JobId, task_count: u32) -> Result<(), Refusal> {
+    let classes = kernel.setup.speed_classes.as_ref().ok_or(Refusal::NotElastic)?;
+    let [minimum, _, maximum] = classes.profile(job).task_counts.ok_or(Refusal::NotElastic)?;
+    Refusal::NotElastic.unless((minimum..=maximum).contains(&task_count))?;
+
+    // The job keeps the constraints of its submitted size, so after an eviction it may go wherever those allow.
+    let first = TaskId { job, position: 0 };
+    let submitted = classes.of(first, None);
+    let resized = classes.of(first, Some(task_count));
+    let loses_type = (0..classes.types.len()).any(|machine_type| {
+        submitted.allows(machine_type, false) && !resized.allows(machine_type, false)
+    });
+    let gains_rack_rule = resized.needs_rack() && !submitted.needs_rack();
+    Refusal::NoSpeedAtSize.unless(!loses_type && !gains_rack_rule)?;
+
+    let mut members = kernel.tasks.of_job(job).take(kernel.tasks.elastic_size(job) as usize);
+    Refusal::NotAllRunning.unless(members.all(|task| kernel.tasks[task].is_running()))
 }
 
 /// Checks that `count` tasks, of which this is one, are enough to start their gang.

@@ -6,13 +6,21 @@ use cell::MachineId;
 use scheduler::Placement;
 use traces::history::TaskNumber;
 
-use crate::records::ReturnCause;
+use crate::records::{EndCause, ReturnCause};
 
 /// A change of the cell. [`Kernel::apply`](super::Kernel::apply) carries it out whole, or refuses it and changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
     /// Migrate running tasks, each with a pause, and start waiting tasks in the room that they leave.
     Rearrange { moves: Vec<Place>, starts: Vec<Place>, pause_us: u64 },
+    /// Migrate a task to free room on another machine, where it pauses.
+    Move { task: TaskNumber, to: MachineId, pause_us: u64 },
+    /// Take a task off its machine, and let it wait again.
+    Evict { task: TaskNumber, cause: EndCause },
+    /// Let a running task keep its room and do no work for a time.
+    Pause { task: TaskNumber, pause_us: u64 },
+    /// Give the elastic job of a task another number of tasks. The policy places new tasks, and the whole job pauses.
+    ResizeJob { task: TaskNumber, task_count: u32, pause_us: u64 },
 
     /// Rent a machine that will be open to the policy.
     Rent(MachineId),
@@ -31,6 +39,8 @@ pub(crate) enum Command {
 
     /// Have a scheduling pass after this instant, at the first opportunity from this time on.
     RequestPass { from_us: u64 },
+    /// Have a scheduling pass soon if any task waits.
+    RetryWaiting,
 }
 
 /// A task with the machine and the GPU devices that it is to get.
@@ -56,6 +66,12 @@ pub(crate) enum Refusal {
     SplitsGang,
     Pinned,
     BudgetOfTask,
+    Production,
+    NotElastic,
+    NoSpeedAtSize,
+    NotAllRunning,
+    NewTasksDoNotFit,
+    NewTasksTakeReservedRoom,
     NoSupply,
     HasUnmovableTask,
     BudgetOnMachine,
@@ -71,6 +87,14 @@ impl fmt::Display for Refusal {
             Self::SplitsGang => "its gang would start in part, or in several racks",
             Self::Pinned => "it is pinned",
             Self::BudgetOfTask => "its disruption budget is used up",
+            Self::Production => "production is never evicted",
+            Self::NotElastic => "its job cannot have that size",
+            Self::NoSpeedAtSize => "at that size it has no speed in some place that it may get",
+            Self::NotAllRunning => "not all its tasks run",
+            Self::NewTasksDoNotFit => "its new tasks do not all fit",
+            Self::NewTasksTakeReservedRoom => {
+                "its new tasks would take reserved room, or it is bound to a rack"
+            }
             Self::NoSupply => "the spot market has no more",
             Self::HasUnmovableTask => {
                 "a task there is pinned, of a gang, or has a rule about racks"

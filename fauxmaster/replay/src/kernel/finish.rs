@@ -51,7 +51,7 @@ impl Kernel<'_, '_> {
             knows_jobs: self.keeps_ledger,
             knows_machines: self.keeps_ledger && self.setup.knows_machines,
             has_time_limits: self.setup.has_time_limits(),
-            has_timer: self.timing_us().is_some(),
+            has_timer: self.session.timing().is_some(),
             has_speeds: self.pacing.is_some(),
             has_autoscaler: self.machines.has_market(),
             is_pool: self.pool.is_some(),
@@ -176,33 +176,10 @@ impl Kernel<'_, '_> {
                     .to_owned(),
             );
         }
-        if let Some((count, first)) = &self.record.refused_moves
-            && let Some(place) = self.setup.hook(&["timer", "resize"])
+        if let Some(hook) =
+            self.setup.hook(&["admit"]).filter(|_| self.session.unadmitted_count() > 0)
         {
-            let what = self
-                .setup
-                .hooks
-                .and_then(|it| it.resize_cost())
-                .map_or("moves", |_| "moves or sizes");
-            warnings.push(format!(
-                "{place}: {count} of its {what} were refused, first that of task {first}"
-            ));
-        }
-        for (hook, is_so, what) in [
-            (
-                "timer",
-                self.disruptions_are_off(),
-                "kept the last tasks from ending, and was switched off",
-            ),
-            (
-                "resize",
-                self.disruptions_are_off(),
-                "kept the last tasks from ending, and was switched off",
-            ),
-            ("admit", self.session.unadmitted_count() > 0, "still held tasks back at the end"),
-        ] {
-            let place = self.setup.hook(&[hook]).filter(|_| is_so);
-            warnings.extend(place.map(|place| format!("{place} {what}")));
+            warnings.push(format!("{hook} still held tasks back at the end"));
         }
         if let Some(noise) = self.setup.hooks.and_then(|it| it.noise()) {
             let noise = if noise > 0.0 {

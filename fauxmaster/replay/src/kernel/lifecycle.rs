@@ -7,6 +7,7 @@ use traces::internal::RunEnd;
 
 use super::Kernel;
 use super::tasks::{Phase, Task};
+use super::view::Notice;
 use crate::kernel::agenda::{EventKind, ExpectedEvent};
 use crate::metrics::event::TaskEvent;
 use crate::options::AfterEviction;
@@ -29,7 +30,7 @@ impl Kernel<'_, '_> {
         let is_held = self.tasks.is_held(number);
         if self.tasks[number].phase() == Phase::Absent {
             self.log_arrival(number);
-            self.want_tick();
+            self.notify(Notice::ArrivedOrGone);
         }
         let task = &mut self.tasks[number];
         if let Some(on) = task.home {
@@ -117,7 +118,6 @@ impl Kernel<'_, '_> {
 
     /// Adds running time to a task that stays where it is.
     pub(super) fn pause_task(&mut self, number: TaskNumber, us: u64) {
-        self.start_now(number);
         self.count_work(number);
         let task = &mut self.tasks[number];
         task.progress.add_pause(us, task.ran_in_all_us(self.now_us) - task.progress.ran_in_all_us);
@@ -294,7 +294,7 @@ impl Kernel<'_, '_> {
         self.session.forget_turn(self.tasks.id(number));
         self.release_dependents(number);
         self.end_elastic_job(number, state);
-        self.want_tick();
+        self.notify(Notice::ArrivedOrGone);
         let Some(family) = self.setup.history.lives[number as usize].parent_in else { return };
         let left = &mut self.parents_left[family as usize];
         *left = left.saturating_sub(1);

@@ -37,7 +37,6 @@ mod setup;
 pub(crate) mod starts;
 pub(crate) mod tasks;
 mod timeline;
-mod timer;
 mod transitions;
 pub(crate) mod view;
 
@@ -73,7 +72,6 @@ use crate::watchdog::Watchdog;
 
 const REVIEW: Timer = Timer::Kernel(0);
 const SPEEDS: Timer = Timer::Kernel(1);
-const TICK: Timer = Timer::Kernel(2);
 const WINDOW: Timer = Timer::Kernel(4);
 
 pub(crate) struct Kernel<'a, 'w> {
@@ -133,8 +131,6 @@ pub(crate) struct Record {
     pub start_count: u64,
     /// Whether the discipline has seen a true run time.
     pub is_oracle: bool,
-    /// Number of the timer's moves that were refused, and the first one.
-    pub refused_moves: Option<(u64, String)>,
     /// [`Timeline::finished`] between two stretches.
     pub finished: Vec<FinishedJob>,
     pub collectors: Collectors,
@@ -143,8 +139,6 @@ pub(crate) struct Record {
     pub handover: starts::Handover,
     /// Number of turns in the queue that tasks have got.
     pub turn_count: u64,
-    /// Whether the timer is to be asked in this instant.
-    pub is_tick_wanted: bool,
 }
 
 impl<'a> Kernel<'a, '_> {
@@ -186,7 +180,6 @@ impl<'a> Kernel<'a, '_> {
         let next_us = next_multiple(self.now_us, self.setup.options.sample_every_us);
         self.set(Timer::Sample, if is_first { self.now_us } else { next_us }, Turn::Sample);
         self.set(REVIEW, self.next_review(), Turn::BeforePass);
-        self.set(TICK, self.next_tick(), Turn::BeforePass);
         self.set(WINDOW, self.next_window(), Turn::Last);
     }
 
@@ -199,9 +192,6 @@ impl<'a> Kernel<'a, '_> {
         if self.has_outdated_speeds() {
             self.set(SPEEDS, self.now_us, Turn::First);
         }
-        if self.record.is_tick_wanted {
-            self.set(TICK, self.now_us, Turn::BeforePass);
-        }
     }
 
     pub(crate) fn on_timer(&mut self, position: usize) {
@@ -212,10 +202,6 @@ impl<'a> Kernel<'a, '_> {
         if timer == REVIEW {
             self.review();
             self.set(REVIEW, self.next_review(), Turn::BeforePass);
-        }
-        if timer == TICK {
-            self.tick();
-            self.set(TICK, self.next_tick(), Turn::BeforePass);
         }
         if timer == WINDOW {
             self.close_window();

@@ -4,7 +4,7 @@ use std::ops::Deref;
 
 use cell::{MachineId, TaskId};
 use scheduler::internal::{Clearing, MoveLimits};
-use scheduler::own::Rental;
+use scheduler::own::{Move, Rental, Resize};
 use traces::history::TaskNumber;
 
 use super::Kernel;
@@ -17,6 +17,8 @@ pub(crate) enum Notice {
     Waits(TaskNumber),
     /// A task was killed or scaled down while it waited.
     Withdrawn,
+    /// A task has been submitted for the first time, or has ended for good.
+    ArrivedOrGone,
     Stopped {
         task: TaskNumber,
         machine: MachineId,
@@ -68,5 +70,23 @@ impl<'k, 'a, 'w> View<'k, 'a, 'w> {
             movable_count(tasks, task, moved_now.get(&task.job).copied().unwrap_or(0))
         };
         session.make_room(MoveLimits { move_count_max, spare_count: &spare_count })
+    }
+
+    /// Calls the hook `timer`.
+    pub(crate) fn proposed_moves(&mut self) -> Vec<Move> {
+        let moves = self.kernel.session.moves();
+        if !moves.is_empty() {
+            self.kernel.count_disruption_round();
+        }
+        moves
+    }
+
+    /// Calls the hook `resize`.
+    pub(crate) fn proposed_resizes(&mut self) -> Vec<Resize> {
+        let resizes = self.kernel.session.resizes();
+        if !resizes.is_empty() {
+            self.kernel.count_disruption_round();
+        }
+        resizes
     }
 }

@@ -121,6 +121,7 @@ impl Controller for Provisioning {
                 self.state.passed_us = Some(kernel.now_us());
                 self.notice_change(kernel, kernel.tasks().any_waiting());
             }
+            _ => {}
         }
     }
 

@@ -7,44 +7,46 @@ use traces::history::TaskNumber;
 
 use super::Pace;
 use crate::kernel::Kernel;
+use crate::kernel::command::Refusal;
 use crate::kernel::tasks::Phase;
 use crate::metrics::event::TaskEvent;
 use crate::progress::Progress;
 use crate::records::EndCause;
 use crate::records::FinalState;
+use scheduler::Assignment;
 
 impl Kernel<'_, '_> {
-    /// Gives a job another number of tasks within its bounds, or says why not.
+    /// Asks the policy where the tasks would go by which a job grows to a size. The cell stays as it is.
+    pub(in crate::kernel) fn plan_growth(
+        &mut self,
+        job: JobId,
+        task_count: u32,
+    ) -> Result<Vec<Assignment>, Refusal> {
+        let new_tasks: Vec<TaskId> = (self.tasks.elastic_size(job)..task_count)
+            .map(|position| TaskId { job, position })
+            .collect();
+        if new_tasks.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let plan = self.session.plan(&new_tasks);
+        Refusal::NewTasksDoNotFit.unless(plan.len() == new_tasks.len())?;
+        let is_open = |planned: &Assignment| {
+            self.session.leaves_open(TaskId { job, position: 0 }, planned.row)
+        };
+        Refusal::NewTasksTakeReservedRoom.unless(plan.iter().all(is_open))?;
+        Ok(plan)
+    }
+
     pub(in crate::kernel) fn resize_job(
         &mut self,
         job: JobId,
         count: u32,
+        plan: &[Assignment],
         cost_us: u64,
-    ) -> Result<(), &'static str> {
-        let (all, old): (Vec<TaskNumber>, _) =
-            (self.tasks.of_job(job).collect(), self.tasks.elastic_size(job) as usize);
-        let (classes, first) = (
-            &self.pacing.as_ref().ok_or("the replay has no speeds")?.classes,
-            self.tasks.id(all[0]),
-        );
-        let [submitted, new] = [None, Some(count)].map(|it| classes.of(first, it));
-        // Its constraints are those of the submitted size, and after an eviction it may go to any type that they allow.
-        if (0..classes.types.len()).any(|it| submitted.allows(it, false) && !new.allows(it, false))
-            || new.needs_rack() && !submitted.needs_rack()
-        {
-            return Err("at that size it has no speed in some place that it may get");
-        }
-        if !all[..old].iter().all(|&it| self.tasks[it].is_running()) {
-            return Err("not all its tasks run");
-        }
-        let ids: Vec<TaskId> =
-            all.iter().take(count as usize).skip(old).map(|&it| self.tasks.id(it)).collect();
-        let plan = if ids.is_empty() { Vec::new() } else { self.session.plan(&ids) };
-        if plan.len() < ids.len() {
-            return Err("its new tasks do not all fit");
-        } else if !plan.iter().all(|it| self.session.leaves_open(first, it.row)) {
-            return Err("its new tasks would take reserved room, or it is bound to a rack");
-        }
+    ) {
+        let all: Vec<TaskNumber> = self.tasks.of_job(job).collect();
+        let old = self.tasks.elastic_size(job) as usize;
         all[..old].iter().for_each(|&it| self.count_work(it));
         // What the job would lose by an eviction is counted with the task that stays.
         for &number in all[..old].iter().skip(count as usize) {
@@ -63,7 +65,6 @@ impl Kernel<'_, '_> {
         all.iter().take(count as usize).for_each(|&it| self.pause_task(it, cost_us));
         all.iter().take(count as usize).for_each(|&it| self.renew_ticket(it));
         self.emit_task(all[0], TaskEvent::Resized);
-        Ok(())
     }
 
     /// Starts a task that has a place, as far in its work as the job's first one.

@@ -1,16 +1,31 @@
 //! Migrations, and the starts for which they make room.
 
 use cell::MachineId;
-use scheduler::Assignment;
+use scheduler::{Assignment, Placement};
 use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
-use crate::kernel::Kernel;
 use crate::kernel::command::Place;
+use crate::kernel::{Kernel, checks};
 use crate::metrics::event::TaskEvent;
 use crate::records::EndCause;
 
 impl Kernel<'_, '_> {
+    /// Returns the place that a task could have on a machine now, by room and by all hard rules of the policy.
+    pub(in crate::kernel) fn free_place(
+        &mut self,
+        task: TaskNumber,
+        machine: MachineId,
+    ) -> Option<Place> {
+        let id = self.tasks.id(task);
+        let row = machine.index();
+        let gpu_devices =
+            self.snapshot().gpus(row).choose(self.setup.history.cell.task(id).limit.gpu)?;
+        let at = Placement { row, gpu_devices };
+        (checks::is_open_to(self, task, machine) && self.session.admits(id, at))
+            .then_some(Place { task, at })
+    }
+
     /// Whether the policy admits all these places at once. It tries them out, and takes them back.
     pub(in crate::kernel) fn fit_together(&mut self, moves: &[Place], starts: &[Place]) -> bool {
         let assignment = |place: &Place| Assignment {
