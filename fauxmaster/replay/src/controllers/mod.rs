@@ -13,6 +13,7 @@
 pub(crate) mod hook_timer;
 pub(crate) mod migration;
 pub(crate) mod provisioning;
+mod speeds;
 #[cfg(test)]
 mod testing;
 
@@ -27,7 +28,8 @@ use crate::kernel::view::{Notice, View};
 type Make = fn(&Kernel<'_, '_>, Option<&Saved>) -> Option<Box<dyn Controller>>;
 
 /// All controllers. Those that are due at the same moment act in this order.
-pub(crate) const CONTROLLERS: &[Make] = &[hook_timer::make, migration::make, provisioning::make];
+pub(crate) const CONTROLLERS: &[Make] =
+    &[speeds::make, hook_timer::make, migration::make, provisioning::make];
 
 /// The state of the controllers between two stretches.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

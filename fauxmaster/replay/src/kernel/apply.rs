@@ -38,6 +38,11 @@ impl Kernel<'_, '_> {
                 let new_tasks = self.plan_growth(job, task_count)?;
                 self.resize_job(job, task_count, &new_tasks, pause_us);
             }
+            Command::SetSpeed { task, speed, size } => {
+                Refusal::WrongPhase.unless(self.tasks[task].is_running())?;
+                Refusal::OutOfRange.unless(speed.current() >= 0.0)?;
+                self.set_speed(task, speed, size);
+            }
 
             Command::Rent(machine) => {
                 Refusal::NoSupply.unless(self.machines.can_rent(&[machine], self.now_us))?;

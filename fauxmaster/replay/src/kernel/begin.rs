@@ -14,7 +14,6 @@ use super::agenda::Agenda;
 use super::lifecycle::Children;
 use super::machines::{MachineState, Machines, SavedMachines};
 use super::meter::Meter;
-use super::pace::Pacing;
 use super::tasks::{Phase, Tasks};
 use super::{Kernel, Record, Setup, Watch};
 use crate::invariants::{Input, Invariants};
@@ -61,13 +60,16 @@ impl<'a, 'w> Kernel<'a, 'w> {
         mut record: Record,
     ) -> Self {
         let Setup { history, options, hooks, ref scenario, .. } = setup;
-        let pacing = Pacing::of(&setup);
+        let work = vec![
+            Default::default();
+            if setup.speed_classes.is_some() { history.lives.len() } else { 0 }
+        ];
         let timeline = hooks.map(|_| {
             super::timeline::begin(
                 history,
                 options.seed,
                 std::mem::take(&mut record.finished),
-                pacing.as_ref().map(|it| it.classes.clone()),
+                setup.speed_classes.clone(),
             )
         });
         timeline.iter().cloned().for_each(|it| snapshot.set_timeline(it));
@@ -107,7 +109,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
                 history,
                 options,
                 scenario: scenario.clone(),
-                speed_classes: pacing.as_ref().map(|pacing| pacing.classes.clone()),
+                speed_classes: setup.speed_classes.clone(),
                 has_processor_tasks: setup.has_processor_tasks(),
             }))
         });
@@ -117,7 +119,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             agenda: Agenda::new(&history.outside, Vec::new()),
             setup,
             pool: Pool::of(&history.nodes),
-            pacing,
+            work,
             meter: record.large_task.and_then(|_| Meter::of(&history.cell)),
             decision_count: 0,
             keeps_ledger: record.large_task.is_some(),

@@ -6,6 +6,7 @@ use cell::MachineId;
 use scheduler::Placement;
 use traces::history::TaskNumber;
 
+use super::work::{JobSize, Speed};
 use crate::records::{EndCause, ReturnCause};
 
 /// A change of the cell. [`Kernel::apply`](super::Kernel::apply) carries it out whole, or refuses it and changes nothing.
@@ -21,6 +22,8 @@ pub(crate) enum Command {
     Pause { task: TaskNumber, pause_us: u64 },
     /// Give the elastic job of a task another number of tasks. The policy places new tasks, and the whole job pauses.
     ResizeJob { task: TaskNumber, task_count: u32, pause_us: u64 },
+    /// Let a running task work at another speed, in a job of this size.
+    SetSpeed { task: TaskNumber, speed: Speed, size: JobSize },
 
     /// Rent a machine that will be open to the policy.
     Rent(MachineId),
@@ -72,6 +75,7 @@ pub(crate) enum Refusal {
     NotAllRunning,
     NewTasksDoNotFit,
     NewTasksTakeReservedRoom,
+    OutOfRange,
     NoSupply,
     HasUnmovableTask,
     BudgetOnMachine,
@@ -95,6 +99,7 @@ impl fmt::Display for Refusal {
             Self::NewTasksTakeReservedRoom => {
                 "its new tasks would take reserved room, or it is bound to a rack"
             }
+            Self::OutOfRange => "the value is out of range",
             Self::NoSupply => "the spot market has no more",
             Self::HasUnmovableTask => {
                 "a task there is pinned, of a gang, or has a rule about racks"

@@ -52,7 +52,7 @@ impl Kernel<'_, '_> {
             knows_machines: self.keeps_ledger && self.setup.knows_machines,
             has_time_limits: self.setup.has_time_limits(),
             has_timer: self.session.timing().is_some(),
-            has_speeds: self.pacing.is_some(),
+            has_speeds: self.setup.speed_classes.is_some(),
             has_autoscaler: self.machines.has_market(),
             is_pool: self.pool.is_some(),
         };

@@ -89,9 +89,8 @@ impl Kernel<'_, '_> {
         task.log.work_before_us = task.progress.work_done_us();
         self.emit_task(number, TaskEvent::Started);
         self.charge(number, 1);
-        if self.pacing.is_some() {
-            self.begin_pace(number, on);
-        }
+        self.begin_work(number, on);
+        self.notify(Notice::Started { task: number, machine: on });
         self.expect_events_of_attempt(number);
     }
 
@@ -164,11 +163,11 @@ impl Kernel<'_, '_> {
     ) -> MachineId {
         self.hide(number);
         self.charge(number, -1);
+        self.end_work(number);
         let task = &mut self.tasks[number];
-        let Phase::Running { since, on } = task.phase() else {
+        let Phase::Running { on, .. } = task.phase() else {
             unreachable!("only running tasks are stopped");
         };
-        task.progress.run(self.now_us - since);
         task.generation += 1;
         task.log.evictions += u32::from(why.is_eviction());
         task.log.preemptions += u32::from(why.is_preemption());
@@ -185,7 +184,7 @@ impl Kernel<'_, '_> {
             }
             _ => pause_us,
         };
-        let lost_us = self.end_pace(number, on, why) + cost_us;
+        let lost_us = self.lose_work(number, why) + cost_us;
         self.tasks.set_phase(number, Phase::Between);
         self.tasks[number].is_placed = false;
         let task = &mut self.tasks[number];
@@ -248,7 +247,7 @@ impl Kernel<'_, '_> {
         };
         self.trace_event(number, kind, Some(on));
         // A fast parent ends before the running time at which it submitted its last children.
-        if act.back_after_us.is_none() && self.pacing.is_some() {
+        if act.back_after_us.is_none() && self.setup.speed_classes.is_some() {
             self.submit_children(number, life.duration_us(&self.setup.history.acts).unwrap_or(0));
         }
         match act.back_after_us {
@@ -399,7 +398,7 @@ impl Kernel<'_, '_> {
                 self.tasks[number].reserved = [load.milli_cpu, load.bytes].into();
                 self.charge(number, 1);
                 self.gauge.changed(on.index());
-                self.outdate_speeds(Some(on));
+                self.notify(Notice::SizeChanged(on));
                 self.retry_waiting();
                 TaskEventKind::UpdateRunning
             }

@@ -27,7 +27,6 @@ mod ledger;
 mod lifecycle;
 pub(crate) mod machines;
 mod meter;
-mod pace;
 mod passes;
 mod pause;
 mod reclaim;
@@ -39,6 +38,7 @@ pub(crate) mod tasks;
 mod timeline;
 mod transitions;
 pub(crate) mod view;
+pub(crate) mod work;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
@@ -71,7 +71,6 @@ use crate::watch::{SampledCell, Watch};
 use crate::watchdog::Watchdog;
 
 const REVIEW: Timer = Timer::Kernel(0);
-const SPEEDS: Timer = Timer::Kernel(1);
 const WINDOW: Timer = Timer::Kernel(4);
 
 pub(crate) struct Kernel<'a, 'w> {
@@ -98,7 +97,7 @@ pub(crate) struct Kernel<'a, 'w> {
     /// When the states of machines that hooks see are out of date.
     show_rentals_at_us: u64,
     meter: Option<Box<meter::Meter>>,
-    pacing: Option<Box<pace::Pacing>>,
+    work: Vec<work::WorkCounter>,
     /// Number of the trace's own decisions that were carried out.
     decision_count: usize,
     /// Whether jobs and machines are followed for the metrics: not if there is always room, and not
@@ -189,16 +188,10 @@ impl<'a> Kernel<'a, '_> {
         self.show_rentals();
         self.agenda.prune(|event| self.tasks.is_valid(event));
         self.set(Timer::Decision, self.next_decision(), Turn::Decision);
-        if self.has_outdated_speeds() {
-            self.set(SPEEDS, self.now_us, Turn::First);
-        }
     }
 
     pub(crate) fn on_timer(&mut self, position: usize) {
         let timer = Timer::Kernel(position);
-        if timer == SPEEDS {
-            self.update_speeds();
-        }
         if timer == REVIEW {
             self.review();
             self.set(REVIEW, self.next_review(), Turn::BeforePass);
@@ -266,6 +259,14 @@ impl<'a> Kernel<'a, '_> {
 
     fn reservations_follow_usage(&self) -> bool {
         self.setup.options.reclaim.is_some() && self.session.reclaims()
+    }
+
+    pub(crate) fn work_of(&self, number: TaskNumber) -> Option<&work::WorkCounter> {
+        self.work.get(number as usize)
+    }
+
+    pub(crate) fn gpu_devices(&self, id: cell::TaskId) -> u16 {
+        self.devices_of(id).unwrap_or(0)
     }
 
     fn notify(&mut self, notice: Notice) {

@@ -8,9 +8,9 @@ use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
 use super::agenda::Agenda;
-use super::pace::Pace as WorkCounter;
 use super::saved::{Numbering, SavedKernel, SavedScheduler, SavedTask, SavedWork, Stranded};
 use super::tasks::{Phase, Task};
+use super::work::WorkCounter;
 use super::{Kernel, Setup};
 use crate::metrics::event::{Event, TaskEvent};
 use crate::pool::Pool;
@@ -52,9 +52,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             .stranded
             .iter()
             .map(|(&machine, tasks)| Stranded { machine, tasks: tasks.clone() });
-        let work = (0..)
-            .zip(self.pacing.iter().flat_map(|pacing| &pacing.paces))
-            .map(|(number, &counter)| SavedWork { number, counter });
+        let work = (0..).zip(&self.work).map(|(number, &counter)| SavedWork { number, counter });
         SavedScheduler {
             session: self.session.save(),
             stranded: stranded.collect(),
@@ -147,11 +145,12 @@ impl<'a, 'w> Kernel<'a, 'w> {
         }
         self.dependencies.order_blocked_tasks(&numbering.of_all(&blocked));
         for SavedWork { number, counter } in work {
-            if let Some((number, pacing)) = numbering.of_number(number).zip(self.pacing.as_mut()) {
-                pacing.paces[number as usize] = counter;
+            if let Some(slot) =
+                numbering.of_number(number).and_then(|new| self.work.get_mut(new as usize))
+            {
+                *slot = counter;
             }
         }
-        self.outdate_speeds(None);
 
         for number in resized {
             self.session.resized(self.tasks.id(number), self.now_ms());

@@ -21,11 +21,7 @@ impl Kernel<'_, '_> {
     pub(super) fn next_review(&self) -> u64 {
         let reviews =
             self.setup.options.reclaim.is_some() && self.setup.options.autoscaling.is_none();
-        if reviews || self.speeds_follow_usage() {
-            (self.now_us / WINDOW_US + 1) * WINDOW_US
-        } else {
-            u64::MAX
-        }
+        if reviews { (self.now_us / WINDOW_US + 1) * WINDOW_US } else { u64::MAX }
     }
 
     /// Gives the tasks that run at the beginning the reservations of tasks that have run for long.
@@ -50,9 +46,6 @@ impl Kernel<'_, '_> {
 
     /// Compares the usage of all running tasks with their reservations.
     pub(super) fn review(&mut self) {
-        if self.speeds_follow_usage() {
-            self.outdate_speeds(None);
-        }
         if self.setup.options.autoscaling.is_some() {
             return;
         }

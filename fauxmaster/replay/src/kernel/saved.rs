@@ -12,8 +12,8 @@ use traces::history::{History, TaskNumber};
 use super::Record;
 use super::agenda::ExpectedEvent;
 use super::machines::SavedMachines;
-use super::pace::Pace as WorkCounter;
 use super::tasks::Task;
+use super::work::WorkCounter;
 use crate::pool::Shares;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

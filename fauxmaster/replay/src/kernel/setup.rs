@@ -11,6 +11,8 @@ use traces::history::{DecisionKind, History, Life, TaskNumber};
 use crate::options::Options;
 use crate::scenario::Scenario;
 use crate::speeds::classes::Classes;
+use crate::tally::CpuAndMemory;
+use crate::usage;
 use crate::what_if::original_job;
 
 /// The input of a stretch.
@@ -124,6 +126,29 @@ impl<'a> Setup<'a> {
 
     pub(crate) fn is_finite(&self, number: TaskNumber) -> bool {
         self.duration_us(number).is_some()
+    }
+
+    /// Returns the limits that the trace has for a task.
+    pub(crate) fn submitted_limit(&self, task: TaskId) -> CpuAndMemory {
+        self.submitted.cell.task(task).limit.into()
+    }
+
+    /// Returns the measured or modelled usage at a time of a task that was submitted with these limits.
+    pub(crate) fn usage(
+        &self,
+        number: TaskNumber,
+        limit: CpuAndMemory,
+        at_us: u64,
+    ) -> CpuAndMemory {
+        let measured = self.history.usage.as_deref();
+        usage::measured_or_modelled(
+            measured,
+            self.options.seed,
+            self.life(number).key,
+            limit.into(),
+            at_us,
+        )
+        .into()
     }
 
     /// Returns the rules of a task's gang, if its job is one.

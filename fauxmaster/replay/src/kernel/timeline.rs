@@ -103,7 +103,11 @@ impl Kernel<'_, '_> {
         past.requested = self.setup.requested_us(number).map(seconds);
         past.run_time = self.foreseen_us(number).map(|us| us.map_or(f64::INFINITY, seconds));
         past.logical_name = self.setup.history.kinship.name_of(original_job(key.job));
-        past.speed = self.speed(number);
+        past.speed =
+            self.setup.speed_classes.as_ref().filter(|_| task.is_running()).map(|classes| {
+                self.work[number as usize].speed.current()
+                    * classes.unit_speed(self.tasks.id(number).job)
+            });
         past.key = (key.job, key.index);
         past.submitted_limit = self.setup.options.autoscaling.map(|_| self.submitted_limit(number));
         timeline.tasks.insert(self.tasks.id(number), past);

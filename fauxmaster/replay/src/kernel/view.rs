@@ -19,6 +19,12 @@ pub(crate) enum Notice {
     Withdrawn,
     /// A task has been submitted for the first time, or has ended for good.
     ArrivedOrGone,
+    Started {
+        task: TaskNumber,
+        machine: MachineId,
+    },
+    /// The capacity of a machine has changed, or the limits of a task on it.
+    SizeChanged(MachineId),
     Stopped {
         task: TaskNumber,
         machine: MachineId,

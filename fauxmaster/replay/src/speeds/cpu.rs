@@ -10,20 +10,31 @@ pub(crate) fn weight(band: Band, limit: u64) -> u64 {
     if band == Band::Free || limit == 0 { IDLE_WEIGHT } else { limit.clamp(10, 100_000) }
 }
 
-/// Returns the most milli-cores that a task gets for each unit of its weight; infinity if all get their demand.
-/// `tasks` are demands with their weights.
-pub(crate) fn fair_level(capacity: u64, tasks: &mut [(u64, u64)]) -> f64 {
-    if tasks.iter().map(|it| it.0).sum::<u64>() <= capacity {
+/// The CPU that a task wants and may have, with its weight.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Claim {
+    pub milli_cpu: u64,
+    pub weight: u64,
+}
+
+/// Returns the maximum milli-cores that a task gets per unit of its weight; infinity if every task gets what it claims.
+pub(crate) fn fair_level(capacity: u64, claims: &mut [Claim]) -> f64 {
+    if claims.iter().map(|claim| claim.milli_cpu).sum::<u64>() <= capacity {
         return f64::INFINITY;
     }
+
     let product = |a: u64, b: u64| u128::from(a) * u128::from(b);
-    tasks.sort_unstable_by(|a, b| product(a.0, b.1).cmp(&product(b.0, a.1)));
-    let (mut left, mut weights) = (capacity, tasks.iter().map(|it| it.1).sum::<u64>());
-    for &(demand, weight) in &*tasks {
-        if product(demand, weights) > product(left, weight) {
+    claims.sort_unstable_by(|a, b| {
+        product(a.milli_cpu, b.weight).cmp(&product(b.milli_cpu, a.weight))
+    });
+    let mut cpu_left = capacity;
+    let mut weight_left: u64 = claims.iter().map(|claim| claim.weight).sum();
+    for claim in claims {
+        if product(claim.milli_cpu, weight_left) > product(cpu_left, claim.weight) {
             break;
         }
-        (left, weights) = (left - demand, weights - weight);
+        cpu_left -= claim.milli_cpu;
+        weight_left -= claim.weight;
     }
-    left as f64 / weights as f64
+    cpu_left as f64 / weight_left as f64
 }

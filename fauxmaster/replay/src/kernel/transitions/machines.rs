@@ -67,7 +67,7 @@ impl<'a> Kernel<'a, '_> {
         for number in self.tasks_on(old).collect::<Vec<_>>() {
             self.carry_over(number, new);
         }
-        self.outdate_speeds(Some(new));
+        self.notify(Notice::SizeChanged(new));
         for number in self.tasks.numbers() {
             if self.tasks[number].home == Some(old) {
                 self.tasks[number].home = Some(new);

@@ -3,5 +3,7 @@
 //! A transition checks nothing. It follows from an event, from a decision of the scheduler, or from a command that
 //! [`Kernel::apply`](super::Kernel::apply) has checked, and nothing outside the kernel can call it.
 
+mod elastic;
 mod machines;
 mod moves;
+mod speed;
