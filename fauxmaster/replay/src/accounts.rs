@@ -4,6 +4,8 @@ use std::ops::{Add, Sub};
 
 use serde::{Deserialize, Serialize};
 
+use crate::tally::CpuAndMemory;
+
 /// What a task is charged, or what a machine has free. Free amounts are negative on a machine that is overfull.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Accounts {
@@ -24,6 +26,15 @@ impl Accounts {
             .into_iter()
             .zip(charge.to_array())
             .all(|(free, needed)| needed <= free.max(0))
+    }
+
+    /// Returns the charge of a task whose CPU and memory follow its usage.
+    pub(crate) const fn with_reservation(self, reservation: CpuAndMemory) -> Self {
+        Self {
+            milli_cpu: reservation.milli_cpu.cast_signed(),
+            bytes: reservation.bytes.cast_signed(),
+            ..self
+        }
     }
 
     /// Returns the amounts in the order of [`scheduler::Snapshot::charged`].

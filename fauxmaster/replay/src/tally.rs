@@ -12,6 +12,18 @@ pub(crate) struct CpuAndMemory {
     pub bytes: u64,
 }
 
+impl CpuAndMemory {
+    /// Whether either amount is above that of `other`.
+    pub(crate) const fn exceeds(self, other: Self) -> bool {
+        self.milli_cpu > other.milli_cpu || self.bytes > other.bytes
+    }
+
+    /// Returns the smaller amount of each resource.
+    pub(crate) fn min_each(self, other: Self) -> Self {
+        Self { milli_cpu: self.milli_cpu.min(other.milli_cpu), bytes: self.bytes.min(other.bytes) }
+    }
+}
+
 impl From<cell::Resources> for CpuAndMemory {
     fn from(resources: cell::Resources) -> Self {
         Self { milli_cpu: resources.cpu.0, bytes: resources.ram.0 }

@@ -10,9 +10,11 @@
     reason = "a new notice or command is no reason to edit a controller"
 )]
 
+mod autoscaling;
 pub(crate) mod hook_timer;
 pub(crate) mod migration;
 pub(crate) mod provisioning;
+mod reclamation;
 mod speeds;
 #[cfg(test)]
 mod testing;
@@ -28,8 +30,14 @@ use crate::kernel::view::{Notice, View};
 type Make = fn(&Kernel<'_, '_>, Option<&Saved>) -> Option<Box<dyn Controller>>;
 
 /// All controllers. Those that are due at the same moment act in this order.
-pub(crate) const CONTROLLERS: &[Make] =
-    &[speeds::make, hook_timer::make, migration::make, provisioning::make];
+pub(crate) const CONTROLLERS: &[Make] = &[
+    reclamation::make,
+    speeds::make,
+    hook_timer::make,
+    migration::make,
+    provisioning::make,
+    autoscaling::make,
+];
 
 /// The state of the controllers between two stretches.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -78,6 +86,8 @@ pub(crate) trait Controller {
 pub(crate) enum Wake {
     /// Not until a notice changes that.
     Never,
+    /// Before anything else happens in the replay.
+    AtBeginning,
     /// As the last part of each scheduling pass.
     InEachPass,
     At(Moment),

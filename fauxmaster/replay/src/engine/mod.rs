@@ -51,7 +51,10 @@ struct Engine<'a, 'w> {
 impl<'a, 'w> Engine<'a, 'w> {
     /// Begins a replay.
     fn begin(kernel: Kernel<'a, 'w>) -> Self {
-        Self::assemble(kernel, None)
+        let mut engine = Self::assemble(kernel, None);
+        engine.kernel.advance(engine.kernel.now_us());
+        engine.run_controllers_that(Wake::AtBeginning);
+        engine
     }
 
     /// Goes on from a pause.
@@ -108,7 +111,6 @@ impl<'a, 'w> Engine<'a, 'w> {
         }
 
         // A window of measurement that ends with the replay still counts.
-        self.kernel.close_last_window();
         self.run_controllers_that(Wake::At(Moment {
             time_us: self.kernel.now_us(),
             turn: Turn::Last,
@@ -128,7 +130,6 @@ impl<'a, 'w> Engine<'a, 'w> {
                 self.kernel.end_pass()?;
             }
             Item::Timer(Timer::Sample) => self.kernel.sample()?,
-            Item::Timer(Timer::Kernel(position)) => self.kernel.on_timer(position),
             Item::Timer(Timer::Controller(position)) => self.run_controller(position),
         }
         ControlFlow::Continue(())

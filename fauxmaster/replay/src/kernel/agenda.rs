@@ -100,8 +100,6 @@ pub(crate) enum Timer {
     /// A scheduling pass, or the next decision of a recorded schedule.
     Pass,
     Sample,
-    /// A timer of a feature inside the kernel.
-    Kernel(usize),
     /// The controller at this position of the engine's list acts.
     Controller(usize),
 }

@@ -4,6 +4,7 @@ use super::Kernel;
 use super::checks;
 use super::command::{Command, Refusal};
 use super::machines::MachineState;
+use super::view::Notice;
 use crate::records::ReturnCause;
 
 impl Kernel<'_, '_> {
@@ -42,6 +43,29 @@ impl Kernel<'_, '_> {
                 Refusal::WrongPhase.unless(self.tasks[task].is_running())?;
                 Refusal::OutOfRange.unless(speed.current() >= 0.0)?;
                 self.set_speed(task, speed, size);
+            }
+            Command::Reserve { task, reservation } => {
+                Refusal::WrongPhase.unless(self.tasks[task].is_running())?;
+                Refusal::OutOfRange.unless(!reservation.exceeds(self.tasks[task].limit()))?;
+                self.reserve(task, reservation);
+            }
+            Command::SetLimits(ref limits) => {
+                for granted in checks::limits_that_fit(self, limits) {
+                    self.set_limit(granted);
+                }
+            }
+            Command::ScaleDown(task) => {
+                Refusal::WrongPhase
+                    .unless(self.tasks[task].is_running() || self.tasks[task].is_waiting())?;
+                self.scale_down(task);
+            }
+            Command::ScaleUp(task) => {
+                checks::is_spare(self, task)?;
+                self.scale_up(task);
+            }
+            Command::CreditWork { task, work_us } => {
+                checks::is_spare(self, task)?;
+                self.credit_work(task, work_us);
             }
 
             Command::Rent(machine) => {
@@ -87,6 +111,10 @@ impl Kernel<'_, '_> {
 
             Command::RequestPass { from_us } => self.request_later_pass(from_us),
             Command::RetryWaiting => self.retry_waiting(),
+            Command::EndReview => {
+                self.notify(Notice::Reviewed);
+                self.retry_waiting();
+            }
         }
         Ok(())
     }

@@ -125,7 +125,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             keeps_ledger: record.large_task.is_some(),
             index: Default::default(),
             gauge: Gauge::new(machines.row_count(), record.large_task.unwrap_or_default()),
-            charged: [0; 6],
+            unlimited_demand: Default::default(),
             dependencies: Default::default(),
             timeline,
             resized: Vec::new(),
@@ -201,7 +201,6 @@ impl<'a, 'w> Kernel<'a, 'w> {
             self.emit_task(number, TaskEvent::Assigned { machine: on, is_given: true });
             self.begin_attempt(number, on);
         }
-        self.reserve_at_beginning();
         self.record.events = EventCounts::default();
         self.has_begun = true;
     }

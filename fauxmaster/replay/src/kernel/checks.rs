@@ -3,20 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::queue::Rack;
-use cell::{DomainKind, Job, JobId, MachineId, TaskId};
+use cell::{Bytes, DomainKind, Job, JobId, MachineId, MilliCpu, Resources, TaskId};
 use traces::history::TaskNumber;
 
 use super::Kernel;
-use super::command::{BoundTask, Place, Refusal};
+use super::command::{BoundTask, NewLimit, Place, Refusal};
 use super::machines::MachineState;
 use super::tasks::Phase;
 use crate::accounts::Accounts;
 use crate::records::EndCause;
+use crate::tally::CpuAndMemory;
 
 /// Checks that a task waits in the policy's queue.
 pub(super) fn is_queued(kernel: &Kernel<'_, '_>, number: TaskNumber) -> Result<(), Refusal> {
     let task = &kernel.tasks[number];
     Refusal::WrongPhase.unless(matches!(task.phase(), Phase::Waiting { .. }) && !task.is_undecided)
+}
+
+/// Checks that a task is scaled down.
+pub(super) fn is_spare(kernel: &Kernel<'_, '_>, number: TaskNumber) -> Result<(), Refusal> {
+    let task = &kernel.tasks[number];
+    Refusal::WrongPhase.unless(task.is_spare && task.phase() == Phase::Between)
 }
 
 /// Returns how many more tasks of a job may be disrupted in this instant.
@@ -195,4 +202,51 @@ fn has_limit_per_rack(job: &Job) -> bool {
     job.spread
         .iter()
         .any(|spread| spread.max_per_domain.is_some() && spread.domain != DomainKind::Machine)
+}
+
+/// Returns the wanted limits, but with the old limit of each resource for which a task's machine has no room.
+pub(super) fn limits_that_fit(kernel: &Kernel<'_, '_>, wanted: &[NewLimit]) -> Vec<NewLimit> {
+    let mut free: BTreeMap<MachineId, Accounts> = BTreeMap::new();
+    let mut granted = Vec::with_capacity(wanted.len());
+    for &NewLimit { task, mut limit } in wanted {
+        let old = kernel.tasks[task].limit();
+        if let Some(machine) = kernel.tasks[task].machine() {
+            let free = free
+                .entry(machine)
+                .or_insert_with(|| kernel.snapshot().free(machine.index()).into());
+            let rise = |limit| charge_at(kernel, task, limit) - charge_at(kernel, task, old);
+            if !free.holds(rise(CpuAndMemory { milli_cpu: limit.milli_cpu, ..old })) {
+                limit.milli_cpu = old.milli_cpu;
+            }
+            if !free.holds(rise(CpuAndMemory { bytes: limit.bytes, ..old })) {
+                limit.bytes = old.bytes;
+            }
+            *free = *free - rise(limit);
+        }
+        granted.push(NewLimit { task, limit });
+    }
+    granted
+}
+
+/// Returns the CPU and the memory that a task would be charged with other limits.
+fn charge_at(kernel: &Kernel<'_, '_>, number: TaskNumber, limit: CpuAndMemory) -> Accounts {
+    let task = &kernel.tasks[number];
+    let accounting = kernel.setup.options.accounting;
+    let shared = if kernel.reservations_follow_usage() && task.is_running() {
+        limit.min_each(task.reserved)
+    } else {
+        let limit = Resources {
+            cpu: MilliCpu(limit.milli_cpu),
+            ram: Bytes(limit.bytes),
+            ..Resources::default()
+        };
+        accounting.charge(&cell::Task::new(0, limit)).into()
+    };
+
+    let mut charge = Accounts::default().with_reservation(shared);
+    if task.band.is_prod() && accounting.keeps_limits_apart() {
+        charge.production_milli_cpu = limit.milli_cpu.cast_signed();
+        charge.production_bytes = limit.bytes.cast_signed();
+    }
+    charge
 }

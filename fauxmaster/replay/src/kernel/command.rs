@@ -8,6 +8,7 @@ use traces::history::TaskNumber;
 
 use super::work::{JobSize, Speed};
 use crate::records::{EndCause, ReturnCause};
+use crate::tally::CpuAndMemory;
 
 /// A change of the cell. [`Kernel::apply`](super::Kernel::apply) carries it out whole, or refuses it and changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +25,16 @@ pub(crate) enum Command {
     ResizeJob { task: TaskNumber, task_count: u32, pause_us: u64 },
     /// Let a running task work at another speed, in a job of this size.
     SetSpeed { task: TaskNumber, speed: Speed, size: JobSize },
+    /// Charge a running task this reservation in the place of its limit.
+    Reserve { task: TaskNumber, reservation: CpuAndMemory },
+    /// Give tasks other limits. A task stays on its machine, so a limit that would rise beyond the free room stays as it is.
+    SetLimits(Vec<NewLimit>),
+    /// Take a running or waiting task away until its job needs it again.
+    ScaleDown(TaskNumber),
+    /// Submit a task again that was scaled down.
+    ScaleUp(TaskNumber),
+    /// Count work for a task that is scaled down, which the other tasks of its job have done.
+    CreditWork { task: TaskNumber, work_us: u64 },
 
     /// Rent a machine that will be open to the policy.
     Rent(MachineId),
@@ -44,6 +55,8 @@ pub(crate) enum Command {
     RequestPass { from_us: u64 },
     /// Have a scheduling pass soon if any task waits.
     RetryWaiting,
+    /// Tell the policy and the other controllers that all reservations have been reviewed.
+    EndReview,
 }
 
 /// A task with the machine and the GPU devices that it is to get.
@@ -58,6 +71,13 @@ pub(crate) struct Place {
 pub(crate) struct BoundTask {
     pub task: TaskNumber,
     pub machine: MachineId,
+}
+
+/// A task with the limits that it is to get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NewLimit {
+    pub task: TaskNumber,
+    pub limit: CpuAndMemory,
 }
 
 /// Why the kernel refuses a command. The text completes a sentence that names the task or the machine and says "because".

@@ -6,7 +6,7 @@ use traces::history::{Act, ActEnd, TaskNumber};
 use traces::internal::RunEnd;
 
 use super::Kernel;
-use super::tasks::{Phase, Task};
+use super::tasks::Phase;
 use super::view::Notice;
 use crate::kernel::agenda::{EventKind, ExpectedEvent};
 use crate::metrics::event::TaskEvent;
@@ -58,7 +58,9 @@ impl Kernel<'_, '_> {
         }
         let on = self.end_attempt(number, why, 0);
         self.session.remove(self.tasks.id(number));
-        self.trace_event(number, TaskEventKind::Evict, Some(on));
+        let kind =
+            if why == EndCause::OutOfMemory { TaskEventKind::Fail } else { TaskEventKind::Evict };
+        self.trace_event(number, kind, Some(on));
         self.submit(number);
     }
 
@@ -88,7 +90,7 @@ impl Kernel<'_, '_> {
         task.reserved = task.limit();
         task.log.work_before_us = task.progress.work_done_us();
         self.emit_task(number, TaskEvent::Started);
-        self.charge(number, 1);
+        self.add_demand(number);
         self.begin_work(number, on);
         self.notify(Notice::Started { task: number, machine: on });
         self.expect_events_of_attempt(number);
@@ -162,7 +164,7 @@ impl Kernel<'_, '_> {
         pause_us: u64,
     ) -> MachineId {
         self.hide(number);
-        self.charge(number, -1);
+        self.remove_demand(number);
         self.end_work(number);
         let task = &mut self.tasks[number];
         let Phase::Running { on, .. } = task.phase() else {
@@ -357,52 +359,5 @@ impl Kernel<'_, '_> {
         if !matches!(task.phase(), Phase::Absent | Phase::Between) {
             self.trace_event(number, TaskEventKind::Kill, machine);
         }
-    }
-
-    /// Gives a task other limits or another priority: those of its version `to`.
-    pub(super) fn update(&mut self, number: TaskNumber, to: TaskNumber) {
-        self.requeue_if_starting(number);
-        let old = self.tasks.id(number);
-        self.hide(number);
-        self.charge(number, -1);
-        self.emit_task(number, TaskEvent::Updated { version: to });
-        let Task { band, load, .. } = self.tasks[to];
-        let task = &mut self.tasks[number];
-        let was = *task;
-        task.version = to;
-        self.tasks.set_size(number, band, load);
-        let new = self.tasks.id_of_version(to);
-        let kind = match was.phase() {
-            Phase::Absent | Phase::Gone => return,
-            Phase::Between => {
-                self.tasks[number].is_changed = true;
-                return;
-            }
-            Phase::Held | Phase::Stranded { .. } => TaskEventKind::UpdatePending,
-            Phase::Waiting { .. } | Phase::Starting { .. } => {
-                if was.is_undecided {
-                    self.show(number);
-                } else {
-                    self.session.withdraw(old);
-                    self.enqueue(number, self.now_us);
-                    self.request_pass();
-                }
-                TaskEventKind::UpdatePending
-            }
-            Phase::Running { on, since } => {
-                let devices = self.devices_of(old);
-                self.session.remove(old);
-                self.session.put(new, on.index(), devices, self.now_ms());
-                self.adopt(number, since);
-                self.show(number);
-                self.tasks[number].reserved = [load.milli_cpu, load.bytes].into();
-                self.charge(number, 1);
-                self.gauge.changed(on.index());
-                self.notify(Notice::SizeChanged(on));
-                self.retry_waiting();
-                TaskEventKind::UpdateRunning
-            }
-        };
-        self.trace_event(number, kind, None);
     }
 }

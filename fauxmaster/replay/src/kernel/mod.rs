@@ -14,7 +14,6 @@
 
 pub(crate) mod agenda;
 mod apply;
-pub(crate) mod autoscale;
 mod batch;
 mod begin;
 pub(crate) mod checks;
@@ -29,7 +28,6 @@ pub(crate) mod machines;
 mod meter;
 mod passes;
 mod pause;
-mod reclaim;
 mod recorded;
 pub(crate) mod saved;
 mod setup;
@@ -70,9 +68,6 @@ use crate::report::{self, Point};
 use crate::watch::{SampledCell, Watch};
 use crate::watchdog::Watchdog;
 
-const REVIEW: Timer = Timer::Kernel(0);
-const WINDOW: Timer = Timer::Kernel(4);
-
 pub(crate) struct Kernel<'a, 'w> {
     setup: Setup<'a>,
     agenda: Agenda<'a>,
@@ -106,7 +101,7 @@ pub(crate) struct Kernel<'a, 'w> {
     index: ledger::Index,
     gauge: Gauge,
     /// What the running tasks are charged, as in [`scheduler::Snapshot::charged`].
-    charged: [i64; 6],
+    unlimited_demand: crate::accounts::Accounts,
     dependencies: dependencies::Dependencies,
     timeline: Option<Arc<RwLock<Timeline>>>,
     invariants: Option<Box<Invariants<'a>>>,
@@ -178,8 +173,6 @@ impl<'a> Kernel<'a, '_> {
         let is_first = self.now_us == self.record.began_us;
         let next_us = next_multiple(self.now_us, self.setup.options.sample_every_us);
         self.set(Timer::Sample, if is_first { self.now_us } else { next_us }, Turn::Sample);
-        self.set(REVIEW, self.next_review(), Turn::BeforePass);
-        self.set(WINDOW, self.next_window(), Turn::Last);
     }
 
     /// Follows up the last step, and brings the timers up to date.
@@ -188,24 +181,6 @@ impl<'a> Kernel<'a, '_> {
         self.show_rentals();
         self.agenda.prune(|event| self.tasks.is_valid(event));
         self.set(Timer::Decision, self.next_decision(), Turn::Decision);
-    }
-
-    pub(crate) fn on_timer(&mut self, position: usize) {
-        let timer = Timer::Kernel(position);
-        if timer == REVIEW {
-            self.review();
-            self.set(REVIEW, self.next_review(), Turn::BeforePass);
-        }
-        if timer == WINDOW {
-            self.close_window();
-            self.set(WINDOW, self.next_window(), Turn::Last);
-        }
-    }
-
-    pub(crate) fn close_last_window(&mut self) {
-        if self.agenda.timer(WINDOW).is_some_and(|due| due.time_us == self.now_us) {
-            self.close_window();
-        }
     }
 
     /// Lets time pass up to the first entry of the agenda, and removes that entry.
@@ -269,6 +244,10 @@ impl<'a> Kernel<'a, '_> {
         self.devices_of(id).unwrap_or(0)
     }
 
+    pub(crate) fn is_parent(&self, number: TaskNumber) -> bool {
+        self.setup.life(number).parent_in.is_some() || self.children.contains_key(&number)
+    }
+
     fn notify(&mut self, notice: Notice) {
         self.notices.push_back(notice);
     }
@@ -293,7 +272,8 @@ impl<'a> Kernel<'a, '_> {
         self.now_us = to_us;
         if us > 0 {
             let packing = if self.keeps_ledger { self.packing() } else { [0; 5] };
-            let (capacity, charged, clock) = (self.machines.capacity(), self.charged, self.clock());
+            let (capacity, charged, clock) =
+                (self.machines.capacity(), self.unlimited_demand.to_array(), self.clock());
             let state = State { tasks: self.tasks.totals(), capacity, charged, packing };
             self.record.collectors.hear(&Event::Elapsed(us, &state), clock);
             self.meter_since(to_us - us);

@@ -12,6 +12,7 @@ use super::saved::{Numbering, SavedKernel, SavedScheduler, SavedTask, SavedWork,
 use super::tasks::{Phase, Task};
 use super::work::WorkCounter;
 use super::{Kernel, Setup};
+use crate::accounts::Accounts;
 use crate::metrics::event::{Event, TaskEvent};
 use crate::pool::Pool;
 use crate::watch::Watch;
@@ -103,9 +104,9 @@ impl<'a, 'w> Kernel<'a, 'w> {
             None => kernel.restart_scheduler(&saved.devices, dispatch),
         }
 
-        kernel.charged = [0; 6];
+        kernel.unlimited_demand = Accounts::default();
         for SavedTask { number, task } in saved.tasks {
-            kernel.charge(number, 1);
+            kernel.add_demand(number);
             if task.is_running() || task.is_waiting() {
                 kernel.show(number);
             }

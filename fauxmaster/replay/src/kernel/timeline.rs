@@ -109,7 +109,11 @@ impl Kernel<'_, '_> {
                     * classes.unit_speed(self.tasks.id(number).job)
             });
         past.key = (key.job, key.index);
-        past.submitted_limit = self.setup.options.autoscaling.map(|_| self.submitted_limit(number));
+        past.submitted_limit = self
+            .setup
+            .options
+            .autoscaling
+            .map(|_| self.setup.submitted_limit(self.tasks.id(number)).into());
         timeline.tasks.insert(self.tasks.id(number), past);
     }
 

@@ -1,14 +1,16 @@
 //! What a controller learns from the kernel: notices of what has happened, and a view of the cell.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use cell::{MachineId, TaskId};
-use scheduler::internal::{Clearing, MoveLimits};
+use scheduler::internal::{Clearing, JobKey, JobUse, MoveLimits, Size};
 use scheduler::own::{Move, Rental, Resize};
 use traces::history::TaskNumber;
 
 use super::Kernel;
 use super::tasks::Tasks;
+use crate::metrics::event::Event;
 
 /// Something that has happened. Controllers hear it in the same instant, after the step or the command that caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,5 +96,23 @@ impl<'k, 'a, 'w> View<'k, 'a, 'w> {
             self.kernel.count_disruption_round();
         }
         resizes
+    }
+
+    /// Calls the hooks `reserve` and `peak`, and returns the milli-cores and the bytes about which they have an opinion.
+    pub(crate) fn proposed_reservations(&mut self) -> BTreeMap<TaskId, [Option<u64>; 2]> {
+        self.kernel.session.reservations()
+    }
+
+    /// Tells the rules of autoscaling what jobs have used, and returns the sizes that the jobs should have.
+    pub(crate) fn proposed_sizes(
+        &mut self,
+        jobs: &BTreeMap<JobKey, JobUse>,
+    ) -> Vec<(JobKey, Size)> {
+        self.kernel.session.sizes(jobs)
+    }
+
+    /// Gives the collectors a measurement that the controller has made.
+    pub(crate) fn measure(&mut self, event: Event<'_>) {
+        self.kernel.emit(event);
     }
 }

@@ -88,13 +88,13 @@ impl<'a> Kernel<'a, '_> {
     /// Lets an attempt go on in another row of the same machine.
     fn carry_over(&mut self, number: TaskNumber, machine: MachineId) {
         let Phase::Running { since, .. } = self.tasks[number].phase() else { return };
-        self.charge(number, -1);
+        self.remove_demand(number);
         self.tasks.set_phase(number, Phase::Running { since, on: machine });
         self.tasks[number].reserved = self.tasks[number].limit();
         self.put_again(number, self.tasks.id(number));
         self.emit_task(number, TaskEvent::Assigned { machine, is_given: true });
         self.show(number);
-        self.charge(number, 1);
+        self.add_demand(number);
     }
 
     /// Begins the rentals of the machines for rent that are up when the replay begins.

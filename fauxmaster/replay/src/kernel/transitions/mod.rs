@@ -6,4 +6,5 @@
 mod elastic;
 mod machines;
 mod moves;
+mod sizes;
 mod speed;

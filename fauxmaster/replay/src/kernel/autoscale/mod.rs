@@ -1,4 +1,0 @@
-//! Autoscaling of limits and of numbers of tasks.
-
-mod changes;
-mod window;
