@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::tally::CpuAndMemory;
 
 /// What a task is charged, or what a machine has free. Free amounts are negative on a machine that is overfull.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Accounts {
     pub milli_cpu: i64,
     pub bytes: i64,

@@ -5,11 +5,11 @@
 //! and come back under a virtual clock. Placement, preemption and limits on disruption are those of
 //! [`scheduler::Session`]. The same input gives the same report on any machine.
 //!
-//! - `engine`: the events, in their order, and what follows from each for tasks and machines.
-//! - `engine::autoscale`: limits and numbers of tasks that the autoscaler sets.
-//! - `engine::dispatch`: what follows from decision time, and from Omega's schedulers.
-//! - `engine::batch`: the batch queue and time limits. `pool`: the nodes of a job log.
-//! - `due`: events that follow from running, by their time.
+//! - `kernel`: owns the agenda, the tasks and the machines, and checks every command.
+//! - `controllers`: provisioning, speeds, migration, reclamation, autoscaling and the timer of hooks, which give commands.
+//! - `engine`: the loop around these two, and the pauses of a replay. `watch`: its observer.
+//! - `invariants`: what holds in every replay. `watchdog`: stops one that makes no progress. `failure`: their errors.
+//! - `accounts`: what a task is charged. `pool`: the nodes of a job log.
 //! - `progress`: a task's way through its acts.
 //! - `tally`: amounts of tasks by band.
 //! - `usage`: what tasks use of their limits.

@@ -132,16 +132,19 @@ impl Review {
         let mut used_by_row = vec![CpuAndMemory::default(); view.machines().row_count()];
         let mut commands = Vec::new();
         for (number, task) in (0..).zip(view.tasks().iter()) {
-            let Phase::Running { since, on } = task.phase() else { continue };
+            let Phase::Running { since_us, machine } = task.phase() else { continue };
             let used = usage_of(number, view);
-            used_by_row[on.index()].milli_cpu += used.milli_cpu;
-            used_by_row[on.index()].bytes += used.bytes;
+            used_by_row[machine.index()].milli_cpu += used.milli_cpu;
+            used_by_row[machine.index()].bytes += used.bytes;
             if !can_reserve(view) {
                 continue;
             }
 
-            let age_ms =
-                if since <= view.began_us() { u64::MAX } else { (view.now_us() - since) / 1000 };
+            let age_ms = if since_us <= view.began_us() {
+                u64::MAX
+            } else {
+                (view.now_us() - since_us) / 1000
+            };
             let estimate = |proposal: Option<u64>, resource: fn(CpuAndMemory) -> u64| {
                 let reserved = resource(task.reserved);
                 let limit = resource(task.limit());
@@ -166,7 +169,7 @@ impl Review {
                 let reservation = CpuAndMemory { milli_cpu: cpu.amount, bytes: memory.amount };
                 commands.push(Command::Reserve { task: number, reservation });
                 if reservation.exceeds(task.reserved) {
-                    self.tightened.insert(on);
+                    self.tightened.insert(machine);
                 }
             }
         }

@@ -80,7 +80,6 @@ impl<'a, 'w> Engine<'a, 'w> {
     fn run(&mut self, until_us: u64, knows_all_arrivals: bool) -> End {
         let is_last_stretch = until_us >= self.kernel.setup().history.end_us;
         let drains = self.kernel.setup().scenario.drains && (is_last_stretch || knows_all_arrivals);
-        self.kernel.start_timers();
         loop {
             self.kernel.settle();
             self.deliver_notices();

@@ -15,12 +15,13 @@ use super::paused::Paused;
 use crate::controllers::{self, Refused};
 use crate::kernel::Record;
 use crate::kernel::agenda::ExpectedEvent;
-use crate::kernel::job_log::{JobLog, Jobs};
+use crate::kernel::books::job_log::{JobLog, Jobs};
+use crate::kernel::books::unplaceable::Unplaceable;
+use crate::kernel::handover::Handover;
 use crate::kernel::machines::{Rental, SavedMachines};
 use crate::kernel::saved::{
     Numbering, SavedKernel, SavedScheduler, SavedTask, SavedWork, Stranded,
 };
-use crate::kernel::starts::Handover;
 use crate::metrics::collectors::jobs::Outcome;
 use crate::metrics::collectors::schedulers::Work;
 use crate::metrics::collectors::{Collectors, evictions, tasks};
@@ -206,7 +207,7 @@ struct StoredTally {
 #[serde(default)]
 struct StoredJobs {
     open: BTreeMap<u64, Box<JobLog>>,
-    unplaceable: (u64, Vec<String>),
+    unplaceable: Unplaceable,
     outcomes: Vec<Outcome>,
     spreads: Bands<(u64, u64)>,
     span_us: Option<(u64, u64)>,

@@ -221,6 +221,10 @@ impl<'a> Agenda<'a> {
         self.timer(Timer::Pass).map(|due| due.time_us)
     }
 
+    pub(super) fn set_next_sample(&mut self, time_us: u64) {
+        self.set_timer(Timer::Sample, Some(Moment { time_us, turn: Turn::Sample }));
+    }
+
     /// Makes sure that there is a scheduling pass at this time or earlier.
     pub(super) fn request_pass(&mut self, time_us: u64) {
         if time_us < self.next_pass_us().unwrap_or(u64::MAX) {

@@ -1,37 +1,33 @@
-//! The events of a replay, in their order, and what follows from each.
+//! The kernel of a replay: the only owner of the cell's state. It knows no controller.
 //!
-//! Events of one time happen in this order: ends of acts, kills, machines that leave, machines that
-//! join or change, updates of tasks, submissions, delayed starts, decisions, a scheduling pass. So an end and a start in one
-//! instant never overlap.
+//! Three things change that state: an entry of the agenda, a decision of the scheduler, and a controller's command.
 //!
-//! - `tasks`: a task arrives, waits, runs and ends. `machines`, `dependencies`: what else makes it do so.
-//! - `dispatch`, `batch`, `passes`: hand it to the scheduler's session, and follow up its decisions. `recorded`: the trace's own.
-//!   `migration`: makes room after a pass. `starts`: the time from a placement to the start. `pace`: speeds.
-//! - `reclaim`, `autoscale`, `timer`: what happens at regular times. `timeline`: the past that hooks see.
-//! - `renting`: machines that an autoscaler rents. `meter`: what machines cost.
-//! - `ledger`, `job_log`: the records of tasks and jobs. `finish`: the drain, and the report.
-//! - `begin`, `stretches`, `carried`, `released`: the first state, and pauses.
+//! | modules | job |
+//! |---|---|
+//! | `setup` | the input, which does not change |
+//! | `agenda`, `tasks`, `machines`, `handover`, `relations`, `work` | the state; each is a type that knows no kernel |
+//! | `command`, `apply`, `checks`, `view` | the interface to controllers |
+//! | `transitions` | the changes of state |
+//! | `session`, `timeline` | what the scheduler and its hooks are told |
+//! | `books` | events, records, samples and the report, which change no decision |
+//! | `begin`, `pause`, `saved` | the first state, and the state between two stretches |
+//!
+//! An *attempt* is one run of a task on one machine. A *segment* is a part of a task's life that the trace ends with a finish
+//! or a failure, and may take several attempts; the `traces` crate calls it an act.
 
 pub(crate) mod agenda;
 mod apply;
-mod batch;
 mod begin;
+pub(crate) mod books;
 pub(crate) mod checks;
 pub(crate) mod command;
-mod dependencies;
-mod dispatch;
-mod finish;
-pub(crate) mod job_log;
-mod ledger;
-mod lifecycle;
+pub(crate) mod handover;
 pub(crate) mod machines;
-mod meter;
-mod passes;
 mod pause;
-mod recorded;
+mod relations;
 pub(crate) mod saved;
+mod session;
 mod setup;
-pub(crate) mod starts;
 pub(crate) mod tasks;
 mod timeline;
 mod transitions;
@@ -39,105 +35,109 @@ pub(crate) mod view;
 pub(crate) mod work;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::ControlFlow;
-use std::sync::{Arc, RwLock};
 
-use cell::MachineId;
-use scheduler::Session;
-use scheduler::own::view::{FinishedJob, Timeline};
+use cell::{JobId, MachineId, TaskId};
+use scheduler::own::view::FinishedJob;
+use scheduler::{Session, Snapshot};
 use serde::{Deserialize, Serialize};
-use traces::events::{Happened, TaskEventKind};
 use traces::history::{TaskNumber, What};
 use traces::sample::EventCounts;
 
-use self::agenda::Item;
-use self::agenda::{Agenda, Entry, EventKind, ExpectedEvent, Moment, Timer, Turn, next_multiple};
-use self::job_log::Jobs;
-use self::lifecycle::Children;
+use self::agenda::{Agenda, Entry, EventKind, ExpectedEvent, Item, Moment, Timer};
+use self::books::Books;
+use self::books::job_log::Jobs;
+use self::handover::Handover;
 use self::machines::Machines;
+use self::relations::{Dependencies, Families};
 pub(crate) use self::setup::Setup;
-use self::tasks::{Task, Tasks};
+use self::tasks::Tasks;
+use self::timeline::HookTimeline;
 use self::view::Notice;
-use crate::invariants::Invariants;
+use self::work::WorkCounter;
 use crate::metrics::collectors::Collectors;
-use crate::metrics::event::{Clock, Event, State, TaskEvent};
-use crate::metrics::packing::{Gauge, Packing};
-use crate::pool::Pool;
 use crate::records::EndCause;
-use crate::report::{self, Point};
-use crate::watch::{SampledCell, Watch};
-use crate::watchdog::Watchdog;
+use crate::report::Point;
+use crate::watchdog::{FUTILE_ROUNDS_MAX, Watchdog};
 
+/// The cell during one stretch of a replay.
 pub(crate) struct Kernel<'a, 'w> {
     setup: Setup<'a>,
-    agenda: Agenda<'a>,
-    /// Tasks that have other limits than `history` and the session know.
-    resized: Vec<TaskNumber>,
-    watch: &'w mut dyn Watch,
-    session: Session<'a, 'a>,
-    tasks: Tasks<'a>,
     now_us: u64,
-    children: BTreeMap<TaskNumber, Children>,
-    /// Number of tasks of each family's parent that have not ended.
-    parents_left: Vec<u32>,
-    stranded: BTreeMap<MachineId, Vec<TaskNumber>>,
-    /// Whether the state at the beginning is complete.
+    /// Whether the tasks that are there at the beginning have all been entered.
     has_begun: bool,
-    record: Record,
-    pool: Option<Pool>,
-    machines: Machines<'a>,
-    notices: VecDeque<Notice>,
-    /// The number of each job's tasks that have migrated in this instant.
-    moved_now: BTreeMap<cell::JobId, usize>,
-    /// When the states of machines that hooks see are out of date.
-    show_rentals_at_us: u64,
-    meter: Option<Box<meter::Meter>>,
-    work: Vec<work::WorkCounter>,
-    /// Number of the trace's own decisions that were carried out.
+    agenda: Agenda<'a>,
+    /// The number of the trace's own decisions that have been carried out.
     decision_count: usize,
-    /// Whether jobs and machines are followed for the metrics: not if there is always room, and not
-    /// after a checkpoint that has no such past.
-    keeps_ledger: bool,
-    index: ledger::Index,
-    gauge: Gauge,
-    /// What the running tasks are charged, as in [`scheduler::Snapshot::charged`].
-    unlimited_demand: crate::accounts::Accounts,
-    dependencies: dependencies::Dependencies,
-    timeline: Option<Arc<RwLock<Timeline>>>,
-    invariants: Option<Box<Invariants<'a>>>,
+
+    tasks: Tasks<'a>,
+    /// The work counter of each task; empty unless the replay has speeds.
+    work: Vec<WorkCounter>,
+    dependencies: Dependencies,
+    families: Families,
+    machines: Machines<'a>,
+    /// The pinned tasks that wait for each machine that is down.
+    stranded: BTreeMap<MachineId, Vec<TaskNumber>>,
+    /// The number of each job's tasks that have migrated in this instant.
+    moved_now: BTreeMap<JobId, usize>,
+
+    session: Session<'a, 'a>,
+    /// The tasks that have other limits than the session knows.
+    resized: Vec<TaskNumber>,
+    /// `None` if the policy has no hooks.
+    timeline: Option<HookTimeline>,
+
+    /// The notices that the controllers have not heard yet.
+    notices: VecDeque<Notice>,
     watchdog: Watchdog,
+    books: Books<'a, 'w>,
+    record: Record,
 }
 
-/// The past of a replay.
+/// The part of the kernel that goes from stretch to stretch unchanged, because it has no numbers of tasks.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// Time at which the replay began.
+    /// The time at which the replay began.
     pub began_us: u64,
+    /// The last values of [`Task::start_index`](tasks::Task::start_index) and [`Task::turn`](tasks::Task::turn).
+    pub start_count: u64,
+    pub turn_count: u64,
+    pub handover: Handover,
+    /// The rounds of voluntary disruptions in a drain since a task last ended for good.
+    pub futile_round_count: u32,
+    /// Whether the policy or the discipline has seen a true run time.
+    pub is_oracle: bool,
+    /// The finished jobs that hooks see. During a stretch the timeline has them.
+    pub finished: Vec<FinishedJob>,
+
+    /// The events of tasks since the beginning, by their kinds in a trace.
     pub events: EventCounts,
-    /// Number of submissions, with the tasks that were there at the beginning, and of ends.
+    /// The number of submissions, including the initial tasks.
     pub begun_count: u64,
+    /// The number of events that ended a submission.
     pub ended_count: u64,
     pub points: Vec<Point>,
     /// The reference task of fragmentation; `None` if no ledger is kept.
     pub large_task: Option<[i64; 3]>,
     pub jobs: Jobs,
-    /// Number of starts so far.
-    pub start_count: u64,
-    /// Whether the discipline has seen a true run time.
-    pub is_oracle: bool,
-    /// [`Timeline::finished`] between two stretches.
-    pub finished: Vec<FinishedJob>,
     pub collectors: Collectors,
-    /// The rounds of voluntary disruptions in a drain since a task last ended.
-    pub futile_round_count: u32,
-    pub handover: starts::Handover,
-    /// Number of turns in the queue that tasks have got.
-    pub turn_count: u64,
 }
 
+/// What anybody may read.
 impl<'a> Kernel<'a, '_> {
     pub(crate) fn setup(&self) -> &Setup<'a> {
         &self.setup
+    }
+
+    pub(crate) fn now_us(&self) -> u64 {
+        self.now_us
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.now_us / 1000
+    }
+
+    pub(crate) fn began_us(&self) -> u64 {
+        self.record.began_us
     }
 
     pub(crate) fn agenda(&self) -> &Agenda<'a> {
@@ -148,70 +148,6 @@ impl<'a> Kernel<'a, '_> {
         &self.tasks
     }
 
-    pub(crate) fn now_us(&self) -> u64 {
-        self.now_us
-    }
-
-    pub(crate) fn collectors(&self) -> &Collectors {
-        &self.record.collectors
-    }
-
-    pub(crate) fn has_new_limits(&self) -> bool {
-        !self.resized.is_empty()
-    }
-
-    pub(crate) fn end_drain(&mut self) {
-        self.emit(Event::Drained);
-    }
-
-    /// Sets a timer, or stops it if the time is `u64::MAX`.
-    fn set(&mut self, timer: Timer, time_us: u64, turn: Turn) {
-        self.agenda.set_timer(timer, (time_us < u64::MAX).then_some(Moment { time_us, turn }));
-    }
-
-    pub(crate) fn start_timers(&mut self) {
-        let is_first = self.now_us == self.record.began_us;
-        let next_us = next_multiple(self.now_us, self.setup.options.sample_every_us);
-        self.set(Timer::Sample, if is_first { self.now_us } else { next_us }, Turn::Sample);
-    }
-
-    /// Follows up the last step, and brings the timers up to date.
-    pub(crate) fn settle(&mut self) {
-        self.hand_over_room();
-        self.show_rentals();
-        self.agenda.prune(|event| self.tasks.is_valid(event));
-        self.set(Timer::Decision, self.next_decision(), Turn::Decision);
-    }
-
-    /// Lets time pass up to the first entry of the agenda, and removes that entry.
-    pub(crate) fn advance_to(&mut self, first: &Entry) {
-        self.agenda.remove_first(first);
-        self.advance(first.time_us);
-    }
-
-    /// Counts a step of the engine, and returns the cause if the replay makes no progress.
-    pub(crate) fn check_progress(&mut self, step: Item) -> Option<String> {
-        if !self.watchdog.count_step() {
-            return None;
-        }
-        let finite = self.tasks.numbers().filter(|&task| self.setup.is_finite(task));
-        let oldest_us =
-            finite.map(|task| self.now_us - self.tasks[task].attempt_us(self.now_us)).min();
-        self.watchdog.diagnose(step.describe(), oldest_us, |task| self.tasks.name(task))
-    }
-
-    pub(crate) fn violation(&self) -> Option<&str> {
-        self.invariants.as_ref()?.violation()
-    }
-
-    pub(crate) fn disruptions_are_off(&self) -> bool {
-        self.record.futile_round_count >= crate::watchdog::FUTILE_ROUNDS_MAX
-    }
-
-    fn count_disruption_round(&mut self) {
-        self.record.futile_round_count += u32::from(self.now_us > self.setup.history.end_us);
-    }
-
     pub(crate) fn machines(&self) -> &Machines<'a> {
         &self.machines
     }
@@ -220,224 +156,167 @@ impl<'a> Kernel<'a, '_> {
         &self.session
     }
 
-    pub(crate) fn snapshot(&self) -> &scheduler::Snapshot<'a> {
+    pub(crate) fn snapshot(&self) -> &Snapshot<'a> {
         self.session.snapshot()
     }
 
-    pub(crate) fn began_us(&self) -> u64 {
-        self.record.began_us
+    pub(crate) fn collectors(&self) -> &Collectors {
+        &self.record.collectors
     }
 
+    /// Iterates over the tasks that run or are about to start on a machine.
     pub(crate) fn tasks_on(&self, machine: MachineId) -> impl Iterator<Item = TaskNumber> {
         self.snapshot().tasks_on(machine.index()).iter().map(|&id| self.tasks.number(id))
+    }
+
+    /// Returns the GPU devices of a task, one bit each.
+    pub(crate) fn gpu_devices(&self, id: TaskId) -> u16 {
+        self.snapshot().placement(id).map_or(0, |placement| placement.gpu_devices)
+    }
+
+    /// Returns the work counter of a task, if the replay has speeds.
+    pub(crate) fn work_of(&self, number: TaskNumber) -> Option<&WorkCounter> {
+        self.work.get(number as usize)
+    }
+
+    /// Whether a task submits other tasks, or ends them by its own end.
+    pub(crate) fn is_parent(&self, number: TaskNumber) -> bool {
+        self.setup.life(number).parent_in.is_some() || self.families.has_children(number)
+    }
+
+    /// Whether limits have changed, so that the kernel has to be saved and resumed with a new session.
+    pub(crate) fn has_new_limits(&self) -> bool {
+        !self.resized.is_empty()
+    }
+
+    /// Whether a drain has switched voluntary disruptions off, because they kept the last tasks from ending.
+    pub(crate) fn disruptions_are_off(&self) -> bool {
+        self.record.futile_round_count >= FUTILE_ROUNDS_MAX
     }
 
     fn reservations_follow_usage(&self) -> bool {
         self.setup.options.reclaim.is_some() && self.session.reclaims()
     }
+}
 
-    pub(crate) fn work_of(&self, number: TaskNumber) -> Option<&work::WorkCounter> {
-        self.work.get(number as usize)
+/// What the engine calls, apart from scheduling and commands.
+impl Kernel<'_, '_> {
+    /// Lets time pass up to the first entry of the agenda, and removes that entry.
+    pub(crate) fn advance_to(&mut self, first: &Entry) {
+        self.agenda.remove_first(first);
+        self.advance(first.time_us);
     }
 
-    pub(crate) fn gpu_devices(&self, id: cell::TaskId) -> u16 {
-        self.devices_of(id).unwrap_or(0)
+    /// Lets time pass in which nothing happens.
+    pub(crate) fn advance(&mut self, to_us: u64) {
+        if to_us > self.now_us {
+            self.count_time_until(to_us);
+            self.watchdog.clock_moved();
+            self.moved_now.clear();
+        }
+        self.now_us = to_us;
+        self.session.advance(self.now_ms());
+        if let Some(timeline) = &self.timeline {
+            timeline.set_time(to_us);
+        }
     }
 
-    pub(crate) fn is_parent(&self, number: TaskNumber) -> bool {
-        self.setup.life(number).parent_in.is_some() || self.children.contains_key(&number)
+    pub(crate) fn on_trace_event(&mut self, event: What) {
+        match event {
+            What::Kill(task) => self.kill(self.tasks.number_of_version(task)),
+            What::Leave(machine) => self.leave(machine, EndCause::MachineFailed),
+            What::Join(machine) => self.join(machine),
+            What::Resize(old, new) => self.change_capacity(old, new),
+            What::Update(old, new) => self.update(self.tasks.number_of_version(old), new),
+            What::Submit(task) => self.arrive(task),
+        }
     }
 
-    fn notify(&mut self, notice: Notice) {
-        self.notices.push_back(notice);
+    pub(crate) fn on_expected_event(&mut self, event: ExpectedEvent) {
+        if !self.tasks.is_valid(&event) {
+            return;
+        }
+        match event.kind {
+            EventKind::End => self.end_segment(event.task),
+            EventKind::Kill => self.kill(self.tasks.number_of_version(event.task)),
+            EventKind::Return => self.come_back(event.task),
+            EventKind::Vacated => self.look_for_room(event.task),
+            EventKind::Start => self.start(event.task),
+            EventKind::Submits => {
+                self.submit_children(event.task, self.tasks[event.task].ran_in_all_us(self.now_us));
+                self.expect_next_child(event.task);
+            }
+        }
     }
 
-    pub(crate) fn next_notice(&mut self) -> Option<Notice> {
-        self.notices.pop_front()
+    /// Completes a step of the engine, so that the first entry of the agenda is what happens next.
+    pub(crate) fn settle(&mut self) {
+        self.hand_over_room();
+        self.show_rentals();
+        self.set_decision_timer();
+        self.agenda.prune(|event| self.tasks.is_valid(event));
     }
 
     pub(crate) fn set_controller_timer(&mut self, position: usize, due: Option<Moment>) {
         self.agenda.set_timer(Timer::Controller(position), due);
     }
 
-    /// Lets time pass.
-    pub(crate) fn advance(&mut self, to_us: u64) {
-        if to_us > self.now_us {
-            self.emit(Event::InstantEnds { next_us: to_us });
-            self.watchdog.clock_moved();
-            self.moved_now.clear();
-        }
-        let warm_us = self.warm_us();
-        let us = to_us.saturating_sub(self.now_us.max(warm_us));
-        self.now_us = to_us;
-        if us > 0 {
-            let packing = if self.keeps_ledger { self.packing() } else { [0; 5] };
-            let (capacity, charged, clock) =
-                (self.machines.capacity(), self.unlimited_demand.to_array(), self.clock());
-            let state = State { tasks: self.tasks.totals(), capacity, charged, packing };
-            self.record.collectors.hear(&Event::Elapsed(us, &state), clock);
-            self.meter_since(to_us - us);
-        }
-        if let Some(mut timeline) = self.timeline() {
-            timeline.now = crate::records::seconds(to_us);
-        }
-        self.session.advance(to_us / 1000);
+    pub(crate) fn next_notice(&mut self) -> Option<Notice> {
+        self.notices.pop_front()
     }
 
-    fn packing(&mut self) -> [u64; 5] {
-        self.meter.iter_mut().for_each(|it| it.changed(self.gauge.changes()));
-        let of_machines = self.gauge.read(self.session.snapshot());
-        self.pool.as_ref().map_or(of_machines, Pool::packing)
+    /// Counts a step of the engine, and returns the cause if the replay makes no progress.
+    pub(crate) fn check_progress(&mut self, step: Item) -> Option<String> {
+        if !self.watchdog.count_step() {
+            return None;
+        }
+        let finite = self.tasks.numbers().filter(|&task| self.setup.is_finite(task));
+        let oldest_start_us =
+            finite.map(|task| self.now_us - self.tasks[task].attempt_us(self.now_us)).min();
+        self.watchdog.diagnose(step.describe(), oldest_start_us, |task| self.tasks.name(task))
     }
+}
 
-    /// Returns for how many tasks one counts: in a pool for its processors, and else for itself.
-    fn weight(&self, task: TaskNumber) -> u64 {
-        self.tasks[task].load.count
-    }
-
-    fn clock(&self) -> Clock {
-        Clock { now_us: self.now_us, warm_us: self.warm_us() }
-    }
-
-    /// Tells the collectors of an event.
-    fn emit(&mut self, event: Event<'_>) {
-        let clock = self.clock();
-        self.record.collectors.hear(&event, clock);
-        if let Some(invariants) = &mut self.invariants {
-            invariants.hear(&event, self.now_us);
-        }
-    }
-
-    fn emit_task(&mut self, number: TaskNumber, what: TaskEvent) {
-        let Task { band, load, .. } = self.tasks[number];
-        self.emit(Event::Task { number, band, load, what });
-        if self.meter.is_some() && what.wasted_us() > 0 {
-            let charge = self
-                .setup
-                .options
-                .accounting
-                .charge(self.setup.history.cell.task(self.tasks.id(number)));
-            self.emit(Event::Wasted { us: what.wasted_us(), charge });
-        }
-        if let TaskEvent::Stopped { machine, .. } = what {
-            self.notify(Notice::Stopped { task: number, machine });
-        } else if let TaskEvent::Submitted = what {
-            self.notify(Notice::Waits(number));
-        } else if let TaskEvent::KilledWaiting = what {
-            self.notify(Notice::Withdrawn);
-        }
-    }
-
-    /// Returns the time at which the warm-up ends.
-    fn warm_us(&self) -> u64 {
-        self.record.began_us + self.setup.options.warm_up_us
-    }
-
-    fn now_ms(&self) -> u64 {
-        self.now_us / 1000
-    }
-
-    pub(crate) fn on_trace_event(&mut self, what: What) {
-        match what {
-            What::Kill(task) => self.kill(self.tasks.number_of_version(task)),
-            What::Leave(machine) => self.leave(machine, EndCause::MachineFailed),
-            What::Join(machine) => self.join(machine),
-            What::Resize(from, to) => self.change_capacity(from, to),
-            What::Update(from, to) => self.update(self.tasks.number_of_version(from), to),
-            What::Submit(task) => self.arrive(task),
-        }
-    }
-
-    pub(crate) fn on_expected_event(&mut self, due: ExpectedEvent) {
-        let number = due.task;
-        if due.kind == EventKind::Kill {
-            self.kill(self.tasks.number_of_version(number));
-            return;
-        }
-        if self.tasks[number].generation != due.generation {
-            return;
-        }
-        match due.kind {
-            EventKind::End => self.end_act(number),
-            EventKind::Return => self.come_back(number),
-            EventKind::Vacated => self.look_for_room(number),
-            EventKind::Start => self.start_now(number),
-            EventKind::Submits => {
-                let ran_us = self.tasks[number].ran_in_all_us(self.now_us);
-                self.submit_children(number, ran_us);
-                self.foresee_submissions(number);
-            }
-            EventKind::Kill => {}
-        }
-    }
-
-    /// Counts an event of a task, and tells the observer.
-    fn trace_event(&mut self, task: TaskNumber, kind: TaskEventKind, machine: Option<MachineId>) {
-        self.record.events.add_many(kind, self.weight(task));
-        if kind == TaskEventKind::Submit {
-            self.record.begun_count += self.weight(task);
-        }
-        self.record.ended_count += self.weight(task)
-            * u64::from(matches!(
-                kind,
-                TaskEventKind::Evict
-                    | TaskEventKind::Fail
-                    | TaskEventKind::Finish
-                    | TaskEventKind::Kill
-                    | TaskEventKind::Lost
-            ));
-        let time_us = if self.has_begun { self.now_us } else { 0 };
-        if self.tasks.is_held(task) && !self.setup.options.is_unlimited {
-            return;
-        }
-        if self.session.listens() {
-            self.tell(task, kind, machine);
-        }
-        let version = self.tasks[task].version;
-        let event = Happened {
+/// What the transitions share.
+impl Kernel<'_, '_> {
+    /// Adds an event for the current generation of a task to the agenda.
+    fn expect(&mut self, task: TaskNumber, kind: EventKind, time_us: u64) {
+        self.agenda.expect(ExpectedEvent {
             time_us,
-            task: version,
-            id: self.tasks.id_of_version(version),
             kind,
-            machine,
-        };
-        self.watch.happened(event, self.setup.history);
-        if self.watch.wants_records() {
-            self.record_event(task, event);
+            task,
+            generation: self.tasks[task].generation,
+        });
+    }
+
+    fn notify(&mut self, notice: Notice) {
+        self.notices.push_back(notice);
+    }
+
+    /// Counts a round of voluntary disruptions towards [`Kernel::disruptions_are_off`].
+    fn count_disruption_round(&mut self) {
+        if self.now_us > self.setup.history.end_us {
+            self.record.futile_round_count += 1;
         }
     }
 
-    pub(crate) fn sample(&mut self) -> ControlFlow<()> {
-        self.set(
-            Timer::Sample,
-            next_multiple(self.now_us, self.setup.options.sample_every_us),
-            Turn::Sample,
-        );
-        let mut point = report::point(
-            self.now_us,
-            self.setup.history,
-            (self.session.snapshot(), self.pool.as_ref()),
-            self.machines.up_by_row(),
-            self.tasks.totals(),
-            self.record.events,
-        );
-        let packing = self.packing().map(|share| share as f64);
-        point.packing =
-            (self.keeps_ledger && self.setup.knows_machines).then(|| Packing::of(packing));
-        if self.watch.wants_cell() {
-            let waiting = self.tasks.iter().filter_map(|task| {
-                let tasks::Phase::Waiting { since } = task.phase() else { return None };
-                Some((self.tasks.id_of_version(task.version), since))
-            });
-            self.watch.cell_sampled(&SampledCell {
-                point: &point,
-                snapshot: self.session.snapshot(),
-                waiting: waiting.collect(),
-                stranded: self.gauge.stranded(),
-            });
+    /// Shows hooks the current state of a task that waits or runs.
+    fn show(&self, number: TaskNumber) {
+        if let Some(timeline) = &self.timeline {
+            timeline.show_task(&self.setup, &self.tasks, number, self.work_of(number));
         }
-        let flow = self.watch.sampled(&point);
-        self.record.points.push(point);
-        flow
+    }
+
+    /// Hides a task from hooks that neither waits nor runs any more.
+    fn hide(&self, number: TaskNumber) {
+        if let Some(timeline) = &self.timeline {
+            timeline.hide_task(self.tasks.id(number));
+        }
+    }
+
+    fn show_rentals(&mut self) {
+        if let Some(timeline) = &mut self.timeline {
+            timeline.show_machines(&self.machines, self.now_us);
+        }
     }
 }

@@ -7,7 +7,7 @@ use scheduler::{PassOptions, Slot, Snapshot};
 use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
-use super::agenda::Agenda;
+use super::agenda::{Agenda, next_multiple};
 use super::saved::{Numbering, SavedKernel, SavedScheduler, SavedTask, SavedWork, Stranded};
 use super::tasks::{Phase, Task};
 use super::work::WorkCounter;
@@ -20,8 +20,9 @@ use crate::watch::Watch;
 impl<'a, 'w> Kernel<'a, 'w> {
     pub(crate) fn save(mut self) -> SavedKernel {
         self.session.flush_events();
-        self.record.finished =
-            self.timeline().map_or(Vec::new(), |mut past| std::mem::take(&mut past.finished));
+        if let Some(timeline) = &self.timeline {
+            self.record.finished = timeline.take_finished_jobs();
+        }
 
         let is_untouched = |number: TaskNumber| {
             let task = &self.tasks[number];
@@ -43,7 +44,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             devices: BTreeMap::new(),
             serial_dispatch,
             shared_dispatch,
-            pool: self.pool.map(Pool::save).unwrap_or_default(),
+            pool: self.books.pool.map(Pool::save).unwrap_or_default(),
             record: self.record,
         }
     }
@@ -85,6 +86,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
 
         let past_count = history.outside.partition_point(|event| event.time_us <= now_us);
         kernel.agenda = Agenda::new(&history.outside[past_count..], saved.expected);
+        kernel.agenda.set_next_sample(next_multiple(now_us, kernel.setup.options.sample_every_us));
         if let Some(time_us) = saved.next_pass_us {
             kernel.agenda.request_pass(time_us);
         }
@@ -93,7 +95,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             kernel.tasks.restore(number, task);
             kernel.describe_to_invariants(number);
         }
-        if let Some(pool) = &mut kernel.pool {
+        if let Some(pool) = &mut kernel.books.pool {
             pool.restore(saved.pool);
         }
         kernel.index_relations();
@@ -104,7 +106,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             None => kernel.restart_scheduler(&saved.devices, dispatch),
         }
 
-        kernel.unlimited_demand = Accounts::default();
+        kernel.books.unlimited_demand = Accounts::default();
         for SavedTask { number, task } in saved.tasks {
             kernel.add_demand(number);
             if task.is_running() || task.is_waiting() {
@@ -118,7 +120,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
     /// Tells the invariants of a task from before the pause. The collectors have heard of it already.
     fn describe_to_invariants(&mut self, number: TaskNumber) {
         let has_reservation = self.reservations_follow_usage();
-        let Some(invariants) = &mut self.invariants else { return };
+        let Some(invariants) = &mut self.books.invariants else { return };
         let task @ Task { version, band, load, .. } = self.tasks[number];
         let mut tell =
             |what| invariants.hear(&Event::Task { number, band, load, what }, self.now_us);
@@ -172,26 +174,26 @@ impl<'a, 'w> Kernel<'a, 'w> {
         // Kubernetes' policies first evict the tasks that started last, so the order of starts matters too.
         let mut oldest_first: Vec<TaskNumber> = self.tasks.numbers().collect();
         oldest_first.sort_by_key(|&number| match self.tasks[number].phase() {
-            Phase::Running { since, .. }
-            | Phase::Waiting { since }
-            | Phase::Starting { since, .. } => since,
+            Phase::Running { since_us, .. }
+            | Phase::Waiting { since_us }
+            | Phase::Starting { since_us, .. } => since_us,
             Phase::Absent | Phase::Held | Phase::Stranded { .. } | Phase::Between | Phase::Gone => {
                 0
             }
         });
 
         for &number in &oldest_first {
-            if let Phase::Running { since, on } = self.tasks[number].phase() {
+            if let Phase::Running { since_us, machine } = self.tasks[number].phase() {
                 self.session.put(
                     self.tasks.id(number),
-                    on.index(),
+                    machine.index(),
                     devices.get(&number).copied(),
-                    since / 1000,
+                    since_us / 1000,
                 );
-                self.adopt(number, since);
+                self.adopt(number, since_us);
                 self.restore_reservation(number);
-            } else if let Phase::Stranded { on } = self.tasks[number].phase() {
-                self.stranded.entry(on).or_default().push(number);
+            } else if let Phase::Stranded { machine } = self.tasks[number].phase() {
+                self.stranded.entry(machine).or_default().push(number);
             }
         }
 
@@ -199,9 +201,9 @@ impl<'a, 'w> Kernel<'a, 'w> {
         let being_decided: BTreeSet<TaskNumber> = serial.current.iter().copied().collect();
         self.session.restore_dispatch(dispatch, &|_| None, &|_| None);
         for number in oldest_first.into_iter().filter(|number| !being_decided.contains(number)) {
-            let Phase::Waiting { since } = self.tasks[number].phase() else { continue };
+            let Phase::Waiting { since_us } = self.tasks[number].phase() else { continue };
             if !self.tasks[number].is_undecided {
-                self.enqueue(number, since);
+                self.enqueue(number, since_us);
             } else if self.setup.scenario.schedulers.is_none() {
                 self.offer(number);
             }

@@ -23,13 +23,31 @@ pub(crate) enum Phase {
     /// The task never ran in the trace, and is not offered to the policy.
     Held,
     /// The task has waited for a machine since this time.
-    Waiting { since: u64 },
+    Waiting {
+        #[serde(alias = "since")]
+        since_us: u64,
+    },
     /// The task has had a machine since `placed_us`, and has not started yet. The metrics count it as waiting.
-    Starting { since: u64, placed_us: u64, on: MachineId, awaits: Awaited },
+    Starting {
+        #[serde(alias = "since")]
+        since_us: u64,
+        placed_us: u64,
+        #[serde(alias = "on")]
+        machine: MachineId,
+        awaits: Awaited,
+    },
     /// The current attempt of the task started at this time.
-    Running { since: u64, on: MachineId },
+    Running {
+        #[serde(alias = "since")]
+        since_us: u64,
+        #[serde(alias = "on")]
+        machine: MachineId,
+    },
     /// The task is pinned to a machine that is down.
-    Stranded { on: MachineId },
+    Stranded {
+        #[serde(alias = "on")]
+        machine: MachineId,
+    },
     /// The task neither runs nor waits, and may come back.
     Between,
     /// The task has ended for good.
@@ -153,10 +171,10 @@ impl Task {
 
     /// Returns the machine on which the task runs or is about to start.
     pub(crate) const fn machine(&self) -> Option<MachineId> {
-        let (Phase::Running { on, .. } | Phase::Starting { on, .. }) = self.phase else {
+        let (Phase::Running { machine, .. } | Phase::Starting { machine, .. }) = self.phase else {
             return None;
         };
-        Some(on)
+        Some(machine)
     }
 
     pub(crate) const fn limit(&self) -> CpuAndMemory {
@@ -165,8 +183,8 @@ impl Task {
 
     /// Returns the length of the current attempt so far; 0 if the task does not run.
     pub(crate) const fn attempt_us(&self, now_us: u64) -> u64 {
-        let Phase::Running { since, .. } = self.phase else { return 0 };
-        now_us - since
+        let Phase::Running { since_us, .. } = self.phase else { return 0 };
+        now_us - since_us
     }
 
     /// Returns the running time of all attempts so far.
@@ -206,8 +224,8 @@ impl<'a> Tasks<'a> {
                     .map_or_else(|| objective.worth(id), |worth| worth * count),
             };
             let home = match task.state {
-                TaskState::Running { on: Some(Host::Machine(on)) } if job.tied_to_machines => {
-                    Some(on)
+                TaskState::Running { on: Some(Host::Machine(machine)) } if job.tied_to_machines => {
+                    Some(machine)
                 }
                 TaskState::Running { .. } | TaskState::Pending => None,
             };
@@ -278,10 +296,12 @@ impl<'a> Tasks<'a> {
     /// Whether a task is still in the wait with which a replay from an empty cell began.
     pub(super) fn waits_initially(&self, number: TaskNumber) -> bool {
         let task = &self[number];
-        let (Phase::Waiting { since } | Phase::Starting { since, .. }) = task.phase else {
+        let (Phase::Waiting { since_us } | Phase::Starting { since_us, .. }) = task.phase else {
             return false;
         };
-        Some(since) == self.empty_start_us && task.log.is_initial && task.log.started_us.is_none()
+        Some(since_us) == self.empty_start_us
+            && task.log.is_initial
+            && task.log.started_us.is_none()
     }
 
     /// Whether a task is never offered to the policy.

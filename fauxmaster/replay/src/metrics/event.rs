@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use cell::{Band, Cell, MachineId, Resources};
 use scheduler::internal::{JobClass, JobKey, JobUse, Work};
+use serde::{Deserialize, Serialize};
 use traces::history::{ActEnd, TaskNumber};
 
-use crate::kernel::job_log::JobLog;
+use crate::kernel::books::job_log::JobLog;
 use crate::records::{EndCause, FinalState};
 use crate::tally::{Bands, CpuAndMemory, Load, Tally};
 
@@ -66,7 +67,43 @@ pub(crate) struct Rates {
     pub price: i128,
     pub microwatts: i128,
     /// The milli-cores, bytes and milli-GPUs that are charged to tasks, less all that machines without a price have.
-    pub paid_for: [i128; 3],
+    pub paid_for: Billable,
+}
+
+impl Rates {
+    /// Adds `factor` times other rates.
+    pub(crate) fn add(&mut self, other: &Self, factor: i128) {
+        self.price += factor * other.price;
+        self.microwatts += factor * other.microwatts;
+        self.paid_for.add(&other.paid_for, factor);
+    }
+}
+
+/// Amounts of the resources that a price buys, or their integrals over time.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Billable {
+    pub milli_cpu: i128,
+    pub bytes: i128,
+    pub milli_gpu: i128,
+}
+
+impl Billable {
+    /// Adds `factor` times other amounts.
+    pub(crate) fn add(&mut self, other: &Self, factor: i128) {
+        self.milli_cpu += factor * other.milli_cpu;
+        self.bytes += factor * other.bytes;
+        self.milli_gpu += factor * other.milli_gpu;
+    }
+}
+
+impl From<Resources> for Billable {
+    fn from(charge: Resources) -> Self {
+        Self {
+            milli_cpu: charge.cpu.0.into(),
+            bytes: charge.ram.0.into(),
+            milli_gpu: charge.gpu.total().0.into(),
+        }
+    }
 }
 
 /// The cell between two events.

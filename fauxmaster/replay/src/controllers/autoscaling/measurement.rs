@@ -35,11 +35,11 @@ pub(super) fn usage_by_job(kernel: &Kernel<'_, '_>) -> BTreeMap<JobKey, JobUse> 
             })
             .or_default();
         job.tasks.push(number);
-        if let Phase::Running { on, .. } = task.phase() {
+        if let Phase::Running { machine, .. } = task.phase() {
             job.running.push(TaskUse {
                 number,
                 index: key.index,
-                on,
+                on: machine,
                 limit: task.limit().into(),
                 demand: demand.into(),
             });

@@ -316,11 +316,11 @@ impl Provisioning {
     /// Describes a task for the autoscaler, if the task waits without a machine.
     fn describe_waiting(&self, number: TaskNumber, kernel: &Kernel<'_, '_>) -> Option<WaitingTask> {
         let task = &kernel.tasks()[number];
-        let Phase::Waiting { since } = task.phase() else { return None };
+        let Phase::Waiting { since_us } = task.phase() else { return None };
         let id = kernel.tasks().id(number);
         let is_queued = !task.is_undecided || kernel.setup().scenario.schedulers.is_some();
-        let is_tried = is_queued && Some(since) <= self.state.passed_us;
-        Some(WaitingTask { task: id, since_us: since, gang: kernel.setup().gang(id), is_tried })
+        let is_tried = is_queued && Some(since_us) <= self.state.passed_us;
+        Some(WaitingTask { task: id, since_us, gang: kernel.setup().gang(id), is_tried })
     }
 
     fn commands_for(&mut self, proposal: Proposal, kernel: &Kernel<'_, '_>) -> Vec<Command> {

@@ -20,8 +20,10 @@ impl<'a> Kernel<'a, '_> {
         if is_open != was_open {
             self.session.set_open(machine.index(), is_open, self.now_ms());
         }
-        self.gauge.changed(machine.index());
-        self.show_rentals_at_us = self.now_us;
+        self.books.machine_changed(machine);
+        if let Some(timeline) = &mut self.timeline {
+            timeline.outdate_machines();
+        }
     }
 
     pub(in crate::kernel) fn leave(&mut self, machine: MachineId, cause: EndCause) {
@@ -63,7 +65,7 @@ impl<'a> Kernel<'a, '_> {
         for number in self.tasks_on(old).collect::<Vec<_>>() {
             self.requeue_if_starting(number);
         }
-        self.index.rename_machine(old, new);
+        self.books.rename_machine(old, new);
         for number in self.tasks_on(old).collect::<Vec<_>>() {
             self.carry_over(number, new);
         }
@@ -87,9 +89,9 @@ impl<'a> Kernel<'a, '_> {
 
     /// Lets an attempt go on in another row of the same machine.
     fn carry_over(&mut self, number: TaskNumber, machine: MachineId) {
-        let Phase::Running { since, .. } = self.tasks[number].phase() else { return };
+        let Phase::Running { since_us, .. } = self.tasks[number].phase() else { return };
         self.remove_demand(number);
-        self.tasks.set_phase(number, Phase::Running { since, on: machine });
+        self.tasks.set_phase(number, Phase::Running { since_us, machine });
         self.tasks[number].reserved = self.tasks[number].limit();
         self.put_again(number, self.tasks.id(number));
         self.emit_task(number, TaskEvent::Assigned { machine, is_given: true });
@@ -134,7 +136,7 @@ impl<'a> Kernel<'a, '_> {
     }
 
     pub(in crate::kernel) fn finish_boot(&mut self, machine: MachineId) {
-        self.watch.rental(self.now_us, machine, true, self.setup.history);
+        self.books.watch.rental(self.now_us, machine, true, self.setup.history);
         self.join(machine);
     }
 
@@ -171,7 +173,7 @@ impl<'a> Kernel<'a, '_> {
         let is_interrupted = cause == ReturnCause::Interrupted;
         self.emit(Event::Returned { task_count, is_interrupted });
         if self.machines.is_up(machine) {
-            self.watch.rental(self.now_us, machine, false, self.setup.history);
+            self.books.watch.rental(self.now_us, machine, false, self.setup.history);
         }
         self.leave(machine, if is_interrupted { EndCause::Interrupted } else { EndCause::Drained });
         self.change_machine(machine, |machines| machines.end_rental(machine));

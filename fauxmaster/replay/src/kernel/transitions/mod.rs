@@ -3,8 +3,12 @@
 //! A transition checks nothing. It follows from an event, from a decision of the scheduler, or from a command that
 //! [`Kernel::apply`](super::Kernel::apply) has checked, and nothing outside the kernel can call it.
 
+mod attempts;
 mod elastic;
+mod lifecycle;
 mod machines;
 mod moves;
+mod scheduling;
 mod sizes;
 mod speed;
+mod starts;

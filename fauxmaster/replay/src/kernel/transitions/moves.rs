@@ -49,7 +49,7 @@ impl Kernel<'_, '_> {
         let id = self.tasks.id(task);
         let machine = MachineId::from_index(at.row);
         *self.moved_now.entry(id.job).or_default() += 1;
-        if self.unassign(task).is_some() {
+        if self.unassign(task) {
             self.session.rearrange(&[(id, at)], self.now_ms());
             return self.assign(task, machine);
         }

@@ -45,13 +45,13 @@ impl Kernel<'_, '_> {
                 }
                 self.trace_event(number, TaskEventKind::UpdatePending, None);
             }
-            Phase::Running { on, .. } => {
+            Phase::Running { machine, .. } => {
                 self.put_again(number, old_id);
                 self.show(number);
                 self.tasks[number].reserved = self.tasks[number].limit();
                 self.add_demand(number);
-                self.gauge.changed(on.index());
-                self.notify(Notice::SizeChanged(on));
+                self.books.machine_changed(machine);
+                self.notify(Notice::SizeChanged(machine));
                 self.retry_waiting();
                 self.trace_event(number, TaskEventKind::UpdateRunning, None);
             }
@@ -60,11 +60,11 @@ impl Kernel<'_, '_> {
 
     /// Replaces what the scheduler knows as `old_id` by a running task as it is now. The task keeps its GPU devices.
     pub(in crate::kernel) fn put_again(&mut self, number: TaskNumber, old_id: TaskId) {
-        let Phase::Running { since, on } = self.tasks[number].phase() else { return };
+        let Phase::Running { since_us, machine } = self.tasks[number].phase() else { return };
         let devices = Some(self.gpu_devices(old_id)).filter(|&devices| devices != 0);
         self.session.remove(old_id);
-        self.session.put(self.tasks.id(number), on.index(), devices, self.now_ms());
-        self.adopt(number, since);
+        self.session.put(self.tasks.id(number), machine.index(), devices, self.now_ms());
+        self.adopt(number, since_us);
     }
 
     pub(in crate::kernel) fn reserve(&mut self, number: TaskNumber, reservation: CpuAndMemory) {
@@ -78,7 +78,7 @@ impl Kernel<'_, '_> {
                 MilliCpu(reservation.milli_cpu),
                 Bytes(reservation.bytes),
             );
-            self.gauge.changed(machine.index());
+            self.books.machine_changed(machine);
             self.emit_task(number, TaskEvent::Reserved(reservation));
         }
     }
@@ -93,14 +93,14 @@ impl Kernel<'_, '_> {
     /// Adds the charge of a running task to the demand that a replay with unlimited room measures.
     pub(in crate::kernel) fn add_demand(&mut self, number: TaskNumber) {
         if let Some(charge) = self.demand_of(number) {
-            self.unlimited_demand = self.unlimited_demand + charge;
+            self.books.unlimited_demand = self.books.unlimited_demand + charge;
         }
     }
 
     /// Takes back [`Kernel::add_demand`], before the task stops or its charge changes.
     pub(in crate::kernel) fn remove_demand(&mut self, number: TaskNumber) {
         if let Some(charge) = self.demand_of(number) {
-            self.unlimited_demand = self.unlimited_demand - charge;
+            self.books.unlimited_demand = self.books.unlimited_demand - charge;
         }
     }
 

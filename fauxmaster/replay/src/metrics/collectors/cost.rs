@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, HOUR_US, Metric, Scope, Source, Unit, cell};
+use crate::metrics::event::Billable;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Cost {
     price_us: i128,
-    paid_for_us: [i128; 3],
+    paid_for_us: Billable,
 }
 
 impl Collector for Cost {
@@ -40,12 +41,9 @@ impl Collector for Cost {
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
         if let Event::Metered(us, rates, _) = *event {
             self.price_us += rates.price * i128::from(us);
-            (0..3).for_each(|at| self.paid_for_us[at] += rates.paid_for[at] * i128::from(us));
+            self.paid_for_us.add(&rates.paid_for, us.into());
         } else if let Event::Wasted { us, charge } = *event {
-            let amounts = [charge.cpu.0, charge.ram.0, charge.gpu.total().0];
-            for (paid_for_us, amount) in self.paid_for_us.iter_mut().zip(amounts) {
-                *paid_for_us -= i128::from(amount) * i128::from(us);
-            }
+            self.paid_for_us.add(&charge.into(), -i128::from(us));
         }
     }
 }
@@ -53,19 +51,7 @@ impl Collector for Cost {
 /// Solves the dual of that linear program. For any weights of the three resources, a unit of money buys at most some weighted
 /// share of the demand; that share is convex in the weights, and its inverse is a bound.
 fn lower_bound(of: &Source<'_>) -> f64 {
-    let demand = of.all.cost.paid_for_us.map(|it| it.max(0) as f64 / HOUR_US);
-    let shares = of.cell.machines.iter().filter_map(|machine| {
-        let (size, price) = (&machine.capacity, machine.terms().price.filter(|&it| it > 0.0)?);
-        let has = [size.cpu.0, size.ram.0, u64::from(size.gpu_count) * 1000];
-        Some(
-            (0..3)
-                .filter(|&at| demand[at] > 0.0)
-                .map(|at| has[at] as f64 / price / demand[at])
-                .collect(),
-        )
-    });
-    let mut shares: Vec<Vec<f64>> = shares.collect();
-    shares.dedup();
+    let shares = best_shares(of);
     let most = |weights: [f64; 3]| {
         shares
             .iter()
@@ -75,6 +61,30 @@ fn lower_bound(of: &Source<'_>) -> f64 {
     let share = least(1.0, |a| least(1.0 - a, |b| most([a, b, 1.0 - a - b])));
     // The search is not exact, so its last digits are noise.
     if share > 0.0 { (1e9 / share).round() / 1e9 } else { 0.0 }
+}
+
+/// Returns for each machine type the shares of the demand that a unit of money buys, of each resource that is in demand.
+///
+/// A type is left out if another one buys at least as much of everything, which leaves few types of even a long price list.
+fn best_shares(of: &Source<'_>) -> Vec<Vec<f64>> {
+    let Billable { milli_cpu, bytes, milli_gpu } = of.all.cost.paid_for_us;
+    let demand = [milli_cpu, bytes, milli_gpu].map(|amount_us| amount_us.max(0) as f64 / HOUR_US);
+    let covers = |better: &[f64], worse: &[f64]| better.iter().zip(worse).all(|(a, b)| a >= b);
+
+    let mut best: Vec<Vec<f64>> = Vec::new();
+    for machine in of.cell.machines.iter() {
+        let Some(price) = machine.terms().price.filter(|&price| price > 0.0) else { continue };
+        let size = &machine.capacity;
+        let supply = [size.cpu.0, size.ram.0, u64::from(size.gpu_count) * 1000];
+        let in_demand = supply.into_iter().zip(demand).filter(|&(_, demand)| demand > 0.0);
+        let shares: Vec<f64> =
+            in_demand.map(|(supply, demand)| supply as f64 / price / demand).collect();
+        if !best.iter().any(|other| covers(other, &shares)) {
+            best.retain(|other| !covers(&shares, other));
+            best.push(shares);
+        }
+    }
+    best
 }
 
 /// Returns the minimum of a convex function from 0 to `high`, by ternary search.

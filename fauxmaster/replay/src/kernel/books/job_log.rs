@@ -6,6 +6,7 @@ use cell::{Band, UserId};
 use serde::{Deserialize, Serialize};
 use traces::history::History;
 
+use super::unplaceable::Unplaceable;
 use crate::metrics::collectors::jobs::Outcome;
 use crate::metrics::event::Clock;
 use crate::records::{FinalState, JobRecord, interval_set, seconds};
@@ -17,8 +18,7 @@ use crate::what_if::original_job;
 pub(crate) struct Jobs {
     /// By the trace's ids. Boxed, because the map moves its values.
     pub open: BTreeMap<u64, Box<JobLog>>,
-    /// Number of tasks that no machine could hold, and the first few by name.
-    pub unplaceable: (u64, Vec<String>),
+    pub unplaceable: Unplaceable,
 }
 
 /// A job of which some tasks have arrived.
@@ -69,7 +69,7 @@ impl JobLog {
             submitted: (self.submitted_us, key),
             width: Some(
                 [self.requested.milli_cpu, self.requested.milli_gpu]
-                    .map(|it| u16::try_from(it.div_ceil(1000)).unwrap_or(u16::MAX)),
+                    .map(|milli| u16::try_from(milli.div_ceil(1000)).unwrap_or(u16::MAX)),
             ),
         }
     }

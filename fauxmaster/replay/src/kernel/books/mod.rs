@@ -1,0 +1,251 @@
+//! The books of a replay: all that is measured and told to observers. Nothing here decides what happens to a task.
+//!
+//! - This file sends events to the collectors, the invariants and the observer, and takes samples.
+//! - `ledger`, `job_index`, `job_log`, `unplaceable`: the past of each task and job. `rows`: their rows in tables.
+//! - `meter`: the price and the power of the machines.
+//! - `report`, `warnings`: the end of a replay.
+
+mod job_index;
+pub(crate) mod job_log;
+mod ledger;
+mod meter;
+mod report;
+mod rows;
+pub(crate) mod unplaceable;
+mod warnings;
+
+use std::ops::ControlFlow;
+
+use cell::MachineId;
+use traces::events::{Happened, TaskEventKind, TaskKey};
+use traces::history::TaskNumber;
+
+use self::job_index::JobIndex;
+use self::meter::Meter;
+use self::unplaceable::Placeability;
+use super::agenda::next_multiple;
+use super::tasks::{Phase, Task};
+use super::{Kernel, Setup, timeline};
+use crate::accounts::Accounts;
+use crate::invariants::{Input, Invariants};
+use crate::metrics::event::{Clock, Event, State, TaskEvent};
+use crate::metrics::packing::{Gauge, Packing};
+use crate::pool::Pool;
+use crate::records::seconds;
+use crate::watch::{SampledCell, Watch};
+
+/// The part of the books that is made again for each stretch. The rest is in the kernel's [`Record`](super::Record).
+pub(super) struct Books<'a, 'w> {
+    pub watch: &'w mut dyn Watch,
+    pub invariants: Option<Box<Invariants<'a>>>,
+    /// The nodes of a job log whose processors are one pool for the scheduler.
+    pub pool: Option<Pool>,
+    /// What the running tasks are charged, if there is always room.
+    pub unlimited_demand: Accounts,
+    /// Whether jobs and machines are followed: not if there is always room, and not after a checkpoint without their past.
+    keeps_ledger: bool,
+    jobs: JobIndex,
+    placeability: Placeability,
+    gauge: Gauge,
+    /// `None` if no machine has a price or a power.
+    meter: Option<Box<Meter>>,
+}
+
+impl<'a, 'w> Books<'a, 'w> {
+    pub(super) fn new(
+        setup: &Setup<'a>,
+        watch: &'w mut dyn Watch,
+        large_task: Option<[i64; 3]>,
+    ) -> Self {
+        let history = setup.history;
+        let checks_invariants = setup.scenario.checks_invariants && !setup.options.is_unlimited;
+        let input = || Input {
+            history,
+            options: setup.options,
+            scenario: setup.scenario.clone(),
+            speed_classes: setup.speed_classes.clone(),
+            has_processor_tasks: setup.has_processor_tasks(),
+        };
+        Self {
+            watch,
+            invariants: checks_invariants.then(|| Box::new(Invariants::new(input()))),
+            pool: Pool::of(&history.nodes),
+            unlimited_demand: Accounts::default(),
+            keeps_ledger: large_task.is_some(),
+            jobs: JobIndex::default(),
+            placeability: Placeability::default(),
+            gauge: Gauge::new(history.cell.machines.len(), large_task.unwrap_or_default()),
+            meter: large_task.and_then(|_| Meter::new(&history.cell)).map(Box::new),
+        }
+    }
+
+    /// Has to be called for each machine whose tasks, charges or state change.
+    pub(super) fn machine_changed(&mut self, machine: MachineId) {
+        if self.keeps_ledger {
+            self.gauge.changed(machine.index());
+        }
+    }
+
+    /// Follows a machine to another row.
+    pub(super) fn rename_machine(&mut self, old: MachineId, new: MachineId) {
+        if self.keeps_ledger {
+            self.jobs.rename_machine(old, new);
+        }
+    }
+}
+
+impl Kernel<'_, '_> {
+    pub(super) fn clock(&self) -> Clock {
+        Clock { now_us: self.now_us, warm_us: self.record.began_us + self.setup.options.warm_up_us }
+    }
+
+    /// Returns the message about the first event that broke an invariant.
+    pub(crate) fn violation(&self) -> Option<&str> {
+        self.books.invariants.as_ref()?.violation()
+    }
+
+    pub(crate) fn end_drain(&mut self) {
+        self.emit(Event::Drained);
+    }
+
+    /// Tells the collectors and the invariants of an event.
+    pub(super) fn emit(&mut self, event: Event<'_>) {
+        let clock = self.clock();
+        self.record.collectors.hear(&event, clock);
+        if let Some(invariants) = &mut self.books.invariants {
+            invariants.hear(&event, self.now_us);
+        }
+    }
+
+    pub(super) fn emit_task(&mut self, number: TaskNumber, what: TaskEvent) {
+        let Task { band, load, .. } = self.tasks[number];
+        self.emit(Event::Task { number, band, load, what });
+        if self.books.meter.is_some() && what.wasted_us() > 0 {
+            let charge = self
+                .setup
+                .options
+                .accounting
+                .charge(self.setup.history.cell.task(self.tasks.id(number)));
+            self.emit(Event::Wasted { us: what.wasted_us(), charge });
+        }
+    }
+
+    /// Counts an event as a trace would have it, and tells the policy's hooks and the observer.
+    pub(super) fn trace_event(
+        &mut self,
+        number: TaskNumber,
+        kind: TaskEventKind,
+        machine: Option<MachineId>,
+    ) {
+        let Task { version, load, .. } = self.tasks[number];
+        self.record.events.add_many(kind, load.count);
+        match kind {
+            TaskEventKind::Submit => self.record.begun_count += load.count,
+            TaskEventKind::Evict
+            | TaskEventKind::Fail
+            | TaskEventKind::Finish
+            | TaskEventKind::Kill
+            | TaskEventKind::Lost => {
+                self.record.ended_count += load.count;
+            }
+            TaskEventKind::Schedule
+            | TaskEventKind::UpdatePending
+            | TaskEventKind::UpdateRunning => {}
+        }
+        if self.tasks.is_held(number) && !self.setup.options.is_unlimited {
+            return;
+        }
+
+        let id = self.tasks.id(number);
+        if self.session.listens()
+            && let Some(kind) = timeline::kind_for_hooks(kind)
+        {
+            let TaskKey { job, index } = self.setup.life(number).key;
+            let row = machine.map(MachineId::index);
+            self.session.tell(scheduler::own::Event::new(
+                seconds(self.now_us),
+                kind,
+                id,
+                (job, index),
+                row,
+            ));
+        }
+
+        let time_us = if self.has_begun { self.now_us } else { 0 };
+        let event = Happened { time_us, task: version, id, kind, machine };
+        self.books.watch.happened(event, self.setup.history);
+        if self.books.watch.wants_records() {
+            self.write_event_rows(number, event);
+        }
+    }
+
+    /// Tells the collectors that the cell stays as it is from now to a later time.
+    pub(super) fn count_time_until(&mut self, to_us: u64) {
+        self.emit(Event::InstantEnds { next_us: to_us });
+        let clock = Clock { now_us: to_us, ..self.clock() };
+        let mut from_us = self.now_us.max(clock.warm_us);
+        if from_us >= to_us {
+            return;
+        }
+
+        let state = State {
+            packing: if self.books.keeps_ledger { self.read_packing() } else { Default::default() },
+            tasks: self.tasks.totals(),
+            capacity: self.machines.capacity(),
+            charged: self.books.unlimited_demand.to_array(),
+        };
+        self.record.collectors.hear(&Event::Elapsed(to_us - from_us, &state), clock);
+
+        if let Some(mut meter) = self.books.meter.take() {
+            while from_us < to_us {
+                let period = meter.read(self, from_us);
+                let until_us = period.until_us.min(to_us);
+                let event =
+                    Event::Metered(until_us - from_us, &period.rates, period.carbon_milligrams);
+                self.record.collectors.hear(&event, clock);
+                from_us = until_us;
+            }
+            self.books.meter = Some(meter);
+        }
+    }
+
+    /// Returns the fields of [`Packing`] in millionths.
+    fn read_packing(&mut self) -> [u64; 5] {
+        if let Some(meter) = &mut self.books.meter {
+            meter.outdate(self.books.gauge.changes());
+        }
+        let of_machines = self.books.gauge.read(self.session.snapshot());
+        self.books.pool.as_ref().map_or(of_machines, Pool::packing)
+    }
+
+    /// Takes a sample of the cell, and sets the timer for the next one. To break ends the replay.
+    pub(crate) fn sample(&mut self) -> ControlFlow<()> {
+        self.agenda.set_next_sample(next_multiple(self.now_us, self.setup.options.sample_every_us));
+        let mut point = crate::report::point(
+            self.now_us,
+            self.setup.history,
+            (self.session.snapshot(), self.books.pool.as_ref()),
+            self.machines.up_by_row(),
+            self.tasks.totals(),
+            self.record.events,
+        );
+        let packing = Packing::of(self.read_packing().map(|share| share as f64));
+        point.packing = (self.books.keeps_ledger && self.setup.knows_machines).then_some(packing);
+
+        if self.books.watch.wants_cell() {
+            let waiting = self.tasks.numbers().filter_map(|number| {
+                let Phase::Waiting { since_us } = self.tasks[number].phase() else { return None };
+                Some((self.tasks.id(number), since_us))
+            });
+            self.books.watch.cell_sampled(&SampledCell {
+                point: &point,
+                snapshot: self.session.snapshot(),
+                waiting: waiting.collect(),
+                stranded: self.books.gauge.stranded(),
+            });
+        }
+        let flow = self.books.watch.sampled(&point);
+        self.record.points.push(point);
+        flow
+    }
+}
