@@ -295,3 +295,25 @@ fn parallel_schedulers_keep_a_job_while_its_machine_boots() {
         assert_near(&report["metrics"]["wait_s"]["max"], 1806.0, 0.004);
     }
 }
+
+#[test]
+fn a_discipline_preempts_no_task_on_a_dedicated_machine() {
+    let site = site("a,0,900,2 b,50,100,2");
+    for queue in ["srtf", "tiresias --thresholds 20s"] {
+        for (max, ends) in [(1, "910 1020"), (2, "910 160")] {
+            let options = format!(
+                "--cluster 0:cpu=2,max={max},boot=10s --autoscaler per-task --queue {queue}"
+            );
+            check(&site, &options, ends, &[("preemptions", 0.0), ("machines_rented", 2.0)]);
+        }
+    }
+}
+
+#[test]
+fn a_reservation_does_not_count_on_a_dedicated_machine() {
+    // Job c runs on the rented machine until 211 s. The gang d has to wait for job a, so job e may start at once.
+    let site = site("a,0,1000,1 b,0,50,1 c,1,200,1 d,60,100,2 e,70,500,1");
+    let options =
+        "--cluster 2:cpu=1 --cluster 0:cpu=1,max=1,boot=10s --autoscaler per-task --queue easy";
+    check(&site, options, "1000 50 211 1100 570", &[]);
+}

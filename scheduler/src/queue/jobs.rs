@@ -75,6 +75,8 @@ struct Run {
     since_ms: u64,
     row: usize,
     charged: Room,
+    /// Whether the calendar is one pool and the machine is closed, so that the task's end gives the pool no slot.
+    is_outside_pool: bool,
     priority: Priority,
     user: UserId,
     account: u32,
@@ -134,6 +136,8 @@ pub struct JobQueue {
     pub(super) reserve_count_max: usize,
     has_new_room: bool,
     pub(super) is_work_conserving: bool,
+    /// Whether the queue follows a released version of the live cell's rules, whose decisions never change.
+    pub(super) has_live_rules: bool,
     /// Victims that have not stopped yet, if stopping takes time. Their jobs are in no queue.
     stopping: Option<BTreeSet<TaskId>>,
     /// Starts (true) and ends that the discipline has not heard of.
@@ -172,6 +176,7 @@ impl JobQueue {
             reserve_count_max: usize::MAX,
             has_new_room: false,
             is_work_conserving: false,
+            has_live_rules: false,
             stopping: None,
             news: Vec::new(),
         }
@@ -203,10 +208,12 @@ impl JobQueue {
 
     /// Keeps no room for a job that cannot use it: a reservation ends once its job has no gap at all, and
     /// [`Round::hand_out`] preempts only for a job that then starts. A live cell needs that, because services take
-    /// reserved room and tasks avoid machines. This is unstable.
+    /// reserved room and tasks avoid machines. With either value, the queue follows the live cell's rules from now on.
+    /// This is unstable.
     #[doc(hidden)]
     pub fn set_work_conserving(&mut self, is_on: bool) {
         self.is_work_conserving = is_on;
+        self.has_live_rules = true;
     }
 
     /// Has to be called when a task that is not of this queue has left its machine.
@@ -243,11 +250,17 @@ impl JobQueue {
         Some(ticket)
     }
 
-    /// Follows a change of a running task's row or charge.
+    /// Follows a change of a running task's row or charge, or of whether its machine is open.
     pub fn refresh(&mut self, snapshot: &Snapshot<'_>, task: TaskId) {
         let now = snapshot.placement(task).map(|at| (at.row, snapshot.charged(task)));
         let run = self.members.get(&task).and_then(|it| it.run.as_deref().copied());
-        if let Some(run) = run.filter(|it| now.is_some_and(|now| now != (it.row, it.charged))) {
+        let has_changed = |run: &Run| {
+            now.is_some_and(|now| {
+                now != (run.row, run.charged)
+                    || run.is_outside_pool != self.is_outside_pool(snapshot, run.row)
+            })
+        };
+        if let Some(run) = run.filter(has_changed) {
             self.end_run(task);
             self.begin_run(snapshot, task, run.since_ms);
         }
@@ -489,13 +502,18 @@ impl JobQueue {
         }
     }
 
+    fn is_outside_pool(&self, snapshot: &Snapshot<'_>, row: usize) -> bool {
+        self.slot.is_some() && snapshot.is_closed(row)
+    }
+
     fn begin_run(&mut self, snapshot: &Snapshot<'_>, task: TaskId, since_ms: u64) {
         self.mark_stopping(task, false);
         let row = snapshot.placement(task).expect("the task has a place").row;
+        let is_outside_pool = self.is_outside_pool(snapshot, row);
         let cell::Job { priority, user, .. } = *snapshot.cell.job(task.job);
         let member = self.members.get_mut(&task).expect("the task is in the queue");
         let (charged, account) = (snapshot.charged(task), member.ticket.account);
-        let run = Run { since_ms, row, charged, priority, user, account };
+        let run = Run { since_ms, row, charged, is_outside_pool, priority, user, account };
         member.run = Some(Box::new(run));
         let left_ms = member.ticket.left_ms;
         self.count(&run, left_ms, 1);
@@ -515,7 +533,9 @@ impl JobQueue {
             let past = account.until(self.now_ms, self.settings.half_life_ms);
             *account = Account { held: plus(account.held, times(run.charged, sign)), past };
         }
-        if let Some(left_ms) = left_ms {
+        if let Some(left_ms) = left_ms
+            && !run.is_outside_pool
+        {
             let room = times(self.slot.map_or(run.charged, |_| [1, 0, 0, 0, 0, 0]), sign);
             let at_ms = run.since_ms.saturating_add(left_ms.max(1));
             self.calendar.task_ends(self.bin(run.row), at_ms, run.priority, room);

@@ -17,7 +17,7 @@ use crate::stage::{Costs, Step};
 impl Round<'_, '_, '_> {
     /// Hands out all room of the queue to running and waiting jobs in an order, passing over those for which too
     /// little is left. Running jobs that get none are preempted. Waiting ones that get some start, unless their room is
-    /// scattered over the machines.
+    /// scattered over the machines. A task on a closed machine needs none of that room.
     pub fn hand_out(&mut self, order: &[Queued]) {
         if self.is_blocked {
             return;
@@ -43,9 +43,7 @@ impl Round<'_, '_, '_> {
         let (mut starts, mut stops) = (Vec::new(), Vec::new());
         for id in order {
             let (entry, is_running) = (self.queue.entry(id), self.is_running(id));
-            let charges =
-                || self.queue.tasks_of(id).map(|it| snapshot.charged(it)).fold([0; 6], plus);
-            let need = if is_running { charges() } else { entry.shape.total };
+            let need = if is_running { self.contested_room(id) } else { entry.shape.total };
             let fits = || {
                 is_running || entry.shape.fit(snapshot, entry.tasks[0].job, rooms.clone()).is_some()
             };
@@ -65,7 +63,18 @@ impl Round<'_, '_, '_> {
         starts.into_iter().for_each(|id| _ = self.start(id));
     }
 
-    /// Does the same, but preempts only for a job that then starts. Where victims lose their work and others take their
+    /// Returns the room that a running job holds on open machines, where other jobs could use it.
+    fn contested_room(&self, id: Queued) -> Room {
+        let snapshot = self.snapshot();
+        // Up to version 3 of its rules, a live cell counts closed machines too.
+        let counts = |&task: &TaskId| {
+            self.queue.has_live_rules
+                || snapshot.placement(task).is_some_and(|at| !snapshot.is_closed(at.row))
+        };
+        self.queue.tasks_of(id).filter(counts).map(|task| snapshot.charged(task)).fold([0; 6], plus)
+    }
+
+    /// Does the same as [`Round::hand_out`], but preempts only for a job that then starts. Where victims lose their work and others take their
     /// room meanwhile, a job whose room is scattered would make them swap for ever.
     fn hand_out_by_machine(&mut self, order: &[Queued]) {
         let (mut running, waiting): (Vec<_>, Vec<_>) =

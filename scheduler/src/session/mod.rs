@@ -271,7 +271,13 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// If there is no such row.
     pub fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
         self.placer.set_open(row, is_open, now_ms);
-        self.jobs.iter_mut().for_each(|jobs| jobs.machines_changed());
+        if let Some(jobs) = &mut self.jobs {
+            jobs.machines_changed();
+            let snapshot = self.placer.snapshot();
+            for &task in snapshot.tasks_on(row) {
+                jobs.refresh(snapshot, task);
+            }
+        }
         self.improve.iter_mut().for_each(|it| it.set_open(row, is_open));
     }
 
