@@ -80,6 +80,19 @@ fn partitions_that_share_nodes_have_one_order_and_others_do_not_block() {
 }
 
 #[test]
+fn a_waiting_job_blocks_only_the_nodes_of_its_partition() {
+    // Jobs 3 and 4 would both fit on the first node, which job 2 waits for. The second node holds one of them.
+    for priority in [110, 100] {
+        let jobs = format!(
+            "submit,duration,cpu,partition,priority 0,100,2,big,110 1,100,4,big,110 2,500,1,all,{priority} 3,500,1,all,{priority}"
+        );
+        let site = table("cpu,partition 4,\"big,all\" 1,all", &jobs);
+        assert_eq!(starts(&site, "SchedulerType=sched/builtin", ""), [0.0, 100.0, 2.0, 200.0]);
+        assert!(starts(&site, "SchedulerType=sched/builtin", "--rules master")[2] >= 100.0);
+    }
+}
+
+#[test]
 fn shares_of_accounts_are_weights() {
     let jobs =
         "submit,duration,cpu,user,account 0,100,3,ann,x 0,100,1,ann,y 1,100,4,ann,x 2,100,4,ann,y";

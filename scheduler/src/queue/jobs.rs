@@ -131,6 +131,8 @@ pub struct JobQueue {
     pub(super) refused_gangs: Vec<Queued>,
     /// The job of each queue whose reservation holds until the queue's next turn.
     pub(super) protected: BTreeMap<LevelKey, Queued>,
+    /// The jobs that keep the machines of their partitions from lower priorities in this pass.
+    pub(super) blockers: Vec<JobId>,
     /// Number of jobs that were planned in this pass, and the most.
     pub(super) reserve_count: usize,
     pub(super) reserve_count_max: usize,
@@ -172,6 +174,7 @@ impl JobQueue {
             migrates: false,
             refused_gangs: Vec::new(),
             protected: BTreeMap::new(),
+            blockers: Vec::new(),
             reserve_count: 0,
             reserve_count_max: usize::MAX,
             has_new_room: false,
@@ -369,6 +372,7 @@ impl JobQueue {
         }
         self.reserve_count = 0;
         self.wakes_at_ms = None;
+        self.blockers.clear();
         self.refused.clear();
         self.refused_gangs.clear();
         placer.renew_budgets();

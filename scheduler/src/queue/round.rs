@@ -23,6 +23,8 @@ pub struct Round<'r, 'a, 'c> {
     pub(super) view: View,
     /// Whether nothing more may start in the partition.
     pub(super) is_blocked: bool,
+    /// The rows that the job which is being started may not use.
+    pub(super) barred_rows: Vec<usize>,
     /// Jobs of which the first that has a plan gets a reservation, as soon as another job could delay it.
     pub(super) to_protect: Vec<Queued>,
     /// Whether the first waiting jobs follow those.
@@ -64,6 +66,7 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
             key,
             view,
             is_blocked,
+            barred_rows: Vec::new(),
             to_protect,
             protects_first,
             known,

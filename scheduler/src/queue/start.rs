@@ -17,7 +17,7 @@ use crate::stage::Step;
 /// What a job may take at most.
 #[derive(Debug, Default)]
 struct Limits<'c> {
-    /// Of the rows that have reservations.
+    /// Of the rows that have reservations or are barred.
     rows: BTreeMap<usize, Room>,
     /// Of each rack, if the job cares.
     racks: Option<BTreeMap<Result<&'c str, usize>, Room>>,
@@ -63,6 +63,18 @@ impl<'c> Round<'_, '_, 'c> {
         victims.into_iter().for_each(|task| self.requeue(task));
         self.known = Known::default();
         true
+    }
+
+    /// Does the same as [`Round::start`] without the machines in some rows. The calendar must not be one pool.
+    pub(super) fn start_outside(&mut self, job: Queued, rows: Vec<usize>) -> bool {
+        self.barred_rows = rows;
+        let has_started = self.start(job);
+        self.barred_rows.clear();
+        // Migration and the optimizer would find room for a refused job on any machine.
+        let first_task = self.tasks(job)[0];
+        self.queue.refused.remove(&first_task);
+        self.queue.refused_gangs.retain(|&gang| gang != job);
+        has_started
     }
 
     /// Whether no waiting job can start, and trying would change nothing. It looks at the first job of each class.
@@ -179,6 +191,7 @@ impl<'c> Round<'_, '_, 'c> {
             rows.entry(row)
                 .and_modify(|limit| *limit = std::array::from_fn(|at| limit[at].max(sum[at])));
         }
+        rows.extend(self.barred_rows.iter().map(|&row| (row, Room::default())));
         Some(Limits { rows, racks: None })
     }
 

@@ -1,8 +1,8 @@
 //! Slurm's two schedulers. The main one starts jobs in the order of their priority after each event. One that does
-//! not fit blocks its partition, and those that share nodes with it. Backfilling runs at intervals: it goes down the same order, starts what delays no job before it,
+//! not fit blocks the nodes of its partition. Backfilling runs at intervals: it goes down the same order, starts what delays no job before it,
 //! and reserves whole nodes for the others. Its reservations last for that cycle alone.
 //!
-//! Source: Slurm's "Scheduling Configuration Guide", and slurm.conf(5).
+//! Source: Slurm's "Scheduling Configuration Guide", slurm.conf(5), and `fail_by_part` in its `job_scheduler.c`.
 //!
 //! - `priority`: the multifactor priority. `fair_tree`: its factor for past usage.
 
@@ -11,9 +11,11 @@ mod priority;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use cell::JobId;
 use cell::queue::partition_of;
 
 use self::priority::Priority;
+use super::fit::open_rows;
 use super::round::Known;
 use super::{Discipline, Named, Queued, Round};
 
@@ -37,10 +39,9 @@ struct Slurm {
 
 impl Slurm {
     /// Whether two jobs compete for machines, by their partitions.
-    fn compete(&mut self, round: &Round<'_, '_, '_>, jobs: [Queued; 2]) -> bool {
+    fn compete(&mut self, round: &Round<'_, '_, '_>, jobs: [JobId; 2]) -> bool {
         let cell = round.snapshot().cell;
-        let [Some(a), Some(b)] = jobs.map(|it| partition_of(cell.job(round.tasks(it)[0].job)))
-        else {
+        let [Some(a), Some(b)] = jobs.map(|job| partition_of(cell.job(job))) else {
             return true;
         };
         if let Some(&known) = self.overlaps.get(a.0).and_then(|it| it.get(b.0)) {
@@ -52,21 +53,52 @@ impl Slurm {
         overlap
     }
 
-    /// Runs the main scheduler, and returns the first job that does not fit.
+    /// Whether `job` cannot start on any node while `blocker` waits.
+    fn shuts_out(&mut self, round: &Round<'_, '_, '_>, blocker: JobId, job: JobId) -> bool {
+        let partition = |job| partition_of(round.snapshot().cell.job(job)).map(|(name, _)| name);
+        // In a live cell, one shared node blocks a whole partition.
+        let blocks_partitions = round.queue.has_live_rules || round.is_one_pool();
+        partition(blocker).is_none_or(|name| partition(job) == Some(name))
+            || blocks_partitions && self.compete(round, [blocker, job])
+    }
+
+    /// Starts a job if it fits outside the partitions of the `blockers`.
+    fn start(&mut self, round: &mut Round<'_, '_, '_>, job: Queued, blockers: &[JobId]) -> bool {
+        let snapshot = round.snapshot();
+        let id = round.tasks(job)[0].job;
+        let blocked: Vec<_> = blockers
+            .iter()
+            .filter(|&&blocker| self.compete(round, [blocker, id]))
+            .filter_map(|&blocker| partition_of(snapshot.cell.job(blocker)))
+            .collect();
+        if blocked.is_empty() {
+            return round.start(job);
+        }
+        let is_blocked = |&row: &usize| {
+            let machine = snapshot.cell.machine(snapshot.slot(row).machine);
+            blocked.iter().any(|(_, partition)| partition.holds(&machine.attributes))
+        };
+        let rows = open_rows(snapshot).filter(is_blocked).collect();
+        round.start_outside(job, rows)
+    }
+
+    /// Runs the main scheduler. Adds the jobs that do not fit to `blockers`, and returns the first of them.
     fn start_in_order(
         &mut self,
         round: &mut Round<'_, '_, '_>,
         priority: &Priority,
+        blockers: &mut Vec<JobId>,
     ) -> Option<Queued> {
-        let mut blocking = Vec::new();
+        let mut first = None;
         while let Some(job) = priority.first(round, |job| {
-            !blocking.iter().any(|&it| it == job || self.compete(round, [it, job]))
+            !blockers.iter().any(|&blocker| self.shuts_out(round, blocker, round.tasks(job)[0].job))
         }) {
-            if !round.start(job) && round.is_possible(job) {
-                blocking.push(job);
+            if !self.start(round, job, blockers) && round.is_possible(job) {
+                blockers.push(round.tasks(job)[0].job);
+                first.get_or_insert(job);
             }
         }
-        blocking.first().copied()
+        first
     }
 }
 
@@ -78,7 +110,8 @@ impl Discipline for Slurm {
     fn schedule(&mut self, round: &mut Round<'_, '_, '_>) {
         let (now_ms, key) = (round.now_ms(), round.key.0.0.get().into());
         let (due_ms, priority) = (self.cycles_ms.remove(&key), Priority::of(round));
-        let Some(first) = self.start_in_order(round, &priority) else { return };
+        let mut blockers = round.queue.blockers.clone();
+        let Some(first) = self.start_in_order(round, &priority, &mut blockers) else { return };
         let every_ms = round.settings().slurm.backfill_every_ms;
         let due_ms = every_ms.and_then(|every_ms| {
             match due_ms.unwrap_or(now_ms.next_multiple_of(every_ms)) {
@@ -98,7 +131,13 @@ impl Discipline for Slurm {
             round.wake_at((now_ms + 1).next_multiple_of(UPDATE_EVERY_MS));
         }
         // Against lower priorities.
-        if every_ms.is_some() { round.protect(first) } else { round.block() }
+        if every_ms.is_some() {
+            round.protect(first)
+        } else if round.queue.has_live_rules {
+            round.block()
+        } else {
+            round.queue.blockers = blockers;
+        }
     }
 
     fn room_appeared(&mut self) {
