@@ -75,29 +75,29 @@ fn a_machine_draws_idle_power_while_it_boots_and_none_while_it_is_off() {
 fn node_groups_grow_by_least_waste_and_shrink_after_ten_minutes() {
     let options = "--autoscaler cluster-autoscaler-style";
     check(
-        &site("a,0,100,2 b,3,100,2"),
+        &site("a,0,100,2 b,13,100,2"),
         &format!("{options} --catalogue types.csv"),
-        "160 170",
+        "170 180",
         &[("cost", 660.0)],
     );
-    // From 260 s on, both machines are less than half full, and the first goes at 860 s.
+    // The machines are rented at 10 s and 110 s. From 270 s on, both are less than half full, and the first goes at 870 s.
     let site = site("a,0,200,6 b,0,2000,2 c,100,2000,3");
     let options = format!("{options} --cluster 0:cpu=8,price=3600,boot=60s,max=2");
-    check(&site, &options, "260 2060 2160", &[("cost", 860.0 + 2060.0), ("tasks_disrupted", 1.0)]);
+    check(&site, &options, "270 2070 2170", &[("cost", 860.0 + 2060.0), ("tasks_disrupted", 1.0)]);
     check(
         &site,
         &format!("{options} --after-eviction restart"),
-        "260 2860 2160",
+        "270 2870 2170",
         &[("cost", 860.0 + 2760.0)],
     );
-    check(&site, &format!("{options} --preemption-cost 5s"), "260 2065 2160", &[]);
+    check(&site, &format!("{options} --preemption-cost 5s"), "270 2075 2170", &[]);
 }
 
 #[test]
 fn a_batch_gets_one_machine_which_a_cheaper_one_replaces() {
-    // The batch ends at 2 s. The scan at 170 s orders the replacement, which is ready at 230 s.
+    // The batch ends at 2 s. The scan at 170 s finds the replacement, which is rented at 185 s and ready at 245 s.
     let metrics =
-        [("cost", 8.0 * 228.0 + 2.0 * 892.0), ("tasks_disrupted", 1.0), ("machines_rented", 2.0)];
+        [("cost", 8.0 * 243.0 + 2.0 * 877.0), ("tasks_disrupted", 1.0), ("machines_rented", 2.0)];
     check(
         &site("a,0,100,6 b,1,1000,2"),
         "--catalogue types.csv --autoscaler karpenter-style",
@@ -316,4 +316,19 @@ fn a_reservation_does_not_count_on_a_dedicated_machine() {
     let options =
         "--cluster 2:cpu=1 --cluster 0:cpu=1,max=1,boot=10s --autoscaler per-task --queue easy";
     check(&site, options, "1000 50 211 1100 570", &[]);
+}
+
+#[test]
+fn karpenter_keeps_an_empty_machine_that_gets_a_task_before_the_validation() {
+    // The machine is empty from 131 s on. The scan at 140 s finds that, and is validated at 155 s.
+    let options = "--cluster 0:cpu=2,max=3,boot=30s --autoscaler karpenter-style";
+    check(&site("a,0,100,2 b,154,100,2"), options, "131 254", &[("machines_rented", 1.0)]);
+    check(&site("a,0,100,2 b,156,100,2"), options, "131 287", &[("machines_rented", 2.0)]);
+}
+
+#[test]
+fn karpenter_lets_a_machine_expire_after_720_hours() {
+    let options = "--cluster 0:cpu=2,max=3,boot=30s --autoscaler karpenter-style";
+    check(&site("a,0,2591960,2"), options, "2591991", &[("tasks_disrupted", 0.0)]);
+    check(&site("a,0,2600000,2"), options, "2600062", &[("tasks_disrupted", 1.0)]);
 }

@@ -1,22 +1,21 @@
-//! In the style of Karpenter: rents the cheapest types that hold a batch of tasks, and consolidates. In this order it deletes
-//! empty machines, replaces several by at most one that costs less, or does so with a single one.
+//! In the style of Karpenter: rents the cheapest types that hold a batch of tasks, consolidates, and lets machines expire.
 //!
-//! Source: its defaults, with `WhenEmptyOrUnderutilized` and `consolidateAfter: 0s`.
+//! Source: the defaults of `kubernetes-sigs/karpenter` at 2266468 (August 2026), with one node pool,
+//! `WhenEmptyOrUnderutilized` and `consolidateAfter: 0s`.
 
+use super::disruption::Candidates;
 use super::fit::Fit;
-use super::trial::{Drain, Trial};
-use super::{Decision, Fleet, Proposal, ReturnCause, SCAN_US, SECOND_US, Situation};
+use super::trial::Trial;
+use super::{Decision, Fleet, Lease, Proposal, ReturnCause, SCAN_US, SECOND_US, Situation};
 
 /// `batch-idle-duration`: a batch ends this long after its last task.
 const BATCH_IDLE_US: u64 = SECOND_US;
 /// `batch-max-duration`: a batch ends at most this long after its first task.
 const BATCH_MAX_US: u64 = 10 * SECOND_US;
-/// The disruption budget is one in so many machines, rounded up.
-const BUDGET_ONE_IN: usize = 10;
-/// The maximum number of machines that are replaced together.
-const GROUP_MAX: usize = 100;
-/// Karpenter waits for so long before a consolidation, to validate it. Here the pause follows it, and a machine's start.
-const PAUSE_US: u64 = 15 * SECOND_US;
+/// `expireAfter`.
+const LIFETIME_US: u64 = 720 * 3600 * SECOND_US;
+/// The pause after a consolidation. Karpenter makes none; ours lets the policy place the evicted tasks first.
+const PAUSE_US: u64 = SECOND_US;
 
 pub(super) fn decide(
     fit: Fit<'_>,
@@ -25,32 +24,67 @@ pub(super) fn decide(
     decision: &mut Decision,
 ) {
     let now_us = situation.now_us;
-    let scan_us = now_us.max(fleet.pauses_until_us).next_multiple_of(SCAN_US);
-    let batch_us = batch_ends_us(situation, fleet);
-    let rents = batch_us.map_or(now_us.is_multiple_of(SCAN_US), |ends_us| ends_us <= now_us);
-    for at_us in batch_us.into_iter().chain([scan_us]).filter(|&at_us| at_us > now_us) {
-        decision.wake_at(at_us);
-    }
-    if !rents && scan_us > now_us {
-        return;
+    let next_scan_us = (now_us + 1).next_multiple_of(SCAN_US);
+    let expired = expired_rows(situation, fleet);
+    if !expired.is_empty() {
+        decision.proposals.push(Proposal::Return { rows: expired, cause: ReturnCause::Expired });
+        return decision.wake_at(next_scan_us);
     }
 
-    let mut trial = Trial::new(fit, situation, fleet);
+    let is_scan = now_us.is_multiple_of(SCAN_US);
+    let batch_us = batch_ends_us(situation, fleet);
+    let rents = batch_us.map_or(is_scan, |ends_us| ends_us <= now_us);
+    let consolidates = match &fleet.command {
+        Some(command) => command.validates_at_us <= now_us,
+        None => now_us == fleet.pauses_until_us || is_scan && now_us > fleet.pauses_until_us,
+    };
     if rents {
         fleet.batch_from_us = now_us + u64::from(batch_us.is_some());
-        rent(fleet, &mut trial, decision);
     }
-    if scan_us == now_us
-        && decision.proposals.is_empty()
-        && trial.rows_for_gangs.is_empty()
-        && let Some(proposal) = consolidate(situation, fleet, &mut trial, decision)
-    {
-        decision.proposals.push(proposal);
-        fleet.pauses_until_us = now_us + PAUSE_US;
+    if rents || consolidates {
+        let mut trial = Trial::new(fit, situation, fleet);
+        if rents {
+            rent(fleet, &mut trial, decision);
+        }
+        if consolidates {
+            consolidate(situation, fleet, trial, decision);
+        }
     }
-    if !decision.proposals.is_empty() {
-        decision.wake_at((now_us + 1).next_multiple_of(SCAN_US));
+    if !is_scan || !decision.proposals.is_empty() {
+        decision.wake_at(next_scan_us);
     }
+}
+
+/// Asks for the calls that are due even if the cell does not change.
+pub(super) fn set_timers(situation: &Situation<'_>, fleet: &Fleet, decision: &mut Decision) {
+    let is_ahead = |&at_us: &u64| at_us > situation.now_us;
+    let timers = [
+        batch_ends_us(situation, fleet),
+        fleet.command.as_ref().map(|command| command.validates_at_us),
+        Some(fleet.pauses_until_us),
+    ];
+    for at_us in timers.into_iter().flatten().filter(is_ahead) {
+        decision.wake_at(at_us);
+    }
+    decision.expiry_at_us = fleet.leases.values().map(expiry_us).filter(is_ahead).min();
+}
+
+fn expiry_us(lease: &Lease) -> u64 {
+    lease.requested_us.unwrap_or(lease.ready_us) + LIFETIME_US
+}
+
+/// Returns the expired machines that may be drained now. They wait for no replacement, and their number has no budget.
+fn expired_rows(situation: &Situation<'_>, fleet: &Fleet) -> Vec<usize> {
+    let mut rows = Vec::new();
+    for (&row, lease) in &fleet.leases {
+        if expiry_us(lease).max(lease.ready_us) <= situation.now_us {
+            rows.push(row);
+            if !(situation.may_drain)(&rows) {
+                rows.pop();
+            }
+        }
+    }
+    rows
 }
 
 /// Returns the end of the open batch; `None` if no task has begun to wait since the last batch.
@@ -79,72 +113,28 @@ fn rent(fleet: &mut Fleet, trial: &mut Trial<'_>, decision: &mut Decision) {
     }
 }
 
+/// Validates the command that is due. If there is none or it no longer holds, looks for the next command.
 fn consolidate(
     situation: &Situation<'_>,
-    fleet: &Fleet,
-    trial: &mut Trial<'_>,
+    fleet: &mut Fleet,
+    trial: Trial<'_>,
     decision: &mut Decision,
-) -> Option<Proposal> {
-    let snapshot = trial.fit.snapshot;
-    let ready = || fleet.leases.iter().filter(|(_, lease)| lease.ready_us <= situation.now_us);
-    let leaving_count = ready().filter(|(_, lease)| lease.leaves_us.is_some()).count();
-    let budget = ready().count().div_ceil(BUDGET_ONE_IN).saturating_sub(leaving_count);
-    if budget == 0 {
-        return None;
+) {
+    let due = fleet.command.take();
+    let due_method = due.as_ref().map(|command| command.method);
+    if due.is_some() {
+        decision.wake_at((situation.now_us + 1).next_multiple_of(SCAN_US));
+    }
+    // Until the batch ends, the trial has room on a gang's machines that are not rented yet.
+    if !trial.rows_for_gangs.is_empty() {
+        return;
     }
 
-    let mut rows = Vec::new();
-    for (&row, lease) in ready() {
-        if lease.leaves_us.is_none() && !trial.needs(row) {
-            match lease.ready_us + PAUSE_US {
-                from_us if from_us > situation.now_us => decision.wake_at(from_us),
-                _ => rows.push(row),
-            }
-        }
+    let mut candidates = Candidates::new(situation, fleet, trial, decision);
+    if let Some(proposal) = due.and_then(|command| candidates.validate(command)) {
+        decision.proposals.push(proposal);
+        fleet.pauses_until_us = situation.now_us + PAUSE_US;
+    } else if decision.proposals.is_empty() {
+        fleet.command = candidates.find(due_method);
     }
-    rows.sort_by_key(|&row| snapshot.tasks_on(row).len());
-    if let count @ 1.. = rows.partition_point(|&row| snapshot.tasks_on(row).is_empty()) {
-        rows.truncate(count.min(budget));
-        return Some(Proposal::Return { rows, cause: ReturnCause::Empty });
-    }
-
-    let drainable = rows.iter().copied().filter(|&row| (situation.may_drain)(&[row]));
-    let group: Vec<usize> = drainable.take(budget.min(GROUP_MAX)).collect();
-    let mut counts = 2..=group.len();
-    let mut best = None;
-    while !counts.is_empty() {
-        let count = usize::midpoint(*counts.start(), *counts.end());
-        match replace(situation, fleet, trial, &group[..count]) {
-            Some(proposal) => {
-                best = Some(proposal);
-                counts = count + 1..=*counts.end();
-            }
-            None => counts = *counts.start()..=count - 1,
-        }
-    }
-    best.or_else(|| rows.iter().find_map(|&row| replace(situation, fleet, trial, &[row])))
-}
-
-/// Proposes to replace some machines by at most one cheaper machine. Spot machines are not replaced by spot machines.
-fn replace(
-    situation: &Situation<'_>,
-    fleet: &Fleet,
-    trial: &mut Trial<'_>,
-    rows: &[usize],
-) -> Option<Proposal> {
-    let types = situation.market.types();
-    let old_types = || rows.iter().map(|row| fleet.leases[row].of_type);
-    let price = old_types().map(|old| types[old].price).sum::<f64>() * (1.0 - 1e-9);
-    let are_spot = old_types().all(|old| types[old].is_spot);
-    let cheaper = 0..types.partition_point(|machine_type| machine_type.price < price);
-    let allowed = cheaper.filter(|&new| !(are_spot && types[new].is_spot));
-    let proposal = match trial.simulate_drain(rows, allowed) {
-        Drain::Fits => Proposal::Return { rows: rows.to_vec(), cause: ReturnCause::Underused },
-        // Rather than a new machine of the same type, the old one stays.
-        Drain::Needs(new) if old_types().all(|old| old != new.of_type) => {
-            Proposal::Replace { rows: rows.to_vec(), new_row: new.bin.row }
-        }
-        Drain::Needs(_) | Drain::Impossible => return None,
-    };
-    (situation.may_drain)(rows).then_some(proposal)
 }

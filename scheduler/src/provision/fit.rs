@@ -22,6 +22,13 @@ pub(super) struct Need {
     rules: Option<Rules>,
 }
 
+impl Need {
+    /// Returns the key that sorts needs by falling GPUs, CPU and memory.
+    pub(super) fn rank(&self) -> impl Ord + use<> {
+        Reverse((self.demand.gpu.total(), self.demand.charge.cpu, self.demand.charge.ram))
+    }
+}
+
 /// Where to find the hard rules of a task.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Rules {
@@ -121,9 +128,7 @@ impl<'a> Fit<'a> {
     /// Returns the needs of some tasks by falling GPUs, CPU and memory.
     pub(super) fn largest_first(&self, tasks: impl Iterator<Item = TaskId>) -> Vec<Need> {
         let mut needs: Vec<Need> = tasks.map(|task| self.need(task)).collect();
-        needs.sort_by_key(|Need { demand, .. }| {
-            Reverse((demand.gpu.total(), demand.charge.cpu, demand.charge.ram))
-        });
+        needs.sort_by_key(Need::rank);
         needs
     }
 

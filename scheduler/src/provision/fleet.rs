@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::MachineType;
+use super::disruption::Command;
 
 /// A machine that is paid for.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -41,6 +42,9 @@ pub struct Fleet {
     pub(super) pauses_until_us: u64,
     /// Tasks that have waited since before this time belong to an earlier batch.
     pub(super) batch_from_us: u64,
+    /// The consolidation that waits for its validation.
+    #[serde(default)]
+    pub(super) command: Option<Command>,
     /// The time of the last decision.
     #[serde(default)]
     pub(super) decided_us: Option<u64>,

@@ -5,11 +5,12 @@
 //!
 //! - `market`: the machines for rent. `stock`: what is left of them during one decision. `fleet`: the rented machines.
 //! - `fit`: whether a task fits on a planned machine. `trial`: first fit on all machines. `racks`: gangs that require one rack.
-//! - `dedicated`, `node_groups`, `consolidating`: the autoscalers.
+//! - `dedicated`, `node_groups`, `consolidating`: the autoscalers. `disruption`: how the last one consolidates.
 //! - `outlook`: whether a task could ever start.
 
 mod consolidating;
 mod dedicated;
+mod disruption;
 mod fit;
 mod fleet;
 mod market;
@@ -193,6 +194,9 @@ impl ClusterAutoscaler {
             }
             Self::NodeGroups => node_groups::decide(fit, situation, fleet, &mut decision),
             Self::Consolidating => consolidating::decide(fit, situation, fleet, &mut decision),
+        }
+        if self == Self::Consolidating {
+            consolidating::set_timers(situation, fleet, &mut decision);
         }
         if !decision.proposals.is_empty() {
             fleet.changed_us = now_us;

@@ -1,12 +1,16 @@
 //! In the style of Kubernetes' Cluster Autoscaler, with a node group for each type.
 //!
-//! Source: the defaults of its flags, which the constants name, and the expander `least-waste`.
+//! Source: Cluster Autoscaler 1.36.1, with the defaults that the constants name and the expander `least-waste`.
 
 use super::fit::{Bin, Fit};
 use super::trial::Trial;
 use super::{Decision, Fleet, Lease, Proposal, ReturnCause, SCAN_US, SECOND_US, Situation};
 use crate::state::snapshot::Snapshot;
 
+/// `unschedulablePodTimeBuffer`: the minimum age of the oldest unplaced task.
+const AGE_MIN_US: u64 = 2 * SECOND_US;
+/// `unschedulablePodWithGpuTimeBuffer`: the minimum age of the oldest unplaced task with GPUs.
+const GPU_AGE_MIN_US: u64 = 30 * SECOND_US;
 /// `scale-down-utilization-threshold`.
 const UTILIZATION_MAX: f64 = 0.5;
 /// `scale-down-unneeded-time`.
@@ -44,11 +48,22 @@ pub(super) fn decide(
         return decision.wake_at(now_us.next_multiple_of(SCAN_US));
     }
     let mut trial = Trial::new(fit, situation, fleet);
-    scale_up(now_us, fleet, &trial, decision);
+    if are_tasks_too_new(&trial, now_us) {
+        // More tasks may follow, so this scan neither rents nor returns.
+        fleet.pauses_until_us = fleet.pauses_until_us.max(now_us + SCAN_US);
+        decision.wake_at(now_us + SCAN_US);
+    } else {
+        scale_up(now_us, fleet, &trial, decision);
+    }
     scale_down(situation, fleet, &mut trial, decision);
     if !decision.proposals.is_empty() {
         decision.wake_at(now_us + SCAN_US);
     }
+}
+
+fn are_tasks_too_new(trial: &Trial<'_>, now_us: u64) -> bool {
+    trial.oldest.since_us.is_some_and(|since_us| now_us < since_us + AGE_MIN_US)
+        || trial.oldest.gpu_since_us.is_some_and(|since_us| now_us < since_us + GPU_AGE_MIN_US)
 }
 
 /// Grows the node group that wastes least; of equal groups, the cheapest.
@@ -144,7 +159,10 @@ fn scale_down(
     let mut has_drained = false;
     for Candidate { row, has_tasks, unneeded_us, lease } in candidates {
         if lease.retry_us > now_us {
-            decision.wake_at(lease.retry_us);
+            // If the cell has not changed since the last check, the next one would fail too.
+            if fleet.changed_us + RECHECK_US >= lease.retry_us {
+                decision.wake_at(lease.retry_us);
+            }
             continue;
         }
         unneeded.push(row);

@@ -295,13 +295,62 @@ fn node_groups_return_a_machine_that_was_unneeded_for_ten_minutes() {
 }
 
 #[test]
-fn consolidation_replaces_a_machine_by_a_cheaper_one() {
-    let mut bench = Bench::new(&[machines(1, 8, "a"), machines(1, 2, "a")], &[job(1, 2.0)]);
+fn node_groups_let_the_oldest_task_age() {
+    let with_gpu = with(job(1, 1.0), "limit", json!({"gpu": {"count": 1}}));
+    for (job, rents_at_s) in [(job(1, 1.0), 10), (with_gpu, 30)] {
+        let mut bench = Bench::new(&[with(machines(1, 4, "a"), "gpus", json!(1))], &[job]);
+        let early = bench.decide(NodeGroups, rents_at_s - 10);
+        assert_eq!(early.proposals, []);
+        assert_eq!(early.wakes_at_us, Some(rents_at_s * SECOND_US));
+        assert_eq!(bench.rentals(NodeGroups, rents_at_s), [0]);
+    }
+}
+
+#[test]
+fn node_groups_check_a_machine_again_only_after_a_change() {
+    let mut bench = Bench::new(&[machines(1, 8, "a")], &[job(1, 1.0)]);
     bench.rent(0, &[0]);
-    assert_eq!(
-        bench.decide(Consolidating, 60).proposals,
-        [Proposal::Replace { rows: vec![0], new_row: 1 }]
-    );
+    bench.decide(NodeGroups, 10);
+    assert_eq!(bench.decide(NodeGroups, 20).wakes_at_us, None);
+    assert_eq!(NodeGroups.notice_change(&mut bench.fleet, 25 * SECOND_US, false), 30 * SECOND_US);
+    assert_eq!(bench.decide(NodeGroups, 30).wakes_at_us, Some(310 * SECOND_US));
+}
+
+#[test]
+fn a_replacement_is_rented_if_it_still_holds_the_tasks_after_the_delay() {
+    for (last_cores, is_replaced) in [(1.0, true), (2.0, false)] {
+        let types = [machines(1, 8, "a"), machines(1, 2, "a")];
+        let mut before = Bench::new(&types, &[job(1, 1.0)]);
+        before.rent(0, &[0]);
+        // A second call in one instant keeps the timer.
+        assert_eq!(before.decide(Consolidating, 60).proposals, []);
+        before.decide(Consolidating, 70);
+        assert_eq!(before.decide(Consolidating, 70).wakes_at_us, Some(75 * SECOND_US));
+
+        let mut after = Bench::new(&types, &[job(1, 1.0), job(1, last_cores)]);
+        after.fleet = before.fleet;
+        after.rent(0, &[0, 1]);
+        let expected = is_replaced.then_some(Proposal::Replace { rows: vec![0], new_row: 1 });
+        assert_eq!(after.decide(Consolidating, 75).proposals, expected.as_slice());
+    }
+}
+
+#[test]
+fn consolidation_begins_with_the_highest_price_over_disruption() {
+    // The first machine has a ratio of 4 / 2, and the second one its cores over 3.
+    for (cores, row) in [(5, 0), (7, 1)] {
+        let mut bench = Bench::new(
+            &[machines(1, 4, "a"), machines(1, cores, "a")],
+            &[job(1, 1.0), job(2, 1.0)],
+        );
+        bench.rent(0, &[0]);
+        bench.rent(1, &[1]);
+        bench.decide(Consolidating, 60);
+        assert_eq!(
+            bench.decide(Consolidating, 75).proposals,
+            [returned(row, ReturnCause::Underused)]
+        );
+    }
 }
 
 #[test]

@@ -19,6 +19,31 @@ pub(super) struct Trial<'a> {
     pub rows_for_gangs: Vec<usize>,
     /// The other tasks that fit on no machine, the largest first.
     pub unplaced: Vec<Need>,
+    pub oldest: Oldest,
+}
+
+/// The longest waits among the tasks that need new machines.
+#[derive(Default)]
+pub(super) struct Oldest {
+    /// The beginning of the longest wait of any such task.
+    pub since_us: Option<u64>,
+    /// The beginning of the longest wait of such a task with GPUs.
+    pub gpu_since_us: Option<u64>,
+}
+
+impl Oldest {
+    fn note(&mut self, need: &Need, since_us: u64) {
+        self.since_us = Some(self.since_us.unwrap_or(u64::MAX).min(since_us));
+        if need.demand.gpu.count > 0 {
+            self.gpu_since_us = Some(self.gpu_since_us.unwrap_or(u64::MAX).min(since_us));
+        }
+    }
+}
+
+/// A task that is to be planned.
+struct Pending {
+    need: Need,
+    since_us: u64,
 }
 
 /// What it takes to move all tasks off some machines.
@@ -54,13 +79,16 @@ impl<'a> Trial<'a> {
             needed: BTreeSet::new(),
             rows_for_gangs: Vec::new(),
             unplaced: Vec::new(),
+            oldest: Oldest::default(),
         };
 
         // A replacement is the newest machine, and was chosen for what the older ones do not hold.
         let displaced = leaving.into_iter().flat_map(|(&row, _)| snapshot.tasks_on(row));
-        trial.place_all(&trial.fit.largest_first(displaced.copied()));
+        let displaced = displaced
+            .map(|&task| Pending { need: trial.fit.need(task), since_us: situation.now_us });
+        trial.place_all(displaced.collect());
 
-        let mut singles: Vec<&WaitingTask> = Vec::new();
+        let mut singles = Vec::new();
         let mut hopeless_gangs = Vec::new();
         for mut group in WaitingTask::groups(situation.waiting) {
             let quorum = trial.fit.quorum(group);
@@ -70,9 +98,14 @@ impl<'a> Trial<'a> {
                 }
                 group = &group[quorum.len()..];
             }
-            singles.extend(group.iter().filter(|waiting| waiting.is_tried));
+            for waiting in group.iter().filter(|waiting| waiting.is_tried) {
+                singles.push(Pending {
+                    need: trial.fit.need(waiting.task),
+                    since_us: waiting.since_us,
+                });
+            }
         }
-        trial.place_all(&trial.fit.largest_first(singles.iter().map(|waiting| waiting.task)));
+        trial.place_all(singles);
         trial
     }
 
@@ -99,23 +132,30 @@ impl<'a> Trial<'a> {
             self.needed.insert(bin.row);
             self.bins[position] = bin;
         }
+        if !plan.added.is_empty() {
+            self.oldest.note(&needs[0], gang[0].since_us);
+        }
         self.rows_for_gangs.extend(plan.added.iter().map(|bin| bin.row));
         self.bins.extend(plan.added);
         true
     }
 
-    fn place_all(&mut self, needs: &[Need]) {
-        for equal_needs in needs.chunk_by(|a, b| a == b) {
+    fn place_all(&mut self, mut tasks: Vec<Pending>) {
+        tasks.sort_by_key(|task| task.need.rank());
+        for equal_tasks in tasks.chunk_by(|a, b| a.need == b.need) {
             // A machine that has refused a task refuses its equals too.
             let mut position = Some(0);
-            for need in equal_needs {
+            for Pending { need, since_us } in equal_tasks {
                 position = position.and_then(|from| self.first_fit(need, from, &[]));
                 match position {
                     Some(position) => {
                         self.fit.place(&mut self.bins[position], need);
                         self.needed.insert(self.bins[position].row);
                     }
-                    None => self.unplaced.push(*need),
+                    None => {
+                        self.unplaced.push(*need);
+                        self.oldest.note(need, *since_us);
+                    }
                 }
             }
         }
