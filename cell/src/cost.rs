@@ -36,10 +36,15 @@ impl Machine {
     /// Returns its terms.
     #[must_use]
     pub fn terms(&self) -> Terms {
-        let number = |key| {
-            self.attributes.get(key)?.parse().ok().filter(|it: &f64| (0.0..=1e9).contains(it))
-        };
-        let [price, boot_s, idle, peak, flags @ ..] = KEYS.map(number);
+        // A large catalogue has 100,000 machines, and one walk is faster than seven lookups.
+        let mut numbers = [None; KEYS.len()];
+        for (key, value) in &self.attributes {
+            if let Some(position) = KEYS.iter().position(|known| known == key) {
+                numbers[position] =
+                    value.parse().ok().filter(|number| (0.0..=1e9).contains(number));
+            }
+        }
+        let [price, boot_s, idle, peak, flags @ ..] = numbers;
         let [is_spot, is_for_rent, is_spare] = flags.map(|it| it.is_some());
         Terms {
             price,

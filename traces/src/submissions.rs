@@ -130,6 +130,11 @@ impl Submissions {
         }
     }
 
+    /// Sets the machines that are there from the beginning, before any other is added.
+    pub(crate) fn set_machines(&mut self, machines: Vec<Machine>) {
+        self.cell.machines = machines.into();
+    }
+
     /// Adds a machine that joins the cell at this time; at time 0 it is there from the beginning.
     pub(crate) fn add_machine(&mut self, machine: Machine, joins_us: u64) {
         let id = MachineId::from_index(self.cell.machines.len());

@@ -63,6 +63,17 @@ impl Work {
         self.scenario.autoscaler.is_some() || self.provision_hook(options).is_some()
     }
 
+    /// Returns the terms of the machines, once for each run of machines with equal terms.
+    fn distinct_terms(&self) -> Vec<Terms> {
+        let mut distinct = Vec::new();
+        for terms in self.recording.cell.machines.iter().map(Machine::terms) {
+            if distinct.last() != Some(&terms) {
+                distinct.push(terms);
+            }
+        }
+        distinct
+    }
+
     fn has_terms(&self, is_so: fn(Terms) -> bool) -> bool {
         self.recording.cell.machines.iter().map(Machine::terms).any(is_so)
     }
@@ -178,21 +189,25 @@ impl Run {
         }
         let (rents, has_market) =
             (work.rents(options), self.spot_rate.is_some() || self.spot_series.is_some());
+        let all_terms = work.distinct_terms();
+        let has_terms = |is_so: fn(&Terms) -> bool| all_terms.iter().any(is_so);
         let doubts = [
             (
-                !rents && work.has_terms(|it| it.is_spare),
+                !rents && has_terms(|terms| terms.is_spare),
                 "without --autoscaler no more machines are rented",
             ),
             (
-                rents && !has_market && work.has_terms(|it| it.is_spot),
+                rents && !has_market && has_terms(|terms| terms.is_spot),
                 "without --spot-rate or --spot-series no spot machine is taken away",
             ),
             (
-                work.has_terms(|it| it.power.is_some()) && work.has_terms(|it| it.power.is_none()),
+                has_terms(|terms| terms.power.is_some())
+                    && has_terms(|terms| terms.power.is_none()),
                 "machines without idle= and peak= count as drawing no power",
             ),
             (
-                work.has_terms(|it| it.price.is_some()) && work.has_terms(|it| it.price.is_none()),
+                has_terms(|terms| terms.price.is_some())
+                    && has_terms(|terms| terms.price.is_none()),
                 "machines without a price count as free",
             ),
         ];

@@ -68,12 +68,49 @@ struct StoredHistory {
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Cell")]
 struct StoredCell {
+    #[serde(serialize_with = "store_machines", deserialize_with = "machines")]
     machines: CowVec<Machine>,
     users: CowVec<String>,
     #[serde(serialize_with = "store_jobs", deserialize_with = "jobs")]
     jobs: CowChunks<Job>,
     kube: Option<Box<cell::kube::Objects>>,
     port_hosts: BTreeMap<MachineId, MachineId>,
+}
+
+/// Consecutive machines that differ only in their names. A catalogue has a hundred of each type.
+#[derive(Serialize, Deserialize)]
+struct MachineRun<'a> {
+    first: Cow<'a, Machine>,
+    other_names: Vec<Cow<'a, str>>,
+}
+
+fn store_machines<S: Serializer>(
+    machines: &CowVec<Machine>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let are_alike = |a: &Machine, b: &Machine| {
+        let Machine { name: _, capacity, attributes, rack, power, packages } = a;
+        (capacity, attributes, rack, power, packages)
+            == (&b.capacity, &b.attributes, &b.rack, &b.power, &b.packages)
+    };
+    let runs = machines.chunk_by(are_alike).map(|run| MachineRun {
+        first: Cow::Borrowed(&run[0]),
+        other_names: run[1..].iter().map(|machine| Cow::Borrowed(&*machine.name)).collect(),
+    });
+    runs.collect::<Vec<_>>().serialize(serializer)
+}
+
+fn machines<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CowVec<Machine>, D::Error> {
+    let runs = Vec::<MachineRun<'_>>::deserialize(deserializer)?;
+    let mut machines = Vec::with_capacity(runs.iter().map(|run| 1 + run.other_names.len()).sum());
+    for MachineRun { first, other_names } in runs {
+        let first_row = machines.len();
+        machines.push(first.into_owned());
+        for name in other_names {
+            machines.push(Machine { name: name.into_owned(), ..machines[first_row].clone() });
+        }
+    }
+    Ok(machines.into())
 }
 
 /// A job, and if it is stored without tasks, the earlier job whose tasks it shares.

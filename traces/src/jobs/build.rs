@@ -80,7 +80,7 @@ pub(crate) fn build(
         }
     }
     let mut submissions = Submissions::new(reader.options);
-    machines.into_iter().for_each(|machine| submissions.add_machine(machine, 0));
+    submissions.set_machines(machines);
     // All tasks are counted before any is made.
     let (mut task_count, mut has_gangs) = (0, false);
     let mut kept: Vec<usize> = Vec::with_capacity(jobs.rows.len());

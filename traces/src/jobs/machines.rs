@@ -115,6 +115,9 @@ impl<'a> Partitions<'a> {
     /// Returns two of these partitions that have a machine in common.
     pub(super) fn sharing(&self, names: &[String]) -> Option<[&'a str; 2]> {
         let used = self.members.iter().filter(|it| names.iter().any(|name| name == it.0));
+        if used.clone().count() < 2 {
+            return None;
+        }
         let mut first_of = BTreeMap::new();
         let mut members = used.flat_map(|(&name, all)| all.iter().map(move |it| (name, &it.name)));
         members.find_map(|(name, machine)| {
@@ -137,6 +140,7 @@ impl<'a> Partitions<'a> {
         };
         let (mut constraints, mut machines): (_, Vec<&Machine>) = match self.members.get(partition)
         {
+            Some(all) if self.is_one_pool() => (Vec::new(), all.clone()),
             _ if partition.is_empty() => {
                 let all = self.members.values().flatten().map(|it| (&it.name, *it));
                 (Vec::new(), all.collect::<BTreeMap<_, _>>().into_values().collect())
