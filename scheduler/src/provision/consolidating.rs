@@ -41,7 +41,11 @@ pub(super) fn decide(
     if rents {
         fleet.batch_from_us = now_us + u64::from(batch_us.is_some());
     }
-    if rents || consolidates {
+    let has_demand = || {
+        !situation.waiting.is_empty()
+            || fleet.leases.values().any(|lease| lease.leaves_us.is_some())
+    };
+    if consolidates || rents && has_demand() {
         let mut trial = Trial::new(fit, situation, fleet);
         if rents {
             rent(fleet, &mut trial, decision);
@@ -66,7 +70,11 @@ pub(super) fn set_timers(situation: &Situation<'_>, fleet: &Fleet, decision: &mu
     for at_us in timers.into_iter().flatten().filter(is_ahead) {
         decision.wake_at(at_us);
     }
-    decision.expiry_at_us = fleet.leases.values().map(expiry_us).filter(is_ahead).min();
+    if !fleet.leases.is_empty() {
+        let next_expiry_us = || fleet.leases.values().map(expiry_us).filter(is_ahead).min();
+        decision.expiry_at_us =
+            Some(fleet.first_expiry_us).filter(is_ahead).or_else(next_expiry_us);
+    }
 }
 
 fn expiry_us(lease: &Lease) -> u64 {
@@ -74,7 +82,12 @@ fn expiry_us(lease: &Lease) -> u64 {
 }
 
 /// Returns the expired machines that may be drained now. They wait for no replacement, and their number has no budget.
-fn expired_rows(situation: &Situation<'_>, fleet: &Fleet) -> Vec<usize> {
+fn expired_rows(situation: &Situation<'_>, fleet: &mut Fleet) -> Vec<usize> {
+    if situation.now_us < fleet.first_expiry_us {
+        return Vec::new();
+    }
+    fleet.first_expiry_us = fleet.leases.values().map(expiry_us).min().unwrap_or(0);
+
     let mut rows = Vec::new();
     for (&row, lease) in &fleet.leases {
         if expiry_us(lease).max(lease.ready_us) <= situation.now_us {
@@ -103,7 +116,9 @@ fn rent(fleet: &mut Fleet, trial: &mut Trial<'_>, decision: &mut Decision) {
     let types = stock.market.types();
     while let Some(largest) = unplaced.first() {
         let exhausted = (0..types.len()).find(|&of_type| {
-            stock.next_row(of_type).is_none() && fit.type_holds(&types[of_type], largest)
+            stock.market.sizes[of_type].covers(largest.size())
+                && stock.next_row(of_type).is_none()
+                && fit.type_holds(&types[of_type], largest)
         });
         if let Some(of_type) = exhausted {
             fleet.note_exhausted(&types[of_type]);

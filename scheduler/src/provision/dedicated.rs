@@ -5,6 +5,7 @@
 use cell::Cell;
 
 use super::fit::Fit;
+use super::market::Size;
 use super::outlook::fits_shared_machines;
 use super::racks::Site;
 use super::stock::Stock;
@@ -30,12 +31,16 @@ impl From<[u64; 3]> for WaitLimit {
 impl WaitLimit {
     /// Returns the time at which a group has waited long enough.
     fn ends_us(self, cell: &Cell, group: &[WaitingTask]) -> u64 {
+        let base_ends_us = group[0].since_us.saturating_add(self.base_us);
+        if self.per_core_us == 0 && self.per_gpu_us == 0 {
+            return base_ends_us;
+        }
         let by_size = group.iter().map(|waiting| {
             let limit = cell.task(waiting.task).limit;
             self.per_core_us.saturating_mul(limit.cpu.0) / 1000
                 + self.per_gpu_us.saturating_mul(limit.gpu.total().0) / 1000
         });
-        by_size.fold(group[0].since_us.saturating_add(self.base_us), u64::saturating_add)
+        by_size.fold(base_ends_us, u64::saturating_add)
     }
 }
 
@@ -54,10 +59,6 @@ pub(super) fn decide<'a>(
     limit: WaitLimit,
     decision: &mut Decision,
 ) {
-    fit.count_running(situation.waiting);
-    for binding in situation.bound {
-        fit.count_planned(binding.task.job, binding.row);
-    }
     let mut stock = Stock::now(situation.market, situation.now_us);
 
     // A machine that the replay began with stays for any waiting task that it holds.
@@ -75,7 +76,23 @@ pub(super) fn decide<'a>(
         }
     }
 
+    // Once `max` is reached and reported, thousands of tasks may wait, and most find no machine that is large enough.
+    let is_short = fleet.exhausted.is_some() && kept.is_empty();
+    let bound_of = |stock: &Stock<'_>| if is_short { stock.size_bound() } else { Some(Size::MAX) };
+    let mut size_bound = bound_of(&stock);
+    if size_bound.is_none() && limit == WaitLimit::default() {
+        return;
+    }
+    fit.count_running(situation.waiting);
+    for binding in situation.bound {
+        fit.count_planned(binding.task.job, binding.row);
+    }
+
     for group in due_groups(fit.snapshot.cell, situation, limit, decision) {
+        let Some(bound) = size_bound else { break };
+        if !bound.covers(Size::of(fit.snapshot.demand(group[0].task).charge)) {
+            continue;
+        }
         let mut choice = choose(&fit, &stock, group, &mut |wanted| fleet.note_exhausted(wanted));
         // The kept machines count against `max`, so they could block a gang for ever that is too large for them.
         if choice.is_none()
@@ -97,6 +114,8 @@ pub(super) fn decide<'a>(
             fit = choice.fit;
             stock = choice.stock;
             decision.proposals.push(Proposal::Dedicate(choice.bindings));
+        } else {
+            size_bound = bound_of(&stock);
         }
     }
 }
@@ -151,7 +170,10 @@ fn choose_among<'a>(
         Choice { bindings: Vec::new(), price: 0.0, fit: fit.clone(), stock: stock.clone() };
     for &WaitingTask { task, .. } in group {
         let need = fit.need(task);
-        let (of_type, row) = types.clone().find_map(|of_type| {
+        let size = need.size();
+        let mut large_enough =
+            types.clone().filter(|&of_type| stock.market.sizes[of_type].covers(size));
+        let (of_type, row) = large_enough.find_map(|of_type| {
             let Some(row) = choice.stock.next_row(of_type) else {
                 if choice.fit.type_holds(&all_types[of_type], &need) {
                     exhausted(&all_types[of_type]);

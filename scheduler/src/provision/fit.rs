@@ -3,11 +3,14 @@
 //! A pass cannot answer that, because the machine may be down and the other tasks on it are only planned. This module keeps
 //! the counts of the plan, and takes the rules from the policy's [`Filters`] and from [`feasible`].
 
+use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use cell::{DomainKind, JobId, Machine, Spread, TaskId};
 
+use super::market::Size;
 use super::stock::Stock;
 use super::{MachineType, WaitingTask};
 use crate::stage::Filters;
@@ -23,7 +26,13 @@ pub(super) struct Need {
 }
 
 impl Need {
+    #[inline]
+    pub(super) fn size(&self) -> Size {
+        Size::of(self.demand.charge)
+    }
+
     /// Returns the key that sorts needs by falling GPUs, CPU and memory.
+    #[inline]
     pub(super) fn rank(&self) -> impl Ord + use<> {
         Reverse((self.demand.gpu.total(), self.demand.charge.cpu, self.demand.charge.ram))
     }
@@ -54,11 +63,22 @@ pub(super) struct Bin {
     planned_jobs: Vec<JobId>,
 }
 
+/// The sorted needs of the tasks on each row, for one session. Most machines keep their tasks from one scan to the next.
+#[derive(Default)]
+pub(crate) struct NeedCache(RefCell<BTreeMap<usize, CachedNeeds>>);
+
+#[derive(Default)]
+struct CachedNeeds {
+    tasks: Vec<TaskId>,
+    needs: Rc<[Need]>,
+}
+
 /// The test of fit, with the part of a plan that reaches beyond one machine. A clone is cheap.
 #[derive(Clone)]
 pub(crate) struct Fit<'a> {
     pub(super) snapshot: &'a Snapshot<'a>,
     filters: &'a dyn Filters,
+    cache: &'a NeedCache,
     /// For the waiting jobs with a limit per rack or power domain, the row of each running or planned task.
     spread_rows: BTreeMap<JobId, Vec<usize>>,
 }
@@ -69,8 +89,12 @@ fn limits_domain(spread: &Spread) -> bool {
 }
 
 impl<'a> Fit<'a> {
-    pub(crate) fn new(snapshot: &'a Snapshot<'a>, filters: &'a dyn Filters) -> Self {
-        Self { snapshot, filters, spread_rows: BTreeMap::new() }
+    pub(crate) fn new(
+        snapshot: &'a Snapshot<'a>,
+        filters: &'a dyn Filters,
+        cache: &'a NeedCache,
+    ) -> Self {
+        Self { snapshot, filters, cache, spread_rows: BTreeMap::new() }
     }
 
     pub(super) fn machine(&self, row: usize) -> &'a Machine {
@@ -95,10 +119,13 @@ impl<'a> Fit<'a> {
     /// Counts the running tasks of the waiting jobs against the limits per rack and power domain.
     pub(super) fn count_running(&mut self, waiting: &[WaitingTask]) {
         for tasks in waiting.chunk_by(|a, b| a.task.job == b.task.job) {
-            let job = tasks[0].task.job;
-            if self.snapshot.cell.job(job).spread.iter().any(limits_domain) {
-                self.spread_rows.insert(job, self.running_rows(job).collect());
-            }
+            self.count_running_of(tasks[0].task.job);
+        }
+    }
+
+    fn count_running_of(&mut self, job: JobId) {
+        if self.snapshot.cell.job(job).spread.iter().any(limits_domain) {
+            self.spread_rows.insert(job, self.running_rows(job).collect());
         }
     }
 
@@ -130,6 +157,29 @@ impl<'a> Fit<'a> {
         let mut needs: Vec<Need> = tasks.map(|task| self.need(task)).collect();
         needs.sort_by_key(Need::rank);
         needs
+    }
+
+    /// Returns the needs of the tasks that run on some machines, the largest first.
+    pub(super) fn needs_on(&self, rows: &[usize]) -> Rc<[Need]> {
+        let mut cache = self.cache.0.borrow_mut();
+        let mut needs_of = |row: usize| {
+            let tasks = self.snapshot.tasks_on(row);
+            let cached = cache.entry(row).or_default();
+            if cached.tasks != tasks {
+                tasks.clone_into(&mut cached.tasks);
+                cached.needs = self.largest_first(tasks.iter().copied()).into();
+            }
+            Rc::clone(&cached.needs)
+        };
+        if let &[row] = rows {
+            return needs_of(row);
+        }
+        let mut needs = Vec::new();
+        for &row in rows {
+            needs.extend_from_slice(&needs_of(row));
+        }
+        needs.sort_by_key(Need::rank);
+        needs.into()
     }
 
     /// Returns a machine with the tasks that run on it.
@@ -165,6 +215,12 @@ impl<'a> Fit<'a> {
         bin.free_slots > 0
             && feasible::has_room(&need.demand, bin.free, bin.prod_free, &bin.gpus)
             && need.rules.is_none_or(|rules| self.allows(bin, rules) && self.has_quota(bin, rules))
+    }
+
+    /// Whether a task could start on a machine next to the running tasks, if the machine were open.
+    pub(crate) fn admits(mut self, task: TaskId, row: usize) -> bool {
+        self.count_running_of(task.job);
+        self.holds(&self.bin(row), &self.need(task))
     }
 
     /// Whether a task fits on an empty machine of a type, whether or not one is left.
@@ -214,12 +270,9 @@ impl<'a> Fit<'a> {
 
     /// Plans a task on a machine if it fits, and returns whether it did.
     pub(super) fn place(&mut self, bin: &mut Bin, need: &Need) -> bool {
-        let fits = self.holds(bin, need);
-        if fits {
-            bin.add(need);
-            if let Some(rules) = need.rules {
-                self.count_planned(rules.job, bin.row);
-            }
+        let fits = bin.try_add(self, need);
+        if fits && let Some(rules) = need.rules {
+            self.count_planned(rules.job, bin.row);
         }
         fits
     }
@@ -235,13 +288,17 @@ impl<'a> Fit<'a> {
     pub(super) fn fill_new(
         &mut self,
         stock: &mut Stock<'_>,
-        types: impl Iterator<Item = usize>,
+        types: impl Iterator<Item = usize> + Clone,
         needs: &mut Vec<Need>,
     ) -> Option<NewMachine> {
-        let mut claim = Claim::new(self, stock, types);
-        let count = needs.len();
-        needs.retain(|need| !claim.add(self, need));
-        let machine = claim.cheapest().filter(|_| needs.len() < count)?;
+        let mut claim = Claim::new(types);
+        let mut refused = None;
+        needs.retain(|need| {
+            let stays = refused == Some(*need) || !claim.add(self, stock, need);
+            refused = stays.then_some(*need);
+            stays
+        });
+        let machine = claim.machine?;
         stock.take(machine.of_type);
         for &job in &machine.bin.planned_jobs {
             self.count_planned(job, machine.bin.row);
@@ -251,13 +308,18 @@ impl<'a> Fit<'a> {
 }
 
 impl Bin {
-    /// Adds a task that fits.
-    fn add(&mut self, Need { demand, rules }: &Need) {
+    /// Adds a task if it fits, and returns whether it did. Other machines do not see the task.
+    fn try_add(&mut self, fit: &Fit<'_>, need: &Need) -> bool {
+        if !fit.holds(self, need) {
+            return false;
+        }
+        let Need { demand, rules } = need;
         self.free.subtract(demand.charge);
         self.prod_free.subtract(demand.prod_limit.unwrap_or_default());
         self.gpus.take(self.gpus.choose(demand.gpu).unwrap_or_default(), demand.gpu);
         self.free_slots -= 1;
         self.planned_jobs.extend(rules.map(|rules| rules.job));
+        true
     }
 }
 
@@ -268,36 +330,45 @@ pub(super) struct NewMachine {
 }
 
 /// A new machine whose type is still open, like Karpenter's `NodeClaim`.
-pub(super) struct Claim {
-    /// A machine of each type that holds the tasks so far, the cheapest first.
-    options: Vec<NewMachine>,
+pub(super) struct Claim<Types> {
+    /// A machine of the cheapest type that holds the tasks so far; `None` without tasks.
+    pub machine: Option<NewMachine>,
+    /// The allowed types that cost more, by rising price.
+    dearer_types: Types,
+    needs: Vec<Need>,
+    /// The sum of the needs.
+    total: Amounts,
 }
 
-impl Claim {
-    /// Makes a claim without tasks, for those of `types` that are in stock.
-    pub(super) fn new(
-        fit: &Fit<'_>,
-        stock: &Stock<'_>,
-        types: impl Iterator<Item = usize>,
-    ) -> Self {
-        let option =
-            |of_type| Some(NewMachine { of_type, bin: fit.empty_bin(stock.next_row(of_type)?) });
-        Self { options: types.filter_map(option).collect() }
+impl<Types: Iterator<Item = usize> + Clone> Claim<Types> {
+    /// Makes a claim without tasks.
+    pub(super) fn new(types: Types) -> Self {
+        Self { machine: None, dearer_types: types, needs: Vec::new(), total: Amounts::default() }
     }
 
-    /// Adds a task if any type holds it too, and returns whether it did.
-    pub(super) fn add(&mut self, fit: &Fit<'_>, need: &Need) -> bool {
-        let fits = self.options.iter().rev().any(|option| fit.holds(&option.bin, need));
-        if fits {
-            self.options.retain(|option| fit.holds(&option.bin, need));
-            for option in &mut self.options {
-                option.bin.add(need);
+    /// Adds a task if any type in stock holds it too, and returns whether it did.
+    pub(super) fn add(&mut self, fit: &Fit<'_>, stock: &Stock<'_>, need: &Need) -> bool {
+        let mut total = self.total;
+        total.add(need.demand.charge);
+        if !self.machine.as_mut().is_some_and(|machine| machine.bin.try_add(fit, need)) {
+            let mut types = self.dearer_types.clone();
+            let size = Size::of(total);
+            let sizes = stock.market.sizes.as_slice();
+            let larger =
+                types.by_ref().filter(|&of_type| sizes[of_type].covers(size)).find_map(|of_type| {
+                    let mut bin = fit.empty_bin(stock.next_row(of_type)?);
+                    let holds_all =
+                        self.needs.iter().chain([need]).all(|need| bin.try_add(fit, need));
+                    holds_all.then_some(NewMachine { of_type, bin })
+                });
+            if larger.is_none() {
+                return false;
             }
+            self.machine = larger;
+            self.dearer_types = types;
         }
-        fits
-    }
-
-    pub(super) fn cheapest(self) -> Option<NewMachine> {
-        self.options.into_iter().next()
+        self.needs.push(*need);
+        self.total = total;
+        true
     }
 }

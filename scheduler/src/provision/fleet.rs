@@ -45,6 +45,9 @@ pub struct Fleet {
     /// The consolidation that waits for its validation.
     #[serde(default)]
     pub(super) command: Option<Command>,
+    /// No machine expires before this time.
+    #[serde(default)]
+    pub(super) first_expiry_us: u64,
     /// The time of the last decision.
     #[serde(default)]
     pub(super) decided_us: Option<u64>,

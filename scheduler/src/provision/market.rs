@@ -7,6 +7,7 @@ use cell::cost::Series;
 use cell::{Cell, Machine};
 
 use super::Fleet;
+use crate::state::snapshot::Amounts;
 
 /// Consecutive machines for rent that differ only in their names. A named type in two racks is two of these.
 #[derive(Clone, Debug)]
@@ -27,6 +28,33 @@ pub struct MachineType {
     pub(super) spare: BTreeSet<usize>,
 }
 
+/// CPU and memory. Comparing sizes rules out most machines much faster than the whole test of fit.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Size {
+    pub cpu: i64,
+    pub ram: i64,
+}
+
+impl Size {
+    pub(super) const MAX: Self = Self { cpu: i64::MAX, ram: i64::MAX };
+
+    /// Returns the size of some amounts, with 0 for a resource that is over-committed.
+    #[inline]
+    pub(super) fn of(amounts: Amounts) -> Self {
+        Self { cpu: amounts.cpu.max(0), ram: amounts.ram.max(0) }
+    }
+
+    #[inline]
+    pub(super) fn covers(self, other: Self) -> bool {
+        other.cpu <= self.cpu && other.ram <= self.ram
+    }
+
+    /// Returns the smallest size that covers both.
+    pub(super) fn union(self, other: Self) -> Self {
+        Self { cpu: self.cpu.max(other.cpu), ram: self.ram.max(other.ram) }
+    }
+}
+
 /// The supply of a named spot type, which all its racks share.
 #[derive(Clone, Debug)]
 pub(super) struct SpotPool {
@@ -38,6 +66,8 @@ pub(super) struct SpotPool {
 #[derive(Clone, Debug, Default)]
 pub struct Market {
     types: Vec<MachineType>,
+    /// The capacity of each type.
+    pub(super) sizes: Vec<Size>,
     /// The position of each type, by its first row.
     type_from_row: BTreeMap<usize, usize>,
     pub(super) pools: Vec<SpotPool>,
@@ -88,6 +118,13 @@ impl Market {
             });
         }
         market.types.sort_by(|a, b| a.price.total_cmp(&b.price));
+        for machine_type in &market.types {
+            let capacity = &cell.machines[machine_type.rows[0]].capacity;
+            market.sizes.push(Size {
+                cpu: capacity.cpu.0.cast_signed(),
+                ram: capacity.ram.0.cast_signed(),
+            });
+        }
         market.type_from_row =
             market.types.iter().map(|machine_type| machine_type.rows[0]).zip(0..).collect();
 

@@ -28,7 +28,7 @@ use cell::TaskId;
 use cell::queue::Rack;
 
 use self::dedicated::WaitLimit;
-pub(crate) use self::fit::Fit;
+pub(crate) use self::fit::{Fit, NeedCache};
 pub use self::fleet::{Fleet, Lease};
 pub use self::market::{MachineType, Market};
 pub use self::outlook::Outlook;

@@ -88,7 +88,9 @@ fn expand(trial: &Trial<'_>, of_type: usize, fleet: &mut Fleet) -> Option<Expans
     let mut stock = trial.stock.clone();
     let mut bins: Vec<Bin> = Vec::new();
     for equal_needs in trial.unplaced.chunk_by(|a, b| a == b) {
-        if !fit.type_holds(machine_type, &equal_needs[0]) {
+        if !stock.market.sizes[of_type].covers(equal_needs[0].size())
+            || !fit.type_holds(machine_type, &equal_needs[0])
+        {
             continue;
         }
         let mut position = 0;

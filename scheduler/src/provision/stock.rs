@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Market;
+use super::market::{Market, Size};
 
 /// The market after the rentals and returns that are planned so far. A clone is cheap.
 #[derive(Clone)]
@@ -48,11 +48,20 @@ impl<'a> Stock<'a> {
         let from = changes.map_or(0, |changes| changes.spare_from);
         let spare = if self.includes_rented {
             machine_type.rows.get(machine_type.rows.partition_point(|&row| row < from))
+        } else if from == 0 {
+            machine_type.spare.first()
         } else {
             machine_type.spare.range(from..).next()
         };
         let returned = changes.and_then(|changes| changes.returned.first());
         spare.into_iter().chain(returned).min().copied()
+    }
+
+    /// Returns a size that covers every machine that is left; `None` if no machine is.
+    pub(super) fn size_bound(&self) -> Option<Size> {
+        let types =
+            (0..self.market.types().len()).filter(|&of_type| self.next_row(of_type).is_some());
+        types.map(|of_type| self.market.sizes[of_type]).reduce(Size::union)
     }
 
     /// Plans to rent the machine in the [next row](Self::next_row) of a type.

@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 
 use super::ClusterAutoscaler::{Consolidating, Dedicated, NodeGroups};
 use super::*;
-use crate::{Accounting, PassOptions, Policy, QueueOrder, Session, Slot, Snapshot, Speed};
+use crate::{
+    Accounting, PassOptions, Placement, Policy, QueueOrder, Session, Slot, Snapshot, Speed,
+};
 
 const PER_TASK: ClusterAutoscaler = Dedicated([0; 3]);
 const ALL: [ClusterAutoscaler; 3] = [PER_TASK, NodeGroups, Consolidating];
@@ -222,6 +224,27 @@ fn the_policy_needs_exactly_the_machines_that_are_rented() {
                 }
             }
         }
+    }
+}
+
+#[test]
+fn a_closed_machine_admits_what_it_would_if_it_were_open() {
+    let limited = with(job(2, 4.0), "spread", json!([{"domain": "rack", "max_per_domain": 1}]));
+    let types = [machines(2, 4, "a"), machines(1, 2, "b"), machines(1, 4, "b")];
+    for policy in ["best-fit", "kube-default"] {
+        let mut bench = Bench { policy, ..Bench::new(&types, std::slice::from_ref(&limited)) };
+        bench.rent(0, &[0]);
+        bench.running.retain(|task, _| task.position == 0);
+        bench.ask(|session, waiting| {
+            for row in 1..4 {
+                assert_eq!(session.admits_once_open(waiting[0].task, row), row == 3);
+                session.set_open(row, true, 0);
+                assert_eq!(
+                    session.admits(waiting[0].task, Placement { row, gpu_devices: 0 }),
+                    row == 3
+                );
+            }
+        });
     }
 }
 

@@ -1,11 +1,14 @@
 //! The picture of the cell in which a Kubernetes-style autoscaler places tasks by first fit.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use super::fit::{Bin, Claim, Fit, Need, NewMachine};
+use super::market::Size;
 use super::racks::Site;
 use super::stock::Stock;
 use super::{Fleet, Situation, WaitingTask, requires_one_rack};
+use crate::state::snapshot::Amounts;
 
 /// The machines that are open or booting, with the waiting tasks planned on them.
 pub(super) struct Trial<'a> {
@@ -13,6 +16,10 @@ pub(super) struct Trial<'a> {
     pub stock: Stock<'a>,
     /// The owned machines, and then the rented ones from the oldest to the newest.
     bins: Vec<Bin>,
+    /// For each bin, an upper bound of its free size. First fit scans this array, which is much smaller than the bins.
+    free_bounds: Vec<Size>,
+    /// The bounds that no other bound covers, once they are needed. A task that none of them covers fits on no bin.
+    largest_gaps: OnceCell<Vec<Size>>,
     /// The rows on which tasks are planned.
     needed: BTreeSet<usize>,
     /// The rows that have to be rented for gangs that require one rack.
@@ -69,11 +76,15 @@ impl<'a> Trial<'a> {
         fit.count_running(situation.waiting);
         let (mut staying, leaving): (Vec<_>, Vec<_>) =
             fleet.leases.iter().partition(|(_, lease)| lease.leaves_us.is_none());
-        staying.sort_by_key(|(_, lease)| lease.turn);
+        staying.sort_unstable_by_key(|(_, lease)| lease.turn);
         let owned = situation.market.owned.iter().filter(|&&row| !snapshot.is_closed(row));
         let rows = owned.chain(staying.into_iter().map(|(row, _)| row));
+        let mut bins = Vec::with_capacity(situation.market.owned.len() + fleet.leases.len());
+        bins.extend(rows.map(|&row| fit.bin(row)));
         let mut trial = Self {
-            bins: rows.map(|&row| fit.bin(row)).collect(),
+            free_bounds: bins.iter().map(|bin| Size::of(bin.free)).collect(),
+            largest_gaps: OnceCell::new(),
+            bins,
             fit,
             stock: Stock::now(situation.market, situation.now_us),
             needed: BTreeSet::new(),
@@ -136,6 +147,7 @@ impl<'a> Trial<'a> {
             self.oldest.note(&needs[0], gang[0].since_us);
         }
         self.rows_for_gangs.extend(plan.added.iter().map(|bin| bin.row));
+        self.free_bounds.extend(plan.added.iter().map(|bin| Size::of(bin.free)));
         self.bins.extend(plan.added);
         true
     }
@@ -150,6 +162,7 @@ impl<'a> Trial<'a> {
                 match position {
                     Some(position) => {
                         self.fit.place(&mut self.bins[position], need);
+                        self.free_bounds[position] = Size::of(self.bins[position].free);
                         self.needed.insert(self.bins[position].row);
                     }
                     None => {
@@ -163,15 +176,19 @@ impl<'a> Trial<'a> {
 
     /// Returns the first position from `from` on whose machine holds a task and is not in the rows `without`.
     fn first_fit(&self, need: &Need, from: usize, without: &[usize]) -> Option<usize> {
-        let charge = need.demand.charge;
-        // Most machines lack CPU or memory, and this loop is the hottest.
-        let offset = self.bins[from..].iter().position(|bin| {
-            charge.cpu <= bin.free.cpu.max(0)
-                && charge.ram <= bin.free.ram.max(0)
-                && self.fit.holds(bin, need)
+        let size = need.size();
+        let mut position = from;
+        loop {
+            position += self.free_bounds[position..].iter().position(|free| free.covers(size))?;
+            let bin = &self.bins[position];
+            if Size::of(bin.free).covers(size)
                 && !without.contains(&bin.row)
-        })?;
-        Some(from + offset)
+                && self.fit.holds(bin, need)
+            {
+                return Some(position);
+            }
+            position += 1;
+        }
     }
 
     /// Whether the trial has planned a task on a machine.
@@ -195,34 +212,58 @@ impl<'a> Trial<'a> {
     pub(super) fn simulate_drain(
         &mut self,
         rows: &[usize],
-        types: impl Iterator<Item = usize>,
+        types: impl Iterator<Item = usize> + Clone,
     ) -> Drain {
+        let sizes = self.stock.market.sizes.as_slice();
+        let overflow = self.overflow(rows);
+        if overflow.is_some_and(|size| !types.clone().any(|of_type| sizes[of_type].covers(size))) {
+            return Drain::Impossible;
+        }
         let (drain, undo) = self.move_tasks(rows, rows, types);
         self.undo(undo);
         drain
+    }
+
+    /// Returns the total size of those tasks on some machines that are too large for every gap; `None` if no task is.
+    fn overflow(&self, rows: &[usize]) -> Option<Size> {
+        let gaps = self.largest_gaps.get_or_init(|| {
+            let mut gaps: Vec<Size> = Vec::new();
+            for &free in &self.free_bounds {
+                if !gaps.iter().any(|gap| gap.covers(free)) {
+                    gaps.retain(|&gap| !free.covers(gap));
+                    gaps.push(free);
+                }
+            }
+            gaps
+        });
+        let mut total: Option<Amounts> = None;
+        for &row in rows {
+            for need in self.fit.needs_on(&[row]).iter() {
+                if !gaps.iter().any(|gap| gap.covers(need.size())) {
+                    total.get_or_insert_default().add(need.demand.charge);
+                }
+            }
+        }
+        total.map(Size::of)
     }
 
     fn move_tasks(
         &mut self,
         rows: &[usize],
         without: &[usize],
-        mut types: impl Iterator<Item = usize>,
+        types: impl Iterator<Item = usize> + Clone,
     ) -> (Drain, Undo<'a>) {
         let mut undo = Undo { fit: self.fit.clone(), bins: Vec::new() };
-        let mut claim = None;
-        let tasks = rows.iter().flat_map(|&row| self.fit.snapshot.tasks_on(row));
-        for need in self.fit.largest_first(tasks.copied()) {
-            if let Some(position) = self.first_fit(&need, 0, without) {
+        let mut claim = Claim::new(types);
+        for need in self.fit.needs_on(rows).iter() {
+            if let Some(position) = self.first_fit(need, 0, without) {
                 undo.bins.push((position, self.bins[position].clone()));
-                self.fit.place(&mut self.bins[position], &need);
-                continue;
-            }
-            let claim = claim.get_or_insert_with(|| Claim::new(&self.fit, &self.stock, &mut types));
-            if !claim.add(&self.fit, &need) {
+                self.fit.place(&mut self.bins[position], need);
+            } else if !claim.add(&self.fit, &self.stock, need) {
                 return (Drain::Impossible, undo);
             }
         }
-        (claim.and_then(Claim::cheapest).map_or(Drain::Fits, Drain::Needs), undo)
+        (claim.machine.map_or(Drain::Fits, Drain::Needs), undo)
     }
 
     fn undo(&mut self, undo: Undo<'a>) {

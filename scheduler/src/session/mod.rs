@@ -27,6 +27,7 @@ use self::master::MasterRules;
 pub use self::saved::Saved;
 use self::unlimited::Unlimited;
 use crate::policy::{Additions, PassOptions, Stages};
+use crate::provision::NeedCache;
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
 use crate::stage::{Assignment, Event, Place, Step};
 use crate::state::snapshot::{Placement, Snapshot};
@@ -42,6 +43,7 @@ pub struct Session<'a, 'c> {
     gang_turn: Option<u64>,
     admission: Admission,
     master: Option<MasterRules>,
+    need_cache: NeedCache,
     /// Events of which the stages have not heard yet.
     events: Vec<Event>,
     now_ms: u64,
@@ -75,6 +77,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             gang_turn: None,
             admission: Admission::default(),
             master: None,
+            need_cache: NeedCache::default(),
         }
     }
 

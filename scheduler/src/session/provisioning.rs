@@ -1,5 +1,7 @@
 //! Drives the stage that rents and returns machines. These methods are unstable.
 
+use cell::TaskId;
+
 use super::Session;
 use crate::provision::{ClusterAutoscaler, Decision, Fit, Fleet, Outlook, Situation, WaitingTask};
 
@@ -22,6 +24,14 @@ impl Session<'_, '_> {
         WaitingTask::groups(waiting).any(|group| outlook.could_start(&fit, group))
     }
 
+    /// Whether a task without a place passes the policy's filters on a machine, even if that is closed.
+    ///
+    /// Opening the machine for [`Session::admits`] would cost a Kubernetes policy all its caches.
+    #[must_use]
+    pub fn admits_once_open(&self, task: TaskId, row: usize) -> bool {
+        self.fit().admits(task, row)
+    }
+
     /// Has to be called for each machine that is rented, so that no scheduler gives up on a job during the boot.
     pub fn expect_machine(&mut self, ready_us: u64) {
         if let Some(dispatch) = &mut self.stages.dispatch {
@@ -30,6 +40,6 @@ impl Session<'_, '_> {
     }
 
     fn fit(&self) -> Fit<'_> {
-        Fit::new(self.placer.snapshot(), self.placer.filters())
+        Fit::new(self.placer.snapshot(), self.placer.filters(), &self.need_cache)
     }
 }
