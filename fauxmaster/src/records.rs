@@ -17,6 +17,8 @@ pub struct CsvFile {
     draft: Option<PathBuf>,
     writer: csv::Writer<File>,
     is_saved: bool,
+    /// The header to write at the end if the file gets no row.
+    missing_header: Option<&'static [&'static str]>,
 }
 
 /// Returns the name that a file has until it is complete.
@@ -38,7 +40,13 @@ impl CsvFile {
             draft => File::create(draft.as_ref().unwrap_or(&path)),
         };
         let writer = csv::Writer::from_writer(file.with_context(|| cannot_write(&path))?);
-        Ok(Self { path, draft, writer, is_saved: false })
+        Ok(Self { path, draft, writer, is_saved: false, missing_header: None })
+    }
+
+    /// Gives the file a header even if it gets no row, so that programs can read it as an empty table.
+    pub(crate) fn with_columns(mut self, columns: &'static [&'static str]) -> Self {
+        self.missing_header = Some(columns);
+        self
     }
 
     /// Gives the draft a name under which the next process finds it, and keeps the first `length` bytes of that.
@@ -55,6 +63,7 @@ impl CsvFile {
         };
         let file = fs::remove_file(own).and(file).with_context(|| cannot_write(&self.path))?;
         let has_header = length.is_some_and(|it| it > 0);
+        self.missing_header = self.missing_header.filter(|_| !has_header);
         self.writer = csv::WriterBuilder::new().has_headers(!has_header).from_writer(file);
         (self.draft, self.is_saved) = (Some(draft), length.is_some());
         Ok(self)
@@ -70,10 +79,14 @@ impl CsvFile {
     }
 
     pub fn write(&mut self, row: impl Serialize) -> anyhow::Result<()> {
+        self.missing_header = None;
         self.writer.serialize(row).with_context(|| cannot_write(&self.path))
     }
 
     pub fn finish(mut self) -> anyhow::Result<()> {
+        if let Some(columns) = self.missing_header {
+            self.writer.write_record(columns).with_context(|| cannot_write(&self.path))?;
+        }
         let rename = |()| self.draft.as_ref().map_or(Ok(()), |draft| fs::rename(draft, &self.path));
         self.writer.flush().and_then(rename).with_context(|| cannot_write(&self.path))
     }

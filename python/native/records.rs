@@ -1,4 +1,4 @@
-//! The jobs, tasks and events of a replay as compressed CSV, which Arrow reads when they are asked for.
+//! The tables of a replay as compressed CSV, which Arrow reads when they are asked for.
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -29,6 +29,8 @@ pub(crate) struct Records {
     pub jobs: Rows,
     pub tasks: Rows,
     pub events: Rows,
+    pub attempts: Rows,
+    pub rentals: Rows,
 }
 
 /// An event of a task.

@@ -10,7 +10,7 @@ use fauxmaster::metrics::CsvRow;
 use fauxmaster::replay::of_replay;
 use fauxmaster::work::Work;
 use pyo3::prelude::*;
-use replay::records::{JobRecord, TaskRecord};
+use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use replay::speeds::Speeds;
 use replay::{Options, Report, Watch};
 use traces::events::Happened;
@@ -152,6 +152,22 @@ impl Watch for Onlooker<'_> {
         }
     }
 
+    fn wants_attempts_and_rentals(&self) -> bool {
+        self.records.is_some()
+    }
+
+    fn attempt_ended(&mut self, record: AttemptRecord) {
+        if let Some(records) = &mut self.records {
+            records.attempts.add(record);
+        }
+    }
+
+    fn rental_ended(&mut self, record: RentalRecord) {
+        if let Some(records) = &mut self.records {
+            records.rentals.add(record);
+        }
+    }
+
     fn passes(&mut self, time_us: u64) {
         if let Some(clock) = self.clock {
             clock.set(time_us);
@@ -250,8 +266,15 @@ fn replayed(
     let report: Report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
     let mut metrics = Rows::default();
     report.metrics.rows().into_iter().for_each(|row| metrics.add(CsvRow::from(row)));
-    let records =
-        onlooker.records.map(|it| [("jobs", it.jobs), ("tasks", it.tasks), ("events", it.events)]);
+    let records = onlooker.records.map(|records| {
+        [
+            ("jobs", records.jobs),
+            ("tasks", records.tasks),
+            ("events", records.events),
+            ("attempts", records.attempts),
+            ("rentals", records.rentals),
+        ]
+    });
     let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
     let warnings: String = report.warnings.iter().map(|it| format!("\nwarning: {it}")).collect();
     let caveats: String =

@@ -156,3 +156,22 @@ def test_in_the_study_spreading_costs_most_without_consolidation(example, tmp_pa
     rows = [it for it in study.results.to_pylist() if it["metric"] == "cost"]
     costs = {it["score"]: it["value"] for it in rows}
     assert study.failures == {} and costs["LeastAllocated"] > max(costs["MostAllocated"], costs["Borg-style"])
+
+
+def test_the_bill_follows_from_the_rentals_and_the_waits_from_the_attempts():
+    jobs = pa.table({"submit": [0, 100], "duration": [3540, 1740], "cpu": [2, 2]})
+    cluster = "0:cpu=2,price=2,max=2,boot=60s,type=small"
+    replay = fm.replay(jobs, cluster=cluster, autoscaler="per-task", check_invariants=True)
+
+    rentals = replay.rentals.select(["type", "requested", "ready", "returned", "cause"]).to_pylist()
+    assert [list(rental.values()) for rental in rentals] == [
+        ["small", 100, 160, 1900, "empty"],
+        ["small", 0, 60, None, "rented"],
+    ]
+    assert replay.report["metrics"]["cost"]["value"] == pytest.approx(3)
+
+    attempts = replay.attempts.select(["queued", "start", "cause", "work_done"]).to_pylist()
+    assert [list(attempt.values()) for attempt in attempts] == [[100, 160, "finished", 1740], [0, 60, "finished", 3540]]
+
+    owned = fm.replay(jobs, cluster="2:cpu=2")
+    assert owned.rentals.num_rows == 0 and owned.rentals.schema == replay.rentals.schema

@@ -1,4 +1,4 @@
-//! A row for each job and each task of a replay, handed to the observer as they end.
+//! A row for each job, task, attempt and rental of a replay, handed to the observer as they end.
 //!
 //! Times are seconds on the trace's clock. What has not happened by the end is `None`. The first
 //! columns of a job have the names of Batsim's jobs file.
@@ -151,6 +151,20 @@ pub(crate) enum ReturnCause {
     Hook,
 }
 
+impl ReturnCause {
+    /// Returns the name in the table of rentals.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Empty => "empty",
+            Self::Underused => "underused",
+            Self::Replaced => "replaced",
+            Self::Expired => "expired",
+            Self::Interrupted => "interrupted",
+            Self::Hook => "hook",
+        }
+    }
+}
+
 /// The life of a job.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
@@ -249,6 +263,78 @@ pub struct TaskRecord {
     pub evictions: u32,
     /// Seconds of work that evictions threw away.
     pub lost_work: f64,
+}
+
+/// One run of a task on one machine. This is unstable; the columns of the table are not.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct AttemptRecord {
+    pub job_id: String,
+    pub task_index: u32,
+    /// `None` if a recorded schedule does not name it.
+    pub machine: Option<String>,
+    /// When the task began to wait for this attempt.
+    pub queued: f64,
+    /// When the task got the machine.
+    pub placed: f64,
+    pub start: f64,
+    /// `None` if the attempt outlasts the replay.
+    pub end: Option<f64>,
+    /// Why the attempt ended, or `running`.
+    pub cause: &'static str,
+    /// The work of the attempt in seconds at speed 1, whether or not it was kept.
+    pub work_done: f64,
+    /// The running time that the attempt's end threw away, and the pauses that its end and its resizes added.
+    pub lost_work: f64,
+    pub requested_cpu: f64,
+    pub requested_memory: u64,
+    pub requested_gpus: f64,
+}
+
+impl AttemptRecord {
+    /// The header of the table.
+    pub const COLUMNS: &[&str] = &[
+        "job_id",
+        "task_index",
+        "machine",
+        "queued",
+        "placed",
+        "start",
+        "end",
+        "cause",
+        "work_done",
+        "lost_work",
+        "requested_cpu",
+        "requested_memory",
+        "requested_gpus",
+    ];
+}
+
+/// One rental of a machine. This is unstable; the columns of the table are not.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct RentalRecord {
+    pub machine: String,
+    #[serde(rename = "type")]
+    pub machine_type: String,
+    pub requested: f64,
+    /// `None` if the machine was returned, or the replay ended, during the boot.
+    pub ready: Option<f64>,
+    /// `None` if the rental outlasts the replay.
+    pub returned: Option<f64>,
+    /// Why the machine was returned, or `rented`.
+    pub cause: &'static str,
+    /// The price per hour.
+    pub price: Option<f64>,
+    pub spot: bool,
+}
+
+impl RentalRecord {
+    /// The header of the table.
+    pub const COLUMNS: &[&str] =
+        &["machine", "type", "requested", "ready", "returned", "cause", "price", "spot"];
 }
 
 /// Converts microseconds.

@@ -8,7 +8,7 @@ use traces::history::History;
 use traces::internal::RunEnd;
 
 use crate::Paused;
-use crate::records::{JobRecord, TaskRecord};
+use crate::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use crate::report::Point;
 
 /// An observer of a replay.
@@ -52,6 +52,20 @@ pub trait Watch {
 
     /// Is called once for each job that arrived, after its last task.
     fn job_ended(&mut self, _record: JobRecord) {}
+
+    /// Says whether [`Watch::attempt_ended`] and [`Watch::rental_ended`] are to be called.
+    #[doc(hidden)]
+    fn wants_attempts_and_rentals(&self) -> bool {
+        false
+    }
+
+    /// Is called once for each attempt of a task: when it ends, or with the replay.
+    #[doc(hidden)]
+    fn attempt_ended(&mut self, _record: AttemptRecord) {}
+
+    /// Is called once for each rental of a machine: when it ends, or with the replay.
+    #[doc(hidden)]
+    fn rental_ended(&mut self, _record: RentalRecord) {}
 
     /// Is called before each scheduling pass, with its time.
     fn passes(&mut self, _time_us: u64) {}

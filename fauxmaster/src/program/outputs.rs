@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use replay::records::{JobRecord, TaskRecord};
+use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use serde::{Deserialize, Serialize};
 use traces::events::{Happened, TableWriter, TaskKey};
 use traces::export::ReplayExport;
@@ -32,6 +32,12 @@ pub(super) struct OutputArgs {
     /// Write a row for each task to this CSV file.
     #[arg(long, value_name = "FILE")]
     tasks: Option<PathBuf>,
+    /// Write a row for each run of a task on a machine to this CSV file: its times, why it ended, and its work.
+    #[arg(long, value_name = "FILE")]
+    attempts: Option<PathBuf>,
+    /// Write a row for each rental of a machine to this CSV file: its type, its times, and why it ended.
+    #[arg(long, value_name = "FILE")]
+    rentals: Option<PathBuf>,
 }
 
 impl OutputArgs {
@@ -52,6 +58,8 @@ impl OutputArgs {
             ),
             ("jobs", saved.jobs.is_some(), self.jobs.is_some()),
             ("tasks", saved.tasks.is_some(), self.tasks.is_some()),
+            ("attempts", saved.attempts.is_some(), self.attempts.is_some()),
+            ("rentals", saved.rentals.is_some(), self.rentals.is_some()),
         ] {
             let with = if was_given { "with" } else { "without" };
             ensure!(
@@ -64,7 +72,9 @@ impl OutputArgs {
 
     /// Iterates over all files and folders.
     pub(super) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
-        [&self.events, &self.export, &self.jobs, &self.tasks].into_iter().flatten()
+        [&self.events, &self.export, &self.jobs, &self.tasks, &self.attempts, &self.rentals]
+            .into_iter()
+            .flatten()
     }
 }
 
@@ -77,6 +87,8 @@ pub(super) struct Outputs<'a> {
     settings: Option<ExportSettings>,
     pub jobs: Option<CsvFile>,
     pub tasks: Option<CsvFile>,
+    pub attempts: Option<CsvFile>,
+    pub rentals: Option<CsvFile>,
 }
 
 /// How far each file is written.
@@ -87,6 +99,8 @@ pub(crate) struct SavedOutputs {
     export: Option<SavedExport>,
     jobs: Option<u64>,
     tasks: Option<u64>,
+    attempts: Option<u64>,
+    rentals: Option<u64>,
 }
 
 fn in_folder(folder: Option<&PathBuf>) -> impl FnOnce() -> String {
@@ -99,13 +113,26 @@ impl<'a> Outputs<'a> {
     pub(super) fn create(args: &'a OutputArgs) -> anyhow::Result<Self> {
         let create = |path: &Option<PathBuf>| path.as_deref().map(CsvFile::create).transpose();
         let (jobs, tasks) = (create(&args.jobs)?, create(&args.tasks)?);
-        Ok(Self { args, tables: None, export: None, settings: None, jobs, tasks })
+        let attempts =
+            create(&args.attempts)?.map(|file| file.with_columns(AttemptRecord::COLUMNS));
+        let rentals = create(&args.rentals)?.map(|file| file.with_columns(RentalRecord::COLUMNS));
+        Ok(Self {
+            args,
+            tables: None,
+            export: None,
+            settings: None,
+            jobs,
+            tasks,
+            attempts,
+            rentals,
+        })
     }
 
     /// Prepares for a replay with checkpoints, which goes on from one if `saved` is there.
     pub(super) fn resumable(self, saved: Option<SavedOutputs>) -> anyhow::Result<Self> {
         let args = self.args;
-        let SavedOutputs { events, export, jobs, tasks } = saved.unwrap_or_default();
+        let SavedOutputs { events, export, jobs, tasks, attempts, rentals } =
+            saved.unwrap_or_default();
         let tables = args.events.as_ref().zip(events).map(|it| TableWriter::resume(it.0, it.1));
         let export = args.export.as_ref().zip(export).map(|it| ReplayExport::resume(it.0, it.1));
         Ok(Self {
@@ -115,6 +142,8 @@ impl<'a> Outputs<'a> {
             export: export.transpose().with_context(in_folder(args.export.as_ref()))?,
             jobs: self.jobs.map(|it| it.resumable(jobs)).transpose()?,
             tasks: self.tasks.map(|it| it.resumable(tasks)).transpose()?,
+            attempts: self.attempts.map(|it| it.resumable(attempts)).transpose()?,
+            rentals: self.rentals.map(|it| it.resumable(rentals)).transpose()?,
         })
     }
 
@@ -126,6 +155,8 @@ impl<'a> Outputs<'a> {
             export: export.with_context(in_folder(self.args.export.as_ref()))?,
             jobs: self.jobs.as_mut().map(CsvFile::save).transpose()?,
             tasks: self.tasks.as_mut().map(CsvFile::save).transpose()?,
+            attempts: self.attempts.as_mut().map(CsvFile::save).transpose()?,
+            rentals: self.rentals.as_mut().map(CsvFile::save).transpose()?,
         })
     }
 
@@ -204,6 +235,20 @@ impl<'a> Outputs<'a> {
         self.jobs.as_mut().map_or(Ok(()), |file| file.write(record))
     }
 
+    pub(super) fn write_attempt(&mut self, mut record: AttemptRecord) -> anyhow::Result<()> {
+        defuse(&mut record.job_id);
+        if let Some(machine) = &mut record.machine {
+            defuse(machine);
+        }
+        self.attempts.as_mut().map_or(Ok(()), |file| file.write(record))
+    }
+
+    pub(super) fn write_rental_row(&mut self, mut record: RentalRecord) -> anyhow::Result<()> {
+        defuse(&mut record.machine);
+        defuse(&mut record.machine_type);
+        self.rentals.as_mut().map_or(Ok(()), |file| file.write(record))
+    }
+
     /// Completes the files. `whole` is the work, and whether tasks that never ran were held, if all of it was replayed.
     pub(super) fn finish(self, whole: Option<(&Work, bool)>) -> anyhow::Result<()> {
         if let Some(mut tables) = self.tables {
@@ -215,6 +260,9 @@ impl<'a> Outputs<'a> {
         if let Some(export) = self.export {
             export.finish().with_context(in_folder(self.args.export.as_ref()))?;
         }
-        [self.jobs, self.tasks].into_iter().flatten().try_for_each(CsvFile::finish)
+        [self.jobs, self.tasks, self.attempts, self.rentals]
+            .into_iter()
+            .flatten()
+            .try_for_each(CsvFile::finish)
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use replay::records::{JobRecord, TaskRecord};
+use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use replay::{NeverRan, Options, Paused, Point, Report, Watch};
 use serde::Serialize;
 use signal_hook::consts::SIGINT;
@@ -279,7 +279,19 @@ impl Watch for Onlooker<'_> {
     }
 
     fn wants_processors(&self) -> bool {
-        self.outputs.tasks.is_some()
+        self.outputs.tasks.is_some() || self.outputs.attempts.is_some()
+    }
+
+    fn wants_attempts_and_rentals(&self) -> bool {
+        self.outputs.attempts.is_some() || self.outputs.rentals.is_some()
+    }
+
+    fn attempt_ended(&mut self, record: AttemptRecord) {
+        self.write(|onlooker| onlooker.outputs.write_attempt(record));
+    }
+
+    fn rental_ended(&mut self, record: RentalRecord) {
+        self.write(|onlooker| onlooker.outputs.write_rental_row(record));
     }
 
     fn task_ended(&mut self, record: TaskRecord) {

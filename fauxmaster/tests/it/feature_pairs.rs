@@ -83,3 +83,61 @@ fn slow_machines_and_lost_work_do_not_raise_the_bound_of_the_cost() {
     assert_near(&wasteful["cost"]["value"], 4.0, 1e-6);
     assert_near(&wasteful["cost_lower_bound"]["value"], 3.0, 1e-6);
 }
+
+fn file(site: &Site, name: &str) -> Vec<String> {
+    std::fs::read_to_string(site.folder.path().join(name))
+        .unwrap()
+        .lines()
+        .map(str::to_owned)
+        .collect()
+}
+
+#[test]
+fn the_tables_of_attempts_and_rentals_tell_the_whole_schedule() {
+    let site = jobs("submit,duration,cpu,ram 0,1000,2,1Ki");
+    site.write("speeds.csv", ["kind,machine_type,speed", "*,*,2"]);
+    site.write("spot.csv", ["time,s", "0,1", "315,0", "400,1"]);
+    let options = "--cluster 0:cpu=2,ram=1Gi,price=36,max=1,boot=60s,spot=true,type=s --autoscaler per-task \
+        --spot-series spot.csv --speeds speeds.csv --start-delay 5s --checkpoint-interval 100s";
+    let tables = "--attempts attempts.csv --rentals rentals.csv";
+    let attempts = [
+        "job_id,task_index,machine,queued,placed,start,end,cause,work_done,lost_work,requested_cpu,requested_memory,requested_gpus",
+        "1,0,node-0,0.0,60.0,65.0,315.0,interrupted,500.0,50.0,2.0,1024,0.0",
+        "1,0,node-0,315.0,460.0,465.0,765.0,finished,600.0,0.0,2.0,1024,0.0",
+    ];
+    let rentals = [
+        "machine,type,requested,ready,returned,cause,price,spot",
+        "node-0,s,0.0,60.0,315.0,interrupted,36.0,true",
+        "node-0,s,400.0,460.0,,rented,36.0,true",
+    ];
+    assert_near(
+        &metrics(&site, &format!("{options} {tables}"))["cost"]["value"],
+        3.15 + 3.65,
+        1e-9,
+    );
+    assert_eq!(file(&site, "attempts.csv"), attempts);
+    assert_eq!(file(&site, "rentals.csv"), rentals);
+
+    // A table without rows has its header, and a machine that still boots is in the table.
+    metrics(&site, &format!("{options} {tables} --until 30s"));
+    assert_eq!(file(&site, "attempts.csv"), attempts[..1]);
+    assert_eq!(file(&site, "rentals.csv")[1], "node-0,s,0.0,,,rented,36.0,true");
+    metrics(&site, &format!("--cluster 1:cpu=2 {tables} --until 30s"));
+    assert!(file(&site, "attempts.csv")[1].contains(",0.0,,running,30.0,"));
+    assert_eq!(file(&site, "rentals.csv"), rentals[..1]);
+}
+
+#[test]
+fn a_gang_that_fits_nowhere_does_not_prolong_a_drain() {
+    let site = jobs("submit,duration,cpu,tasks,gang 0,1800,2,1,false 50,60,2,7,true");
+    let supply = (0..100).map(|hour| format!("{},{}", hour * 3600, 1 + hour % 2));
+    site.write("spot.csv", ["time,s".to_owned()].into_iter().chain(supply));
+    for autoscaler in ["per-task", "cluster-autoscaler-style", "karpenter-style"] {
+        for market in ["--spot-series spot.csv", "--spot-rate 0.1"] {
+            let types =
+                "--cluster 1:cpu=2,price=1 --cluster 0:cpu=2,price=1,max=2,spot=true,type=s";
+            let report = site.replay(&format!("{types} --autoscaler {autoscaler} {market}"));
+            assert_eq!(report["end_s"], 1800.0, "{autoscaler} {market}");
+        }
+    }
+}

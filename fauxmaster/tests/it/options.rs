@@ -52,7 +52,7 @@ const ELSEWHERE: &str = "--trace --lenient --quiet --policy --recorded --events 
     --schedulers --service-decision-time --conflicts --commit --cluster --columns --from --for --export --hash-names \
     --oracle --preemption-cost --weights --half-life --thresholds --gang-rack --per-processor \
     --migrate --migration-budget --fewest-machines --slurm-conf --ignore-settings --speeds --cpu-contention --checkpoint-interval \
-    --catalogue --autoscaler --rent-after --spot-rate --spot-series --power-model --carbon --check-invariants";
+    --catalogue --autoscaler --rent-after --spot-rate --spot-series --power-model --carbon --check-invariants --attempts --rentals";
 
 pub(crate) fn sites() -> [Site; 4] {
     let mut random = ChaCha8Rng::seed_from_u64(1);

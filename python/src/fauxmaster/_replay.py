@@ -64,6 +64,16 @@ class Replay:
         """A row for each event of a task that is offered to the policy, in seconds on the trace's clock."""
         return self._table("events", _tables.EVENTS)
 
+    @cached_property
+    def attempts(self) -> pa.Table:
+        """A row for each run of a task on a machine: its times, why it ended, and its work."""
+        return self._table("attempts", _tables.ATTEMPTS)
+
+    @cached_property
+    def rentals(self) -> pa.Table:
+        """A row for each rental of a machine: its type, its times, and why it ended. Empty if nothing is rented."""
+        return self._table("rentals", _tables.RENTALS)
+
     def _table(self, name: str, schema: pa.Schema) -> pa.Table:
         if name not in self._rows:
             raise ValueError(f"the replay kept no {name}: it was run with records=False")

@@ -70,6 +70,35 @@ EVENTS = pa.schema(
         ("machine", pa.string()),
     ]
 )
+ATTEMPTS = pa.schema(
+    [
+        ("job_id", pa.string()),
+        ("task_index", pa.int64()),
+        ("machine", pa.string()),
+        ("queued", pa.float64()),
+        ("placed", pa.float64()),
+        ("start", pa.float64()),
+        ("end", pa.float64()),
+        ("cause", pa.string()),
+        ("work_done", pa.float64()),
+        ("lost_work", pa.float64()),
+        ("requested_cpu", pa.float64()),
+        ("requested_memory", pa.int64()),
+        ("requested_gpus", pa.float64()),
+    ]
+)
+RENTALS = pa.schema(
+    [
+        ("machine", pa.string()),
+        ("type", pa.string()),
+        ("requested", pa.float64()),
+        ("ready", pa.float64()),
+        ("returned", pa.float64()),
+        ("cause", pa.string()),
+        ("price", pa.float64()),
+        ("spot", pa.bool_()),
+    ]
+)
 METRICS = pa.schema(
     [
         ("metric", pa.string()),

@@ -94,7 +94,7 @@ fn can_run(cell: &Observed<'_>, number: TaskNumber, supply: Supply) -> bool {
         if !is_available || rack.is_none() && cell.needs_one_rack(job) {
             continue;
         }
-        let is_dedicated = dedicates && !observed.is_up;
+        let is_dedicated = dedicates && (!observed.is_up || observed.is_dedicated);
         let copies = members.iter().map(|&task| cell.copies_on(task, machine)).min().unwrap_or(0);
         *room.entry(MachineGroup { rack, is_dedicated }).or_default() +=
             if is_dedicated { copies.min(1) } else { copies };

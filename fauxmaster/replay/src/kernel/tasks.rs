@@ -126,9 +126,20 @@ pub(crate) struct TaskLog {
     pub lost_us: u64,
     pub preemptions: u32,
     pub evictions: u32,
-    /// The work that was done when the current attempt started.
     #[serde(default)]
+    pub attempt: Attempt,
+}
+
+/// How the current or the last attempt of a task began.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Attempt {
+    /// When the task began to wait for the attempt, and when it got its machine.
+    pub queued_us: u64,
+    pub placed_us: u64,
+    /// The work that the task had done in its segment before the attempt.
     pub work_before_us: u64,
+    /// [`TaskLog::lost_us`] before the attempt.
+    pub lost_before_us: u64,
 }
 
 impl Task {
@@ -179,6 +190,23 @@ impl Task {
 
     pub(crate) const fn limit(&self) -> CpuAndMemory {
         CpuAndMemory { milli_cpu: self.load.milli_cpu, bytes: self.load.bytes }
+    }
+
+    /// Describes the attempt of a task that is about to run.
+    pub(super) fn next_attempt(&self, now_us: u64) -> Attempt {
+        let mut attempt = Attempt {
+            queued_us: now_us,
+            placed_us: now_us,
+            work_before_us: self.progress.work_done_us(),
+            lost_before_us: self.log.lost_us,
+        };
+        if let Phase::Waiting { since_us } | Phase::Starting { since_us, .. } = self.phase {
+            attempt.queued_us = since_us;
+        }
+        if let Phase::Starting { placed_us, .. } = self.phase {
+            attempt.placed_us = placed_us;
+        }
+        attempt
     }
 
     /// Returns the length of the current attempt so far; 0 if the task does not run.

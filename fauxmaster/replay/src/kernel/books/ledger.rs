@@ -226,8 +226,9 @@ impl Kernel<'_, '_> {
         for number in self.tasks.numbers() {
             let state = match self.tasks[number].phase() {
                 Phase::Absent | Phase::Gone => continue,
-                Phase::Running { .. } => {
-                    self.count_work(number);
+                Phase::Running { since_us, .. } => {
+                    let progress = self.progress_until_now(number);
+                    self.write_attempt_rows(number, since_us, &progress, None);
                     FinalState::Running
                 }
                 Phase::Waiting { .. } | Phase::Starting { .. } => {

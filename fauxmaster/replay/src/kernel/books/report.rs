@@ -24,6 +24,9 @@ impl Kernel<'_, '_> {
         }
         let tasks = count_tasks(self)?;
         self.close_all();
+        for machine in self.machines.rented().collect::<Vec<_>>() {
+            self.write_rental_row(machine, None);
+        }
         self.follow_up(self.session.unfinished(self.now_us));
 
         let mut report = make_report(self, tasks);

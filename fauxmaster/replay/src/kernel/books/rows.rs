@@ -1,10 +1,14 @@
 //! The rows that an observer gets for its tables. A job in a pool has a row for each processor, if the observer wants that.
 
+use cell::MachineId;
 use traces::events::{Happened, TaskEventKind};
 use traces::history::TaskNumber;
 
 use crate::kernel::Kernel;
-use crate::records::{FinalState, TaskRecord, seconds};
+use crate::progress::Progress;
+use crate::records::{
+    AttemptRecord, EndCause, FinalState, RentalRecord, ReturnCause, TaskRecord, seconds,
+};
 
 impl Kernel<'_, '_> {
     pub(super) fn write_event_rows(&mut self, number: TaskNumber, event: Happened) {
@@ -45,6 +49,77 @@ impl Kernel<'_, '_> {
                 ..record.clone()
             });
         }
+    }
+
+    /// Writes the attempt that has brought a task to this progress. Without a cause, the attempt outlasts the replay.
+    pub(in crate::kernel) fn write_attempt_rows(
+        &mut self,
+        number: TaskNumber,
+        start_us: u64,
+        progress: &Progress,
+        cause: Option<EndCause>,
+    ) {
+        if !self.books.keeps_ledger || !self.books.watch.wants_attempts_and_rentals() {
+            return;
+        }
+
+        let history = self.setup.history;
+        let task = &self.tasks[number];
+        let attempt = task.log.attempt;
+        let record = AttemptRecord {
+            job_id: self.record.jobs.of_task(&self.setup, &self.tasks, number).id.clone(),
+            task_index: self.setup.life(number).key.index,
+            machine: task.log.machine.map(|id| history.cell.machine(id).name.clone()),
+            queued: seconds(attempt.queued_us),
+            placed: seconds(attempt.placed_us),
+            start: seconds(start_us),
+            end: cause.map(|_| seconds(self.now_us)),
+            cause: cause.map_or("running", EndCause::name),
+            work_done: seconds(progress.work_done_us().saturating_sub(attempt.work_before_us)),
+            lost_work: seconds(task.log.lost_us - attempt.lost_before_us),
+            requested_cpu: task.load.milli_cpu as f64 / 1e3,
+            requested_memory: task.load.bytes,
+            requested_gpus: task.load.milli_gpu as f64 / 1e3,
+        };
+        let Some(pool) = self.books.pool.as_ref().filter(|_| self.books.watch.wants_processors())
+        else {
+            return self.books.watch.attempt_ended(record);
+        };
+
+        for (task_index, node) in (0..self.width(number)).zip(pool.nodes_of(number)) {
+            let machine = node.map(|node| history.nodes[node].name.clone());
+            self.books.watch.attempt_ended(AttemptRecord {
+                task_index,
+                machine,
+                requested_cpu: 1.0,
+                ..record.clone()
+            });
+        }
+    }
+
+    /// Writes the current rental of a machine. Without a cause, the rental outlasts the replay.
+    pub(in crate::kernel) fn write_rental_row(
+        &mut self,
+        id: MachineId,
+        cause: Option<ReturnCause>,
+    ) {
+        let Some(rental) =
+            self.machines.rental(id).filter(|_| self.books.watch.wants_attempts_and_rentals())
+        else {
+            return;
+        };
+        let machine = self.setup.history.cell.machine(id);
+        let terms = machine.terms();
+        self.books.watch.rental_ended(RentalRecord {
+            machine: machine.name.clone(),
+            machine_type: machine.machine_type().to_owned(),
+            requested: seconds(rental.requested_us),
+            ready: self.machines.is_up(id).then(|| seconds(rental.ready_us)),
+            returned: cause.map(|_| seconds(self.now_us)),
+            cause: cause.map_or("rented", ReturnCause::name),
+            price: terms.price,
+            spot: terms.is_spot,
+        });
     }
 
     fn task_record(&mut self, number: TaskNumber, final_state: FinalState) -> TaskRecord {

@@ -18,12 +18,12 @@ impl Kernel<'_, '_> {
     /// Lets a task run that the scheduler has on a machine.
     pub(in crate::kernel) fn begin_attempt(&mut self, number: TaskNumber, machine: MachineId) {
         self.trace_event(number, TaskEventKind::Schedule, Some(machine));
+        self.tasks[number].log.attempt = self.tasks[number].next_attempt(self.now_us);
         self.tasks.set_phase(number, Phase::Running { since_us: self.now_us, machine });
         self.record.start_count += 1;
         let task = &mut self.tasks[number];
         task.start_index = self.record.start_count;
         task.reserved = task.limit();
-        task.log.work_before_us = task.progress.work_done_us();
 
         self.log_start(number, machine);
         self.adopt(number, self.now_us);
@@ -109,14 +109,15 @@ impl Kernel<'_, '_> {
         cause: EndCause,
         pause_us: u64,
     ) -> MachineId {
-        let Phase::Running { machine, .. } = self.tasks[number].phase() else {
+        let Phase::Running { machine, since_us } = self.tasks[number].phase() else {
             unreachable!("only a running task has an attempt");
         };
         self.hide(number);
         self.remove_demand(number);
-        self.end_work(number);
+        self.tasks[number].progress = self.progress_until_now(number);
         self.tasks.set_phase(number, Phase::Between);
 
+        let before_loss = self.tasks[number].progress;
         let lost_us = self.lose_work(number, cause) + pause_us;
         let task = &mut self.tasks[number];
         task.progress.add_pause(pause_us, 0);
@@ -131,6 +132,7 @@ impl Kernel<'_, '_> {
             self.emit_task(number, TaskEvent::LostWork(lost_us));
             self.books.watch.run_ends(self.setup.life(number).key, RunEnd::Lost(lost_us));
         }
+        self.write_attempt_rows(number, since_us, &before_loss, Some(cause));
         self.log_stop(number, machine);
         self.notify(Notice::Stopped { task: number, machine });
         self.tell_watchdog(Stop { task: number, cause });
@@ -148,7 +150,7 @@ impl Kernel<'_, '_> {
         self.watchdog.attempt_ended(stop);
         if self.now_us > self.setup.history.end_us && self.setup.is_finite(stop.task) {
             let task = &self.tasks[stop.task];
-            let has_kept_work = task.progress.work_done_us() > task.log.work_before_us;
+            let has_kept_work = task.progress.work_done_us() > task.log.attempt.work_before_us;
             self.watchdog.attempt_ended_in_drain(stop, has_kept_work, self.now_us);
         }
     }

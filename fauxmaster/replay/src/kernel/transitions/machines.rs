@@ -170,6 +170,7 @@ impl<'a> Kernel<'a, '_> {
             self.count_disruption_round();
         }
 
+        self.write_rental_row(machine, Some(cause));
         let is_interrupted = cause == ReturnCause::Interrupted;
         self.emit(Event::Returned { task_count, is_interrupted });
         if self.machines.is_up(machine) {

@@ -7,6 +7,7 @@ use crate::kernel::Kernel;
 use crate::kernel::work::{JobSize, Speed, WorkCounter};
 use crate::metrics::event::TaskEvent;
 use crate::options::AfterEviction;
+use crate::progress::Progress;
 use crate::records::EndCause;
 
 impl Kernel<'_, '_> {
@@ -50,14 +51,15 @@ impl Kernel<'_, '_> {
         }
     }
 
-    /// Adds the current attempt to a task's progress, with the work that the attempt has really done.
-    pub(in crate::kernel) fn end_work(&mut self, number: TaskNumber) {
+    /// Counts the work of a running task, and returns its progress with what the current attempt has really done.
+    pub(in crate::kernel) fn progress_until_now(&mut self, number: TaskNumber) -> Progress {
         self.count_work(number);
-        let task = &mut self.tasks[number];
-        task.progress.run(task.attempt_us(self.now_us));
+        let mut progress = self.tasks[number].progress;
+        progress.run(self.tasks[number].attempt_us(self.now_us));
         if let Some(counter) = self.work.get(number as usize) {
-            task.progress.saved_us = counter.saved_us;
+            progress.saved_us = counter.saved_us;
         }
+        progress
     }
 
     /// Throws away the work that does not survive the end of an attempt, and returns its running time.
