@@ -141,3 +141,74 @@ fn a_gang_that_fits_nowhere_does_not_prolong_a_drain() {
         }
     }
 }
+
+#[test]
+fn a_job_after_all_others_changes_no_earlier_start() {
+    let row = |id: u32| {
+        format!(
+            "u{},{},{},{},{},false",
+            id % 3,
+            id * 40,
+            300 + id * 97 % 400,
+            1 + id % 3,
+            1 + id % 2
+        )
+    };
+    let early = format!(
+        "user,submit,duration,cpu,tasks,gang {}",
+        (0..20).map(row).collect::<Vec<_>>().join(" ")
+    );
+    let starts = |lines: &str, options: &str| {
+        let site = jobs(lines);
+        metrics(&site, &format!("--cluster 1:cpu=4,price=1,max=2,boot=30s {options}"));
+        let mut tasks = site.rows("tasks.csv");
+        tasks.retain(|task| task["user"] != "late");
+        tasks
+            .iter()
+            .map(|task| format!("{} {}", task["job_id"], task["starting_time"]))
+            .collect::<Vec<_>>()
+    };
+
+    for options in [
+        "",
+        "--policy kube-default",
+        "--queue easy",
+        "--queue srtf --autoscaler per-task",
+        "--rules master",
+    ] {
+        assert_eq!(
+            starts(&format!("{early} late,90000,10,1,2,false"), options),
+            starts(&early, options),
+            "{options}"
+        );
+    }
+    // The first gang moves all jobs to the batch queue. Under a discipline they are there anyway.
+    for options in ["--queue easy", "--queue fcfs --policy kube-default"] {
+        assert_eq!(
+            starts(&format!("{early} late,90000,10,1,2,true"), options),
+            starts(&early, options),
+            "{options}"
+        );
+    }
+}
+
+#[test]
+fn a_gang_that_loses_a_machine_during_its_start_delay_starts_later_as_a_whole() {
+    let site = jobs("submit,duration,cpu,tasks,gang 0,1000,2,2,true");
+    site.write("spot.csv", ["time,s", "0,2", "5,1", "100,2"]);
+    let machines = "--cluster 2:cpu=2,max=2,spot=true,type=s --spot-series spot.csv --autoscaler karpenter-style";
+    let metrics = metrics(&site, &format!("{machines} --start-delay 10s --pass-every 60s"));
+    assert_eq!(count_started_at(&site, "130.0"), 2);
+    assert_eq!(metrics["preemptions"]["value"], 0.0);
+}
+
+#[test]
+fn omegas_schedulers_keep_a_gang_in_one_rack_that_has_no_speed_across_racks() {
+    // The tightest machines are in two racks.
+    let site = Site::new("jobs:@/machines.csv,@/jobs.csv");
+    site.write("machines.csv", ["name,cpu,rack", "a,4,r1", "b,4,r2", "c,5,r2"]);
+    site.write("jobs.csv", ["submit,duration,cpu,nodes", "0,100,8,2"]);
+    site.write("speeds.csv", ["kind,machine_type,spread,factor", "*,*,racks,0"]);
+    metrics(&site, "--policy best-fit --schedulers 1 --speeds speeds.csv");
+    assert_eq!(site.column("tasks.csv", "machine"), "b c");
+}

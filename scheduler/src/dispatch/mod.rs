@@ -9,7 +9,7 @@ mod shared_state;
 use std::fmt::Debug;
 
 use cell::queue::Rack;
-use cell::{Job, TaskId};
+use cell::{Job, JobId, TaskId};
 use serde::{Deserialize, Serialize};
 
 pub use self::serial::SavedSerial;
@@ -121,6 +121,9 @@ pub(crate) trait Dispatch: Debug {
 
     /// Is told that a rented machine will be ready at a time.
     fn expect_machine(&mut self, _ready_us: u64) {}
+
+    /// Is told of a gang that wants one rack.
+    fn set_rack(&mut self, _job: JobId, _rack: Rack) {}
 
     /// Returns the number of tasks that the stage `Admit` holds back here.
     fn unadmitted_count(&self) -> usize {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use cell::queue::Rack;
-use cell::{Job, TaskId};
+use cell::{Job, JobId, TaskId};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -47,7 +47,7 @@ pub struct Schedulers {
     pub is_all_or_nothing: bool,
     /// Whether every job is a gang.
     pub has_gangs: bool,
-    /// The wish of these for one rack.
+    /// The wish for one rack of the gangs that have none of their own.
     pub rack: Option<Rack>,
     /// Whether each scheduler takes a job of the user who has waited longest for a turn.
     pub takes_turns: bool,
@@ -61,6 +61,8 @@ pub(crate) struct SharedState {
     settings: Schedulers,
     admit: Option<Arc<dyn Admit>>,
     order: Option<Arc<dyn Order>>,
+    /// The gangs that have their own wish for one rack.
+    racks: BTreeMap<JobId, Rack>,
     state: SavedShared,
     /// Number of starts in the cell.
     start_count: u64,
@@ -216,6 +218,10 @@ impl Dispatch for SharedState {
         self.state.last_start[row] = self.start_count;
     }
 
+    fn set_rack(&mut self, job: JobId, rack: Rack) {
+        self.racks.insert(job, rack);
+    }
+
     fn expect_machine(&mut self, ready_us: u64) {
         self.state.boots_until_us = self.state.boots_until_us.max(Some(ready_us));
     }
@@ -263,7 +269,7 @@ impl SharedState {
             last_start: vec![0; machine_count],
             ..SavedShared::default()
         };
-        Self { settings, admit, order, state, start_count: 0 }
+        Self { settings, admit, order, state, racks: BTreeMap::new(), start_count: 0 }
     }
 
     /// Iterates over the jobs that were held back, and have had no attempt since.
@@ -378,7 +384,8 @@ impl SharedState {
         cell: &mut dyn Planner<'_>,
         now_us: u64,
     ) -> Attempt {
-        let mut plan = cell.plan(ids, self.settings.rack);
+        let own_rack = ids.iter().find_map(|task| self.racks.get(&task.job)).copied();
+        let mut plan = cell.plan(ids, own_rack.or(self.settings.rack));
         if self.settings.has_gangs {
             let count = |tasks: &mut dyn Iterator<Item = TaskId>| {
                 let mut counts = BTreeMap::new();

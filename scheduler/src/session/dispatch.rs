@@ -1,7 +1,7 @@
 //! Drives the stage that takes time for arriving jobs. These methods are unstable.
 
-use cell::TaskId;
 use cell::queue::Rack;
+use cell::{JobId, TaskId};
 
 use super::Session;
 use crate::dispatch::{Arrival, Dispatch, Dispatched, Moment, Planner, SavedDispatch, Undecided};
@@ -15,6 +15,13 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     pub fn dispatch(&mut self, arrival: Arrival, now_us: u64) -> bool {
         let job = self.snapshot().cell.job(arrival.task.job);
         self.stages.dispatch.as_mut().is_some_and(|it| it.offer(arrival, job, now_us))
+    }
+
+    /// Tells the stage of a gang that wants one rack, before its tasks are offered.
+    pub fn set_rack_for_dispatch(&mut self, job: JobId, rack: Rack) {
+        if let Some(stage) = &mut self.stages.dispatch {
+            stage.set_rack(job, rack);
+        }
     }
 
     /// Returns when the owner has to call [`Session::conclude`], follow that up, and call [`Session::commence`].

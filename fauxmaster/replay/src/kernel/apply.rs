@@ -4,6 +4,7 @@ use super::Kernel;
 use super::checks;
 use super::command::{Command, Refusal};
 use super::machines::MachineState;
+use super::tasks::Phase;
 use super::view::Notice;
 use crate::records::ReturnCause;
 
@@ -25,6 +26,9 @@ impl Kernel<'_, '_> {
                 let place = self.free_place(task, to).ok_or(Refusal::DoesNotFit)?;
                 self.migrate(place, pause_us);
             }
+            // The task has already gone back to the queue with its gang.
+            Command::Evict { task, .. }
+                if matches!(self.tasks[task].phase(), Phase::Waiting { .. }) => {}
             Command::Evict { task, cause } => {
                 checks::eviction(self, task, cause)?;
                 self.evict(task, cause);
@@ -117,5 +121,138 @@ impl Kernel<'_, '_> {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cell::MachineId;
+    use cell::queue::Rack;
+    use scheduler::{ClusterAutoscaler, Placement};
+
+    use super::*;
+    use crate::fixtures::{Fixture, pass_at};
+    use crate::kernel::command::{BoundTask, Place};
+    use crate::kernel::tasks::Task;
+    use crate::records::EndCause;
+    use crate::tally::CpuAndMemory;
+
+    /// Checks that a command is refused, and that it changes no task and no machine.
+    #[track_caller]
+    fn assert_refused(kernel: &mut Kernel<'_, '_>, command: Command, expected: Refusal) {
+        let state = |kernel: &Kernel<'_, '_>| {
+            let machine =
+                |id: MachineId| (kernel.machines.state(id), kernel.snapshot().free(id.index()));
+            (
+                kernel.tasks.iter().map(Task::phase).collect::<Vec<_>>(),
+                kernel.machines.ids().map(machine).collect::<Vec<_>>(),
+            )
+        };
+        let before = state(kernel);
+        assert_eq!(kernel.apply(&command), Err(expected));
+        assert_eq!(state(kernel), before);
+    }
+
+    #[test]
+    fn moves_and_evictions_keep_room_rules_and_budgets() {
+        let mut fixture = Fixture::new(
+            "name,cpu,partition a,4,p b,3,p c,8,other",
+            "submit,duration,cpu,tasks,partition 0,900,2,3,p 0,900,1,1,other",
+        );
+        let place = |task, row| Place { task, at: Placement { row, gpu_devices: 0 } };
+        fixture.with_kernel(|kernel| {
+            pass_at(kernel, 0);
+            let task = kernel.tasks_on(MachineId(0)).next().unwrap();
+            for row in [1, 2] {
+                let to = MachineId::from_index(row);
+                assert_refused(
+                    kernel,
+                    Command::Move { task, to, pause_us: 0 },
+                    Refusal::DoesNotFit,
+                );
+                let moves = vec![place(task, row)];
+                assert_refused(
+                    kernel,
+                    Command::Rearrange { moves, starts: Vec::new(), pause_us: 0 },
+                    Refusal::DoesNotFit,
+                );
+            }
+            let starts = vec![place(3, 2)];
+            assert_refused(
+                kernel,
+                Command::Rearrange { moves: Vec::new(), starts, pause_us: 0 },
+                Refusal::WrongPhase,
+            );
+            assert_refused(
+                kernel,
+                Command::Evict { task, cause: EndCause::Evicted },
+                Refusal::Production,
+            );
+            assert_refused(
+                kernel,
+                Command::ResizeJob { task, task_count: 1, pause_us: 0 },
+                Refusal::NotElastic,
+            );
+            assert_refused(kernel, Command::ScaleUp(task), Refusal::WrongPhase);
+            let reservation = CpuAndMemory { milli_cpu: 3000, bytes: 0 };
+            assert_refused(kernel, Command::Reserve { task, reservation }, Refusal::OutOfRange);
+        });
+
+        fixture.history.cell.jobs[0].constraints.clear();
+        fixture.history.cell.jobs[0].max_disrupted = Some(1);
+        fixture.with_kernel(|kernel| {
+            let move_of = |task| Command::Move { task, to: MachineId(2), pause_us: 0 };
+            pass_at(kernel, 0);
+            assert_eq!(kernel.apply(&move_of(0)), Ok(()));
+            assert_refused(kernel, move_of(1), Refusal::BudgetOfTask);
+            pass_at(kernel, 1);
+            assert_eq!(kernel.apply(&move_of(1)), Ok(()));
+        });
+    }
+
+    #[test]
+    fn a_gang_starts_on_dedicated_machines_only_whole_in_one_rack_and_where_it_fits() {
+        let mut fixture = Fixture::new(
+            "name,count,max,cpu,rack,boot a,0,2,4,r1,9s b,0,1,4,r2,9s small,0,1,1,r1,9s",
+            "submit,duration,cpu,tasks,gang 0,900,2,2,true",
+        );
+        fixture.scenario.autoscaler = Some(ClusterAutoscaler::Dedicated([0; 3]));
+        fixture.scenario.queueing.rack = Some(Rack::Required);
+        let first = MachineId(0);
+        let gang_with =
+            |machine| vec![BoundTask { task: 0, machine: first }, BoundTask { task: 1, machine }];
+
+        for (row, refusal) in
+            [(1, None), (2, Some(Refusal::SplitsGang)), (3, Some(Refusal::DoesNotFit))]
+        {
+            fixture.with_kernel(|kernel| {
+                let gang = gang_with(MachineId(row));
+                pass_at(kernel, 0);
+                assert_refused(kernel, Command::RentDedicated(gang_with(first)), Refusal::NoSupply);
+                kernel.apply(&Command::RentDedicated(gang.clone())).unwrap();
+                assert_refused(kernel, Command::FinishBoot(first), Refusal::WrongMachineState);
+                assert_refused(
+                    kernel,
+                    Command::StartBound(gang.clone()),
+                    Refusal::WrongMachineState,
+                );
+
+                pass_at(kernel, 9);
+                for bound in &gang {
+                    kernel.apply(&Command::FinishBoot(bound.machine)).unwrap();
+                }
+                assert_refused(
+                    kernel,
+                    Command::StartBound(gang[..1].to_vec()),
+                    Refusal::SplitsGang,
+                );
+                if let Some(refusal) = refusal {
+                    return assert_refused(kernel, Command::StartBound(gang), refusal);
+                }
+                kernel.apply(&Command::StartBound(gang)).unwrap();
+                let drain = Command::Return { machine: first, cause: ReturnCause::Underused };
+                assert_refused(kernel, drain, Refusal::HasUnmovableTask);
+            });
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! What the scheduler's session is told: its stages and its batch queue, and the ticket with which a task waits there.
 
 use cell::queue::Account;
+use cell::{JobId, TaskId};
 use optimizer_search::budget::Budget;
 use scheduler::internal::{self, Additions};
 use scheduler::own::Hooks;
@@ -38,6 +39,13 @@ pub(super) fn begin<'a>(
         session.set_job_queue(batch_queue(setup, session.snapshot()));
     }
     session.add_stages(additions(setup));
+    if setup.scenario.schedulers.is_some() {
+        for job in (0..setup.history.cell.jobs.len()).map(JobId::from_index) {
+            if let Some(rack) = setup.gang(TaskId { job, position: 0 }).and_then(|gang| gang.rack) {
+                session.set_rack_for_dispatch(job, rack);
+            }
+        }
+    }
     if setup.has_policy() && setup.scenario.has_master_rules {
         session.follow_master();
     }

@@ -84,7 +84,8 @@ impl Kernel<'_, '_> {
 
     /// Takes a task off its machine outside a pass, and lets it wait again.
     pub(in crate::kernel) fn evict(&mut self, number: TaskNumber, cause: EndCause) {
-        if self.requeue_if_starting(number) {
+        self.requeue_if_starting(number);
+        if !self.tasks[number].is_running() {
             return;
         }
 

@@ -51,7 +51,8 @@ impl Kernel<'_, '_> {
         *self.moved_now.entry(id.job).or_default() += 1;
         if self.unassign(task) {
             self.session.rearrange(&[(id, at)], self.now_ms());
-            return self.assign(task, machine);
+            self.assign(task, machine);
+            return self.cancel_start_of_gang(task);
         }
 
         let old_machine = self.end_attempt(task, EndCause::Migrated, pause_us);

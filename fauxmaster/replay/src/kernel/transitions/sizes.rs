@@ -150,7 +150,7 @@ impl Kernel<'_, '_> {
         while work_us > 0 {
             let progress = &mut self.tasks[number].progress;
             let left_us = progress.left_us(life, segments).unwrap_or(u64::MAX);
-            progress.run(left_us.min(work_us));
+            progress.ran_us += left_us.min(work_us);
             if left_us <= work_us && progress.end_act(life, segments).back_after_us.is_none() {
                 return self.retire(number, FinalState::Finished);
             }

@@ -149,6 +149,29 @@ impl Kernel<'_, '_> {
         self.expect(number, EventKind::Start, self.now_us + self.setup.scenario.start_delay_us);
     }
 
+    /// Returns the tasks that are about to start together with a task: its whole gang, or only the task itself.
+    fn starting_with(&self, number: TaskNumber) -> Vec<TaskNumber> {
+        let id = self.tasks.id(number);
+        match self.setup.gang(id) {
+            _ if self.awaited(number).is_none() => Vec::new(),
+            Some(gang) if gang.min.is_none() => {
+                self.tasks.of_job(id.job).filter(|&task| self.awaited(task).is_some()).collect()
+            }
+            Some(_) | None => vec![number],
+        }
+    }
+
+    /// Lets the gang of a task that was moved before its start wait for that task again.
+    pub(in crate::kernel) fn cancel_start_of_gang(&mut self, moved: TaskNumber) {
+        for number in self.starting_with(moved) {
+            if self.awaited(number) == Some(Awaited::Delay) {
+                self.set_awaited(number, Awaited::Gang);
+                self.tasks[number].generation += 1;
+                self.look_for_room(number);
+            }
+        }
+    }
+
     /// Starts a task whose start delay is over.
     pub(in crate::kernel) fn start(&mut self, number: TaskNumber) {
         if let Phase::Starting { machine, .. } = self.tasks[number].phase() {
@@ -182,14 +205,16 @@ impl Kernel<'_, '_> {
         true
     }
 
-    /// If a task is about to start, sends it back to its queue outside a pass, and returns true.
-    pub(in crate::kernel) fn requeue_if_starting(&mut self, number: TaskNumber) -> bool {
-        let was_starting = self.unassign(number);
-        if was_starting {
-            self.session.remove(self.tasks.id(number));
-            self.enqueue(number, self.now_us);
+    /// If a task is about to start, sends it back to its queue outside a pass, and with it the gang that would start without it.
+    pub(in crate::kernel) fn requeue_if_starting(&mut self, number: TaskNumber) {
+        let tasks = self.starting_with(number);
+        for &task in &tasks {
+            self.unassign(task);
+            self.session.remove(self.tasks.id(task));
+        }
+        for task in tasks {
+            self.enqueue(task, self.now_us);
             self.request_pass();
         }
-        was_starting
     }
 }
