@@ -128,3 +128,70 @@ impl Watchdog {
         Some(format!("the clock has stood still for {} steps: {cause}", self.step_count_max))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use traces::history::{Act, ActEnd, Outside, What};
+
+    use crate::fixtures::{Fixture, SECOND_US};
+    use crate::internal::try_replay;
+    use crate::{AfterEviction, Whole, replay_scenario};
+
+    /// A batch job, and a service that needs the same core, fails after some seconds, and is back after as many.
+    fn crash_loop(seconds: u64) -> Fixture {
+        let mut fixture = Fixture::new(
+            "name,cpu a,1",
+            "id,submit,duration,cpu,priority batch,0,100,1,0 service,5,1,1,200",
+        );
+        let service = &mut fixture.history.lives[1];
+        service.repeated_count = 1;
+        let work_us = seconds * SECOND_US;
+        fixture.history.acts[service.acts.start as usize] =
+            Act { work_us, end: ActEnd::Fail, back_after_us: Some(work_us) };
+        // The hope for a machine keeps the drain going while the endless service runs.
+        fixture
+            .history
+            .outside
+            .push(Outside { time_us: 1_000_000 * SECOND_US, what: What::Join(cell::MachineId(0)) });
+        fixture.scenario.drains = true;
+        fixture
+    }
+
+    fn error_of(fixture: &Fixture) -> Option<String> {
+        let mut whole = Whole { history: &fixture.history, pause_every_us: None };
+        try_replay(&mut whole, &fixture.options, &fixture.scenario, &mut (), None)
+            .err()
+            .map(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_drain_is_stopped_only_if_evictions_throw_away_all_work() {
+        let mut fixture = crash_loop(10);
+        assert_eq!(error_of(&fixture), None);
+
+        fixture.options.after_eviction = AfterEviction::Restart;
+        let error = error_of(&fixture).unwrap();
+        assert!(
+            error.contains("no progress")
+                && error.contains("batch/0")
+                && error.contains("`preempted`"),
+            "{error}"
+        );
+
+        let mut whole = Whole { history: &fixture.history, pause_every_us: None };
+        let report =
+            replay_scenario(&mut whole, &fixture.options, fixture.scenario.clone(), &mut (), None)
+                .unwrap();
+        assert_eq!(report.warnings[0], error);
+    }
+
+    #[test]
+    fn a_clock_that_stands_still_names_the_task() {
+        let error = error_of(&crash_loop(0)).unwrap();
+        assert!(
+            error.starts_with("the replay makes no progress at 5 s: the clock has stood still"),
+            "{error}"
+        );
+        assert!(error.ends_with("task service/0 as `failed`"), "{error}");
+    }
+}

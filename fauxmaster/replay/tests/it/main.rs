@@ -6,6 +6,7 @@ mod acts_and_facts;
 mod autoscale;
 mod conservation;
 mod describe;
+mod layers;
 mod pauses;
 mod state;
 mod stretches;

@@ -1,0 +1,111 @@
+//! Computes metrics again from the tables that a replay writes.
+
+use anyhow::ensure;
+use fauxmaster::internal::Run;
+use replay::records::{AttemptRecord, FinalState, JobRecord, RentalRecord, TaskRecord};
+use replay::{Report, Watch};
+use traces::history::History;
+
+#[derive(Default, PartialEq)]
+pub(super) struct Tables {
+    jobs: Vec<JobRecord>,
+    tasks: Vec<TaskRecord>,
+    attempts: Vec<AttemptRecord>,
+    rentals: Vec<RentalRecord>,
+}
+
+impl Watch for Tables {
+    fn wants_records(&self) -> bool {
+        true
+    }
+
+    fn wants_processors(&self) -> bool {
+        true
+    }
+
+    fn wants_attempts_and_rentals(&self) -> bool {
+        true
+    }
+
+    fn job_ended(&mut self, record: JobRecord) {
+        self.jobs.push(record);
+    }
+
+    fn task_ended(&mut self, record: TaskRecord) {
+        self.tasks.push(record);
+    }
+
+    fn attempt_ended(&mut self, record: AttemptRecord) {
+        self.attempts.push(record);
+    }
+
+    fn rental_ended(&mut self, record: RentalRecord) {
+        self.rentals.push(record);
+    }
+}
+
+fn check_near(name: &str, reported: f64, computed: f64) -> anyhow::Result<()> {
+    let is_near = (reported - computed).abs() <= 1e-6 * computed.max(1.0);
+    ensure!(is_near, "`{name}` is {reported}, but the tables give {computed}");
+    Ok(())
+}
+
+impl Tables {
+    pub(super) fn check_metrics(
+        &self,
+        report: &Report,
+        history: &History,
+        run: &Run,
+    ) -> anyhow::Result<()> {
+        let running_s =
+            self.attempts.iter().map(|attempt| attempt.end.unwrap_or(report.end_s) - attempt.start);
+        check_near(
+            "execution_time",
+            self.tasks.iter().map(|task| task.execution_time).sum(),
+            running_s.sum(),
+        )?;
+        if report.warm_up_s > 0.0 {
+            return Ok(());
+        }
+
+        let check =
+            |key, computed| check_near(key, report.metrics.value(key).unwrap_or(0.0), computed);
+        let count = |causes: &[&str]| {
+            self.attempts.iter().filter(|attempt| causes.contains(&attempt.cause)).count() as f64
+        };
+        check("preemptions", count(&["preempted", "evicted"]))?;
+        check("migrations", count(&["migrated"]))?;
+        check("tasks_disrupted", count(&["drained"]))?;
+        check("tasks_interrupted", count(&["interrupted"]))?;
+
+        let is_timeout = |job: &&JobRecord| job.final_state == FinalState::Timeout && !job.initial;
+        check("timeouts", self.jobs.iter().filter(is_timeout).count() as f64)?;
+
+        // The table has the limits at the end of each attempt.
+        if run.auto_limits.is_none() {
+            let lost =
+                self.attempts.iter().map(|attempt| attempt.lost_work * attempt.requested_cpu);
+            check("lost_work_core_hours", lost.sum::<f64>() / 3600.0)?;
+        }
+        if !self.rentals.is_empty() {
+            check("cost", self.cost(report, history))?;
+        }
+        Ok(())
+    }
+
+    fn cost(&self, report: &Report, history: &History) -> f64 {
+        let owned = history
+            .cell
+            .machines
+            .iter()
+            .map(cell::Machine::terms)
+            .filter(|terms| !terms.is_for_rent);
+        let mut price_seconds =
+            owned.filter_map(|terms| terms.price).sum::<f64>() * (report.end_s - report.begin_s);
+        for rental in &self.rentals {
+            price_seconds += rental.price.unwrap_or(0.0)
+                * (rental.returned.unwrap_or(report.end_s) - rental.requested);
+        }
+        price_seconds / 3600.0
+    }
+}
