@@ -3,13 +3,15 @@
 //!
 //! The functions here begin and update the bounds of a class, and find its best host. The pass
 //! reports each row that changes.
+//!
+//! Of a catalogue's machines few are ever open. If most machines are closed, a layout leaves them out until they open.
 
 use std::rc::Rc;
 
 use super::Pass;
 use super::rows::Room;
 use crate::pass::equivalence::{Class, ClassIndex};
-use crate::pass::score_bounds::{Layout, ScoreBounds, Span, raise};
+use crate::pass::score_bounds::{LEFT_OUT, Layout, ScoreBounds, Span, raise};
 use crate::pass::score_table::Best;
 use crate::score::best_fit::Fractions;
 use crate::score::terms::Mixing;
@@ -20,12 +22,20 @@ use crate::state::snapshot::{Amounts, exact};
 pub(super) struct Blocks {
     layout: Rc<Layout>,
     facts: Vec<BlockFacts>,
-    /// By row. They are kept, because a layout reads all rows and few have changed since the last one.
+    members: Members,
+    /// Length of the journal of changed rows when the layout was made.
+    made_at: usize,
+}
+
+/// The machines of a layout. They are kept, because the next layout reads all of them and few have changed by then.
+#[derive(Debug)]
+struct Members {
+    /// The position of each row in the other lists, or [`LEFT_OUT`].
+    position_of: Vec<u32>,
+    rows: Vec<u32>,
     sketches: Vec<Sketch>,
     ranks: Vec<u64>,
     has_changed: Vec<bool>,
-    /// Length of the journal of changed rows when the layout was made.
-    made_at: usize,
 }
 
 /// What a machine adds to the facts of its block.
@@ -51,6 +61,13 @@ const LAYOUT_AGE_ONE_IN: usize = 12;
 
 /// The least such number. Our choice: in a small cell, a look at all machines costs less than a layout.
 const LAYOUT_AGE_MIN: usize = 128;
+
+/// A layout has all machines once it would have one in this many. Our choice: from then on, to leave machines out saves little.
+const COMPLETE_FROM_ONE_IN: usize = 4;
+
+/// The number of consecutive rows that join a layout together. Our choice: the machines of a type are rented in the order of
+/// their rows, and each addition costs a new layout.
+const JOINING_ROW_COUNT: usize = 8;
 
 impl BlockFacts {
     const NOTHING: Self = Self {
@@ -105,30 +122,73 @@ impl Pass<'_, '_> {
     /// Makes a new layout.
     pub(super) fn lay_out(&mut self) {
         let count = self.snapshot.machine_count();
-        let (layout, sketches, ranks): (_, Vec<_>, Vec<_>) = match self.blocks.take() {
-            Some(Blocks { layout, sketches, ranks, has_changed, .. }) => {
-                let same = layout.rows().iter().copied().filter(|&row| !has_changed[row as usize]);
-                let changed = (0..).zip(&has_changed).filter(|it| *it.1).map(|it| it.0);
-                (Layout::by(same.chain(changed), |row| ranks[row]), sketches, ranks)
-            }
+        match self.blocks.take() {
+            Some(Blocks { layout, members, .. }) => self.lay_out_members(members, layout.rows()),
             None => {
-                let (sketches, ranks): (_, Vec<_>) = (0..count).map(|row| self.sketch(row)).unzip();
-                (Layout::by((0..).take(count), |row| ranks[row]), sketches, ranks)
+                let mut members = Members {
+                    position_of: vec![LEFT_OUT; count],
+                    rows: Vec::new(),
+                    sketches: Vec::new(),
+                    ranks: Vec::new(),
+                    has_changed: Vec::new(),
+                };
+                let open_rows = (0..count).filter(|&row| !self.snapshot.is_closed(row));
+                self.add_members(&mut members, open_rows.collect());
+                self.lay_out_members(members, &[]);
             }
-        };
+        }
+    }
+
+    /// Makes a layout of `members`. Those that have not changed are sorted already in `last_order`.
+    fn lay_out_members(&mut self, mut members: Members, last_order: &[u32]) {
+        let Members { position_of, rows, sketches, ranks, has_changed } = &members;
+        let position = |row: usize| position_of[row] as usize;
+        let same = last_order.iter().copied().filter(|&row| !has_changed[position(row as usize)]);
+        let changed =
+            rows.iter().zip(has_changed).filter_map(|(&row, changed)| changed.then_some(row));
+        let layout = Layout::by(position_of.len(), same.chain(changed), |row| ranks[position(row)]);
+
         let facts_of = |rows: &[u32]| {
             let mut facts = BlockFacts::NOTHING;
-            rows.iter().for_each(|&row| facts.widen(&sketches[row as usize]));
+            for &row in rows {
+                facts.widen(&sketches[position(row as usize)]);
+            }
             facts
         };
-        self.blocks = Some(Blocks {
-            facts: layout.blocks().map(facts_of).collect(),
-            layout: Rc::new(layout),
-            sketches,
-            ranks,
-            has_changed: vec![false; count],
-            made_at: self.journal.len(),
-        });
+        let facts = layout.blocks().map(facts_of).collect();
+        members.has_changed.fill(false);
+        self.blocks =
+            Some(Blocks { layout: Rc::new(layout), facts, members, made_at: self.journal.len() });
+    }
+
+    /// Adds those of `rows` that are not members yet, or all machines if the members become many.
+    fn add_members(&self, members: &mut Members, mut rows: Vec<usize>) {
+        let count = self.snapshot.machine_count();
+        if (members.rows.len() + rows.len()) * COMPLETE_FROM_ONE_IN >= count {
+            rows = (0..count).collect();
+        }
+        rows.retain(|&row| members.position_of[row] == LEFT_OUT);
+
+        let narrow = |index| u32::try_from(index).expect("fewer than 2^32 machines");
+        members.sketches.reserve(rows.len());
+        for row in rows {
+            let (sketch, rank) = self.sketch(row);
+            members.position_of[row] = narrow(members.rows.len());
+            members.rows.push(narrow(row));
+            members.sketches.push(sketch);
+            members.ranks.push(rank);
+            members.has_changed.push(true);
+        }
+    }
+
+    /// Makes a layout with a row that was left out. All classes begin again, because their layouts lack the row.
+    #[cold]
+    fn extend_layout(&mut self, row: usize) {
+        let Some(Blocks { layout, mut members, .. }) = self.blocks.take() else { return };
+        let joining = (row..self.snapshot.machine_count()).take(JOINING_ROW_COUNT);
+        self.add_members(&mut members, joining.collect());
+        self.tables.clear();
+        self.lay_out_members(members, layout.rows());
     }
 
     /// Returns the sketch of a machine, and its rank in a layout: by shape, then by free resources in Morton order, so
@@ -149,12 +209,16 @@ impl Pass<'_, '_> {
     /// Widens the maxima and ranges of a row's block to include the changed row.
     pub(super) fn widen_block(&mut self, row: usize) {
         let is_laid_out = self.blocks.is_some() && row < self.snapshot.machine_count();
-        if let Some(((sketch, rank), blocks)) =
-            is_laid_out.then(|| self.sketch(row)).zip(self.blocks.as_mut())
-        {
-            blocks.facts[blocks.layout.block_of(row)].widen(&sketch);
-            (blocks.sketches[row], blocks.ranks[row], blocks.has_changed[row]) =
-                (sketch, rank, true);
+        let sketched = is_laid_out.then(|| self.sketch(row));
+        let Some(((sketch, rank), blocks)) = sketched.zip(self.blocks.as_mut()) else { return };
+        if let Some(block) = blocks.layout.block_of(row) {
+            blocks.facts[block].widen(&sketch);
+            let position = blocks.members.position_of[row] as usize;
+            blocks.members.sketches[position] = sketch;
+            blocks.members.ranks[position] = rank;
+            blocks.members.has_changed[position] = true;
+        } else if !self.snapshot.is_closed(row) {
+            self.extend_layout(row);
         }
     }
 

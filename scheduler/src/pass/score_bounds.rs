@@ -28,6 +28,9 @@ const GROUP: usize = 32;
 /// Marks a bound that may be larger than all keys of its block. Stored in place of the row.
 const STALE: u32 = u32::MAX;
 
+/// The position of a row that a layout leaves out.
+pub(crate) const LEFT_OUT: u32 = u32::MAX;
+
 /// Mask of the key's tie-break bits.
 pub(crate) const TIE: Key = 0xff_ffff;
 
@@ -37,22 +40,26 @@ pub(crate) const TIE: Key = 0xff_ffff;
 /// much, 14.3 s with 0.
 const AT_ONCE: Key = 1 << 51;
 
-/// An order of the machines, cut into blocks.
+/// An order of the machines, cut into blocks. It may leave out closed machines.
 #[derive(Debug)]
 pub(crate) struct Layout {
     /// The row at each position.
     row_at: Vec<u32>,
-    /// The position of each row.
+    /// The position of each row, or [`LEFT_OUT`].
     position_of: Vec<u32>,
 }
 
 impl Layout {
-    /// Orders all rows by ascending `rank`, then by row. That is fastest if the first ones are in this order already.
-    pub(crate) fn by(rows: impl Iterator<Item = u32>, rank: impl Fn(usize) -> u64) -> Self {
+    /// Orders some of `row_count` rows by ascending `rank`, then by row. That is fastest if the first ones are in this order already.
+    pub(crate) fn by(
+        row_count: usize,
+        rows: impl Iterator<Item = u32>,
+        rank: impl Fn(usize) -> u64,
+    ) -> Self {
         let mut ranked: Vec<(u64, u32)> = rows.map(|row| (rank(row as usize), row)).collect();
         ranked.sort();
         let row_at: Vec<u32> = ranked.into_iter().map(|(_, row)| row).collect();
-        let mut position_of = vec![0; row_at.len()];
+        let mut position_of = vec![LEFT_OUT; row_count];
         for (position, &row) in (0_u32..).zip(&row_at) {
             position_of[row as usize] = position;
         }
@@ -74,10 +81,11 @@ impl Layout {
         &self.row_at[start..(start + BLOCK).min(self.row_at.len())]
     }
 
-    /// Returns the block that contains a row.
+    /// Returns the block that contains a row; `None` if the row is left out.
     #[inline]
-    pub(crate) fn block_of(&self, row: usize) -> usize {
-        self.position_of[row] as usize / BLOCK
+    pub(crate) fn block_of(&self, row: usize) -> Option<usize> {
+        let position = self.position_of[row];
+        (position != LEFT_OUT).then_some(position as usize / BLOCK)
     }
 }
 
@@ -171,7 +179,7 @@ impl ScoreBounds {
     }
 
     pub(crate) fn row_count(&self) -> usize {
-        self.layout.as_ref().map_or(0, |it| it.row_at.len())
+        self.layout.as_ref().map_or(0, |layout| layout.position_of.len())
     }
 
     /// Starts over with upper bounds, which are made exact only when needed.
@@ -199,7 +207,8 @@ impl ScoreBounds {
     /// counts as infeasible.
     #[inline]
     pub(crate) fn set(&mut self, row: usize, key: Key, allowed: impl Fn() -> bool) {
-        let number = self.layout.as_deref().expect("begun before use").block_of(row);
+        let layout = self.layout.as_deref().expect("begun before use");
+        let Some(number) = layout.block_of(row) else { return };
         let at = u32::try_from(row).unwrap_or(STALE);
         let block = &mut self.blocks[number];
         let is_better =
@@ -322,7 +331,7 @@ mod tests {
         ) {
             let mut table = ScoreTable::default();
             table.fill(start.iter().copied());
-            let layout = Rc::new(Layout::by((0..).take(start.len()), |row| ranks[row]));
+            let layout = Rc::new(Layout::by(start.len(), (0..).take(start.len()), |row| ranks[row]));
             let mut bounds = ScoreBounds::default();
             let most = |rows: &[u32]| rows.iter().map(|&row| start[row as usize]).max().unwrap_or(0);
             let upper: Vec<Key> =
@@ -375,7 +384,7 @@ mod tests {
 
     #[test]
     fn a_layout_is_by_rank_and_then_by_row() {
-        let layout = Layout::by((0..4).rev(), |row| [2, 1, 2, 0][row]);
+        let layout = Layout::by(4, (0..4).rev(), |row| [2, 1, 2, 0][row]);
         assert_eq!(layout.row_at, [3, 1, 0, 2]);
         assert_eq!(layout.position_of, [2, 1, 3, 0]);
     }

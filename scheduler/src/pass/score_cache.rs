@@ -119,6 +119,12 @@ impl ScoreCache {
         }
     }
 
+    /// Forgets the scores of all classes and frees their tables, each of which may keep a layout alive.
+    pub(crate) fn clear(&mut self) {
+        self.spare.clear();
+        self.forget_all();
+    }
+
     /// Forgets the scores of all classes.
     pub(crate) fn forget_all(&mut self) {
         *self = Self {
