@@ -200,7 +200,7 @@ impl Snapshot<'_> {
     #[must_use]
     pub fn preference(&self, task: TaskId, row: usize) -> f64 {
         let job = self.cell.job(task.job);
-        let machine = self.cell.machine(self.hosts[row].slot.machine);
+        let machine = self.cell.machine(self.hosts.slot(row).machine);
         let soft = feasible::soft_satisfied(&job.constraints, &machine.attributes);
         let here =
             job.packages.iter().filter(|package| machine.packages.contains(*package)).count();

@@ -59,7 +59,7 @@ impl Extender for Attempt<'_> {
         let mut rows = Vec::with_capacity(nodes.len());
         for row in nodes.iter().map(|&node| cluster.source(node)) {
             let host = &snapshot.hosts[row];
-            machines.set(row, &HostView::of(host), host.tasks.len());
+            machines.set(row, &HostView::of(&snapshot.hosts, row), host.tasks.len());
             rows.push(u32::try_from(row).expect("fewer than 2^32 machines"));
         }
         let ask = Ask::of(&Demand { prod_limit: None, ..snapshot.demand(id) });

@@ -58,9 +58,9 @@ impl Desk {
 
     fn set(&mut self, pass: &Pass<'_, '_>, row: usize) {
         let host = &pass.snapshot.hosts[row];
-        self.machines.set(row, &HostView::of(host), host.tasks.len());
+        self.machines.set(row, &HostView::of(&pass.snapshot.hosts, row), host.tasks.len());
         if let Some(promised) = &mut self.promised {
-            promised.set(row, &HostView::promised(host), host.tasks.len());
+            promised.set(row, &HostView::promised(&pass.snapshot.hosts, row), host.tasks.len());
         }
     }
 

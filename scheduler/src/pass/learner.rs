@@ -15,7 +15,7 @@ use crate::score::shape_fit::{
 use crate::score::{HostView, inverse};
 use crate::stage::SavedLearner;
 use crate::state::arrivals::{Arrivals, Shape};
-use crate::state::snapshot::{DISK_UNSTATED, Demand, HostInfo, Snapshot};
+use crate::state::snapshot::{DISK_UNSTATED, Demand, Hosts, Snapshot};
 
 /// Most machines that are all scored. Our choice: a larger cell gains little from it.
 const SCAN_MAX: usize = 1024;
@@ -81,13 +81,14 @@ impl Learner {
     }
 
     /// Replaces a machine, or adds the next one.
-    pub(super) fn set_machine(&mut self, row: usize, room: Room, host: &HostInfo) {
+    pub(super) fn set_machine(&mut self, row: usize, room: Room, hosts: &Hosts) {
+        let host = &hosts[row];
         if row == self.rooms.len() {
             self.rooms.push(room);
             self.machines.push(Machine::default());
         }
         self.count_machine(row, -1);
-        let HostView { free: [cpu, ram, disk, gpu], capacity, .. } = HostView::of(host);
+        let HostView { free: [cpu, ram, disk, gpu], capacity, .. } = HostView::of(hosts, row);
         let devices = Devices::of(&host.gpus);
         let resource_count = capacity.iter().filter(|it| **it > 0.0).count() as f64;
         // Without a stated disk there is enough, but an infinite amount would make the free fraction NaN.

@@ -253,6 +253,7 @@ impl<'a, 'c> Pass<'a, 'c> {
         };
         pass.shapes =
             pass.snapshot.shapes.iter().map(|&(cpu, ram)| (exact(cpu), exact(ram))).collect();
+        pass.scorer.reserve(pass.snapshot.hosts.len());
         for row in 0..pass.snapshot.hosts.len() {
             pass.push_row(row);
         }
@@ -513,10 +514,9 @@ impl<'a, 'c> Pass<'a, 'c> {
             return 0;
         }
         let base = if is_alloc || self.snapshot.is_wide {
-            let host = &self.snapshot.hosts[row];
             let host = match of_class.demand.prod_limit {
-                Some(_) => HostView::promised(host),
-                None => HostView::of(host),
+                Some(_) => HostView::promised(&self.snapshot.hosts, row),
+                None => HostView::of(&self.snapshot.hosts, row),
             };
             self.scorer.score_wide(class, &of_class.ask, &host)
         } else {
@@ -555,7 +555,7 @@ impl<'a, 'c> Pass<'a, 'c> {
     /// Returns the weighted score of a row with all terms.
     fn total(&self, class: &Class, base: f64, row: usize) -> f64 {
         let job = self.snapshot.cell.job(class.job);
-        let machine = self.snapshot.cell.machine(self.snapshot.hosts[row].slot.machine);
+        let machine = self.snapshot.cell.machine(self.snapshot.hosts.slot(row).machine);
         let weights = &self.weights;
         let mixing = self.scorer.room(row).mixing;
         let mixing = if class.demand.is_prod { mixing.for_prod } else { mixing.for_others };
@@ -576,9 +576,9 @@ impl<'a, 'c> Pass<'a, 'c> {
     /// Returns the share of the job's packages that the machine has, 0..=1.
     fn locality(&self, class: &Class, row: usize) -> f64 {
         let packages = &self.snapshot.cell.job(class.job).packages;
-        let host = &self.snapshot.hosts[row];
-        let own = &self.snapshot.cell.machine(host.slot.machine).packages;
-        let installed = self.installed.get(&host.machine_row);
+        let hosts = &self.snapshot.hosts;
+        let own = &self.snapshot.cell.machine(hosts.slot(row).machine).packages;
+        let installed = self.installed.get(&hosts.machine_row(row));
         let here = packages.iter().filter(|package| {
             own.contains(*package)
                 || installed.is_some_and(|installed| installed.contains(package.as_str()))
@@ -618,7 +618,7 @@ impl<'a, 'c> Pass<'a, 'c> {
 
     fn place(&mut self, task: TaskId, row: usize) {
         let class = self.class_of(task);
-        let host = HostView::of(&self.snapshot.hosts[row]);
+        let host = HostView::of(&self.snapshot.hosts, row);
         let devices = self.scorer.devices(class, &host, self.draw());
         let devices = devices.or_else(|| self.device_by_shapes(class, row));
         self.snapshot.place_on(task, row, devices);
@@ -630,7 +630,7 @@ impl<'a, 'c> Pass<'a, 'c> {
         self.learn_waiting(task, false);
         self.install(task, row);
         if let Some(ledger) = &mut self.evictions {
-            ledger.add(self.snapshot.cell, task, self.snapshot.hosts[row].machine_row);
+            ledger.add(self.snapshot.cell, task, self.snapshot.hosts.machine_row(row));
         }
         if let Some(state) = self.job_states.get_mut(&task.job) {
             state.add(&self.snapshot, self.snapshot.cell.job(task.job), row);
@@ -650,7 +650,7 @@ impl<'a, 'c> Pass<'a, 'c> {
     fn remove(&mut self, task: TaskId) -> Vec<TaskId> {
         let row = self.snapshot.placement(task).expect("the task has a place").row;
         // Tasks inside an alloc are on the alloc's machine.
-        let machine_row = self.snapshot.hosts[row].machine_row;
+        let machine_row = self.snapshot.hosts.machine_row(row);
         let removed = self.snapshot.remove(task);
         self.news_count += 1;
         self.freed.push(machine_row);
@@ -716,7 +716,7 @@ impl<'a, 'c> Pass<'a, 'c> {
     fn install(&mut self, task: TaskId, row: usize) {
         let packages = &self.snapshot.cell.job(task.job).packages;
         if !packages.is_empty() {
-            let machine_row = self.snapshot.hosts[row].machine_row;
+            let machine_row = self.snapshot.hosts.machine_row(row);
             let installed = self.installed.entry(machine_row).or_default();
             installed.extend(packages.iter().map(|it| Cow::Borrowed(it.as_str())));
             if machine_row != row && machine_row < self.row_ties.len() {
@@ -730,7 +730,7 @@ impl<'a, 'c> Pass<'a, 'c> {
         self.widen_block(row);
         self.journal.push(row);
         // The tasks in an alloc decide how important the alloc is as a victim on its machine.
-        let machine_row = self.snapshot.hosts[row].machine_row;
+        let machine_row = self.snapshot.hosts.machine_row(row);
         if machine_row != row {
             self.journal.push(machine_row);
         }

@@ -52,9 +52,9 @@ const TRIES_ONE_IN: usize = 16;
 impl Ledger {
     pub(crate) fn of(snapshot: &Snapshot<'_>) -> Self {
         let mut ledger = Self::default();
-        for host in &snapshot.hosts {
+        for (row, host) in snapshot.hosts.iter().enumerate() {
             for &task in &host.tasks {
-                ledger.add(snapshot.cell, task, host.machine_row);
+                ledger.add(snapshot.cell, task, snapshot.hosts.machine_row(row));
             }
         }
         ledger

@@ -56,7 +56,7 @@ impl Pass<'_, '_> {
     }
 
     pub(super) fn push_row(&mut self, row: usize) {
-        let slot = self.snapshot.hosts[row].slot;
+        let slot = self.snapshot.hosts.slot(row);
         let machine = u64::from(slot.machine.0) << 32 | u64::from(slot.clone);
         let alloc = self.snapshot.hosts[row].alloc;
         let alloc = alloc.map_or(0, |id| mix(u64::from(id.job.0) << 32 | u64::from(id.position)));
@@ -82,7 +82,7 @@ impl Pass<'_, '_> {
 
     pub(super) fn renew_row(&mut self, row: usize) {
         let host = &self.snapshot.hosts[row];
-        let view = HostView::of(host);
+        let view = HostView::of(&self.snapshot.hosts, row);
         let kept_apart = self.keeps_limits_apart();
         let prod = |free: i64| if kept_apart { exact(free) } else { f64::INFINITY };
         let (per_cpu, per_ram) = (inverse(view.capacity[0]), inverse(view.capacity[1]));
@@ -101,10 +101,10 @@ impl Pass<'_, '_> {
                 for_others: share(host.charged_prod),
             },
         };
-        let promised = kept_apart.then(|| HostView::promised(host));
+        let promised = kept_apart.then(|| HostView::promised(&self.snapshot.hosts, row));
         self.scorer.set_row(row, room, &view, promised.as_ref());
         if let Some(learner) = self.learner.as_mut().filter(|_| host.alloc.is_none()) {
-            learner.set_machine(row, room, host);
+            learner.set_machine(row, room, &self.snapshot.hosts);
         }
     }
 }

@@ -55,6 +55,8 @@ pub(super) type Allowed<'p> = &'p dyn Fn(usize) -> bool;
 
 /// A score with what it reads of each row and each class.
 pub(super) trait Scorer {
+    /// Allocates the memory for a number of rows at once.
+    fn reserve(&mut self, row_count: usize);
     /// Replaces a row, or adds the next one. `promised` is the host in the account of production's limits.
     fn set_row(&mut self, row: usize, room: Room, host: &HostView, promised: Option<&HostView>);
     fn room(&self, row: usize) -> &Room;
@@ -132,6 +134,10 @@ fn set<T>(all: &mut Vec<T>, at: usize, value: T) {
 }
 
 impl<S: RowScore> Scorer for Scored<S> {
+    fn reserve(&mut self, row_count: usize) {
+        self.rows.reserve(row_count);
+    }
+
     fn set_row(&mut self, row: usize, room: Room, host: &HostView, promised: Option<&HostView>) {
         set(&mut self.rows, row, (room, self.score.columns(host)));
         if let Some(host) = promised {

@@ -156,7 +156,7 @@ fn by_nomad(
     let scored = feasible.map(|best| {
         let host = &pass.snapshot.hosts[best.row];
         let collision_count = host.tasks.iter().filter(|task| task.job == id).count();
-        let machine = pass.snapshot.cell.machine(host.slot.machine);
+        let machine = pass.snapshot.cell.machine(pass.snapshot.slot(best.row).machine);
         let affinity =
             has_affinities.then(|| soft_satisfied(&job.constraints, &machine.attributes));
         let fit = score_of(best.key);

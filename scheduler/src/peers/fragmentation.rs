@@ -97,7 +97,7 @@ impl Fragmentation {
     /// If there is no such row, or if its machine is not in the cell from which this was made.
     #[must_use]
     pub fn milli(&self, snapshot: &Snapshot<'_>, row: usize) -> f64 {
-        let host = GpuHost::of(&HostView::of(&snapshot.hosts[row]));
+        let host = GpuHost::of(&HostView::of(&snapshot.hosts, row));
         self.fragments(host.machine, host.free_cpu, host.devices())
     }
 

@@ -22,7 +22,7 @@ use cell::{GPU_DEVICE_COUNT_MAX, GpuRequest, MachineId};
 
 use self::judge::Judge;
 pub use crate::state::snapshot::GpuTally;
-use crate::state::snapshot::{Demand, HostInfo, exact};
+use crate::state::snapshot::{Demand, Hosts, exact};
 
 /// A task's charge in the form that scores read. The floats are exact.
 #[derive(Clone, Copy, Debug, Default)]
@@ -87,7 +87,8 @@ impl Default for HostView {
 
 impl HostView {
     #[inline]
-    pub(crate) fn of(host: &HostInfo) -> Self {
+    pub(crate) fn of(hosts: &Hosts, row: usize) -> Self {
+        let host = &hosts[row];
         let disk_stated = host.capacity.disk != crate::state::snapshot::DISK_UNSTATED;
         let disk = |amount: i64| if disk_stated { exact(amount) } else { 0.0 };
         Self {
@@ -104,7 +105,7 @@ impl HostView {
                 f64::from(host.gpus.count * 1000),
             ],
             shape: host.shape,
-            machine: host.slot.machine,
+            machine: hosts.slot(row).machine,
             device_free: host.gpus.free,
             gpu_tasks: host.gpus.tally,
         }
@@ -112,8 +113,9 @@ impl HostView {
 
     /// Makes the view in the account of production's limits.
     #[inline]
-    pub(crate) fn promised(host: &HostInfo) -> Self {
-        let mut view = Self::of(host);
+    pub(crate) fn promised(hosts: &Hosts, row: usize) -> Self {
+        let host = &hosts[row];
+        let mut view = Self::of(hosts, row);
         view.free[0] = exact(host.prod_free.cpu);
         view.free[1] = exact(host.prod_free.ram);
         view.capacity[0] = exact(host.prod_capacity.cpu);

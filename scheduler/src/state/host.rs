@@ -5,14 +5,10 @@ use cell::{Cell, GpuRequest, TaskId, Unstated};
 use crate::state::accounting::Accounting;
 use crate::state::amounts::Amounts;
 use crate::state::gpus::Gpus;
-use crate::state::snapshot::Slot;
 
 /// A machine or an alloc, with its capacity, its free resources and its tasks.
 #[derive(Clone, Debug)]
 pub(crate) struct HostInfo {
-    pub slot: Slot,
-    /// Row of the machine that an alloc is on; for a machine, its own row.
-    pub machine_row: usize,
     /// The alloc that this host is; `None` for a machine.
     pub alloc: Option<TaskId>,
     pub capacity: Amounts,
@@ -28,9 +24,6 @@ pub(crate) struct HostInfo {
     pub gpus: Gpus,
     /// Index of the host's capacity among the distinct capacities.
     pub shape: u32,
-    /// Whether the machine takes no new tasks. Set only on the machine's own row, not on those of
-    /// its allocs.
-    pub is_closed: bool,
     /// Tasks and allocs placed on this host.
     pub tasks: Vec<TaskId>,
 }

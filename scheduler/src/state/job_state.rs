@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use cell::{Cell, DomainKind, Job, JobId, Spread, TaskId};
 
-use crate::state::snapshot::{HostInfo, Snapshot};
+use crate::state::snapshot::{Hosts, Snapshot};
 
 /// Failure domains of all rows, numbered densely. Each kind is computed when it is first needed.
 #[derive(Clone, Debug, Default)]
@@ -54,13 +54,14 @@ impl Domains {
 impl DomainsOfKind {
     /// Computes the domains of all hosts. Copies of a machine share no domain; an alloc is in its
     /// machine's domains.
-    fn new(cell: &Cell, hosts: &[HostInfo], kind: DomainKind) -> Self {
+    fn new(cell: &Cell, hosts: &Hosts, kind: DomainKind) -> Self {
         let mut numbers: BTreeMap<(u32, &str), usize> = BTreeMap::new();
         let mut of_kind = Self::default();
-        for (row, host) in hosts.iter().enumerate() {
-            let domain = cell.machine(host.slot.machine).domain(kind).map(|name| {
+        for row in 0..hosts.len() {
+            let slot = hosts.slot(row);
+            let domain = cell.machine(slot.machine).domain(kind).map(|name| {
                 let next = numbers.len();
-                *numbers.entry((host.slot.clone, name)).or_insert(next)
+                *numbers.entry((slot.clone, name)).or_insert(next)
             });
             of_kind.push(row, domain);
         }
@@ -126,7 +127,7 @@ impl JobState {
         row: usize,
         by_one: impl Fn(&mut u32),
     ) {
-        let HostInfo { machine_row, .. } = snapshot.hosts[row];
+        let machine_row = snapshot.hosts.machine_row(row);
         by_one(self.on_machine.entry(machine_row).or_default());
         self.journal.push(row);
         for &Spread { domain: kind, .. } in &job.spread {

@@ -4,6 +4,7 @@
 //! - `occupancy`: hosts with their free resources and tasks, without the cell. The owner of a changing cell keeps it
 //!   from pass to pass and reports each change.
 //! - `host`, `amounts`, `gpus`: a row of the occupancy, its integer amounts, and its GPU devices.
+//! - `hosts`: the table of these rows, in which unused machines share their memory.
 //! - `ports`: the fixed ports that are taken on each machine.
 //! - `accounting`: what a task is charged: its limit, or its reservation by Borg's rule (§5.5).
 //! - `feasible`: whether a host can run a task, and all reasons why not, in a fixed order.
@@ -19,6 +20,7 @@ pub(crate) mod cluster_rules;
 pub mod feasible;
 mod gpus;
 mod host;
+mod hosts;
 pub(crate) mod job_state;
 pub(crate) mod occupancy;
 mod ports;

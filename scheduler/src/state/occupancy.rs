@@ -22,6 +22,7 @@ use crate::state::arrivals::{Arrivals, Shape};
 use crate::state::cluster_rules::ClusterRules;
 use crate::state::gpus::Gpus;
 use crate::state::host::{Demand, HostInfo};
+use crate::state::hosts::Hosts;
 use crate::state::job_state::Domains;
 use crate::state::ports::Ports;
 use crate::state::snapshot::{Placement, Slot};
@@ -30,7 +31,7 @@ use crate::state::snapshot::{Placement, Slot};
 #[derive(Clone, Debug)]
 pub struct Occupancy {
     pub(crate) accounting: Accounting,
-    pub(crate) hosts: Vec<HostInfo>,
+    pub(crate) hosts: Hosts,
     /// Number of rows that are machines. Rows of allocs follow them.
     pub(crate) machine_count: usize,
     /// Distinct capacities (CPU, RAM), by shape.
@@ -97,7 +98,7 @@ impl Occupancy {
     pub(crate) fn new(accounting: Accounting, machine_count: usize, is_wide: bool) -> Self {
         Self {
             accounting,
-            hosts: Vec::with_capacity(machine_count),
+            hosts: Hosts::with_capacity(machine_count),
             machine_count,
             shapes: Vec::new(),
             is_wide,
@@ -154,9 +155,7 @@ impl Occupancy {
         if shape == self.shapes.len() {
             self.shapes.push((capacity.cpu, capacity.ram));
         }
-        self.hosts.push(HostInfo {
-            slot,
-            machine_row,
+        let info = HostInfo {
             alloc,
             capacity,
             free: capacity,
@@ -166,9 +165,9 @@ impl Occupancy {
             charged_other: Amounts::default(),
             gpus: Gpus::new(gpu_count),
             shape: u32::try_from(shape).expect("fewer shapes than rows"),
-            is_closed: false,
             tasks: Vec::new(),
-        });
+        };
+        self.hosts.push(slot, machine_row, info);
     }
 
     /// Returns the number of machines.
@@ -195,7 +194,7 @@ impl Occupancy {
     /// If there is no such row.
     #[must_use]
     pub fn slot(&self, row: usize) -> Slot {
-        self.hosts[row].slot
+        self.hosts.slot(row)
     }
 
     /// Returns the alloc of a row, or `None` if the row is a machine.
@@ -318,7 +317,7 @@ impl Occupancy {
     /// If there is no such row.
     #[must_use]
     pub fn is_closed(&self, row: usize) -> bool {
-        self.hosts[self.hosts[row].machine_row].is_closed
+        self.hosts.is_closed(row)
     }
 
     /// Closes a machine to new tasks, even by preemption, because it is down or being
@@ -328,8 +327,7 @@ impl Occupancy {
     /// # Panics
     /// If there is no such row.
     pub fn close(&mut self, row: usize) {
-        let machine_row = self.hosts[row].machine_row;
-        self.hosts[machine_row].is_closed = true;
+        self.hosts.set_closed(row, true);
     }
 
     /// Opens a machine to new tasks again.
@@ -337,8 +335,7 @@ impl Occupancy {
     /// # Panics
     /// If there is no such row.
     pub fn open(&mut self, row: usize) {
-        let machine_row = self.hosts[row].machine_row;
-        self.hosts[machine_row].is_closed = false;
+        self.hosts.set_closed(row, false);
     }
 
     /// Returns the rows of an alloc set's placed allocs, ascending.
@@ -393,7 +390,7 @@ impl Occupancy {
         host.gpus.take(gpu_devices, demand.gpu);
         host.take(&demand);
         host.tasks.push(task);
-        self.ports.take(cell, task, host.slot);
+        self.ports.take(cell, task, self.hosts.slot(row));
         if let Some(cluster) = &mut self.cluster {
             cluster.count(task, row, 1);
         }
@@ -405,7 +402,8 @@ impl Occupancy {
     /// Adds a row for an alloc. The row's capacity is what the alloc was charged, because tasks
     /// inside are charged by the same accounting.
     fn push_alloc(&mut self, alloc: TaskId, host: usize, demand: &Demand) {
-        let HostInfo { machine_row, slot, .. } = self.hosts[host];
+        let machine_row = self.hosts.machine_row(host);
+        let slot = self.hosts.slot(host);
         // An alloc with whole devices offers these as its own; one with a share offers no GPU.
         let gpu_count = if demand.gpu.milli_each == GPU_DEVICE { demand.gpu.count } else { 0 };
         let row = self.hosts.len();

@@ -23,6 +23,7 @@ pub(crate) use crate::state::amounts::{Amounts, DISK_UNSTATED, exact};
 use crate::state::cluster_rules::ClusterRules;
 pub use crate::state::gpus::{GpuTally, Gpus};
 pub(crate) use crate::state::host::{Demand, HostInfo};
+pub(crate) use crate::state::hosts::Hosts;
 use crate::state::occupancy::Occupancy;
 use crate::state::view::Timeline;
 
@@ -74,10 +75,38 @@ impl<'c> Snapshot<'c> {
     /// Makes a snapshot of the machines in `slots`, in that order, with nothing placed.
     #[must_use]
     pub fn empty(cell: &'c Cell, slots: &[Slot], accounting: Accounting) -> Self {
-        Self::new(cell, slots, accounting, false)
+        Self::new(cell, slots, accounting, false, &[])
     }
 
-    fn new(cell: &'c Cell, slots: &[Slot], accounting: Accounting, is_recorded: bool) -> Self {
+    /// Makes a [recorded](Snapshot::recorded) or an [empty](Snapshot::empty) snapshot of all machines. The `absent` machines take
+    /// little memory until they get a task. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_absent(
+        cell: &'c Cell,
+        accounting: Accounting,
+        is_recorded: bool,
+        absent: &[MachineId],
+    ) -> Self {
+        let mut snapshot = Self::new(cell, &Slot::all(cell), accounting, is_recorded, absent);
+        if is_recorded {
+            snapshot.place_running_tasks(&|machine| machine.index());
+        }
+        snapshot
+    }
+
+    fn new(
+        cell: &'c Cell,
+        slots: &[Slot],
+        accounting: Accounting,
+        is_recorded: bool,
+        absent: &[MachineId],
+    ) -> Self {
+        let mut is_absent = vec![false; cell.machines.len()];
+        for machine in absent {
+            is_absent[machine.index()] = true;
+        }
+
         let is_wide = cell.machines.iter().any(|machine| {
             let Capacity { cpu, ram, disk, gpu_count } = &machine.capacity;
             disk.is_some() || *gpu_count > 0 || cpu.0 == 0 || ram.0 == 0
@@ -87,8 +116,15 @@ impl<'c> Snapshot<'c> {
         occupancy.cluster =
             cell.kube.as_ref().map(|kube| ClusterRules::new(cell, kube, slots, is_recorded));
         let mut shapes: BTreeMap<(i64, i64), usize> = BTreeMap::new();
+        let mut last_capacity = None;
         for (row, &slot) in slots.iter().enumerate() {
             let capacity = &cell.machine(slot.machine).capacity;
+            if is_absent[slot.machine.index()] && last_capacity == Some(capacity) {
+                occupancy.hosts.repeat_last(slot);
+                continue;
+            }
+            last_capacity = Some(capacity);
+
             let mut amounts = Amounts::of(&Resources {
                 cpu: capacity.cpu,
                 ram: capacity.ram,
@@ -118,9 +154,18 @@ impl<'c> Snapshot<'c> {
     /// If a machine that a task runs on is not in `slots`.
     #[must_use]
     pub fn recorded(cell: &'c Cell, slots: &[Slot], accounting: Accounting) -> Self {
-        let mut snapshot = Self::new(cell, slots, accounting, true);
+        let mut snapshot = Self::new(cell, slots, accounting, true, &[]);
         let row_of: BTreeMap<MachineId, usize> =
             slots.iter().enumerate().map(|(row, slot)| (slot.machine, row)).collect();
+        snapshot.place_running_tasks(&|machine| {
+            *row_of.get(&machine).expect("the machine is in the snapshot")
+        });
+        snapshot
+    }
+
+    /// Places every running task that has a known host.
+    fn place_running_tasks(&mut self, row_of: &dyn Fn(MachineId) -> usize) {
+        let cell = self.cell;
         // Allocs come first, because they are the hosts of the tasks inside.
         for wanted in [JobKind::AllocSet, JobKind::Job] {
             for (id, job, task) in cell.tasks() {
@@ -129,18 +174,15 @@ impl<'c> Snapshot<'c> {
                     continue;
                 }
                 let row = match host {
-                    Host::Machine(machine) => {
-                        Some(*row_of.get(&machine).expect("the machine is in the snapshot"))
-                    }
+                    Host::Machine(machine) => Some(row_of(machine)),
                     // The alloc itself may have no place; then its tasks have none either.
-                    Host::Alloc(alloc) => snapshot.row_of_alloc(alloc),
+                    Host::Alloc(alloc) => self.row_of_alloc(alloc),
                 };
                 if let Some(row) = row {
-                    snapshot.place_recorded(id, row, None);
+                    self.place_recorded(id, row, None);
                 }
             }
         }
-        snapshot
     }
 
     /// Combines a cell with an occupancy that was kept current while the cell changed. Copies

@@ -201,7 +201,7 @@ impl<'a> View<'a> {
     /// Returns the row of the machine on which a task runs.
     #[must_use]
     pub fn machine(&self, task: TaskId) -> Option<usize> {
-        self.snapshot.placement(task).map(|at| self.snapshot.hosts[at.row].machine_row)
+        self.snapshot.placement(task).map(|at| self.snapshot.hosts.machine_row(at.row))
     }
 
     /// Returns the length of a task's present run; 0 if it waits, or was placed in this pass.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use cell::{Host, MachineId, TaskState};
-use scheduler::{PassOptions, Slot, Snapshot};
+use scheduler::{PassOptions, Snapshot};
 use traces::events::TaskEventKind;
 use traces::history::{Arrival, TaskNumber};
 use traces::sample::EventCounts;
@@ -30,11 +30,13 @@ impl<'a, 'w> Kernel<'a, 'w> {
         large_task: Option<[i64; 3]>,
     ) -> Self {
         let history = setup.history;
-        let slots = Slot::all(&history.cell);
-        let snapshot = match setup.scenario.start {
-            Start::Recorded => Snapshot::recorded(&history.cell, &slots, setup.options.accounting),
-            Start::Empty => Snapshot::empty(&history.cell, &slots, setup.options.accounting),
-        };
+        let is_recorded = setup.scenario.start == Start::Recorded;
+        let snapshot = Snapshot::with_absent(
+            &history.cell,
+            setup.options.accounting,
+            is_recorded,
+            &history.absent,
+        );
         let machines = SavedMachines::initial(&setup);
         let record = Record { began_us: history.begin_us, large_task, ..Record::default() };
 

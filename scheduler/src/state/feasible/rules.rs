@@ -106,18 +106,18 @@ impl<'a> HardRules<'a> {
         row: usize,
     ) -> impl Iterator<Item = BrokenRule<'a>> {
         let Self { job, avoid, only_on, placed, .. } = self;
-        let host = &snapshot.hosts[row];
-        let machine = snapshot.cell.machine(host.slot.machine);
-        let is_avoided = avoid.binary_search(&host.slot.machine).is_ok();
+        let slot = snapshot.hosts.slot(row);
+        let machine = snapshot.cell.machine(slot.machine);
+        let is_avoided = avoid.binary_search(&slot.machine).is_ok();
         let is_shared = job.different_machines
-            && placed.is_some_and(|placed| placed.uses_machine(host.machine_row));
-        let is_taken = |port: &&u16| snapshot.ports.is_taken(snapshot.cell, host.slot, **port);
+            && placed.is_some_and(|placed| placed.uses_machine(snapshot.hosts.machine_row(row)));
+        let is_taken = |port: &&u16| snapshot.ports.is_taken(snapshot.cell, slot, **port);
         let taken = job.ports.iter().find(is_taken);
         let unmet = job.constraints.iter().filter(move |it| !it.allows(&machine.attributes));
         let full = placed.into_iter().flat_map(move |placed| {
             job.spread.iter().filter(move |spread| placed.domain_is_full(snapshot, row, spread))
         });
-        let is_elsewhere = only_on.is_some_and(|only| only != host.slot.machine);
+        let is_elsewhere = only_on.is_some_and(|only| only != slot.machine);
         let elsewhere = is_elsewhere.then_some(BrokenRule::Elsewhere);
         let closed = snapshot.is_closed(row).then_some(BrokenRule::Closed);
         elsewhere
