@@ -1,6 +1,7 @@
 //! What the log of a batch system tells beside the workload.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use cell::JobId;
@@ -52,6 +53,9 @@ pub struct BatchLog {
     /// Microseconds from 1970 to the 0 of the trace's clock; 0 if it has no dates.
     #[serde(default)]
     pub origin_us: u64,
+    /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
+    #[serde(skip)]
+    pub(crate) bare_rows: Arc<[Range<usize>]>,
 }
 
 /// How a job of a live cell queues.

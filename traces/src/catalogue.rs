@@ -1,6 +1,8 @@
 //! A catalogue: a table of the machine types that can be rented. `docs/cost.md` has the columns.
 
-use cell::{Cell, Machine, MachineId, TaskState};
+use std::ops::Range;
+
+use cell::{Attributes, Cell, Machine, MachineId, TaskState};
 
 use crate::ReadOptions;
 use crate::doctor::{Doctor, Examiner};
@@ -11,6 +13,7 @@ use crate::jobs::machines::{self, FIELDS};
 use crate::jobs::mapping::{Mapping, is_known};
 use crate::jobs::offer::add_spare;
 use crate::manifests::offered;
+use crate::reading::MachineForm;
 use crate::records::{Layout, Records};
 
 /// The greatest count of a type in a replay, unless its row has one. Each possible machine costs the scheduler time.
@@ -41,6 +44,30 @@ pub struct Listed {
     pub count: u64,
     /// How many can be had.
     pub most: Option<u64>,
+}
+
+impl Listed {
+    /// Returns the number of machines of the type in a replay, rented or not.
+    fn row_count(&self) -> u64 {
+        self.most.unwrap_or(USUAL_MOST).max(self.count)
+    }
+
+    /// Adds the machines of the type, and returns the rows that are left bare.
+    fn add_to(
+        &self,
+        machines: &mut Vec<Machine>,
+        form: MachineForm,
+    ) -> Result<Range<usize>, String> {
+        let spare_count = self.row_count() - self.count;
+        let bare_count = if form == MachineForm::Bare { spare_count.saturating_sub(1) } else { 0 };
+        machines::add_alike(machines, self.count, &self.machine)?;
+        add_spare(machines, spare_count - bare_count, &self.machine)?;
+
+        let first_bare_row = machines.len();
+        let bare = Machine { attributes: Attributes::new(), ..self.machine.clone() };
+        machines::add_alike(machines, bare_count, &bare)?;
+        Ok(first_bare_row..machines.len())
+    }
 }
 
 impl Catalogue {
@@ -145,19 +172,35 @@ impl Catalogue {
         (type_of, daemons)
     }
 
-    /// Adds every machine that can be had.
-    pub(crate) fn add_to(&self, machines: &mut Vec<Machine>) -> Result<(), String> {
-        let added = self.types.iter().try_for_each(|Listed { machine, count, most }| {
-            machines::add_alike(machines, *count, machine)?;
-            add_spare(machines, most.unwrap_or(USUAL_MOST).saturating_sub(*count), machine)
-        });
-        added.map_err(|it| format!("--catalogue {it}"))
+    /// Adds every machine that can be had. Returns the rows that are [left bare](History::bare_rows).
+    pub(crate) fn add_to(
+        &self,
+        machines: &mut Vec<Machine>,
+        form: MachineForm,
+    ) -> Result<Vec<Range<usize>>, String> {
+        let total = self.types.iter().map(Listed::row_count).fold(0, u64::saturating_add);
+        machines.reserve(usize::try_from(total.min(machines::COUNT_MAX)).unwrap_or(0));
+
+        let mut bare_rows = Vec::new();
+        for listed in &self.types {
+            let rows = listed
+                .add_to(machines, form)
+                .map_err(|problem| format!("--catalogue {problem}"))?;
+            if !rows.is_empty() {
+                bare_rows.push(rows);
+            }
+        }
+        Ok(bare_rows)
     }
 
     /// Puts its machines in the place of a history's own. Pinned tasks go with their machines.
-    pub(crate) fn replace_machines(&self, history: &mut History) -> Result<(), String> {
+    pub(crate) fn replace_machines(
+        &self,
+        history: &mut History,
+        form: MachineForm,
+    ) -> Result<(), String> {
         let mut machines = Vec::new();
-        self.add_to(&mut machines)?;
+        history.log.bare_rows = self.add_to(&mut machines, form)?.into();
         set_machines(&mut history.cell, machines);
         history
             .outside
@@ -190,11 +233,14 @@ fn set_machines(cell: &mut Cell, machines: Vec<Machine>) {
 
 /// Lets a history begin without the machines that nobody has asked for.
 pub(crate) fn keep_spare_out(history: &mut History) {
-    let spare = history.cell.machines.iter().enumerate().filter(|it| it.1.terms().is_spare);
+    let is_spare = |&row: &usize| history.cell.machines[row].terms().is_spare;
+    let bare = history.bare_rows().iter().cloned().flatten();
+    let spare: Vec<_> =
+        history.complete_rows().filter(is_spare).chain(bare).map(MachineId::from_index).collect();
     let known = history.absent.len();
-    history.absent.extend(spare.map(|it| MachineId::from_index(it.0)));
+    history.absent.extend(spare);
     if history.absent.len() > known {
-        history.absent.sort_unstable();
+        history.absent.sort();
         history.absent.dedup();
     }
 }

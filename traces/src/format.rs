@@ -1,6 +1,7 @@
 //! The list of formats, from which dispatch, recognition, help, errors and the manual's table come.
 
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use cell::{Cell, Machine};
@@ -28,6 +29,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) parents: Parents,
     /// The nodes of `--slurm-conf`, until a reader takes them.
     pub(crate) slurm_nodes: Vec<Machine>,
+    /// The machines of `--catalogue` that are [left bare](History::bare_rows).
+    pub(crate) bare_rows: Vec<Range<usize>>,
 }
 
 /// How a history depends on [`HistoryOptions::follows_parents`]. Parts of a trace follow no parents, and this tells
@@ -45,7 +48,15 @@ pub(crate) enum Parents {
 impl<'a> Reader<'a> {
     pub(crate) fn new(source: &'a Source<'a>, read: ReadOptions, options: HistoryOptions) -> Self {
         let (examiner, hash) = (Examiner::new(read), InputHash::default());
-        Self { source, options, examiner, hash, parents: Parents::AsAsked, slurm_nodes: Vec::new() }
+        Self {
+            source,
+            options,
+            examiner,
+            hash,
+            parents: Parents::AsAsked,
+            slurm_nodes: Vec::new(),
+            bare_rows: Vec::new(),
+        }
     }
 
     /// Reads a file, and hashes it.

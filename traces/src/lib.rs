@@ -27,6 +27,7 @@
 //! - `other_traces`: recognises tables that were taken for `openb`, to name them in errors.
 
 mod alibaba_2017;
+mod bare_rows;
 mod batch_log;
 mod cache;
 pub mod catalogue;
@@ -79,6 +80,7 @@ pub use error::TraceError;
 pub use finding::{Concerns, FindingKind};
 pub use format::{Format, recognise};
 pub use google_2011::Spool;
+use reading::MachineForm;
 pub use reading::Reading;
 
 use cache::{Cache, ParsedCell, ParsedHistory};
@@ -312,7 +314,7 @@ pub fn history(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
-    read_history(source, options, of, false)
+    read_history(source, options, of, MachineForm::Complete)
 }
 
 /// Does the same as [`history()`], but reads an SWF log in which only processors count as one machine, with one task
@@ -325,14 +327,14 @@ pub fn pooled_history(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
-    read_history(source, options, of, true)
+    read_history(source, options, of, MachineForm::Pooled)
 }
 
 fn read_history(
     source: &str,
     options: ReadOptions,
     of: HistoryOptions,
-    pools: bool,
+    form: MachineForm,
 ) -> Result<History, TraceError> {
     let (name, mut reading) = Reading::split(source);
     // A pool has no machines that could cost anything, and power follows usage.
@@ -340,20 +342,28 @@ fn read_history(
         reading.catalogue.is_some()
             || reading.cluster.iter().any(|it| it.replace(' ', "").contains(key))
     };
-    let pools = pools && !["price=", "peak=", "max="].into_iter().any(has);
+    let form = match form {
+        MachineForm::Pooled if ["price=", "peak=", "max="].into_iter().any(has) => {
+            MachineForm::Complete
+        }
+        MachineForm::Bare if reading.catalogue.is_none() => MachineForm::Complete,
+        form => form,
+    };
     let of = HistoryOptions { reads_usage: of.reads_usage || has("peak="), ..of };
     let Some(path) = reading.catalogue.take() else {
-        return read_window(source, options, of, pools);
+        return read_window(source, options, of, form);
     };
     let (catalogue, named) = (catalogue::Catalogue::read(&path)?, recognise(source)?);
     let mut history;
     if Format::of(&Source::new(&named)).is_ok_and(|it| it.takes[0])
         && part::Wish::read(&named).is_none()
     {
-        history = read_window(source, options, of, pools)?;
+        history = read_window(source, options, of, form)?;
     } else {
-        history = read_window(&reading.join(name), options, of, pools)?;
-        catalogue.replace_machines(&mut history).map_err(|it| Source::new(source).error(it))?;
+        history = read_window(&reading.join(name), options, of, MachineForm::Complete)?;
+        catalogue
+            .replace_machines(&mut history, form)
+            .map_err(|it| Source::new(source).error(it))?;
         history.source = named;
     }
     catalogue.sign(&mut history);
@@ -364,14 +374,14 @@ fn read_window(
     source: &str,
     options: ReadOptions,
     of: HistoryOptions,
-    pools: bool,
+    form: MachineForm,
 ) -> Result<History, TraceError> {
     let (given, source) = (source, &*recognise(source)?);
     if let Some(part) = part::Wish::read(source) {
         return history_of_part(source, part?, options, of);
     }
     let mut named = Source::new(source);
-    named.reading.pools = pools;
+    named.reading.machine_form = form;
     let wrong = |problem: String| named.error(problem);
     if named.reading.at.is_some() {
         return Err(named.error("--at is for packing; --from and --for choose a window"));
@@ -440,6 +450,7 @@ fn whole_history(
         let mut reader = Reader::new(source, options, of);
         let slurm = slurm_conf::read(&mut reader)?;
         let mut history = read(&mut reader)?;
+        history.log.bare_rows = reader.bare_rows.as_slice().into();
         catalogue::keep_spare_out(&mut history);
         slurm_conf::tell_unused_nodes(&mut reader);
         // The workload of `--events` brings the settings that it was written with.
@@ -448,6 +459,7 @@ fn whole_history(
         Ok(ParsedHistory {
             history: History { doctor, sha256, ..history },
             parents: reader.parents,
+            bare_rows: reader.bare_rows,
         })
     };
     let shared = format!("any parents {:?}", HistoryOptions { follows_parents: true, ..of });
@@ -458,8 +470,9 @@ fn whole_history(
     };
     let cache = Cache::of(source, options)?;
     let cached = cache.get(&shared).or_else(|| cache.get(&as_asked));
-    let ParsedHistory { mut history, parents } =
+    let ParsedHistory { mut history, parents, bare_rows } =
         cached.map_or_else(|| cache.fill(parse, variant_of), Ok)?;
+    history.log.bare_rows = bare_rows.into();
     if let (Parents::Followed(of_children), false) = (parents, of.follows_parents) {
         history.forget_parents(of_children);
     }
@@ -646,6 +659,7 @@ fn finish(
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::bare_rows::bare_history;
     pub use crate::batch_log::{JOB_IDS, original_job};
     pub use crate::cache::use_cache;
     pub use crate::export::replay::RunEnd;

@@ -27,8 +27,20 @@ pub struct Reading {
     pub at: Option<String>,
     /// Whether only the tables of a replay's events are read, without its workload: `--tables`.
     pub tables: bool,
-    /// Whether a job log may be read as one pool. That is no option, and not part of the name.
-    pub(crate) pools: bool,
+    /// How the machines may be stored. That is no option, and not part of the name.
+    pub(crate) machine_form: MachineForm,
+}
+
+/// How a history stores its machines. A reader uses the complete form where another one does not apply.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum MachineForm {
+    /// Each machine is a row with all its attributes.
+    #[default]
+    Complete,
+    /// The machines of a job log are one pool.
+    Pooled,
+    /// Of a catalogue's spare machines, only the first of each type has attributes.
+    Bare,
 }
 
 const OPTIONS: [&str; 8] = [
@@ -73,8 +85,17 @@ impl Reading {
     /// Returns a source with these options after it.
     #[must_use]
     pub fn join(&self, source: &str) -> String {
-        let Self { cluster, columns, slurm_conf, catalogue, from, length, at, tables, pools: _ } =
-            self;
+        let Self {
+            cluster,
+            columns,
+            slurm_conf,
+            catalogue,
+            from,
+            length,
+            at,
+            tables,
+            machine_form: _,
+        } = self;
         let values = [
             &cluster[..],
             columns,

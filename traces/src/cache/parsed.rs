@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use cell::{Cell, CowChunks, CowVec, Job, Machine, MachineId};
@@ -23,6 +24,8 @@ pub(crate) struct ParsedHistory {
     #[serde(with = "StoredHistory")]
     pub(crate) history: History,
     pub(crate) parents: Parents,
+    /// The [bare rows](History::bare_rows), which the stored form of a history leaves out.
+    pub(crate) bare_rows: Vec<Range<usize>>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! The machines for a table of jobs: from `--cluster`, or from a table of their own.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use cell::GPU_DEVICE_COUNT_MAX;
 use cell::queue::PARTITION_PREFIX;
@@ -17,6 +18,7 @@ use crate::doctor::FindingKind;
 use crate::error::TraceError;
 use crate::format::Reader;
 use crate::input::InputFile;
+use crate::reading::MachineForm;
 use crate::records::{Layout, Records, items};
 use crate::source::Source;
 
@@ -80,6 +82,11 @@ pub(crate) fn join_partition(machine: &mut Machine, partition: &str) {
     machine.attributes.insert(format!("{PARTITION_PREFIX}{partition}"), "true".to_owned());
 }
 
+fn has_partition_or_feature(machine: &Machine) -> bool {
+    features::has_any(machine)
+        || machine.attributes.keys().any(|key| key.starts_with(PARTITION_PREFIX))
+}
+
 /// The partitions of a cell's machines.
 pub(crate) struct Partitions<'a> {
     /// Machines by their partitions; those without any are under the empty name.
@@ -98,6 +105,10 @@ impl<'a> Partitions<'a> {
     pub(crate) fn of(machines: &'a [Machine]) -> Self {
         let mut members: BTreeMap<&str, Vec<&Machine>> = BTreeMap::new();
         for machine in machines {
+            if machine.attributes.is_empty() {
+                members.entry("").or_default().push(machine);
+                continue;
+            }
             let names =
                 machine.attributes.keys().filter_map(|it| it.strip_prefix(PARTITION_PREFIX));
             let names: Vec<&str> = names.collect();
@@ -158,7 +169,9 @@ impl<'a> Partitions<'a> {
             constraints.push(more);
         }
         let mut sizes: BTreeMap<&Capacity, u64> = BTreeMap::new();
-        machines.iter().for_each(|machine| *sizes.entry(&machine.capacity).or_default() += 1);
+        for run in machines.chunk_by(|a, b| a.capacity == b.capacity) {
+            *sizes.entry(&run[0].capacity).or_default() += run.len() as u64;
+        }
         let sizes = sizes.into_iter().map(|(size, count)| (size.clone(), count)).collect();
         Some(Room { constraints, sizes })
     }
@@ -209,8 +222,11 @@ pub(super) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result
     Ok(())
 }
 
-/// Returns the machines of `--cluster` and `--catalogue`; `None` if neither is given.
-pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, TraceError> {
+/// Returns the machines of `--cluster` and `--catalogue`; `None` if neither is given. Notes the rows that it leaves bare.
+pub(crate) fn of_cluster(
+    source: &Source<'_>,
+    bare_rows: &mut Vec<Range<usize>>,
+) -> Result<Option<Vec<Machine>>, TraceError> {
     let mut groups: Vec<(u64, Machine, Offer)> = Vec::new();
     for option in &source.reading.cluster {
         let wrong = |problem: &str| source.error(format!("--cluster {option}: {problem}"));
@@ -271,7 +287,15 @@ pub(crate) fn of_cluster(source: &Source<'_>) -> Result<Option<Vec<Machine>>, Tr
         added.map_err(|problem| source.error(format!("--cluster {problem}")))?;
     }
     if let Some(path) = &source.reading.catalogue {
-        Catalogue::read(path)?.add_to(&mut machines).map_err(|it| source.error(it))?;
+        let catalogue = Catalogue::read(path)?;
+        // Readers look for partitions and features on every machine, and `--slurm-conf` can add features.
+        let listed = catalogue.types.iter().map(|listed| &listed.machine);
+        let needs_attributes = source.reading.slurm_conf.is_some()
+            || machines.iter().chain(listed).any(has_partition_or_feature);
+        let form =
+            if needs_attributes { MachineForm::Complete } else { source.reading.machine_form };
+        *bare_rows =
+            catalogue.add_to(&mut machines, form).map_err(|problem| source.error(problem))?;
     }
     Ok(source.reading.states_machines().then_some(machines))
 }

@@ -109,7 +109,7 @@ fn stated(
             .tell(&jobs.file, format!("the cluster is inferred from {by}, and {doubt}: {written}"));
         return Ok(inferred.machines);
     }
-    match (table, machines::of_cluster(source)?) {
+    match (table, machines::of_cluster(source, &mut reader.bare_rows)?) {
         (Some(_), Some(_)) if source.reading.cluster.is_empty() => Err(source.error("name a table of machines or --catalogue, not both; its rows with a `max` are for rent")),
         (Some(_), Some(_)) => Err(source.error("name a table of machines or --cluster, not both")),
         (Some(table), None) => {

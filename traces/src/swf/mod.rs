@@ -39,6 +39,7 @@ use crate::format::Reader;
 use crate::history::{ActEnd, Arrival, History, Start, TaskNumber};
 use crate::input::{InputFile, Place, Text};
 use crate::jobs::machines::{self, Partitions, Room};
+use crate::reading::MachineForm;
 use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
 use crate::table::{Header, Row, Table};
 
@@ -120,7 +121,7 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         return Err(TraceError::Empty { given: source.given.to_owned(), what: "job" });
     }
     let asked = Asked::of(source)?;
-    let mut machines = match machines::of_cluster(source)? {
+    let mut machines = match machines::of_cluster(source, &mut reader.bare_rows)? {
         Some(machines) => machines,
         None => machines_of_header(&file, &text, &asked)?,
     };
@@ -130,7 +131,9 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     asked.tell_unused(&file, (&lines, declares_partitions), &mut reader.examiner);
     let is_plain =
         |it: &Machine| it.capacity.gpu_count == 0 && it.capacity.cpu.0.is_multiple_of(1000);
-    let pools = source.reading.pools && asked.is_nothing() && machines.iter().all(is_plain);
+    let pools = source.reading.machine_form == MachineForm::Pooled
+        && asked.is_nothing()
+        && machines.iter().all(is_plain);
     let nodes = if pools { std::mem::take(&mut machines) } else { Vec::new() };
     machines.extend(pools.then(|| pool_of(&nodes)));
     let mut log = Log {
