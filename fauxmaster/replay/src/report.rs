@@ -12,6 +12,7 @@ use traces::sample::{
 };
 
 use crate::Autoscaled;
+use crate::kernel::machines::Machines;
 use crate::metrics::collectors::{Collectors, tasks};
 use crate::metrics::{HOUR_US, Metrics, Packing, Source};
 use crate::offered_load::OfferedLoad;
@@ -267,26 +268,43 @@ impl Quantiles {
     }
 }
 
+/// The maximum CPU and the maximum memory of a trace's machines.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LargestMachine {
+    milli_cpu: u64,
+    bytes: u64,
+}
+
+impl LargestMachine {
+    pub(crate) fn of(history: &History) -> Self {
+        let mut largest = Self::default();
+        for Machine { capacity, .. } in nodes(history) {
+            largest.milli_cpu = largest.milli_cpu.max(capacity.cpu.0);
+            largest.bytes = largest.bytes.max(capacity.ram.0);
+        }
+        largest
+    }
+}
+
 /// Describes the present state.
 pub(crate) fn point(
     time_us: u64,
     history: &History,
     (snapshot, pool): (&Snapshot<'_>, Option<&Pool>),
-    is_up: &[bool],
+    machines: &Machines<'_>,
     tallies: &Bands<Tally>,
     events: EventCounts,
 ) -> Point {
     let cell = &history.cell;
-    let largest = nodes(history).iter().fold((0, 0), |(cpu, ram), machine| {
-        (machine.capacity.cpu.0.max(cpu), machine.capacity.ram.0.max(ram))
-    });
-    let cpu_share = |amount: u64| share(amount, largest.0);
-    let memory_share = |amount: u64| share(amount, largest.1);
+    let largest = machines.largest();
+    let cpu_share = |amount: u64| share(amount, largest.milli_cpu);
+    let memory_share = |amount: u64| share(amount, largest.bytes);
     let mut capacity = Load::default();
     let mut over = OverCapacity::default();
-    let mut task_counts = Vec::with_capacity(is_up.len());
+    let mut task_counts = Vec::with_capacity(machines.up_rows().len());
     let mut too_full = 0;
-    for (row, machine) in cell.machines.iter().enumerate().filter(|(row, _)| is_up[*row]) {
+    for &row in machines.up_rows() {
+        let machine = &cell.machines[row];
         let has = (machine.capacity.cpu.0, machine.capacity.ram.0);
         capacity += Load { count: 1, milli_cpu: has.0, bytes: has.1, ..Load::default() };
         let (mut all, mut production) = ((0, 0), (0, 0));

@@ -2,13 +2,14 @@
 //!
 //! Every machine that can be rented is a row of the cell, and is down until it is rented.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Cell, MachineId};
 use scheduler::internal::{Fleet, Market};
 use serde::{Deserialize, Serialize};
 
 use super::Setup;
+use crate::report::LargestMachine;
 use crate::tally::Load;
 
 /// What a machine can do.
@@ -46,11 +47,15 @@ pub(crate) struct SavedMachines {
 pub(crate) struct Machines<'a> {
     cell: &'a Cell,
     is_up: Vec<bool>,
+    /// The rows that are up, which are few of a catalogue's.
+    up_rows: BTreeSet<usize>,
     rentals: BTreeMap<usize, Rental>,
     /// The machines for rent; none unless the replay has an autoscaler or the hook `provision`.
     market: Market,
     /// The sum over the machines that are up.
     capacity: Load,
+    /// The unit of the shares in samples.
+    largest: LargestMachine,
 }
 
 impl SavedMachines {
@@ -77,7 +82,10 @@ impl<'a> Machines<'a> {
             market.mark_rented(row);
         }
 
-        let mut machines = Self { cell, is_up, rentals, market, capacity: Load::default() };
+        let up_rows = (0..is_up.len()).filter(|&row| is_up[row]).collect();
+        let largest = LargestMachine::of(setup.history);
+        let mut machines =
+            Self { cell, is_up, up_rows, rentals, market, capacity: Load::default(), largest };
         for machine in machines.ids() {
             if machines.is_up(machine) {
                 machines.capacity += machines.capacity_of(machine);
@@ -92,9 +100,11 @@ impl<'a> Machines<'a> {
 
     pub(super) fn set_up(&mut self, machine: MachineId, is_up: bool) {
         if std::mem::replace(&mut self.is_up[machine.index()], is_up) {
+            self.up_rows.remove(&machine.index());
             self.capacity -= self.capacity_of(machine);
         }
         if is_up {
+            self.up_rows.insert(machine.index());
             self.capacity += self.capacity_of(machine);
         }
     }
@@ -144,9 +154,13 @@ impl<'a> Machines<'a> {
         self.is_up[machine.index()]
     }
 
-    /// Returns for each row whether its machine is up.
-    pub(super) fn up_by_row(&self) -> &[bool] {
-        &self.is_up
+    /// Returns the rows of the machines that are up.
+    pub(crate) fn up_rows(&self) -> &BTreeSet<usize> {
+        &self.up_rows
+    }
+
+    pub(crate) fn largest(&self) -> LargestMachine {
+        self.largest
     }
 
     pub(crate) fn rental(&self, machine: MachineId) -> Option<&Rental> {

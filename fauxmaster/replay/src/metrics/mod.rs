@@ -6,11 +6,13 @@
 //! - `collectors`: one file each, with its state and the formulas of its metrics.
 //! - `source`: what they compute these from. `summary`: statistics of censored values.
 //! - `packing`: measures how well the cell is packed, for them and for the samples.
+//! - `sparse_rows`: a value per machine, which takes little memory for the machines that are never used.
 
 pub(crate) mod collectors;
 pub(crate) mod event;
 pub(crate) mod packing;
 mod source;
+pub(crate) mod sparse_rows;
 mod summary;
 
 use std::collections::BTreeMap;

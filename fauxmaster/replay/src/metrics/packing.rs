@@ -7,6 +7,8 @@ use cell::{Cell, Resources};
 use scheduler::{Accounting, Snapshot};
 use serde::{Deserialize, Serialize};
 
+use super::sparse_rows::SparseRows;
+
 /// Columns of CPU, memory and GPU in a snapshot's amounts.
 const RESOURCES: [usize; 3] = [0, 1, 3];
 
@@ -90,7 +92,7 @@ impl Terms {
 #[derive(Debug)]
 pub(crate) struct Gauge {
     large_task: [i64; 3],
-    of_row: Vec<Terms>,
+    of_row: SparseRows<Terms>,
     sums: Terms,
     changed: Vec<usize>,
 }
@@ -98,7 +100,7 @@ pub(crate) struct Gauge {
 #[expect(clippy::cast_possible_truncation, reason = "shares of amounts below 2^53")]
 impl Gauge {
     pub(crate) fn new(machine_count: usize, large_task: [i64; 3]) -> Self {
-        let of_row = vec![Terms::default(); machine_count];
+        let of_row = SparseRows::new(machine_count);
         Self { large_task, of_row, sums: Terms::default(), changed: (0..machine_count).collect() }
     }
 
@@ -115,8 +117,11 @@ impl Gauge {
     /// Returns the fields of [`Packing`] in millionths.
     pub(crate) fn read(&mut self, snapshot: &Snapshot<'_>) -> [u64; 5] {
         while let Some(row) = self.changed.pop() {
+            if !self.of_row.is_written(row) && snapshot.is_closed(row) {
+                continue;
+            }
             let terms = self.terms(snapshot, row);
-            self.sums.add(&std::mem::replace(&mut self.of_row[row], terms), -1);
+            self.sums.add(&std::mem::replace(self.of_row.get_mut(row), terms), -1);
             self.sums.add(&terms, 1);
         }
         let Terms { capacity, free, stranded, counts: [machines, empty, fitting] } = self.sums;

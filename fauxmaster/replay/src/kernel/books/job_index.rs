@@ -4,6 +4,7 @@ use cell::MachineId;
 use traces::history::{Arrival, History, TaskNumber};
 
 use crate::kernel::tasks::{Phase, Tasks};
+use crate::metrics::sparse_rows::SparseRows;
 
 #[derive(Debug, Default)]
 pub(super) struct JobIndex {
@@ -14,7 +15,7 @@ pub(super) struct JobIndex {
     /// The position in `jobs` of each task's job.
     position_of_task: Vec<u32>,
     /// The jobs that run on each row.
-    tenants: Vec<Vec<Tenant>>,
+    tenants: SparseRows<Vec<Tenant>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +35,7 @@ impl JobIndex {
             open_task_counts: vec![0; jobs.len()],
             jobs,
             position_of_task: Vec::with_capacity(history.lives.len()),
-            tenants: vec![Vec::new(); history.cell.machines.len()],
+            tenants: SparseRows::new(history.cell.machines.len()),
         };
 
         let mut position = 0;
@@ -70,7 +71,7 @@ impl JobIndex {
 
     /// Counts running tasks on a machine, and returns how many their job has there.
     pub(super) fn add_running(&mut self, job: u64, machine: MachineId, task_count: u32) -> u32 {
-        let tenants = &mut self.tenants[machine.index()];
+        let tenants = self.tenants.get_mut(machine.index());
         if let Some(tenant) = tenants.iter_mut().find(|tenant| tenant.job == job) {
             tenant.task_count += task_count;
             return tenant.task_count;
@@ -80,14 +81,14 @@ impl JobIndex {
     }
 
     pub(super) fn remove_running(&mut self, job: u64, machine: MachineId) {
-        self.tenants[machine.index()].retain_mut(|tenant| {
+        self.tenants.get_mut(machine.index()).retain_mut(|tenant| {
             tenant.task_count -= u32::from(tenant.job == job);
             tenant.task_count > 0
         });
     }
 
     pub(super) fn rename_machine(&mut self, old: MachineId, new: MachineId) {
-        for tenant in std::mem::take(&mut self.tenants[old.index()]) {
+        for tenant in std::mem::take(self.tenants.get_mut(old.index())) {
             self.add_running(tenant.job, new, tenant.task_count);
         }
     }

@@ -225,7 +225,7 @@ impl Kernel<'_, '_> {
             self.now_us,
             self.setup.history,
             (self.session.snapshot(), self.books.pool.as_ref()),
-            self.machines.up_by_row(),
+            &self.machines,
             self.tasks.totals(),
             self.record.events,
         );
