@@ -130,10 +130,7 @@ impl Work {
             });
         }
         if !trace.starts_with(Spec::PREFIX) {
-            let mut recording = traces::history(trace, options, of)?;
-            let spec = recording.generator.take().map(|name| name.parse()).transpose()?;
-            let until_us = if spec.is_some() { of.until_us } else { u64::MAX };
-            return Ok(Self { until_us, ..Self::new(recording, spec) });
+            return Self::of_recording(traces::history(trace, options, of)?, of);
         }
         let mut spec: Spec = name.parse()?;
         spec.from = reading.join(&spec.from);
@@ -146,7 +143,15 @@ impl Work {
         Ok(Self { until_us, ..Self::new(recording, Some(spec)) })
     }
 
-    /// Does the same as [`Work::read`], but leaves a long trace on disk. Such work must not be changed or paused.
+    /// Takes a recording, or the synthetic trace that the recording names.
+    fn of_recording(mut recording: History, of: HistoryOptions) -> anyhow::Result<Self> {
+        let spec = recording.generator.take().map(|name| name.parse()).transpose()?;
+        let until_us = if spec.is_some() { of.until_us } else { u64::MAX };
+        Ok(Self { until_us, ..Self::new(recording, spec) })
+    }
+
+    /// Does the same as [`Work::read`], but leaves a long trace on disk and a catalogue's spare machines
+    /// [bare](History::bare_rows). Such work must not be changed or paused.
     pub(crate) fn read_in_stretches(
         trace: &str,
         options: ReadOptions,
@@ -156,7 +161,10 @@ impl Work {
             Some((spool, first)) => {
                 Ok(Self { spool: Some(Arc::new(spool)), ..Self::new(first, None) })
             }
-            None => Self::read(trace, options, of),
+            None if is_generated(trace) || Reading::split(trace).1.catalogue.is_none() => {
+                Self::read(trace, options, of)
+            }
+            None => Self::of_recording(traces::internal::bare_history(trace, options, of)?, of),
         }
     }
 

@@ -66,7 +66,7 @@ impl Work {
     /// Returns the terms of the machines, once for each run of machines with equal terms.
     fn distinct_terms(&self) -> Vec<Terms> {
         let mut distinct = Vec::new();
-        for terms in self.recording.cell.machines.iter().map(Machine::terms) {
+        for terms in self.recording.machine_models().map(Machine::terms) {
             if distinct.last() != Some(&terms) {
                 distinct.push(terms);
             }
@@ -75,7 +75,7 @@ impl Work {
     }
 
     fn has_terms(&self, is_so: fn(Terms) -> bool) -> bool {
-        self.recording.cell.machines.iter().map(Machine::terms).any(is_so)
+        self.recording.machine_models().map(Machine::terms).any(is_so)
     }
 }
 
@@ -175,9 +175,7 @@ impl Run {
             let all = series::read(path, None, recording, warnings).context("--spot-series")?;
             for (name, series) in &all {
                 let is_known = recording
-                    .cell
-                    .machines
-                    .iter()
+                    .machine_models()
                     .any(|it| it.machine_type() == name && it.terms().is_spot);
                 ensure!(is_known, "--spot-series {path}: the column {name:?} is of no spot type");
                 ensure!(

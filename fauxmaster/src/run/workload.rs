@@ -102,6 +102,9 @@ impl Run {
     /// If a policy cannot honour an option, the offered load cannot be set, or the warm-up leaves nothing.
     pub fn prepare_for(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
         let first = policies.first().context("there is no policy")?;
+        if !self.allows_bare_machines(policies) {
+            work.recording.complete_machines();
+        }
         self.check_for(work, policies)?;
         self.warn(work, first);
         self.change(work, first.seed);
@@ -131,6 +134,13 @@ impl Run {
         }
         self.until.into_iter().for_each(|until| work.run_until(until.micros()));
         self.check_window(work, work.window_us())
+    }
+
+    /// Whether nothing but a built-in autoscaler and the metrics reads the types and terms of machines.
+    fn allows_bare_machines(&self, policies: &[Options]) -> bool {
+        let is_built_in =
+            |Options { policy, .. }: &Options| !policy.is_own() && !real::is_named(policy.name());
+        self.autoscaler.is_some() && policies.iter().all(is_built_in)
     }
 
     fn warn(&self, work: &mut Work, options: &Options) {

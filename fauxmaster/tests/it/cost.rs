@@ -332,3 +332,97 @@ fn karpenter_lets_a_machine_expire_after_720_hours() {
     check(&site("a,0,2591960,2"), options, "2591991", &[("tasks_disrupted", 0.0)]);
     check(&site("a,0,2600000,2"), options, "2600062", &[("tasks_disrupted", 1.0)]);
 }
+
+/// Returns a site with 60 jobs of different sizes, and with two catalogues of which the second has partitions.
+fn site_with_catalogues() -> Site {
+    let site = Site::new("jobs:@/jobs.csv");
+    let jobs = (0..60).map(|job| {
+        let partition = ["a", "b"][job % 2];
+        format!("j{job},{},{},{},{partition}", job * 40, 900 + job * 370 % 3000, 1 + job * 5 % 8)
+    });
+    site.write(
+        "jobs.csv",
+        ["id,submit,duration,cpus,partition".to_owned()].into_iter().chain(jobs),
+    );
+    site.write(
+        "labelled.csv",
+        [
+            "type,cpu,price,boot,spot,count,max,idle,peak,rack,labels",
+            "single,1,0.4,0s,false,0,1,5,10,r1,",
+            "small,2,1,60s,false,2,100,10,20,r1,zone=a",
+            "cheap,8,2,30s,true,0,20,30,90,r2,zone=b",
+            "large,8,4,60s,false,0,300,40,80,r2,zone=a",
+        ],
+    );
+    site.write(
+        "partitioned.csv",
+        [
+            "type,cpu,price,spot,partition",
+            "cheap,8,2,true,a",
+            "large,8,4,false,a",
+            "other,8,5,false,b",
+        ],
+    );
+    site.write("supply.csv", ["time,cheap", "0,6", "1500,2", "3000,9"]);
+    site
+}
+
+#[test]
+fn bare_and_complete_machines_give_the_same_replay() {
+    let autoscalers = [
+        "per-task",
+        "wait-then-rent --rent-after 5m",
+        "cluster-autoscaler-style",
+        "karpenter-style",
+    ];
+    for catalogue in ["labelled.csv", "partitioned.csv"] {
+        for autoscaler in autoscalers {
+            for policy in ["borg-hybrid", "kube-default"] {
+                let site = site_with_catalogues();
+                let options = format!(
+                    "--catalogue {catalogue} --autoscaler {autoscaler} --policy {policy} --spot-series supply.csv --check-invariants"
+                );
+                let bare = site.replay(&format!("{options} --tasks bare.csv"));
+                // A replay that writes its trace has complete machines.
+                let complete =
+                    site.replay(&format!("{options} --tasks complete.csv --events events"));
+                assert_eq!(bare, complete, "{options}");
+                assert_eq!(site.rows("bare.csv"), site.rows("complete.csv"), "{options}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_bare_history_can_be_completed() {
+    let site = site_with_catalogues();
+    for (catalogue, model_count) in [("labelled.csv", 6), ("partitioned.csv", 300)] {
+        let source =
+            format!("{} --catalogue {}", site.trace, site.folder.path().join(catalogue).display());
+        let complete = traces::history(&source, Default::default(), Default::default()).unwrap();
+        let mut bare =
+            traces::internal::bare_history(&source, Default::default(), Default::default())
+                .unwrap();
+        assert_eq!(bare.machine_models().count(), model_count);
+        assert_eq!(bare.absent, complete.absent);
+        for (row, machine) in complete.cell.machines.iter().enumerate() {
+            assert_eq!(
+                bare.machine_model(cell::MachineId::from_index(row)).attributes,
+                machine.attributes
+            );
+        }
+
+        bare.complete_machines();
+        assert_eq!(bare.cell.machines, complete.cell.machines);
+    }
+}
+
+#[test]
+fn the_index_of_scores_finds_machines_that_are_rented_later() {
+    let site = site_with_catalogues();
+    let options =
+        "--catalogue labelled.csv --autoscaler cluster-autoscaler-style --policy best-fit";
+    site.replay(&format!("{options} --tasks indexed.csv"));
+    site.replay(&format!("{options} --tasks scanned.csv --no-index"));
+    assert_eq!(site.rows("indexed.csv"), site.rows("scanned.csv"));
+}

@@ -1,7 +1,8 @@
 //! The machines for rent. Each of them is a row of the cell, which is down until it is rented.
 #![expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "readers limit them")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 use cell::cost::Series;
 use cell::{Cell, Machine};
@@ -24,8 +25,8 @@ pub struct MachineType {
     pub(super) description: String,
     /// The position in [`Market::pools`] of the supply that limits the type.
     pub(super) pool: Option<usize>,
-    /// The rows that are not rented.
-    pub(super) spare: BTreeSet<usize>,
+    /// The rows that are not rented, ascending.
+    pub(super) spare: VecDeque<usize>,
 }
 
 /// CPU and memory. Comparing sizes rules out most machines much faster than the whole test of fit.
@@ -94,10 +95,17 @@ impl SpotPool {
 
 impl Market {
     /// Finds the types of a cell. `spot_supply` has the number of machines over time, by the name of a spot type.
+    ///
+    /// The ascending ranges `bare_rows` are machines without attributes, which count as copies of the row before their range.
     #[must_use]
-    pub fn new(cell: &Cell, spot_supply: &BTreeMap<String, Series>, fleet: &Fleet) -> Self {
+    pub fn new(
+        cell: &Cell,
+        bare_rows: &[Range<usize>],
+        spot_supply: &BTreeMap<String, Series>,
+        fleet: &Fleet,
+    ) -> Self {
         let mut market = Self::default();
-        let runs = runs_of_equal_machines(cell, &mut market.owned);
+        let runs = runs_of_equal_machines(cell, bare_rows, &mut market.owned);
         let has_prices = runs.iter().any(|rows| cell.machines[rows[0]].terms().price.is_some());
         for rows in runs {
             let machine = &cell.machines[rows[0]];
@@ -155,7 +163,8 @@ impl Market {
     pub fn can_rent(&self, row: usize, now_us: u64) -> bool {
         self.type_of(row).is_some_and(|of_type| {
             let MachineType { spare, pool, .. } = &self.types[of_type];
-            spare.contains(&row) && pool.is_none_or(|pool| self.pools[pool].balance(now_us) > 0)
+            spare.binary_search(&row).is_ok()
+                && pool.is_none_or(|pool| self.pools[pool].balance(now_us) > 0)
         })
     }
 
@@ -170,7 +179,10 @@ impl Market {
     /// Has to be called for each new lease.
     pub fn mark_rented(&mut self, row: usize) {
         let Some(of_type) = self.type_of(row) else { return };
-        self.types[of_type].spare.remove(&row);
+        let spare = &mut self.types[of_type].spare;
+        if let Ok(position) = spare.binary_search(&row) {
+            spare.remove(position);
+        }
         if let Some(pool) = self.types[of_type].pool {
             self.pools[pool].rented.insert(row);
         }
@@ -179,7 +191,10 @@ impl Market {
     /// Has to be called for each lease that ends.
     pub fn mark_returned(&mut self, row: usize) {
         let Some(of_type) = self.type_of(row) else { return };
-        self.types[of_type].spare.insert(row);
+        let spare = &mut self.types[of_type].spare;
+        if let Err(position) = spare.binary_search(&row) {
+            spare.insert(position, row);
+        }
         if let Some(pool) = self.types[of_type].pool {
             self.pools[pool].rented.remove(&row);
         }
@@ -208,16 +223,29 @@ impl Market {
 }
 
 /// Returns the rows of each run of equal machines for rent, and adds all other rows to `owned`.
-fn runs_of_equal_machines(cell: &Cell, owned: &mut Vec<usize>) -> Vec<Vec<usize>> {
+fn runs_of_equal_machines(
+    cell: &Cell,
+    bare_rows: &[Range<usize>],
+    owned: &mut Vec<usize>,
+) -> Vec<Vec<usize>> {
     let mut runs: Vec<Vec<usize>> = Vec::new();
-    for (row, machine) in cell.machines.iter().enumerate() {
+    let mut bare_rows = bare_rows.iter().peekable();
+    let mut last_offer = None;
+    let mut row = 0;
+    while let Some(machine) = cell.machines.get(row) {
+        let end = bare_rows.next_if(|rows| rows.start == row + 1).map_or(row + 1, |rows| rows.end);
         match runs.last_mut() {
-            Some(rows) if is_same_offer(&cell.machines[rows[rows.len() - 1]], machine) => {
-                rows.push(row);
+            Some(rows) if last_offer.is_some_and(|offer| is_same_offer(offer, machine)) => {
+                rows.extend(row..end);
+                last_offer = Some(machine);
             }
-            _ if machine.terms().is_for_rent => runs.push(vec![row]),
-            _ => owned.push(row),
+            _ if machine.terms().is_for_rent => {
+                runs.push((row..end).collect());
+                last_offer = Some(machine);
+            }
+            _ => owned.extend(row..end),
         }
+        row = end;
     }
     runs
 }

@@ -49,9 +49,9 @@ impl<'a> Stock<'a> {
         let spare = if self.includes_rented {
             machine_type.rows.get(machine_type.rows.partition_point(|&row| row < from))
         } else if from == 0 {
-            machine_type.spare.first()
+            machine_type.spare.front()
         } else {
-            machine_type.spare.range(from..).next()
+            machine_type.spare.get(machine_type.spare.partition_point(|&row| row < from))
         };
         let returned = changes.and_then(|changes| changes.returned.first());
         spare.into_iter().chain(returned).min().copied()

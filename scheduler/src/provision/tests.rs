@@ -86,7 +86,7 @@ impl Bench {
     }
 
     fn market(&self) -> Market {
-        Market::new(&self.cell, &self.supply, &self.fleet)
+        Market::new(&self.cell, &[], &self.supply, &self.fleet)
     }
 
     /// Lets a machine be up since time 0, with all tasks of these jobs.

@@ -88,7 +88,8 @@ fn can_run(cell: &Observed<'_>, number: TaskNumber, supply: Supply) -> bool {
 
     let dedicates = matches!(cell.input.scenario.autoscaler, Some(ClusterAutoscaler::Dedicated(_)));
     let mut room: BTreeMap<MachineGroup<'_>, u64> = BTreeMap::new();
-    for (machine, observed) in cell.input.history.cell.machines.iter().zip(&cell.machines) {
+    for (row, observed) in cell.machines.iter().enumerate() {
+        let machine = cell.input.history.machine_model(cell::MachineId::from_index(row));
         let rack = machine.rack.as_deref().filter(|_| cell.needs_one_rack(job));
         let is_available = observed.is_up || can_be_rented(cell, machine, supply);
         if !is_available || rack.is_none() && cell.needs_one_rack(job) {

@@ -1,7 +1,7 @@
 //! The spot supply holds, a dedicated machine belongs to its task, and an autoscaler does not leave a task waiting for a
 //! machine that it could rent.
 
-use cell::Machine;
+use cell::{Machine, MachineId};
 use scheduler::ClusterAutoscaler;
 
 use super::{Invariant, Observed, Verdict};
@@ -51,15 +51,16 @@ impl Invariant for Rentals {
 }
 
 /// Iterates over the machines that are up, or over those that are down.
-fn machines<'c>(cell: &'c Observed<'_>, are_up: bool) -> impl Iterator<Item = &'c Machine> {
-    let all = cell.input.history.cell.machines.iter().zip(&cell.machines);
-    all.filter(move |(_, observed)| observed.is_up == are_up).map(|(machine, _)| machine)
+fn machines(cell: &Observed<'_>, are_up: bool) -> impl Iterator<Item = MachineId> {
+    let rows = (0..cell.machines.len()).filter(move |&row| cell.machines[row].is_up == are_up);
+    rows.map(MachineId::from_index)
 }
 
 fn check_supply(cell: &Observed<'_>) -> Verdict {
     for (name, series) in cell.input.scenario.spot_supply.iter() {
         let (supply, _) = series.at(cell.now_us);
-        let of_type = machines(cell, true).filter(|machine| machine.machine_type() == name);
+        let models = machines(cell, true).map(|machine| cell.input.history.machine_model(machine));
+        let of_type = models.filter(|machine| machine.machine_type() == name);
         let count =
             of_type.map(Machine::terms).filter(|terms| terms.is_spot && terms.is_for_rent).count();
         if count as f64 > supply {
@@ -90,7 +91,7 @@ fn check_waiting_tasks(cell: &Observed<'_>, until_us: u64) -> Verdict {
         return Ok(());
     }
 
-    let boots_s = cell.input.history.cell.machines.iter().map(|machine| machine.terms().boot_s);
+    let boots_s = cell.input.history.machine_models().map(|machine| machine.terms().boot_s);
     if idle_us < (boots_s.fold(0.0, f64::max) * 1e6) as u64 {
         return Ok(());
     }
@@ -100,7 +101,8 @@ fn check_waiting_tasks(cell: &Observed<'_>, until_us: u64) -> Verdict {
         if task.machine.is_some() || cell.input.history.is_gang(task.id.job) {
             continue;
         }
-        let is_remedy = |machine: &&Machine| {
+        let is_remedy = |&machine: &MachineId| {
+            let machine = cell.input.history.machine_model(machine);
             let terms = machine.terms();
             terms.is_for_rent && !terms.is_spot && cell.copies_on(number, machine) > 0
         };
@@ -110,6 +112,7 @@ fn check_waiting_tasks(cell: &Observed<'_>, until_us: u64) -> Verdict {
             });
         if !minds_racks && let Some(machine) = machines(cell, false).find(is_remedy) {
             let name = cell.name(number);
+            let machine = cell.input.history.cell.machine(machine);
             return Err(format!("task {name} waits, and machine {} is not rented", machine.name));
         }
     }

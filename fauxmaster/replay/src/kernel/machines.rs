@@ -74,7 +74,12 @@ impl<'a> Machines<'a> {
         let cell = &setup.history.cell;
         let mut market =
             if setup.scenario.autoscaler.is_some() || setup.hook(&["provision"]).is_some() {
-                Market::new(cell, &setup.scenario.spot_supply, &Fleet::default())
+                Market::new(
+                    cell,
+                    setup.history.bare_rows(),
+                    &setup.scenario.spot_supply,
+                    &Fleet::default(),
+                )
             } else {
                 Market::default()
             };

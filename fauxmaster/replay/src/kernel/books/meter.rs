@@ -84,7 +84,7 @@ impl Meter {
         if !is_on && !self.readings.contains_key(&machine) {
             return;
         }
-        let first = || Reading::off(kernel.setup.history.cell.machine(machine).terms());
+        let first = || Reading::off(kernel.setup.history.machine_model(machine).terms());
         let reading = self.readings.entry(machine).or_insert_with(first);
         self.total.add(&reading.rates, -1);
         self.expiries.remove(&Expiry { time_us: reading.valid_until_us, machine });
