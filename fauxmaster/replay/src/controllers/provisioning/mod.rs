@@ -65,8 +65,8 @@ struct Provisioning {
     timed: BTreeSet<usize>,
     /// The rows of the rented machines that are up and empty, and of some other machines.
     vacant: BTreeSet<usize>,
-    /// The tasks that wait, and some that no longer do.
-    waiting: BTreeSet<TaskNumber>,
+    /// The tasks that wait, and some that no longer do, ascending. Each decision walks them all, so they are not a tree.
+    waiting: Vec<TaskNumber>,
     /// The commands that take back a plan which the kernel has refused.
     repairs: Vec<Command>,
 }
@@ -108,7 +108,11 @@ impl Controller for Provisioning {
 
     fn hear(&mut self, notice: Notice, kernel: &Kernel<'_, '_>) {
         match notice {
-            Notice::Waits(task) => _ = self.waiting.insert(task),
+            Notice::Waits(task) => {
+                if let Err(position) = self.waiting.binary_search(&task) {
+                    self.waiting.insert(position, task);
+                }
+            }
             Notice::Withdrawn | Notice::Reviewed => self.notice_change(kernel, false),
             Notice::Stopped { machine, .. } => {
                 self.note_if_vacant(machine, kernel);
@@ -133,7 +137,8 @@ impl Controller for Provisioning {
         match std::mem::replace(&mut self.next_step, Step::FollowLeases) {
             Step::FollowLeases => {
                 self.next_step = Step::InterruptAtRandom;
-                self.waiting.retain(|&task| view.tasks()[task].is_waiting());
+                let tasks = view.tasks();
+                self.waiting.retain(|&task| tasks[task].is_waiting());
                 Action::and_continue(self.follow_leases(view))
             }
             Step::InterruptAtRandom => {
@@ -284,13 +289,15 @@ impl Provisioning {
         kernel: &Kernel<'_, '_>,
     ) -> Vec<Command> {
         let tasks = kernel.tasks();
-        let mut waiting = Vec::new();
+        let mut waiting = Vec::with_capacity(self.waiting.len());
         let mut bound = Vec::new();
         for &number in &self.waiting {
             if let Some(machine) = tasks[number].bound_to {
                 bound.push(Binding { task: tasks.id(number), row: machine.index() });
-            } else if !kernel.session().holds_back(tasks.id(number)) {
-                waiting.extend(self.describe_waiting(number, kernel));
+            } else if let Some(described) = self.describe_waiting(number, kernel)
+                && !kernel.session().holds_back(described.task)
+            {
+                waiting.push(described);
             }
         }
         self.vacant.retain(|&row| is_vacant(MachineId::from_index(row), kernel));
