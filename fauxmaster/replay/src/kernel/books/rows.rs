@@ -108,11 +108,11 @@ impl Kernel<'_, '_> {
         else {
             return;
         };
-        let machine = self.setup.history.cell.machine(id);
-        let terms = machine.terms();
+        let model = self.setup.history.machine_model(id);
+        let terms = model.terms();
         self.books.watch.rental_ended(RentalRecord {
-            machine: machine.name.clone(),
-            machine_type: machine.machine_type().to_owned(),
+            machine: self.setup.history.cell.machine(id).name.clone(),
+            machine_type: model.machine_type().to_owned(),
             requested: seconds(rental.requested_us),
             ready: self.machines.is_up(id).then(|| seconds(rental.ready_us)),
             returned: cause.map(|_| seconds(self.now_us)),
