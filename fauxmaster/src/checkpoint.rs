@@ -229,7 +229,8 @@ fn config_of(stored: &Value) -> anyhow::Result<RunConfig> {
 fn difference<'a>(theirs: &'a Value, ours: &'a Value) -> Option<(&'a str, &'a Value, &'a Value)> {
     let (theirs, ours) = (theirs.as_object()?, ours.as_object()?);
     let value = |of: &'a serde_json::Map<String, Value>, name| of.get(name).unwrap_or(&Value::Null);
-    let mut names = ours.keys().chain(theirs.keys());
+    // Checking changes no result, so a replay may go on with or without it.
+    let mut names = ours.keys().chain(theirs.keys()).filter(|name| *name != "check_invariants");
     names.find_map(|name| {
         let (theirs, ours) = (value(theirs, name), value(ours, name));
         let itself = (theirs != ours).then_some((name.as_str(), theirs, ours));

@@ -79,8 +79,8 @@ pub mod internal {
     pub use crate::migration::{Clearing, MoveLimits};
     pub use crate::policy::{Abilities, Additions, System};
     pub use crate::provision::{
-        Binding, Decision, Fleet, Lease, MachineType, Market, Outlook, Proposal, ReturnCause,
-        Situation, WaitingTask,
+        Binding, Decision, Fleet, Lease, MACHINE_LIFETIME_US, MachineType, Market, Outlook,
+        Proposal, ReturnCause, Situation, WaitingTask,
     };
     pub use crate::session::{Improve, Saved, SavedSearch};
     pub use crate::stage::{Renamed, TaskNumber};

@@ -7,6 +7,7 @@ use traces::history::{History, HistoryOptions};
 
 use crate::kernel::agenda::Item;
 use crate::kernel::{Kernel, Setup};
+use crate::metrics::packing::LargeTask;
 use crate::options::Options;
 use crate::scenario::Scenario;
 
@@ -49,7 +50,7 @@ impl Fixture {
         let setup = Setup::new(&self.history, &self.history, &self.options, &scenario);
         let pass_options = self.options.of_passes();
         let watch = &mut ();
-        let mut kernel = Kernel::new(setup, &pass_options, watch, Some([1; 3]));
+        let mut kernel = Kernel::new(setup, &pass_options, watch, Some(LargeTask::default()));
         test(&mut kernel);
         assert_eq!(kernel.violation(), None);
     }

@@ -138,6 +138,7 @@ fn a_gang_that_fits_nowhere_does_not_prolong_a_drain() {
                 "--cluster 1:cpu=2,price=1 --cluster 0:cpu=2,price=1,max=2,spot=true,type=s";
             let report = site.replay(&format!("{types} --autoscaler {autoscaler} {market}"));
             assert_eq!(report["end_s"], 1800.0, "{autoscaler} {market}");
+            assert!(report["warnings"].to_string().contains("even on all machines up to `max`"));
         }
     }
 }
@@ -211,4 +212,44 @@ fn omegas_schedulers_keep_a_gang_in_one_rack_that_has_no_speed_across_racks() {
     site.write("speeds.csv", ["kind,machine_type,spread,factor", "*,*,racks,0"]);
     metrics(&site, "--policy best-fit --schedulers 1 --speeds speeds.csv");
     assert_eq!(site.column("tasks.csv", "machine"), "b c");
+}
+
+#[test]
+fn the_bound_of_the_cost_takes_back_only_what_it_has_counted() {
+    // The second job preempts the first after 1.5 h. Together they have 3 h of work on the fast type.
+    let site = jobs("submit,duration,cpu,priority 0,7200,2,0 5400,3600,2,100");
+    site.write("speeds.csv", ["kind,machine_type,speed", "*,slow,0.5", "*,fast,1"]);
+    let machines = "--cluster 1:cpu=2,price=1,type=slow --cluster 1:cpu=1,price=9,type=fast";
+    for options in ["--speeds speeds.csv", "--warm-up 1h", "--speeds speeds.csv --warm-up 1h"] {
+        let output = site
+            .run(&format!("replay --json {machines} --after-eviction restart {options} --trace"));
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_near(&report["metrics"]["cost_lower_bound"]["value"], 3.0, 1e-6);
+    }
+}
+
+#[test]
+fn a_machine_expires_unless_its_task_would_then_restart_for_ever() {
+    let site = jobs("submit,duration,cpu 0,800h,1");
+    let options = "--cluster 0:cpu=2,price=1,max=2 --autoscaler karpenter-style --rentals rentals.csv --check-invariants";
+    for (effect, first_cause) in [("continue", "expired"), ("restart", "rented")] {
+        let report = site.replay(&format!("{options} --after-eviction {effect}"));
+        assert_near(&report["metrics"]["cost"]["value"], 800.0, 1e-4);
+        assert_eq!(site.rows("rentals.csv")[0]["cause"], first_cause);
+        assert_eq!(
+            report["warnings"].to_string().contains("beyond their expiry"),
+            effect == "restart"
+        );
+    }
+}
+
+#[test]
+fn a_slow_scheduler_may_take_hours_to_give_up_on_a_job() {
+    let site = jobs("submit,duration,cpu 0,10,1 5,10,50");
+    let report =
+        site.replay("--cluster 1:cpu=2 --schedulers 2 --decision-time job=90s --check-invariants");
+    assert!(
+        report["end_s"].as_f64() > Some(9000.0)
+            && report["warnings"].to_string().contains("abandoned")
+    );
 }

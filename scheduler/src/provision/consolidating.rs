@@ -13,7 +13,7 @@ const BATCH_IDLE_US: u64 = SECOND_US;
 /// `batch-max-duration`: a batch ends at most this long after its first task.
 const BATCH_MAX_US: u64 = 10 * SECOND_US;
 /// `expireAfter`.
-const LIFETIME_US: u64 = 720 * 3600 * SECOND_US;
+pub const MACHINE_LIFETIME_US: u64 = 720 * 3600 * SECOND_US;
 /// The pause after a consolidation. Karpenter makes none; ours lets the policy place the evicted tasks first.
 const PAUSE_US: u64 = SECOND_US;
 
@@ -78,7 +78,7 @@ pub(super) fn set_timers(situation: &Situation<'_>, fleet: &Fleet, decision: &mu
 }
 
 fn expiry_us(lease: &Lease) -> u64 {
-    lease.requested_us.unwrap_or(lease.ready_us) + LIFETIME_US
+    lease.requested_us.unwrap_or(lease.ready_us) + MACHINE_LIFETIME_US
 }
 
 /// Returns the expired machines that may be drained now. They wait for no replacement, and their number has no budget.

@@ -27,6 +27,7 @@ use std::collections::BTreeSet;
 use cell::TaskId;
 use cell::queue::Rack;
 
+pub use self::consolidating::MACHINE_LIFETIME_US;
 use self::dedicated::WaitLimit;
 pub(crate) use self::fit::{Fit, NeedCache};
 pub use self::fleet::{Fleet, Lease};

@@ -91,6 +91,7 @@ fn patience_us(kernel: &Kernel<'_, '_>, controllers: &[Box<dyn Controller>]) -> 
         .into_iter()
         .any(|timer| kernel.agenda().timer(timer).is_some());
     let of_scheduler = if is_scheduler_due { Prospect::Soon } else { Prospect::Nothing };
+    // The most patient prospect counts, unless one controller knows that waiting is hopeless.
     match controllers
         .iter()
         .map(|controller| controller.prospect(kernel))

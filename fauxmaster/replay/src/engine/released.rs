@@ -25,6 +25,7 @@ use crate::kernel::saved::{
 use crate::metrics::collectors::jobs::Outcome;
 use crate::metrics::collectors::schedulers::Work;
 use crate::metrics::collectors::{Collectors, evictions, tasks};
+use crate::metrics::packing::LargeTask;
 use crate::pool::Shares;
 use crate::report::Point;
 use crate::tally::{Bands, Integral};
@@ -161,7 +162,7 @@ struct StoredRecord {
     begun_count: u64,
     ended_count: u64,
     points: Vec<Point>,
-    large_task: Option<[i64; 3]>,
+    large_task: Option<LargeTask>,
     #[serde(default)]
     jobs: StoredJobs,
     #[serde(default)]

@@ -181,14 +181,18 @@ impl<'s> Replay<'s> {
             self.stretches.each_cell(&mut |cell| charges.add(cell, self.options.accounting));
         }
         let stretch = self.stretches.next(self.paused.as_mut()).expect("the history goes on");
-        let (original, end_us) = (stretch.history, end_us.unwrap_or(u64::MAX));
+        let original = stretch.history;
+        let end_us = end_us.unwrap_or(u64::MAX);
         let until_us = stretch.until_us.min(end_us);
-        if let Some(charges) = charges.as_mut().filter(|it| it.is_empty()) {
+        if let Some(charges) = charges.as_mut().filter(|charges| charges.is_empty()) {
             charges.add(&original.cell, self.options.accounting);
         }
-        let large_task = charges.map(|it| it.large_task());
+        let large_task = charges.map(|charges| charges.large_task());
         watch.begins(original);
-        let mut copy = self.options.autoscaling.and_then(|it| it.limits).map(|_| original.clone());
+
+        // A session borrows its cell, so each change of limits needs a new engine on a changed copy of the history.
+        let mut copy =
+            self.options.autoscaling.and_then(|rules| rules.limits).map(|_| original.clone());
         loop {
             if let Some((copy, paused)) = copy.as_mut().zip(self.paused.as_ref()) {
                 paused.write_limits(copy, original);
@@ -199,6 +203,7 @@ impl<'s> Replay<'s> {
                 None => Engine::begin(Kernel::new(setup, &self.pass_options, watch, large_task)),
                 Some(paused) => Engine::resume(setup, &self.pass_options, watch, paused),
             };
+
             let end = engine.run(until_us, is_whole);
             self.now_us = engine.kernel.now_us();
             if end == End::Replay || end == End::Stretch && until_us >= original.end_us.min(end_us)

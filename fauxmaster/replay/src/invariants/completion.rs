@@ -11,6 +11,7 @@ use traces::history::TaskNumber;
 use super::{Invariant, Observed, Verdict};
 use crate::metrics::event::Event;
 use crate::records::seconds;
+use crate::scenario::DecisionTime;
 
 /// The longest time for which a drain may go on after the last event of a task and the end of the trace.
 const IDLE_US_MAX: u64 = 7_200_000_000;
@@ -32,7 +33,11 @@ impl Invariant for Completion {
         }
 
         let mut checked_jobs = BTreeSet::new();
-        let mut has_reason_to_wait = cell.waiting.is_empty();
+        // A scheduler that takes time, or that is away, may need long to find out that a job does not fit.
+        let mut has_reason_to_wait = cell.waiting.is_empty()
+            || cell.input.scenario.decision_time != DecisionTime::default()
+            || cell.input.scenario.schedulers.is_some()
+            || cell.input.options.away.is_some();
         for &number in &cell.waiting {
             if !checked_jobs.insert(cell.task(number).id.job) {
                 continue;

@@ -29,7 +29,7 @@ impl Invariant for Gangs {
                 let job = cell.task(number).id.job;
                 match what {
                     _ if !cell.input.history.is_gang(job) => false,
-                    TaskEvent::Placed => self.started.insert(job),
+                    TaskEvent::StoppedWaiting => self.started.insert(job),
                     TaskEvent::Assigned { is_given: false, .. } => self.placed.insert(job),
                     TaskEvent::Stopped { .. } => self.stopped.insert(number),
                     _ => false,

@@ -76,7 +76,9 @@ fn check_waiting_tasks(cell: &Observed<'_>, until_us: u64) -> Verdict {
     let scenario = &cell.input.scenario;
     let options = cell.input.options;
     let rents_at_once = match scenario.autoscaler {
-        Some(ClusterAutoscaler::Dedicated(waits_us)) => waits_us == [0; 3],
+        Some(ClusterAutoscaler::Dedicated(waits_us)) => {
+            waits_us.iter().all(|&wait_us| wait_us == 0)
+        }
         other => other.is_some(),
     };
     let has_other_reasons_to_wait = scenario.queueing.settings.discipline.is_some()

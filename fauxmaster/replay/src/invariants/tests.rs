@@ -54,7 +54,7 @@ impl<'a> Script<'a> {
     }
 
     fn start(&mut self, number: TaskNumber, row: u32) -> &mut Self {
-        self.assign(number, row).task(number, TaskEvent::Placed);
+        self.assign(number, row).task(number, TaskEvent::StoppedWaiting);
         self.task(number, TaskEvent::Started)
     }
 

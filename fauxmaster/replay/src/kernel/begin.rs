@@ -17,6 +17,7 @@ use super::timeline::HookTimeline;
 use super::work::WorkCounter;
 use super::{Kernel, Record, Setup, session};
 use crate::metrics::event::TaskEvent;
+use crate::metrics::packing::LargeTask;
 use crate::scenario::Start;
 use crate::watch::Watch;
 use crate::watchdog::Watchdog;
@@ -27,7 +28,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
         setup: Setup<'a>,
         pass_options: &'a PassOptions<'a>,
         watch: &'w mut dyn Watch,
-        large_task: Option<[i64; 3]>,
+        large_task: Option<LargeTask>,
     ) -> Self {
         let history = setup.history;
         let is_recorded = setup.scenario.start == Start::Recorded;

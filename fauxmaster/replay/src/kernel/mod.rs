@@ -55,6 +55,7 @@ use self::timeline::HookTimeline;
 use self::view::Notice;
 use self::work::WorkCounter;
 use crate::metrics::collectors::Collectors;
+use crate::metrics::packing::LargeTask;
 use crate::records::EndCause;
 use crate::report::Point;
 use crate::watchdog::{FUTILE_ROUNDS_MAX, Watchdog};
@@ -117,7 +118,7 @@ pub(crate) struct Record {
     pub ended_count: u64,
     pub points: Vec<Point>,
     /// The reference task of fragmentation; `None` if no ledger is kept.
-    pub large_task: Option<[i64; 3]>,
+    pub large_task: Option<LargeTask>,
     pub jobs: Jobs,
     pub collectors: Collectors,
 }

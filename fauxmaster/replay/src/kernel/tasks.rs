@@ -126,6 +126,9 @@ pub(crate) struct TaskLog {
     pub lost_us: u64,
     pub preemptions: u32,
     pub evictions: u32,
+    /// In a replay without speeds: the work after the warm-up that ended attempts have kept in the current segment.
+    #[serde(default)]
+    pub measured_work_us: u64,
     #[serde(default)]
     pub attempt: Attempt,
 }

@@ -76,6 +76,8 @@ struct Effort {
 pub(super) struct Loss {
     pub time_us: u64,
     pub work_us: u64,
+    /// The time that `work_us` takes on the fastest machine type.
+    pub best_time_us: u64,
 }
 
 /// The speed of a task, and its work in the current segment up to the last change.
@@ -180,7 +182,11 @@ impl WorkCounter {
             progress.lose();
             self.paused_us = 0;
         }
-        Loss { time_us: lost.counted_time_us, work_us: lost.counted_work_us }
+        Loss {
+            time_us: lost.counted_time_us,
+            work_us: lost.counted_work_us,
+            best_time_us: scaled(lost.counted_work_us, 1.0 / self.speed.best()),
+        }
     }
 
     /// Returns the counter for a task that joins the elastic job whose first task has this counter.

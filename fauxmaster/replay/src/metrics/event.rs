@@ -132,7 +132,7 @@ pub(crate) enum TaskEvent {
     /// The task has lost its machine before it started.
     Unassigned,
     /// The wait of the task ends, because it starts.
-    Placed,
+    StoppedWaiting,
     /// An attempt begins, at speed 1 unless [`TaskEvent::SpeedSet`] follows.
     Started,
     /// The task does this much work per unit of time from now on.
@@ -183,19 +183,6 @@ pub(crate) enum TaskEvent {
     },
     /// It has ended for good or was censored, and was not held back.
     Closed(Closed),
-}
-
-impl TaskEvent {
-    /// Returns the running time that an undisturbed task on its fastest machine type would not have needed.
-    pub(crate) const fn wasted_us(self) -> u64 {
-        if let Self::LostWork(us) = self {
-            us
-        } else if let Self::Worked(worked) = self {
-            worked.ran_us.saturating_sub(worked.best_us)
-        } else {
-            0
-        }
-    }
 }
 
 /// A span of a run after the warm-up, at one speed.

@@ -36,6 +36,14 @@ impl Packing {
     }
 }
 
+/// The reference task of fragmentation.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct LargeTask {
+    milli_cpu: i64,
+    bytes: i64,
+    milli_gpu: i64,
+}
+
 /// The number of tasks with each charge, resource by resource.
 #[derive(Debug, Default)]
 pub(crate) struct Charges([BTreeMap<u64, usize>; 3]);
@@ -55,15 +63,16 @@ impl Charges {
     }
 
     /// Returns the reference task of fragmentation: the 90th percentile of each resource.
-    pub(crate) fn large_task(&self) -> [i64; 3] {
-        self.0.each_ref().map(|counts| {
+    pub(crate) fn large_task(&self) -> LargeTask {
+        let [milli_cpu, bytes, milli_gpu] = self.0.each_ref().map(|counts| {
             let mut left = (counts.values().sum::<usize>() * 9).div_ceil(10);
             let reaches = |(_, count): &(&u64, &usize)| {
                 left = left.saturating_sub(**count);
                 left == 0
             };
             counts.iter().find(reaches).map_or(0, |it| it.0.cast_signed())
-        })
+        });
+        LargeTask { milli_cpu, bytes, milli_gpu }
     }
 }
 
@@ -99,7 +108,8 @@ pub(crate) struct Gauge {
 
 #[expect(clippy::cast_possible_truncation, reason = "shares of amounts below 2^53")]
 impl Gauge {
-    pub(crate) fn new(machine_count: usize, large_task: [i64; 3]) -> Self {
+    pub(crate) fn new(machine_count: usize, large_task: LargeTask) -> Self {
+        let large_task = [large_task.milli_cpu, large_task.bytes, large_task.milli_gpu];
         let of_row = SparseRows::new(machine_count);
         Self { large_task, of_row, sums: Terms::default(), changed: (0..machine_count).collect() }
     }

@@ -1,16 +1,43 @@
 //! What happens to a rented machine by itself: its boot ends, its replacement is ready, or the spot market takes it away.
 
 use cell::MachineId;
-use scheduler::internal::Lease;
+use scheduler::internal::{Lease, MACHINE_LIFETIME_US};
 
 use super::{Provisioning, returns};
 use crate::draw::Draw;
 use crate::kernel::Kernel;
 use crate::kernel::command::{BoundTask, Command};
+use crate::kernel::machines::Rental;
+use crate::options::AfterEviction;
 use crate::records::ReturnCause;
 
 /// The stream of random numbers for the lifetimes of spot machines.
 const SPOT_STREAM: u64 = 31;
+
+/// The part of a machine's lifetime that a task may not get, because of the boot and the start delay: two days.
+const UNUSABLE_US: u64 = 172_800_000_000;
+
+/// Whether a machine has expired, but has a task that would restart, and that no machine lives long enough for.
+pub(super) fn must_outlive_expiry(machine: MachineId, kernel: &Kernel<'_, '_>) -> bool {
+    let setup = kernel.setup();
+    let usable_us = MACHINE_LIFETIME_US - UNUSABLE_US;
+    let keeps_work = setup.options.after_eviction == AfterEviction::Continue
+        || setup
+            .scenario
+            .checkpoint_every_us
+            .is_some_and(|interval_us| interval_us.get() < usable_us);
+    let has_expired =
+        |rental: &Rental| rental.requested_us + MACHINE_LIFETIME_US <= kernel.now_us();
+    let takes_too_long = |task| {
+        let progress = &kernel.tasks()[task].progress;
+        let attempt_us =
+            progress.left_within(setup.life(task), &setup.history.acts, setup.time_limit_us(task));
+        attempt_us.is_some_and(|us| progress.ran_us + us > usable_us)
+    };
+    !keeps_work
+        && kernel.machines().rental(machine).is_some_and(has_expired)
+        && kernel.tasks_on(machine).any(takes_too_long)
+}
 
 impl Provisioning {
     /// Adds a machine to the fleet that the kernel has rented.

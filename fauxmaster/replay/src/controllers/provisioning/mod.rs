@@ -6,6 +6,7 @@ mod leases;
 #[cfg(test)]
 mod tests;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use cell::MachineId;
@@ -32,6 +33,9 @@ pub(crate) struct State {
     /// When the next machine reaches its maximum age. It is apart from `wakes_at_us`, because a drain does not wait for it.
     #[serde(default)]
     expiry_at_us: Option<u64>,
+    /// Whether an expired machine was kept for a task that could not end otherwise.
+    #[serde(default)]
+    has_outlived_expiry: bool,
     /// The time of the last decision.
     decided_us: Option<u64>,
     /// The time of the last pass. The policy has tried the tasks that waited then.
@@ -224,6 +228,15 @@ impl Controller for Provisioning {
                 "{hook}: {count} of its orders were refused, first that for {first}"
             ));
         }
+        if kernel.tasks().any_waiting() && !self.could_ever_start_a_task(kernel) {
+            warnings.push(
+                "the tasks that still wait could not start even on all machines up to `max`"
+                    .to_owned(),
+            );
+        }
+        if self.state.has_outlived_expiry {
+            warnings.push("machines were kept beyond their expiry, for tasks that would otherwise restart for ever".to_owned());
+        }
         if kernel.disruptions_are_off() {
             warnings.push(
                 "the last tasks did not end, so their machines were no longer taken away"
@@ -302,15 +315,25 @@ impl Provisioning {
         }
         self.vacant.retain(|&row| is_vacant(MachineId::from_index(row), kernel));
 
+        let has_spared = Cell::new(false);
+        let is_spared = |row| {
+            let is_spared = autoscaler == ClusterAutoscaler::Consolidating
+                && leases::must_outlive_expiry(MachineId::from_index(row), kernel);
+            has_spared.set(has_spared.get() || is_spared);
+            is_spared
+        };
         let situation = Situation {
             now_us: kernel.now_us(),
             market: kernel.machines().market(),
             vacant: &self.vacant,
             waiting: &waiting,
             bound: &bound,
-            may_drain: &|rows| checks::drain(kernel, rows).is_ok(),
+            may_drain: &|rows| {
+                checks::drain(kernel, rows).is_ok() && !rows.iter().any(|&row| is_spared(row))
+            },
         };
         let decision = kernel.session().provision(autoscaler, &situation, &mut self.state.fleet);
+        self.state.has_outlived_expiry |= has_spared.get();
         self.state.wakes_at_us = decision.wakes_at_us;
         self.state.expiry_at_us = decision.expiry_at_us;
         decision

@@ -16,7 +16,7 @@ mod warnings;
 
 use std::ops::ControlFlow;
 
-use cell::MachineId;
+use cell::{Bytes, MachineId, MilliCpu};
 use traces::events::{Happened, TaskEventKind, TaskKey};
 use traces::history::TaskNumber;
 
@@ -29,7 +29,7 @@ use super::{Kernel, Setup, timeline};
 use crate::accounts::Accounts;
 use crate::invariants::{Input, Invariants};
 use crate::metrics::event::{Clock, Event, State, TaskEvent};
-use crate::metrics::packing::{Gauge, Packing};
+use crate::metrics::packing::{Gauge, LargeTask, Packing};
 use crate::pool::Pool;
 use crate::records::seconds;
 use crate::watch::{SampledCell, Watch};
@@ -55,7 +55,7 @@ impl<'a, 'w> Books<'a, 'w> {
     pub(super) fn new(
         setup: &Setup<'a>,
         watch: &'w mut dyn Watch,
-        large_task: Option<[i64; 3]>,
+        large_task: Option<LargeTask>,
     ) -> Self {
         let history = setup.history;
         let checks_invariants = setup.scenario.checks_invariants && !setup.options.is_unlimited;
@@ -120,14 +120,23 @@ impl Kernel<'_, '_> {
     pub(super) fn emit_task(&mut self, number: TaskNumber, what: TaskEvent) {
         let Task { band, load, .. } = self.tasks[number];
         self.emit(Event::Task { number, band, load, what });
-        if self.books.meter.is_some() && what.wasted_us() > 0 {
-            let charge = self
-                .setup
-                .options
-                .accounting
-                .charge(self.setup.history.cell.task(self.tasks.id(number)));
-            self.emit(Event::Wasted { us: what.wasted_us(), charge });
+    }
+
+    /// Tells the bound of the cost about running time that an undisturbed task on its fastest machine type would not have needed.
+    pub(super) fn emit_waste(&mut self, number: TaskNumber, us: u64) {
+        if self.books.meter.is_none() || us == 0 {
+            return;
         }
+        let mut charge = self
+            .setup
+            .options
+            .accounting
+            .charge(self.setup.history.cell.task(self.tasks.id(number)));
+        if self.reservations_follow_usage() {
+            charge.cpu = MilliCpu(self.tasks[number].reserved.milli_cpu);
+            charge.ram = Bytes(self.tasks[number].reserved.bytes);
+        }
+        self.emit(Event::Wasted { us, charge });
     }
 
     /// Counts an event as a trace would have it, and tells the policy's hooks and the observer.

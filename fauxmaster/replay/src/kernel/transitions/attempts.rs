@@ -74,6 +74,7 @@ impl Kernel<'_, '_> {
 
         self.emit_task(number, TaskEvent::Paused(pause_us));
         self.emit_task(number, TaskEvent::LostWork(pause_us));
+        self.emit_waste(number, pause_us);
         self.expect_events_of_attempt(number);
     }
 
@@ -130,6 +131,7 @@ impl Kernel<'_, '_> {
         self.emit_task(number, TaskEvent::Stopped { cause, machine, pause_us });
         if lost_us > 0 {
             self.emit_task(number, TaskEvent::LostWork(lost_us));
+            self.emit_waste(number, pause_us);
             self.books.watch.run_ends(self.setup.life(number).key, RunEnd::Lost(lost_us));
         }
         self.write_attempt_rows(number, since_us, &before_loss, Some(cause));

@@ -48,6 +48,7 @@ impl Kernel<'_, '_> {
             let worked =
                 counter.count(&task.progress, clock, self.setup.scenario.checkpoint_every_us);
             self.emit_task(number, TaskEvent::Worked(worked));
+            self.emit_waste(number, worked.ran_us.saturating_sub(worked.best_us));
         }
     }
 
@@ -70,18 +71,33 @@ impl Kernel<'_, '_> {
             && !scenario.is_recorded;
         let progress = &mut self.tasks[number].progress;
         match self.work.get_mut(number as usize) {
-            None if restarts => progress.lose(),
+            None => self.lose_work_at_speed_1(number, cause, restarts),
             Some(counter) if restarts => {
                 let loss =
                     counter.lose_unsaved_work(progress, scenario.checkpoint_every_us.is_some());
                 self.emit_task(number, TaskEvent::Undone(loss.work_us));
+                self.emit_waste(number, loss.best_time_us);
                 loss.time_us
             }
             Some(counter) if cause.ends_segment() => {
                 *counter = WorkCounter::default();
                 0
             }
-            Some(_) | None => 0,
+            Some(_) => 0,
         }
+    }
+
+    fn lose_work_at_speed_1(&mut self, number: TaskNumber, cause: EndCause, restarts: bool) -> u64 {
+        let since_warm_up_us = self.now_us.saturating_sub(self.clock().warm_us);
+        let task = &mut self.tasks[number];
+        let done_us = task.progress.work_done_us().saturating_sub(task.log.attempt.work_before_us);
+        let measured_us = task.log.measured_work_us + done_us.min(since_warm_up_us);
+        task.log.measured_work_us = if restarts || cause.ends_segment() { 0 } else { measured_us };
+        if !restarts {
+            return 0;
+        }
+
+        self.emit_waste(number, measured_us);
+        self.tasks[number].progress.lose()
     }
 }

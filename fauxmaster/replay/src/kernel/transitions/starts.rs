@@ -181,7 +181,7 @@ impl Kernel<'_, '_> {
     }
 
     fn end_wait(&mut self, number: TaskNumber, machine: MachineId) {
-        self.emit_task(number, TaskEvent::Placed);
+        self.emit_task(number, TaskEvent::StoppedWaiting);
         self.log_wait(number, true);
         self.tasks[number].is_placed = true;
         self.begin_attempt(number, machine);

@@ -58,7 +58,7 @@ impl Collector for Tasks {
         let (counts, Clock { now_us, warm_us }) = (&mut self.counts[band], clock);
         match what {
             TaskEvent::Submitted => counts.submitted += load.count,
-            TaskEvent::Placed => counts.placed += load.count,
+            TaskEvent::StoppedWaiting => counts.placed += load.count,
             TaskEvent::KilledWaiting => counts.killed_waiting += load.count,
             TaskEvent::Stopped { cause, .. } if cause.is_kill() => {
                 counts.killed_running += load.count
