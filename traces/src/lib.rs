@@ -347,7 +347,7 @@ fn read_history(
             MachineForm::Complete
         }
         MachineForm::Bare if reading.catalogue.is_none() => MachineForm::Complete,
-        form => form,
+        MachineForm::Complete | MachineForm::Pooled | MachineForm::Bare => form,
     };
     let of = HistoryOptions { reads_usage: of.reads_usage || has("peak="), ..of };
     let Some(path) = reading.catalogue.take() else {

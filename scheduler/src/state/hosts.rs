@@ -13,6 +13,8 @@ use crate::state::snapshot::Slot;
 pub(crate) struct Hosts {
     rows: Vec<Row>,
     infos: Vec<HostInfo>,
+    /// Whether any row has ever shared its host. If not, each position is its row, which saves a read from memory.
+    has_sharing: bool,
 }
 
 /// The part of a host that it never shares.
@@ -30,7 +32,11 @@ struct Row {
 
 impl Hosts {
     pub(super) fn with_capacity(row_count: usize) -> Self {
-        Self { rows: Vec::with_capacity(row_count), infos: Vec::with_capacity(row_count) }
+        Self {
+            rows: Vec::with_capacity(row_count),
+            infos: Vec::with_capacity(row_count),
+            has_sharing: false,
+        }
     }
 
     pub(super) fn push(&mut self, slot: Slot, machine_row: usize, info: HostInfo) {
@@ -51,6 +57,7 @@ impl Hosts {
         last.is_shared = true;
         let row = Row { slot, machine_row, ..*last };
         self.rows.push(row);
+        self.has_sharing = true;
     }
 
     #[inline]
@@ -84,6 +91,11 @@ impl Hosts {
         self.rows[machine_row].is_closed = is_closed;
     }
 
+    #[inline]
+    fn position(&self, row: usize) -> usize {
+        if self.has_sharing { self.rows[row].position as usize } else { row }
+    }
+
     #[cold]
     fn unshare(&mut self, row: usize) {
         let copy = self[row].clone();
@@ -98,17 +110,18 @@ impl Index<usize> for Hosts {
 
     #[inline]
     fn index(&self, row: usize) -> &HostInfo {
-        &self.infos[self.rows[row].position as usize]
+        &self.infos[self.position(row)]
     }
 }
 
 impl IndexMut<usize> for Hosts {
     #[inline]
     fn index_mut(&mut self, row: usize) -> &mut HostInfo {
-        if self.rows[row].is_shared {
+        if self.has_sharing && self.rows[row].is_shared {
             self.unshare(row);
         }
-        &mut self.infos[self.rows[row].position as usize]
+        let position = self.position(row);
+        &mut self.infos[position]
     }
 }
 
