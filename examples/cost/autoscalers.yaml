@@ -9,8 +9,8 @@ options:
   start: empty
   accounting: limits
   checkpoint-interval: 10m # an eviction loses the work since the last one
-  autoscaler: cluster-autoscaler-style
 vary:
+  autoscaler: [cluster-autoscaler-style, karpenter-style]
   score:
     LeastAllocated: { policy: kube-default }
     MostAllocated: { policy: "kube:examples/kube-scheduler/most-allocated.yaml" }
@@ -23,4 +23,4 @@ metrics: [cost, cost_lower_bound, tasks_disrupted, preemptions, task_hours_waite
 baseline: { score: LeastAllocated }
 labels: { cost: Cost ($) }
 figures:
-  - { name: cost-against-waiting, kind: scatter, metric: [task_hours_waited, cost] }
+  - { name: cost-against-waiting, kind: scatter, metric: [task_hours_waited, cost], panels: autoscaler }
