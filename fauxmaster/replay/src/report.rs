@@ -1,5 +1,6 @@
 //! The figures that a replay reports.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use cell::{Band, Machine};
@@ -12,7 +13,6 @@ use traces::sample::{
 };
 
 use crate::Autoscaled;
-use crate::kernel::machines::Machines;
 use crate::metrics::collectors::{Collectors, tasks};
 use crate::metrics::{HOUR_US, Metrics, Packing, Source};
 use crate::offered_load::OfferedLoad;
@@ -291,19 +291,19 @@ pub(crate) fn point(
     time_us: u64,
     history: &History,
     (snapshot, pool): (&Snapshot<'_>, Option<&Pool>),
-    machines: &Machines<'_>,
+    up_rows: &BTreeSet<usize>,
+    largest: LargestMachine,
     tallies: &Bands<Tally>,
     events: EventCounts,
 ) -> Point {
     let cell = &history.cell;
-    let largest = machines.largest();
     let cpu_share = |amount: u64| share(amount, largest.milli_cpu);
     let memory_share = |amount: u64| share(amount, largest.bytes);
     let mut capacity = Load::default();
     let mut over = OverCapacity::default();
-    let mut task_counts = Vec::with_capacity(machines.up_rows().len());
+    let mut task_counts = Vec::with_capacity(up_rows.len());
     let mut too_full = 0;
-    for &row in machines.up_rows() {
+    for &row in up_rows {
         let machine = &cell.machines[row];
         let has = (machine.capacity.cpu.0, machine.capacity.ram.0);
         capacity += Load { count: 1, milli_cpu: has.0, bytes: has.1, ..Load::default() };

@@ -243,7 +243,7 @@ fn a_checkpoint_of_an_earlier_release_resumes_with_the_command_that_wrote_it() {
     );
     // Releases saved no scheduler.
     let mut state = first.0.unwrap();
-    state.drain(state.find(r#""carried":"#).unwrap()..state.rfind(r#""devices":"#).unwrap());
+    state.drain(state.find(r#""scheduler":"#).unwrap()..state.rfind(r#""devices":"#).unwrap());
     write!(file, "{header}\n{state}").unwrap();
     file.finish().unwrap();
     let resume = |more: &str| {

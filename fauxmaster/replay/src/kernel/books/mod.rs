@@ -234,7 +234,8 @@ impl Kernel<'_, '_> {
             self.now_us,
             self.setup.history,
             (self.session.snapshot(), self.books.pool.as_ref()),
-            &self.machines,
+            self.machines.up_rows(),
+            self.machines.largest(),
             self.tasks.totals(),
             self.record.events,
         );
