@@ -151,7 +151,9 @@ def test_a_score_sees_power_and_admit_sees_carbon(tmp_path):
 
 def test_in_the_study_spreading_costs_most_without_consolidation(example, tmp_path):
     text = Path("examples/cost/autoscalers.yaml").read_text()
-    (tmp_path / "study.yaml").write_text(text.replace("seeds: 10", "seeds: 1").replace(", karpenter-style", ""))
+    (tmp_path / "study.yaml").write_text(
+        text.replace("seeds: 10", "seeds: 1").replace(", karpenter-style", "")
+    )
     study = fm.study(tmp_path / "study.yaml", out=tmp_path / "out")
     rows = [it for it in study.results.to_pylist() if it["metric"] == "cost"]
     costs = {it["score"]: it["value"] for it in rows}
@@ -171,7 +173,10 @@ def test_the_bill_follows_from_the_rentals_and_the_waits_from_the_attempts():
     assert replay.report["metrics"]["cost"]["value"] == pytest.approx(3)
 
     attempts = replay.attempts.select(["queued", "start", "cause", "work_done"]).to_pylist()
-    assert [list(attempt.values()) for attempt in attempts] == [[100, 160, "finished", 1740], [0, 60, "finished", 3540]]
+    assert [list(attempt.values()) for attempt in attempts] == [
+        [100, 160, "finished", 1740],
+        [0, 60, "finished", 3540],
+    ]
 
     owned = fm.replay(jobs, cluster="2:cpu=2")
     assert owned.rentals.num_rows == 0 and owned.rentals.schema == replay.rentals.schema
