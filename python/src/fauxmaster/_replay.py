@@ -71,7 +71,7 @@ class Replay:
 
     @cached_property
     def rentals(self) -> pa.Table:
-        """A row for each rental of a machine: its type, its times, and why it ended. Empty if nothing is rented."""
+        """A row for each rental of a machine: its type, its times, and why it ended."""
         return self._table("rentals", _tables.RENTALS)
 
     def _table(self, name: str, schema: pa.Schema) -> pa.Table:
