@@ -10,7 +10,7 @@ use std::process::{Command, Output};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::program::{free_port, has_real_cells, interrupted};
+use crate::program::{has_real_cells, interrupted};
 
 /// A folder with a table of jobs.
 struct Workplace(TempDir);
@@ -88,7 +88,7 @@ fn a_local_cell_ends_and_preempts_jobs_as_predicted() {
     );
     let options = format!(
         "--cluster 1:cpu=3 --cluster 1:cpu=2 --policies best-fit --grace-period 100ms --port {}",
-        free_port(24_000)
+        test_support::reserve_ports()
     );
     let report = place.json(&format!("{PLAY} {options}"));
     place.assert_ends("first:0 gang:0 low:1 next:0");
@@ -106,8 +106,10 @@ fn the_users_cell_keeps_its_jobs_and_its_settings_and_exports_the_workload() {
     if !has_real_cells() {
         return;
     }
-    let (place, port) =
-        (Workplace::new("long,0,20000,1,1,0,, urgent,0,20000,2,1,200,,"), free_port(26_000));
+    let (place, port) = (
+        Workplace::new("long,0,20000,1,1,0,, urgent,0,20000,2,1,200,,"),
+        test_support::reserve_ports().to_string(),
+    );
     let (cell, _down) = (format!("--cell 127.0.0.1:{port} --user admin"), Down(&place));
     let borgcfg = |line: &str| place.json(&format!("borgcfg {cell} {line}"));
     borgcfg(&format!(

@@ -421,16 +421,6 @@ pub(crate) fn has_real_cells() -> bool {
         && test_support::requires("all programs (test with --workspace)", are_built)
 }
 
-/// Returns a port for a real cell, from `from` on.
-pub(crate) fn free_port(from: u16) -> String {
-    let is_free = |port: &u16| {
-        let ports = [0, 100, 200].map(|offset| port + offset);
-        ports.iter().all(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok())
-    };
-    let first = from + u16::try_from(std::process::id() % 100).unwrap() * 10;
-    (first..first + 10).find(is_free).unwrap().to_string()
-}
-
 /// Starts the program, presses ctrl-c once `is_begun`, and returns its exit code.
 pub(crate) fn interrupted(
     workplace: &Path,
@@ -475,7 +465,7 @@ fn ctrl_c_removes_a_real_cell() {
     let long = FIDELITY.replace("\"1\"", "\"300\"").replace("1000", "300000");
     let workload = workplace.path().join("long.yaml");
     fs::write(&workload, long).unwrap();
-    let port = free_port(22_000);
+    let port = test_support::reserve_ports().to_string();
     let arguments = ["fidelity", "--workload", "long.yaml", "--port", &port];
     let is_up = |_| {
         let cells = listing(workplace.path()).into_iter().map(|it| it.join("cell/dev.json"));
@@ -493,7 +483,7 @@ fn a_real_cell_and_a_simulated_one_do_the_same() {
     }
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("nap.yaml"), FIDELITY).unwrap();
-    let port = free_port(20_000);
+    let port = test_support::reserve_ports().to_string();
     let fidelity = ["fidelity", "--runs", "1", "--workload", "nap.yaml", "--port", &port];
     let output = experiments(folder.path(), &[&fidelity[..], &["--json"]].concat());
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -3,19 +3,21 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::fs;
-use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 
 use tempfile::TempDir;
 
 use crate::site::{Site, wait_until};
 
+/// The file with the output of all daemons, which a failed test prints.
+const LOG: &str = "daemons.log";
+
 /// Returns a slurm.conf(5) for a controller and two nodes, which listen on loopback and keep their files in `folder`.
 fn slurm_conf(folder: &str) -> String {
-    let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [controller, first_node, second_node] =
-        listeners.map(|listener| listener.local_addr().unwrap().port());
+    let controller = test_support::reserve_ports();
+    let first_node = controller + 1;
+    let second_node = controller + 2;
     format!(
         "ClusterName=studies
 SlurmUser=root
@@ -79,7 +81,12 @@ impl Cluster {
         ["slurmctld -D -c", "slurmd -D -N n1", "slurmd -D -N n2"]
             .into_iter()
             .for_each(|it| cluster.spawn(it));
-        wait_until("both nodes are idle", || cluster.call("sinfo -h -N -o %t") == "idle\nidle\n");
+        wait_until("both nodes are idle", || {
+            let all_run =
+                cluster.daemons.iter_mut().all(|daemon| daemon.try_wait().unwrap().is_none());
+            assert!(all_run, "a daemon has ended");
+            cluster.call("sinfo -h -N -o %t") == "idle\nidle\n"
+        });
         Some(cluster)
     }
 
@@ -94,8 +101,13 @@ impl Cluster {
     }
 
     fn spawn(&mut self, line: &str) {
+        let log = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(self.folder.path().join(LOG))
+            .unwrap();
         self.daemons
-            .push(self.command(line).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+            .push(self.command(line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
     }
 
     fn call(&self, line: &str) -> String {
@@ -115,7 +127,11 @@ impl Cluster {
 }
 
 impl Drop for Cluster {
+    #[expect(clippy::print_stderr, reason = "whoever runs the tests reads it")]
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", fs::read_to_string(self.folder.path().join(LOG)).unwrap_or_default());
+        }
         if self.daemons.len() == 4 {
             self.call("scancel --partition=all");
             if !std::thread::panicking() {

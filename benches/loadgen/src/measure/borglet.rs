@@ -56,7 +56,7 @@ pub(super) async fn run(_: &Args, folder: &Path, report: &mut Report) -> anyhow:
         );
     }
     let data = folder.join("data");
-    let address = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+    let address = super::cluster::reserve_address()?;
     let mut command = Command::new(&program);
     command.arg("--data").arg(&data).args(["--name", MACHINE, "--listen", &address]);
     command.args(["--cpu", "64", "--ram", "64GiB"]);

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::fs::File;
 use std::io;
 use std::io::{BufRead as _, BufReader};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -73,14 +73,22 @@ impl Drop for Process {
     }
 }
 
+/// Returns a free address on loopback, whose port the kernel does not hand out again for a minute.
+///
+/// A closed connection keeps the port in the state `TIME_WAIT`, where only a server that names the port can take it.
+pub(super) fn reserve_address() -> io::Result<String> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = listener.local_addr()?;
+    let _client = TcpStream::connect(address)?;
+    // The side that closes first is the one that waits.
+    drop(listener.accept()?);
+    Ok(address.to_string())
+}
+
 /// Finds free addresses for three replicas: three for clients and three for their peers.
 pub(super) fn free_addresses() -> anyhow::Result<[Vec<String>; 2]> {
-    let listen = || TcpListener::bind("127.0.0.1:0");
-    // All ports are taken at the same time, so that none is chosen twice.
-    let taken = (0..6).map(|_| listen()).collect::<io::Result<Vec<_>>>();
-    let taken = taken.context("there is no free port")?;
-    let address = |listener: &TcpListener| Ok(listener.local_addr()?.to_string());
-    let mut clients = taken.iter().map(address).collect::<io::Result<Vec<_>>>()?;
+    let addresses: io::Result<Vec<_>> = (0..6).map(|_| reserve_address()).collect();
+    let mut clients = addresses.context("there is no free port")?;
     let peers = clients.split_off(3);
     Ok([clients, peers])
 }
