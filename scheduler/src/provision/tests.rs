@@ -377,6 +377,30 @@ fn consolidation_begins_with_the_highest_price_over_disruption() {
 }
 
 #[test]
+fn no_machine_is_drained_onto_one_that_still_boots() {
+    for autoscaler in [NodeGroups, Consolidating] {
+        for (ready_s, is_drained) in [(0, true), (2000, false)] {
+            // The waiting task needs the second machine, which has room for the running task too.
+            let mut bench = Bench::new(
+                &[machines(1, 4, "a"), machines(1, 8, "a")],
+                &[job(1, 1.0), job(1, 6.0)],
+            );
+            bench.rent(0, &[0]);
+            bench.rent(1, &[]);
+            bench.fleet.leases.get_mut(&1).unwrap().ready_us = ready_s * SECOND_US;
+
+            bench.decide(autoscaler, 60);
+            let expected = is_drained.then(|| returned(0, ReturnCause::Underused));
+            assert_eq!(
+                bench.decide(autoscaler, 660).proposals,
+                expected.as_slice(),
+                "{autoscaler:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_fleet_of_an_older_checkpoint_is_read() {
     let text = r#"{"pauses_until_us": 1, "batch_from_us": 2, "exhausted": null, "leases": {"7": {
         "of_type": 1, "turn": 3, "ready_us": 4, "is_dedicated": false, "leaves_us": null, "ends_us": null,

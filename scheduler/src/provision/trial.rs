@@ -7,15 +7,17 @@ use super::fit::{Bin, Claim, Fit, Need, NewMachine};
 use super::market::Size;
 use super::racks::Site;
 use super::stock::Stock;
-use super::{Fleet, Situation, WaitingTask, requires_one_rack};
+use super::{Fleet, Lease, Situation, WaitingTask, requires_one_rack};
 use crate::state::snapshot::Amounts;
 
 /// The machines that are open or booting, with the waiting tasks planned on them.
 pub(super) struct Trial<'a> {
     pub fit: Fit<'a>,
     pub stock: Stock<'a>,
-    /// The owned machines, and then the rented ones from the oldest to the newest.
+    /// The owned machines, the rented ones that are up, and the booting ones; the last two from the oldest to the newest.
     bins: Vec<Bin>,
+    /// The position of the first bin whose machine is not up yet.
+    first_booting: usize,
     /// For each bin, an upper bound of its free size. First fit scans this array, which is much smaller than the bins.
     free_bounds: Vec<Size>,
     /// The bounds that no other bound covers, once they are needed. A task that none of them covers fits on no bin.
@@ -76,7 +78,9 @@ impl<'a> Trial<'a> {
         fit.count_running(situation.waiting);
         let (mut staying, leaving): (Vec<_>, Vec<_>) =
             fleet.leases.iter().partition(|(_, lease)| lease.leaves_us.is_none());
-        staying.sort_unstable_by_key(|(_, lease)| lease.turn);
+        let is_booting = |lease: &Lease| lease.ready_us > situation.now_us;
+        staying.sort_unstable_by_key(|(_, lease)| (is_booting(lease), lease.turn));
+        let booting_count = staying.iter().rev().take_while(|(_, lease)| is_booting(lease)).count();
         let owned = situation.market.owned.iter().filter(|&&row| !snapshot.is_closed(row));
         let rows = owned.chain(staying.into_iter().map(|(row, _)| row));
         let mut bins = Vec::with_capacity(situation.market.owned.len() + fleet.leases.len());
@@ -84,6 +88,7 @@ impl<'a> Trial<'a> {
         let mut trial = Self {
             free_bounds: bins.iter().map(|bin| Size::of(bin.free)).collect(),
             largest_gaps: OnceCell::new(),
+            first_booting: bins.len() - booting_count,
             bins,
             fit,
             stock: Stock::now(situation.market, situation.now_us),
@@ -257,6 +262,11 @@ impl<'a> Trial<'a> {
         let mut claim = Claim::new(types);
         for need in self.fit.needs_on(rows).iter() {
             if let Some(position) = self.first_fit(need, 0, without) {
+                // The evicted task would wait for the boot. Karpenter refuses that (`UninitializedNodeError`), and Cluster
+                // Autoscaler takes no upcoming node as the destination of a pod.
+                if position >= self.first_booting {
+                    return (Drain::Impossible, undo);
+                }
                 undo.bins.push((position, self.bins[position].clone()));
                 self.fit.place(&mut self.bins[position], need);
             } else if !claim.add(&self.fit, &self.stock, need) {
