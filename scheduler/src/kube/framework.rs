@@ -64,7 +64,8 @@ pub fn reasons(
 fn filter_once(profile: &Profile, cluster: &Cluster, template: TemplateIndex) -> Vec<Vec<Reason>> {
     let template = &cluster.templates[template];
     let pod = &template.pod;
-    let alone = filter_alone(profile, cluster, pod, template.rule);
+    let alone: Vec<_> =
+        (0..cluster.node_count()).map(filter_alone(profile, cluster, pod, template.rule)).collect();
     let spread = profile
         .has_filter(Plugin::PodTopologySpread)
         .then(|| topology_spread::filter(profile, cluster, pod));
@@ -101,20 +102,20 @@ fn filter_once(profile: &Profile, cluster: &Cluster, template: TemplateIndex) ->
     (0..cluster.node_count()).map(check).collect()
 }
 
-/// Returns the first rejection of each node by the filters that look at the node alone and not at
+/// Returns a function that gives the first rejection of a node by the filters that look at the node alone and not at
 /// its pods.
 pub(super) fn filter_alone(
     profile: &Profile,
     cluster: &Cluster,
     pod: &Pod,
     rule: Option<RuleIndex>,
-) -> Vec<Option<Rejection>> {
-    let run = |plugin: Plugin, filter: &dyn Fn() -> Option<Rejection>| {
+) -> impl Fn(NodeIndex) -> Option<Rejection> {
+    let run = move |plugin: Plugin, filter: &dyn Fn() -> Option<Rejection>| {
         profile.has_filter(plugin).then(filter).flatten()
     };
     let names =
         profile.has_filter(Plugin::NodeAffinity).then(|| node_affinity::narrowed(pod)).flatten();
-    let check = |index: NodeIndex| {
+    move |index: NodeIndex| {
         let node = cluster.node(index);
         if names.as_ref().is_some_and(|names| !names.contains(node.name.as_str())) {
             return Some(Rejection::Narrowed);
@@ -125,8 +126,7 @@ pub(super) fn filter_alone(
             .or_else(|| run(Plugin::TaintToleration, &|| taint_toleration::filter(pod, node)))
             .or_else(|| run(Plugin::NodeAffinity, &affinity))
             .or_else(|| (!cluster.under(rule, index).0).then_some(Rejection::NodeAffinity))
-    };
-    (0..cluster.node_count()).map(check).collect()
+    }
 }
 
 /// Returns the normalised scores of each plugin for the feasible nodes, in their order, before

@@ -51,9 +51,7 @@ impl Potentials {
             statics_key(cluster.template_of(pod)),
             self.sizes.iter().copied().map(holds).collect(),
         );
-        let list = || {
-            (0..cluster.node_count()).filter(|&it| !cache.statics.is_out(it) && holds(it)).collect()
-        };
+        let list = || cache.statics.allowed_nodes().filter(|&node| holds(node)).collect();
         let list = Rc::clone(self.lists.entry(key).or_insert_with(list));
         debug_assert_eq!(*list, potential(profile, cluster, cache, pod));
         list

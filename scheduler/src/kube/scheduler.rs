@@ -15,7 +15,7 @@ use super::room::{Rooms, VictimTables, may_hold};
 use super::sampling::feasible_limit;
 use super::status::{Rejection, Verdict};
 use super::template_cache::{
-    Failure, NodeRow, SearchOrder, Statics, StaticsKey, TemplateCache, View, statics_key,
+    Failure, Keys, NodeRow, SearchOrder, StaticsStore, TemplateCache, View,
 };
 use super::topology_spread::{self, Constraints};
 use crate::random::mix;
@@ -86,9 +86,9 @@ pub struct Scheduler {
     caches_by_use: BTreeMap<u64, TemplateIndex>,
     cache_use_count: u64,
     cache_bytes: usize,
-    /// The cache that was dropped last. The next one uses its memory again.
-    spare: Option<Box<TemplateCache>>,
-    statics: BTreeMap<StaticsKey, Rc<Statics>>,
+    /// The memory of dropped caches, which the next ones use again.
+    spares: Vec<Keys>,
+    statics: StaticsStore,
     /// The plugins that rejected the pod of the last attempt.
     rejected_by: BTreeSet<Plugin>,
     /// Whether the scheduler stays while time passes.
@@ -116,8 +116,8 @@ impl Scheduler {
             caches_by_use: BTreeMap::new(),
             cache_use_count: 0,
             cache_bytes: 0,
-            spare: None,
-            statics: BTreeMap::new(),
+            spares: Vec::new(),
+            statics: StaticsStore::default(),
             rejected_by: BTreeSet::new(),
             stays: false,
             rooms: Rooms::default(),
@@ -257,9 +257,11 @@ impl Scheduler {
     pub fn set_open(&mut self, node: NodeIndex, is_open: bool, now_ms: u64) {
         self.cluster.set_unschedulable(node, !is_open);
         // The tables of all templates contain this node as it was.
-        self.statics.clear();
+        self.statics.node_changed(node, &self.cluster);
         self.potentials.forget();
-        self.caches.clear();
+        self.spares.extend(
+            std::mem::take(&mut self.caches).into_values().map(|(_, cache)| cache.into_spare()),
+        );
         self.caches_by_use.clear();
         self.cache_bytes = 0;
         if is_open {
@@ -572,21 +574,17 @@ impl Scheduler {
                 cache
             }
             None => {
-                let key = statics_key(&self.cluster.templates[template]);
-                let statics = match self.statics.get(&key) {
-                    Some(known) => Rc::clone(known),
-                    None => {
-                        let new = Rc::new(Statics::of(&self.profile, &self.cluster, &key));
-                        self.statics.insert(key, Rc::clone(&new));
-                        new
-                    }
-                };
+                let statics = self.statics.of(
+                    &self.profile,
+                    &self.cluster,
+                    &self.cluster.templates[template],
+                );
                 let percentage = self.profile.percentage_of_nodes_to_score;
                 let node_count = self.cluster.node_count();
                 let is_ranked =
                     self.speed.index && feasible_limit(node_count, percentage) >= node_count;
                 let (profile, cluster) = (&self.profile, &mut self.cluster);
-                let spare = self.spare.take();
+                let spare = self.spares.pop();
                 Box::new(TemplateCache::new(profile, cluster, template, statics, is_ranked, spare))
             }
         };
@@ -625,7 +623,7 @@ impl Scheduler {
     fn drop_cache(&mut self, template: TemplateIndex) {
         if let Some((_, cache)) = self.caches.remove(&template) {
             self.cache_bytes -= cache.bytes();
-            self.spare = Some(cache);
+            self.spares.push(cache.into_spare());
         }
     }
 }

@@ -270,17 +270,19 @@ fn profile() -> impl Strategy<Value = Profile> {
     )
 }
 
-/// A change in a cluster: a pod of one of the templates arrives, or a running one leaves.
+/// A change in a cluster: a pod of one of the templates arrives, a running one leaves, or a node is opened or closed.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Arrives(usize),
     Leaves(usize),
+    Toggles(usize),
 }
 
 fn steps(count: usize) -> impl Strategy<Value = Vec<Step>> {
     let one = prop_oneof![
         6 => (0_usize..64).prop_map(Step::Arrives),
         1 => (0_usize..64).prop_map(Step::Leaves),
+        2 => (0_usize..8).prop_map(Step::Toggles),
     ];
     vec(one, 1..=count)
 }
@@ -360,6 +362,12 @@ fn play(
                 continue;
             }
             Step::Leaves(_) => continue,
+            Step::Toggles(which) => {
+                // The stride reaches all blocks of a large cluster.
+                let node = which * 29 % scheduler.cluster().node_count();
+                scheduler.set_open(node, scheduler.cluster().node(node).unschedulable, 0);
+                continue;
+            }
             // Now and then a pod that waits for a node tries again instead.
             Step::Arrives(which) if which % 5 == 0 && !waiting.is_empty() => {
                 waiting.swap_remove(which % waiting.len())
@@ -415,6 +423,24 @@ fn play(
         prop_assert_eq!(scheduler.cluster().check_sums(), None);
     }
     Ok(())
+}
+
+proptest! {
+    #![proptest_config(cases(60))]
+
+    /// The machines of a catalogue are such a cluster: whole blocks of its nodes are closed.
+    #[test]
+    fn the_template_cache_follows_the_few_open_nodes_of_a_large_cluster(
+        node in node(),
+        mut templates in vec(pod(), 1..=3),
+        steps in steps(40),
+    ) {
+        for template in &mut templates {
+            template.tolerations.clear();
+        }
+        let nodes = vec![Node { unschedulable: true, taints: Vec::new(), ..node }; 210];
+        play(Profile::v1_36(), cluster(&nodes, Vec::new()), &templates, &steps)?;
+    }
 }
 
 proptest! {

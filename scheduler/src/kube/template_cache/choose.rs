@@ -322,9 +322,8 @@ impl TemplateCache {
 
     /// Returns the plugins that rejected nodes, after a search that found no feasible node.
     pub(crate) fn rejected_by(&self) -> BTreeSet<Plugin> {
-        let mut plugins = self.statics.rejected_by.clone();
-        let is_full = |node: NodeIndex| !self.statics.is_out(node) && self.keys.get(node) == 0;
-        if (0..self.keys.node_count()).any(is_full) {
+        let mut plugins = self.statics.rejected_by();
+        if self.statics.allowed_nodes().any(|node| self.keys.get(node) == 0) {
             plugins.insert(Plugin::NodeResourcesFit);
             if self.local.wants_ports {
                 plugins.insert(Plugin::NodePorts);

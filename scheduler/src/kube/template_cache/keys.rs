@@ -41,7 +41,7 @@ impl Sum {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Keys {
+pub(crate) struct Keys {
     keys: Vec<Key>,
     /// Summary of each block.
     sums: Vec<Sum>,

@@ -43,10 +43,12 @@ pub(crate) use choose::SearchOrder;
 use choose::Standing;
 use counts::{Counts, NONE, Role};
 use groups::{GroupIndex, Groups, Signature};
-use keys::{Key, Keys, key_of};
+pub(crate) use keys::Keys;
+use keys::{Key, key_of};
 use local::Local;
 pub(crate) use local::NodeRow;
-pub(crate) use statics::{Statics, StaticsKey, statics_key};
+use statics::Statics;
+pub(crate) use statics::{StaticsKey, StaticsStore, statics_key};
 use tables::Followed;
 
 /// The parts of the scheduler that a template cache reads.
@@ -102,7 +104,7 @@ impl TemplateCache {
         template: TemplateIndex,
         statics: Rc<Statics>,
         is_ranked: bool,
-        spare: Option<Box<Self>>,
+        spare: Option<Keys>,
     ) -> Self {
         let pod = cluster.templates[template].pod.clone();
         let mut constraints = Constraints::of(profile, &pod);
@@ -135,7 +137,7 @@ impl TemplateCache {
                 .collect(),
             met: BTreeSet::new(),
             keys: match spare {
-                Some(spare) => spare.keys.cleared(is_ranked),
+                Some(spare) => spare.cleared(is_ranked),
                 None => Keys::new(cluster.node_count()),
             },
             groups: Groups::default(),
@@ -148,6 +150,11 @@ impl TemplateCache {
         };
         cache.add_own_tables(profile, cluster, &pod);
         cache
+    }
+
+    /// Drops the cache, except for the memory that [`TemplateCache::new`] can use again.
+    pub(crate) fn into_spare(self) -> Keys {
+        self.keys
     }
 
     /// Updates the tables from the cluster's journals; if all nodes are ranked, also their keys.
@@ -267,6 +274,10 @@ impl TemplateCache {
     }
 
     fn renew(&mut self, view: &View<'_>, block: usize, since: u32) {
+        // The summary may be that of another template, but if it has no feasible node then all keys are 0.
+        if self.statics.is_block_out(block) && self.keys.sum(block).feasible_count == 0 {
+            return self.keys.confirm(block, view.cluster);
+        }
         let nodes = self.keys.nodes_of(block);
         let is_quick = self.local.is_quick && view.cluster.nominated.is_empty();
         // In a full cluster most nodes that change stay infeasible, and the block's summary holds.
