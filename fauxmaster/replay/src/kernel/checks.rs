@@ -127,10 +127,8 @@ fn whole_gang(kernel: &Kernel<'_, '_>, number: TaskNumber, count: usize) -> Resu
     Refusal::SplitsGang.unless(kernel.tasks.of_job(id.job).filter(waits).count() == count)
 }
 
-/// Checks the start of a task or a gang on dedicated machines. The policy's filters cannot, because these are closed to it.
+/// Checks the start of a task or a gang on dedicated machines. These are closed to the policy, but its filters apply.
 pub(super) fn dedicated_start(kernel: &Kernel<'_, '_>, tasks: &[BoundTask]) -> Result<(), Refusal> {
-    let cell = &kernel.setup.history.cell;
-    let snapshot = kernel.snapshot();
     for &BoundTask { task, machine } in tasks {
         let id = kernel.tasks.id(task);
         let row = machine.index();
@@ -138,11 +136,8 @@ pub(super) fn dedicated_start(kernel: &Kernel<'_, '_>, tasks: &[BoundTask]) -> R
         Refusal::WrongMachineState
             .unless(kernel.machines.state(machine) == MachineState::Dedicated)?;
 
-        let attributes = &cell.machine(machine).attributes;
-        let fits = snapshot.tasks_on(row).is_empty()
-            && Accounts::from(snapshot.free(row)).holds(snapshot.charged(id).into())
-            && snapshot.gpus(row).choose(cell.task(id).limit.gpu).is_some()
-            && cell.job(id.job).constraints.iter().all(|constraint| constraint.allows(attributes));
+        let fits =
+            kernel.snapshot().tasks_on(row).is_empty() && kernel.session.admits_once_open(id, row);
         Refusal::DoesNotFit.unless(fits)?;
     }
 
