@@ -1,7 +1,7 @@
 //! Stops a replay that makes no progress, and names the cause.
 //!
 //! A replay can spin in two ways. Its clock can stand still while events cause each other. Or, in a drain, the clock can run
-//! for ever while evictions throw away all work.
+//! for ever while evictions throw away all work, or while tasks lose their machines before they start.
 
 use std::collections::BTreeMap;
 
@@ -21,17 +21,25 @@ pub(crate) const FUTILE_ROUNDS_MAX: u32 = 10_000;
 /// still ends with a result if switching disruptions off helps.
 const FUTILE_EVICTIONS_MAX: u32 = 2 * FUTILE_ROUNDS_MAX;
 
-/// The end of an attempt.
+/// A task's departure from its machine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stop {
     pub task: TaskNumber,
-    pub cause: EndCause,
+    /// Why the attempt has ended; `None` if the task had not started yet.
+    pub cause: Option<EndCause>,
 }
 
-#[derive(Debug)]
+impl Stop {
+    fn describe_cause(self) -> String {
+        self.cause
+            .map_or_else(|| "before its start".to_owned(), |cause| format!("as `{}`", cause.name()))
+    }
+}
+
+#[derive(Clone, Debug)]
 pub(crate) struct Watchdog {
     step_count_max: usize,
-    /// The steps since the clock last moved, and the last attempt that has ended since then.
+    /// The steps since the clock last moved, and the last stop since then.
     step_count: usize,
     last_stop: Option<Stop>,
     /// For each finite task, its evictions in the drain since any finite task last kept work.
@@ -62,17 +70,17 @@ impl Watchdog {
         self.last_stop = None;
     }
 
-    pub(crate) fn attempt_ended(&mut self, stop: Stop) {
+    pub(crate) fn task_stopped(&mut self, stop: Stop) {
         self.last_stop = Some(stop);
     }
 
-    /// Notes that an attempt of a finite task has ended after the end of the trace.
-    pub(crate) fn attempt_ended_in_drain(&mut self, stop: Stop, has_kept_work: bool, now_us: u64) {
+    /// Notes that a task for which the drain waits has left its machine after the end of the trace.
+    pub(crate) fn task_stopped_in_drain(&mut self, stop: Stop, has_kept_work: bool, now_us: u64) {
         // The work that a migration keeps may still be thrown away by the next eviction.
-        if stop.cause == EndCause::Migrated {
+        if stop.cause == Some(EndCause::Migrated) {
             return;
         }
-        if has_kept_work || !stop.cause.is_eviction() {
+        if has_kept_work || stop.cause.is_some_and(|cause| !cause.is_eviction()) {
             self.futile_evictions.clear();
             return;
         }
@@ -108,20 +116,24 @@ impl Watchdog {
             if oldest_attempt_us.is_some_and(|start_us| start_us < self.first_futile_eviction_us) {
                 return None;
             }
+            let advice = match stop.cause {
+                Some(_) => "shorter checkpoint intervals or cheaper preemptions would keep work",
+                None => "a shorter start delay or grace period would let the task start",
+            };
             return Some(format!(
-                "since {} s no task has kept any work, while {FUTILE_EVICTIONS_MAX} attempts of task {} have ended, the last \
-                 as `{}`; shorter checkpoint intervals or cheaper preemptions would keep work, and --until ends a replay",
+                "since {} s no task has kept any work, while task {} has lost its machine {FUTILE_EVICTIONS_MAX} times, last \
+                 {}; {advice}, and --until ends a replay",
                 seconds(self.first_futile_eviction_us),
                 task_name(stop.task),
-                stop.cause.name()
+                stop.describe_cause()
             ));
         }
 
         let cause = match self.last_stop {
             Some(stop) => format!(
-                "attempts end without taking time, last one of task {} as `{}`",
+                "attempts end without taking time, last one of task {} {}",
                 task_name(stop.task),
-                stop.cause.name()
+                stop.describe_cause()
             ),
             None => format!("{step} is due again and again"),
         };
@@ -183,6 +195,20 @@ mod tests {
             replay_scenario(&mut whole, &fixture.options, fixture.scenario.clone(), &mut (), None)
                 .unwrap();
         assert_eq!(report.warnings[0], error);
+    }
+
+    #[test]
+    fn a_drain_is_stopped_if_a_task_always_loses_its_machine_before_it_starts() {
+        let mut fixture = crash_loop(10);
+        fixture.scenario.start_delay_us = 9 * SECOND_US;
+        assert_eq!(error_of(&fixture), None);
+
+        fixture.scenario.start_delay_us = 11 * SECOND_US;
+        let error = error_of(&fixture).unwrap();
+        assert!(
+            error.contains("batch/0 has lost its machine 20000 times, last before its start"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -253,3 +253,14 @@ fn a_slow_scheduler_may_take_hours_to_give_up_on_a_job() {
             && report["warnings"].to_string().contains("abandoned")
     );
 }
+
+#[test]
+fn a_drain_ends_although_spot_machines_never_outlive_the_start_delay() {
+    let site = jobs("submit,duration,cpu 0,100,1");
+    let report = site.replay(
+        "--check-invariants --cluster 0:cpu=2,max=1,price=1,spot=true --autoscaler per-task --spot-rate 100 \
+         --start-delay 1h --attempts attempts.csv",
+    );
+    assert!(report["warnings"].to_string().contains("their machines were no longer taken away"));
+    assert_eq!(site.rows("attempts.csv")[0]["cause"], "finished");
+}

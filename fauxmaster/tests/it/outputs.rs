@@ -83,7 +83,8 @@ fn a_file_that_would_lack_rows_is_refused() {
     refuses("--jobs jobs.csv --events events", "of a replay without --events");
     refuses("--jobs other.csv", "give the same path as then");
     refuses("--jobs ./state", "named twice");
-    site.replay("--checkpoint state --jobs jobs.csv");
+    // The checks change no result, so they may begin with the resumed replay.
+    site.replay("--checkpoint state --jobs jobs.csv --check-invariants");
 }
 
 #[test]

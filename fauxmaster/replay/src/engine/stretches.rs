@@ -193,6 +193,7 @@ impl<'s> Replay<'s> {
         // A session borrows its cell, so each change of limits needs a new engine on a changed copy of the history.
         let mut copy =
             self.options.autoscaling.and_then(|rules| rules.limits).map(|_| original.clone());
+        let mut watchdog = None;
         loop {
             if let Some((copy, paused)) = copy.as_mut().zip(self.paused.as_ref()) {
                 paused.write_limits(copy, original);
@@ -203,6 +204,9 @@ impl<'s> Replay<'s> {
                 None => Engine::begin(Kernel::new(setup, &self.pass_options, watch, large_task)),
                 Some(paused) => Engine::resume(setup, &self.pass_options, watch, paused),
             };
+            if let Some(watchdog) = watchdog.take() {
+                engine.kernel.inherit_watchdog(watchdog);
+            }
 
             let end = engine.run(until_us, is_whole);
             self.now_us = engine.kernel.now_us();
@@ -213,6 +217,7 @@ impl<'s> Replay<'s> {
                 let efficiency = windows.efficiency(&report);
                 return Ok(Some((report, efficiency)));
             }
+            watchdog = Some(engine.kernel.watchdog().clone());
             let paused = self.paused.insert(engine.pause());
             if end == End::Stretch {
                 paused.groups = self.stretches.groups();

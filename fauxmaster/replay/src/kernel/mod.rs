@@ -266,6 +266,15 @@ impl Kernel<'_, '_> {
         self.notices.pop_front()
     }
 
+    pub(crate) fn watchdog(&self) -> &Watchdog {
+        &self.watchdog
+    }
+
+    /// Goes on with the watchdog of the kernel that this one replaces after a change of limits.
+    pub(crate) fn inherit_watchdog(&mut self, watchdog: Watchdog) {
+        self.watchdog = watchdog;
+    }
+
     /// Counts a step of the engine, and returns the cause if the replay makes no progress.
     pub(crate) fn check_progress(&mut self, step: Item) -> Option<String> {
         if !self.watchdog.count_step() {

@@ -140,7 +140,7 @@ impl Case {
 
         let mut with_pauses = Tables::default();
         work.try_replay(&options, &mut with_pauses, true, None)?;
-        ensure!(with_pauses == tables, "hourly pauses change the result");
+        ensure!(with_pauses.has_same_rows(&tables), "hourly pauses change the result");
         Ok(true)
     }
 }

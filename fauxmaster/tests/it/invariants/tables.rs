@@ -1,20 +1,36 @@
 //! Computes metrics again from the tables that a replay writes.
 
+use std::ops::ControlFlow;
+
 use anyhow::ensure;
 use fauxmaster::internal::Run;
 use replay::records::{AttemptRecord, FinalState, JobRecord, RentalRecord, TaskRecord};
-use replay::{Report, Watch};
+use replay::{Point, Report, Watch};
 use traces::history::History;
 
-#[derive(Default, PartialEq)]
+/// A replay with more scheduling passes and samples than this counts as endless, so that the test names its seed instead of
+/// hanging. The watchdog needs far fewer to stop one of these small replays.
+const STEPS_MAX: u64 = 5_000_000;
+
+#[derive(Default)]
 pub(super) struct Tables {
     jobs: Vec<JobRecord>,
     tasks: Vec<TaskRecord>,
     attempts: Vec<AttemptRecord>,
     rentals: Vec<RentalRecord>,
+    step_count: u64,
 }
 
 impl Watch for Tables {
+    fn passes(&mut self, _time_us: u64) {
+        self.count_step();
+    }
+
+    fn sampled(&mut self, _point: &Point) -> ControlFlow<()> {
+        self.count_step();
+        ControlFlow::Continue(())
+    }
+
     fn wants_records(&self) -> bool {
         true
     }
@@ -51,6 +67,18 @@ fn check_near(name: &str, reported: f64, computed: f64) -> anyhow::Result<()> {
 }
 
 impl Tables {
+    fn count_step(&mut self) {
+        self.step_count += 1;
+        assert!(self.step_count <= STEPS_MAX, "the replay does not end");
+    }
+
+    pub(super) fn has_same_rows(&self, other: &Self) -> bool {
+        self.jobs == other.jobs
+            && self.tasks == other.tasks
+            && self.attempts == other.attempts
+            && self.rentals == other.rentals
+    }
+
     pub(super) fn check_metrics(
         &self,
         report: &Report,

@@ -137,7 +137,7 @@ impl Kernel<'_, '_> {
         self.write_attempt_rows(number, since_us, &before_loss, Some(cause));
         self.log_stop(number, machine);
         self.notify(Notice::Stopped { task: number, machine });
-        self.tell_watchdog(Stop { task: number, cause });
+        self.tell_watchdog(Stop { task: number, cause: Some(cause) });
 
         if cause.is_preemption() {
             self.begin_grace_period(number, machine);
@@ -148,12 +148,15 @@ impl Kernel<'_, '_> {
         machine
     }
 
-    fn tell_watchdog(&mut self, stop: Stop) {
-        self.watchdog.attempt_ended(stop);
-        if self.now_us > self.setup.history.end_us && self.setup.is_finite(stop.task) {
-            let task = &self.tasks[stop.task];
-            let has_kept_work = task.progress.work_done_us() > task.log.attempt.work_before_us;
-            self.watchdog.attempt_ended_in_drain(stop, has_kept_work, self.now_us);
+    pub(super) fn tell_watchdog(&mut self, stop: Stop) {
+        self.watchdog.task_stopped(stop);
+        let task = &self.tasks[stop.task];
+        // A drain also waits for the first start of an endless task.
+        let is_awaited = || self.setup.is_finite(stop.task) || task.log.started_us.is_none();
+        if self.now_us > self.setup.history.end_us && is_awaited() {
+            let has_kept_work = stop.cause.is_some()
+                && task.progress.work_done_us() > task.log.attempt.work_before_us;
+            self.watchdog.task_stopped_in_drain(stop, has_kept_work, self.now_us);
         }
     }
 

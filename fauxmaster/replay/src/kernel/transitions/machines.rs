@@ -166,7 +166,8 @@ impl<'a> Kernel<'a, '_> {
     pub(in crate::kernel) fn give_back(&mut self, machine: MachineId, cause: ReturnCause) {
         let task_count =
             self.tasks_on(machine).filter(|&task| self.tasks[task].is_running()).count() as u64;
-        if task_count > 0 {
+        // Tasks that are about to start are not evicted, but they are kept from ending too.
+        if self.tasks_on(machine).next().is_some() {
             self.count_disruption_round();
         }
 

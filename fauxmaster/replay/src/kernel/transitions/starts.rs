@@ -15,6 +15,7 @@ use crate::kernel::handover::Victim;
 use crate::kernel::tasks::{Awaited, Phase};
 use crate::kernel::view::Notice;
 use crate::metrics::event::TaskEvent;
+use crate::watchdog::Stop;
 
 impl Kernel<'_, '_> {
     /// Follows up the placement of a waiting task, which the scheduler's session already has on this machine.
@@ -202,6 +203,7 @@ impl Kernel<'_, '_> {
         self.show(number);
         self.emit_task(number, TaskEvent::Unassigned);
         self.notify(Notice::RoomFreed(machine));
+        self.tell_watchdog(Stop { task: number, cause: None });
         true
     }
 
