@@ -11,6 +11,8 @@ use optimizer_search::objective::Objective;
 use scheduler::Accounting;
 use traces::history::{History, TaskNumber};
 
+use crate::metrics::packing::Millionths;
+
 /// The use of each node.
 #[derive(Debug)]
 pub(crate) struct Pool {
@@ -123,8 +125,8 @@ impl Pool {
     }
 
     /// Returns the fields of [`Packing`](crate::metrics::Packing) in millionths. Single processors strand nothing.
-    pub(crate) fn packing(&self) -> [u64; 5] {
+    pub(crate) fn packing(&self) -> Millionths {
         let (empty, all) = (self.empty_count as u64, self.sizes.len() as u64);
-        [0, 0, 0, 0, (empty * 1_000_000 + all / 2) / all]
+        Millionths { empty_machines: (empty * 1_000_000 + all / 2) / all, ..Millionths::default() }
     }
 }

@@ -16,7 +16,7 @@ use crate::kernel::Kernel;
 use crate::kernel::agenda::{Moment, Turn, next_multiple};
 use crate::kernel::command::Command;
 use crate::kernel::tasks::Phase;
-use crate::kernel::view::View;
+use crate::kernel::view::{ProposedReservation, View};
 use crate::metrics::event::Event;
 use crate::records::EndCause;
 use crate::tally::CpuAndMemory;
@@ -92,7 +92,8 @@ impl Reclamation {
         let reserve = |task| {
             let limit = tasks[task].limit();
             let used = view.setup().usage(task, limit, view.now_us());
-            let [milli_cpu, bytes] = proposals.get(&tasks.id(task)).copied().unwrap_or_default();
+            let ProposedReservation { milli_cpu, bytes } =
+                proposals.get(&tasks.id(task)).copied().unwrap_or_default();
             let reservation = CpuAndMemory {
                 milli_cpu: milli_cpu.unwrap_or_else(|| settled(used.milli_cpu, limit.milli_cpu)),
                 bytes: bytes.unwrap_or_else(|| settled(used.bytes, limit.bytes)),
@@ -160,10 +161,9 @@ impl Review {
                 );
                 Estimate { amount, is_due: is_due(amount, reserved, limit) }
             };
-            let [proposed_cpu, proposed_memory] =
-                proposals.get(&view.tasks().id(number)).copied().unwrap_or_default();
-            let cpu = estimate(proposed_cpu, |amounts| amounts.milli_cpu);
-            let memory = estimate(proposed_memory, |amounts| amounts.bytes);
+            let proposed = proposals.get(&view.tasks().id(number)).copied().unwrap_or_default();
+            let cpu = estimate(proposed.milli_cpu, |amounts| amounts.milli_cpu);
+            let memory = estimate(proposed.bytes, |amounts| amounts.bytes);
 
             if cpu.is_due || memory.is_due {
                 let reservation = CpuAndMemory { milli_cpu: cpu.amount, bytes: memory.amount };
@@ -175,8 +175,9 @@ impl Review {
         }
 
         for (machine, used) in view.setup().history.cell.machines.iter().zip(used_by_row) {
-            let capacity = [machine.capacity.cpu.0, machine.capacity.ram.0];
-            view.measure(Event::Reviewed { used: used.into(), capacity });
+            let capacity =
+                CpuAndMemory { milli_cpu: machine.capacity.cpu.0, bytes: machine.capacity.ram.0 };
+            view.measure(Event::Reviewed { used, capacity });
         }
         commands
     }

@@ -25,7 +25,7 @@ use crate::kernel::saved::{
 use crate::metrics::collectors::jobs::Outcome;
 use crate::metrics::collectors::schedulers::Work;
 use crate::metrics::collectors::{Collectors, evictions, tasks};
-use crate::metrics::packing::LargeTask;
+use crate::metrics::packing::{LargeTask, Millionths};
 use crate::pool::Shares;
 use crate::report::Point;
 use crate::tally::{Bands, Integral};
@@ -186,7 +186,7 @@ struct StoredRecord {
     capacity_us: Option<[u128; 2]>,
     gpu_capacity_us: Option<u128>,
     charged_us: Option<[u128; 6]>,
-    packing_us: Option<[u128; 5]>,
+    packing_us: Option<Millionths<u128>>,
     scheduler_work: Option<[Work; 2]>,
     cpu_shortages: Option<u64>,
     memory_shortages: Option<u64>,

@@ -12,6 +12,13 @@ use super::Kernel;
 use super::tasks::Tasks;
 use crate::metrics::event::Event;
 
+/// What hooks want a task to reserve. A resource about which they have no opinion is `None`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ProposedReservation {
+    pub milli_cpu: Option<u64>,
+    pub bytes: Option<u64>,
+}
+
 /// Something that has happened. Controllers hear it in the same instant, after the step or the command that caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
@@ -98,9 +105,12 @@ impl<'k, 'a, 'w> View<'k, 'a, 'w> {
         resizes
     }
 
-    /// Calls the hooks `reserve` and `peak`, and returns the milli-cores and the bytes about which they have an opinion.
-    pub(crate) fn proposed_reservations(&mut self) -> BTreeMap<TaskId, [Option<u64>; 2]> {
-        self.kernel.session.reservations()
+    /// Calls the hooks `reserve` and `peak`.
+    pub(crate) fn proposed_reservations(&mut self) -> BTreeMap<TaskId, ProposedReservation> {
+        let proposals = self.kernel.session.reservations().into_iter();
+        proposals
+            .map(|(task, [milli_cpu, bytes])| (task, ProposedReservation { milli_cpu, bytes }))
+            .collect()
     }
 
     /// Tells the rules of autoscaling what jobs have used, and returns the sizes that the jobs should have.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use traces::history::{ActEnd, TaskNumber};
 
 use crate::kernel::books::job_log::JobLog;
+use crate::metrics::packing::Millionths;
 use crate::records::{EndCause, FinalState};
 use crate::tally::{Bands, CpuAndMemory, Load, Tally};
 
@@ -45,7 +46,7 @@ pub(crate) enum Event<'a> {
     /// The job with this id in the trace has ended or was censored.
     JobClosed { key: u64, job: &'a JobLog, starts_empty: bool },
     /// The tasks on a machine have used these milli-cores and bytes for five minutes.
-    Reviewed { used: [u64; 2], capacity: [u64; 2] },
+    Reviewed { used: CpuAndMemory, capacity: CpuAndMemory },
     /// A window of autoscaling has ended within the trace.
     Window { jobs: &'a BTreeMap<JobKey, JobUse>, cell: &'a Cell, capacity: Load },
     /// One of Omega's schedulers has worked on a job.
@@ -115,7 +116,7 @@ pub(crate) struct State<'a> {
     /// If there is always room: what the running tasks are charged, as in [`scheduler::Snapshot::charged`].
     pub charged: [i64; 6],
     /// The fields of [`Packing`](super::Packing) in millionths.
-    pub packing: [u64; 5],
+    pub packing: Millionths,
 }
 
 /// What has happened to a task.

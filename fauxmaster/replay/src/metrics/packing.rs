@@ -28,11 +28,41 @@ pub struct Packing {
     pub empty_machines: f64,
 }
 
-impl Packing {
-    pub(crate) fn of(millionths: [f64; 5]) -> Self {
-        let [stranded_cpu, stranded_memory, stranded_gpu, fragmentation, empty_machines] =
-            millionths.map(|share| share / 1e6);
-        Self { stranded_cpu, stranded_memory, stranded_gpu, fragmentation, empty_machines }
+/// The fields of [`Packing`] in millionths, or their integrals over time.
+///
+/// Checkpoints of earlier versions have an array instead. JSON reads both, as long as the fields keep their order.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Millionths<T = u64> {
+    pub stranded_cpu: T,
+    pub stranded_memory: T,
+    pub stranded_gpu: T,
+    pub fragmentation: T,
+    pub empty_machines: T,
+}
+
+impl<T> Millionths<T> {
+    /// Converts the fields to shares. `millionths` gives a field as a number of millionths.
+    pub(crate) fn into_packing(self, millionths: impl Fn(T) -> f64) -> Packing {
+        let share = |field| millionths(field) / 1e6;
+        Packing {
+            stranded_cpu: share(self.stranded_cpu),
+            stranded_memory: share(self.stranded_memory),
+            stranded_gpu: share(self.stranded_gpu),
+            fragmentation: share(self.fragmentation),
+            empty_machines: share(self.empty_machines),
+        }
+    }
+}
+
+impl Millionths<u128> {
+    /// Adds a packing that has lasted for a time.
+    pub(crate) fn add(&mut self, packing: Millionths, duration_us: u64) {
+        let integral = |millionths: u64| u128::from(millionths) * u128::from(duration_us);
+        self.stranded_cpu += integral(packing.stranded_cpu);
+        self.stranded_memory += integral(packing.stranded_memory);
+        self.stranded_gpu += integral(packing.stranded_gpu);
+        self.fragmentation += integral(packing.fragmentation);
+        self.empty_machines += integral(packing.empty_machines);
     }
 }
 
@@ -125,7 +155,7 @@ impl Gauge {
     }
 
     /// Returns the fields of [`Packing`] in millionths.
-    pub(crate) fn read(&mut self, snapshot: &Snapshot<'_>) -> [u64; 5] {
+    pub(crate) fn read(&mut self, snapshot: &Snapshot<'_>) -> Millionths {
         while let Some(row) = self.changed.pop() {
             if !self.of_row.is_written(row) && snapshot.is_closed(row) {
                 continue;
@@ -138,9 +168,16 @@ impl Gauge {
         let share = |part: i64, whole: i64| {
             ((part as f64 * 1e6 / whole.max(1) as f64 + 0.5) as i64).unsigned_abs()
         };
-        let [cpu, memory, gpu] = [0, 1, 2].map(|at| share(stranded[at], capacity[at]));
+        let [stranded_cpu, stranded_memory, stranded_gpu] =
+            [0, 1, 2].map(|at| share(stranded[at], capacity[at]));
         let pooled = self.fitting(free);
-        [cpu, memory, gpu, share(pooled - fitting, pooled), share(empty, machines)]
+        Millionths {
+            stranded_cpu,
+            stranded_memory,
+            stranded_gpu,
+            fragmentation: share(pooled - fitting, pooled),
+            empty_machines: share(empty, machines),
+        }
     }
 
     /// Returns what was stranded on each machine at the last reading.

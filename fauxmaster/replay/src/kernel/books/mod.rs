@@ -29,7 +29,7 @@ use super::{Kernel, Setup, timeline};
 use crate::accounts::Accounts;
 use crate::invariants::{Input, Invariants};
 use crate::metrics::event::{Clock, Event, State, TaskEvent};
-use crate::metrics::packing::{Gauge, LargeTask, Packing};
+use crate::metrics::packing::{Gauge, LargeTask, Millionths};
 use crate::pool::Pool;
 use crate::records::seconds;
 use crate::watch::{SampledCell, Watch};
@@ -198,7 +198,11 @@ impl Kernel<'_, '_> {
         }
 
         let state = State {
-            packing: if self.books.keeps_ledger { self.read_packing() } else { Default::default() },
+            packing: if self.books.keeps_ledger {
+                self.read_packing()
+            } else {
+                Millionths::default()
+            },
             tasks: self.tasks.totals(),
             capacity: self.machines.capacity(),
             charged: self.books.unlimited_demand.to_array(),
@@ -218,8 +222,8 @@ impl Kernel<'_, '_> {
         }
     }
 
-    /// Returns the fields of [`Packing`] in millionths.
-    fn read_packing(&mut self) -> [u64; 5] {
+    /// Returns how well the cell is packed now.
+    fn read_packing(&mut self) -> Millionths {
         if let Some(meter) = &mut self.books.meter {
             meter.outdate(self.books.gauge.changes());
         }
@@ -239,7 +243,7 @@ impl Kernel<'_, '_> {
             self.tasks.totals(),
             self.record.events,
         );
-        let packing = Packing::of(self.read_packing().map(|share| share as f64));
+        let packing = self.read_packing().into_packing(|millionths| millionths as f64);
         point.packing = (self.books.keeps_ledger && self.setup.knows_machines).then_some(packing);
 
         if self.books.watch.wants_cell() {

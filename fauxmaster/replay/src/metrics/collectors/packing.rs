@@ -6,11 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, Metric, Scope, Source, Unit, cell};
 use crate::metrics::Packing;
+use crate::metrics::packing::Millionths;
 use crate::report::ratio;
 
 /// The fields of [`Packing`] in millionths, over time.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Averages(pub [u128; 5]);
+pub(crate) struct Averages(pub Millionths<u128>);
 
 impl Collector for Averages {
     const METRICS: &[Metric] = &[
@@ -72,14 +73,12 @@ impl Collector for Averages {
 
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
         if let Event::Elapsed(us, state) = *event {
-            for (sum, share) in self.0.iter_mut().zip(state.packing) {
-                *sum += u128::from(share) * u128::from(us);
-            }
+            self.0.add(state.packing, us);
         }
     }
 }
 
 fn average(of: &Source<'_>) -> Option<Packing> {
-    let millionths = of.all.packing.0.map(|sum| ratio(sum, of.window_us.into()));
-    (of.knows_machines && of.window_us > 0).then(|| Packing::of(millionths))
+    let mean = |integral| ratio(integral, of.window_us.into());
+    (of.knows_machines && of.window_us > 0).then(|| of.all.packing.0.into_packing(mean))
 }

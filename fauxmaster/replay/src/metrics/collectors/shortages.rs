@@ -32,7 +32,9 @@ impl Collector for Shortages {
 
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
         if let Event::Reviewed { used, capacity } = event {
-            (0..2).for_each(|at| self.0[at] += u64::from(used[at] > capacity[at]));
+            let [cpu_count, memory_count] = &mut self.0;
+            *cpu_count += u64::from(used.milli_cpu > capacity.milli_cpu);
+            *memory_count += u64::from(used.bytes > capacity.bytes);
         }
     }
 }
