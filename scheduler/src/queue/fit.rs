@@ -8,8 +8,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::queue::Rack;
-use cell::{Constraint, Job, JobId, MachineId, TaskId};
+use cell::{Constraint, GPU_DEVICE, Job, JobId, MachineId, TaskId};
 
+use crate::stage::Filters;
 use crate::state::feasible::HardRules;
 use crate::state::job_state::{JobState, has_own_rules};
 use crate::state::snapshot::Snapshot;
@@ -68,20 +69,30 @@ pub(super) fn rack_of<'c>(snapshot: &Snapshot<'c>, row: usize) -> Result<&'c str
     snapshot.cell.machine(snapshot.slot(row).machine).rack.as_deref().ok_or(row)
 }
 
-/// Chooses racks for a gang, and returns the open rows of all others; `None` if the gang does not fit now.
-pub(crate) fn rows_outside_racks(
+/// Chooses racks for a gang without some rows, and returns the open rows of those racks; `None` if the gang does not fit now.
+pub(crate) fn rows_of_chosen_racks(
     snapshot: &Snapshot<'_>,
     tasks: &[TaskId],
     rack: Rack,
-) -> Option<Vec<usize>> {
-    if tasks.len() < 2 {
-        return Some(Vec::new());
-    }
-    let rooms = open_rows(snapshot).map(|row| (row, free(snapshot, row))).collect();
+    without: &BTreeSet<usize>,
+) -> Option<BTreeSet<usize>> {
+    let rows = open_rows(snapshot).filter(|row| !without.contains(row));
+    let rooms = rows.map(|row| (row, free(snapshot, row))).collect();
     let shape = Shape::of(snapshot, &mut tasks.to_vec(), Some(rack));
-    let plan = shape.fit(snapshot, tasks[0].job, rooms)?;
-    let racks: BTreeSet<_> = plan.iter().map(|it| rack_of(snapshot, it.0)).collect();
-    Some(open_rows(snapshot).filter(|&row| !racks.contains(&rack_of(snapshot, row))).collect())
+    Some(rows_of_racks(snapshot, &shape.fit(snapshot, tasks[0].job, rooms)?))
+}
+
+/// Returns the open rows of all racks that a plan uses.
+pub(super) fn rows_of_racks(snapshot: &Snapshot<'_>, plan: &Rooms) -> BTreeSet<usize> {
+    let racks: BTreeSet<_> = plan.iter().map(|&(row, _)| rack_of(snapshot, row)).collect();
+    open_rows(snapshot).filter(|&row| racks.contains(&rack_of(snapshot, row))).collect()
+}
+
+/// Says that a job is fitted into machines without any tasks.
+#[derive(Clone, Copy)]
+struct EmptyCell<'a> {
+    /// The maximum number of the tasks of one [`Part`] on the machine in a row.
+    task_limit: &'a dyn Fn(usize) -> i64,
 }
 
 /// Tasks of a job that are alike.
@@ -134,13 +145,30 @@ impl Shape {
 
     /// Returns what a job of this shape takes on each row, earlier rows first; `None` if it does not fit.
     pub(super) fn fit(&self, snapshot: &Snapshot<'_>, job: JobId, rooms: Rooms) -> Option<Rooms> {
-        self.fit_in(snapshot, job, rooms, false)
+        self.fit_in(snapshot, job, rooms, None)
     }
 
     /// Whether the open machines would hold a job of this shape without any other task, or its ports.
-    pub(super) fn fits_empty_cell(&self, snapshot: &Snapshot<'_>, job: JobId) -> bool {
+    ///
+    /// `first` is the job's largest task. With `filters`, a machine takes no more tasks than the policy allows.
+    pub(super) fn fits_empty_cell(
+        &self,
+        snapshot: &Snapshot<'_>,
+        first: TaskId,
+        filters: Option<&dyn Filters>,
+    ) -> bool {
+        let gpu = filters.map(|filters| filters.demand(snapshot, first).gpu);
+        let whole_gpus = gpu
+            .filter(|gpu| self.parts.len() == 1 && gpu.count > 0 && gpu.milli_each == GPU_DEVICE);
+        let task_limit = |row: usize| {
+            let by_count = filters.and_then(|filters| i64::try_from(filters.task_limit(row)).ok());
+            let by_gpus = whole_gpus
+                .map(|gpu| i64::from(snapshot.hosts[row].gpus.count) / i64::from(gpu.count));
+            by_count.into_iter().chain(by_gpus).min().unwrap_or(i64::MAX)
+        };
         let rooms = open_rows(snapshot).map(|row| (row, capacity(snapshot, row))).collect();
-        self.fit_in(snapshot, job, rooms, true).is_some()
+        self.fit_in(snapshot, first.job, rooms, Some(EmptyCell { task_limit: &task_limit }))
+            .is_some()
     }
 
     fn fit_in(
@@ -148,9 +176,9 @@ impl Shape {
         snapshot: &Snapshot<'_>,
         job: JobId,
         rooms: Rooms,
-        is_empty: bool,
+        empty: Option<EmptyCell<'_>>,
     ) -> Option<Rooms> {
-        let Some(wish) = self.rack else { return self.fill(snapshot, job, rooms, is_empty) };
+        let Some(wish) = self.rack else { return self.fill(snapshot, job, rooms, empty) };
         let mut racks: BTreeMap<_, Rooms> = BTreeMap::new();
         let rules = self.rules(snapshot, job, &self.parts[0]);
         for (row, room) in rooms {
@@ -165,8 +193,7 @@ impl Shape {
         // The roomiest racks as a whole, and the tightest one that holds the remainder.
         let mut whole = Rooms::new();
         loop {
-            let with =
-                |rack: &Rooms| self.fill(snapshot, job, [&whole[..], rack].concat(), is_empty);
+            let with = |rack: &Rooms| self.fill(snapshot, job, [&whole[..], rack].concat(), empty);
             let found = racks.iter().find_map(with);
             if found.is_some() || wish == Rack::Required {
                 return found;
@@ -185,9 +212,10 @@ impl Shape {
         snapshot: &Snapshot<'_>,
         id: JobId,
         mut rooms: Rooms,
-        is_empty: bool,
+        empty: Option<EmptyCell<'_>>,
     ) -> Option<Rooms> {
         let job = snapshot.cell.job(id);
+        let is_empty = empty.is_some();
         let mut placed = self
             .own
             .map(|_| if is_empty { JobState::default() } else { JobState::of(snapshot, id) });
@@ -202,6 +230,9 @@ impl Shape {
             let mut left = part.count;
             for (row, room) in &mut rooms {
                 let mut most = slots(*room, part.need).min(left);
+                if let Some(empty) = empty {
+                    most = most.min((empty.task_limit)(*row));
+                }
                 if is_empty && (1..1000).contains(&part.need[3]) && self.parts.len() == 1 {
                     most = most.min(room[3] / 1000 * (1000 / part.need[3]));
                 }

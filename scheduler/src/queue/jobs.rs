@@ -447,6 +447,10 @@ impl JobQueue {
         self.entry(id).tasks.iter().copied().filter(belongs)
     }
 
+    pub(crate) fn has_task_of(&self, job: JobId) -> bool {
+        self.members_of(job).next().is_some()
+    }
+
     fn members_of(&self, job: JobId) -> impl Iterator<Item = (TaskId, &Member)> {
         let all = TaskId { job, position: 0 }..=TaskId { job, position: u32::MAX };
         self.members.range(all).map(|(&task, member)| (task, member))

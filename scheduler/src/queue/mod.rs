@@ -37,7 +37,7 @@ use std::fmt::Debug;
 
 pub use cell::queue::{QueueSettings, Rack};
 
-pub(crate) use self::fit::rows_outside_racks;
+pub(crate) use self::fit::rows_of_chosen_racks;
 pub use self::forecast::{Forecast, Reason};
 pub(crate) use self::jobs::saved::SavedQueue;
 pub use self::jobs::{JobQueue, Queued};

@@ -106,7 +106,8 @@ impl Round<'_, '_, '_> {
         if let Some(known) = entry.is_possible {
             return known;
         }
-        let is_possible = entry.shape.fits_empty_cell(snapshot, entry.tasks[0].job);
+        let filters = (!self.queue.has_live_rules).then(|| self.placer.filters());
+        let is_possible = entry.shape.fits_empty_cell(snapshot, entry.tasks[0], filters);
         self.queue.entry_mut(id).is_possible = Some(is_possible);
         if !is_possible {
             self.queue.release(id);

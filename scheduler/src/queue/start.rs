@@ -3,19 +3,20 @@
 //! No policy knows reservations or racks. If it chooses a machine that these rule out, all such machines are closed
 //! while it chooses again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use cell::TaskId;
+use cell::queue::Rack;
 
 use super::calendar::Reservation;
-use super::fit::{Room, Rooms, free, holds, least, minus, open_rows, plus, rack_of};
+use super::fit::{Room, Rooms, free, holds, least, minus, open_rows, plus, rack_of, rows_of_racks};
 use super::jobs::Queued;
 use super::round::{Known, Round};
 use crate::stage::Step;
 
 /// What a job may take at most.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Limits<'c> {
     /// Of the rows that have reservations or are barred.
     rows: BTreeMap<usize, Room>,
@@ -144,7 +145,7 @@ impl<'c> Round<'_, '_, 'c> {
         due: Option<&Reservation>,
         preempts: bool,
     ) -> Option<Vec<TaskId>> {
-        let mut limits = self.limits(id, due)?;
+        let limits = self.limits(id, due)?;
         let entry = self.queue.entry(id);
         if entry.tasks.len() == 1 {
             let task = entry.tasks[0];
@@ -152,10 +153,49 @@ impl<'c> Round<'_, '_, 'c> {
             self.queue.refused.extend(victims.is_none().then_some(task));
             return victims;
         }
-        let (plan, victims) = self.plan_with_victims(id, &limits.rows, preempts)?;
+        self.place_gang(id, limits, preempts)
+    }
+
+    /// Places all tasks of a gang, and returns the victims.
+    ///
+    /// Racks are chosen by their free room alone. If the policy's filters refuse the chosen racks, the others are tried.
+    fn place_gang(
+        &mut self,
+        id: Queued,
+        limits: Limits<'c>,
+        preempts: bool,
+    ) -> Option<Vec<TaskId>> {
+        let mut refused_rows = BTreeSet::new();
+        let rack = self.queue.entry(id).shape.rack;
+        while let Some((plan, victims)) =
+            self.plan_with_victims(id, &limits.rows, &refused_rows, preempts)
+        {
+            if self.place_as_planned(id, limits.clone(), &plan, &victims) {
+                return Some(victims);
+            }
+            if rack.is_none() || self.queue.has_live_rules {
+                return None;
+            }
+            refused_rows.extend(rows_of_racks(self.snapshot(), &plan));
+        }
+        if rack == Some(Rack::Preferred) && !refused_rows.is_empty() {
+            self.place_tasks(id, limits, false)
+        } else {
+            None
+        }
+    }
+
+    /// Lets the policy place a gang instead of some victims, in the racks of a plan. If that fails, nothing changes.
+    fn place_as_planned(
+        &mut self,
+        id: Queued,
+        mut limits: Limits<'c>,
+        plan: &Rooms,
+        victims: &[TaskId],
+    ) -> bool {
         if self.queue.entry(id).shape.rack.is_some() {
             let racks = limits.racks.insert(BTreeMap::new());
-            for (row, room) in plan {
+            for &(row, room) in plan {
                 let sum = racks.entry(rack_of(self.snapshot(), row)).or_default();
                 *sum = plus(*sum, room);
             }
@@ -164,12 +204,12 @@ impl<'c> Round<'_, '_, 'c> {
             victims.iter().filter_map(|&it| self.snapshot().placement(it)).collect();
         victims.iter().for_each(|&task| _ = self.placer.remove(task));
         if self.place_tasks(id, limits, false).is_some() {
-            return Some(victims);
+            return true;
         }
-        for (task, at) in victims.into_iter().zip(places) {
+        for (&task, at) in victims.iter().zip(places) {
             self.placer.put(task, at.row, Some(at.gpu_devices), self.view.now_ms);
         }
-        None
+        false
     }
 
     /// Returns what the reservations of others leave for a job that starts now; `None` if that is plainly too little.

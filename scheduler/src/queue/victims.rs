@@ -158,16 +158,20 @@ impl Round<'_, '_, '_> {
         }
     }
 
-    /// Returns where a gang fits now within limits, and who has to go for that.
+    /// Returns where a gang fits now within limits and without some rows, and who has to go for that.
     pub(super) fn plan_with_victims(
         &self,
         id: Queued,
         limits: &BTreeMap<usize, Room>,
+        without: &BTreeSet<usize>,
         preempts: bool,
     ) -> Option<(Rooms, Vec<TaskId>)> {
         let (entry, snapshot) = (self.queue.entry(id), self.snapshot());
-        let fit =
-            |more: &_| entry.shape.fit(snapshot, entry.tasks[0].job, self.rooms(limits, more));
+        let fit = |more: &_| {
+            let mut rooms = self.rooms(limits, more);
+            rooms.retain(|(row, _)| !without.contains(row));
+            entry.shape.fit(snapshot, entry.tasks[0].job, rooms)
+        };
         let with = |victims: &[Vec<TaskId>]| {
             let mut freed = BTreeMap::new();
             self.count_room(&mut freed, victims.iter().flatten().copied(), 1);

@@ -1,11 +1,13 @@
 //! Drives the stage that takes time for arriving jobs. These methods are unstable.
 
+use std::collections::BTreeSet;
+
 use cell::queue::Rack;
 use cell::{JobId, TaskId};
 
 use super::Session;
 use crate::dispatch::{Arrival, Dispatch, Dispatched, Moment, Planner, SavedDispatch, Undecided};
-use crate::queue::rows_outside_racks;
+use crate::queue::rows_of_chosen_racks;
 use crate::stage::{Assignment, Renamed};
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -15,6 +17,12 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     pub fn dispatch(&mut self, arrival: Arrival, now_us: u64) -> bool {
         let job = self.snapshot().cell.job(arrival.task.job);
         self.stages.dispatch.as_mut().is_some_and(|it| it.offer(arrival, job, now_us))
+    }
+
+    /// Whether the batch queue has a waiting or running task of a job.
+    #[must_use]
+    pub fn has_queued_task_of(&self, job: JobId) -> bool {
+        self.job_queue().is_some_and(|queue| queue.has_task_of(job))
     }
 
     /// Tells the stage of a gang that wants one rack, before its tasks are offered.
@@ -39,6 +47,18 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     pub fn commence(&mut self, now_us: u64, undecided: Undecided<'_>) -> Vec<Dispatched> {
         self.flush_events();
         self.lend(|stage, cell| stage.commence(cell, Moment { now_us, undecided }))
+    }
+
+    /// Lets the policy plan tasks while all other machines than those in some rows are closed.
+    fn plan_within(&mut self, tasks: &[TaskId], rows: &BTreeSet<usize>) -> Vec<Assignment> {
+        let snapshot = self.placer.snapshot();
+        let others: Vec<usize> = (0..snapshot.machine_count())
+            .filter(|row| !snapshot.is_closed(*row) && !rows.contains(row))
+            .collect();
+        others.iter().for_each(|&row| self.placer.set_open(row, false, self.now_ms));
+        let plan = self.placer.plan(tasks);
+        others.iter().for_each(|&row| self.placer.set_open(row, true, self.now_ms));
+        plan
     }
 
     fn lend(
@@ -92,14 +112,24 @@ impl<'a, 'c: 'a> Planner<'c> for Session<'a, 'c> {
             let better = self.improve.as_mut().and_then(|it| it.plan(tasks, &greedy));
             return better.filter(|it| self.admits_all(it)).unwrap_or(greedy);
         };
-        let Some(others) = rows_outside_racks(self.snapshot(), tasks, rack) else {
-            return Vec::new();
-        };
-        let now_ms = self.now_ms;
-        others.iter().for_each(|&row| self.placer.set_open(row, false, now_ms));
-        let plan = self.placer.plan(tasks);
-        others.iter().for_each(|&row| self.placer.set_open(row, true, now_ms));
-        plan
+        if tasks.len() < 2 {
+            return self.placer.plan(tasks);
+        }
+
+        // Racks are chosen by their free room alone, so the policy's filters may still refuse them.
+        let mut refused_rows = BTreeSet::new();
+        while let Some(rows) = rows_of_chosen_racks(self.snapshot(), tasks, rack, &refused_rows) {
+            let plan = self.plan_within(tasks, &rows);
+            if plan.len() == tasks.len() {
+                return plan;
+            }
+            refused_rows.extend(rows);
+        }
+        if rack == Rack::Preferred && !refused_rows.is_empty() {
+            self.placer.plan(tasks)
+        } else {
+            Vec::new()
+        }
     }
 
     fn claim(&mut self, task: TaskId, at: Placement, now_ms: u64) -> bool {
