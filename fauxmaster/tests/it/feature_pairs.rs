@@ -264,3 +264,87 @@ fn a_drain_ends_although_spot_machines_never_outlive_the_start_delay() {
     assert!(report["warnings"].to_string().contains("their machines were no longer taken away"));
     assert_eq!(site.rows("attempts.csv")[0]["cause"], "finished");
 }
+
+#[test]
+fn no_machine_is_kept_for_a_task_that_the_schedulers_have_abandoned() {
+    // The second job is abandoned after 100 s, and the third comes ten hours after the first has ended.
+    let site = jobs("submit,duration,cpu 0,3600,2 60,10,2 39600,1,2");
+    for autoscaler in ["karpenter-style", "cluster-autoscaler-style"] {
+        let options =
+            format!("--cluster 0:cpu=2,max=1,price=1 --autoscaler {autoscaler} --schedulers 2");
+        let cost = metrics(&site, &options)["cost"]["value"].as_f64().unwrap();
+        assert!((1.0..1.2).contains(&cost), "{autoscaler}: {cost}");
+    }
+}
+
+#[test]
+fn a_gang_tries_other_racks_if_the_policy_refuses_the_tightest() {
+    // By the sum of the shares, two GPUs hold the gang. In fact each task needs a GPU of its own.
+    let site = Site::new("jobs:@/machines.csv,@/jobs.csv");
+    for (policy, share) in [("kube-default", 0.5), ("best-fit", 0.6)] {
+        site.write(
+            "jobs.csv",
+            ["submit,duration,cpu,gpu,tasks,gang", &format!("0,10,1,{share},3,true")],
+        );
+        for (wish, gpu_count) in [("required", 4), ("preferred", 4), ("preferred", 2)] {
+            site.write(
+                "machines.csv",
+                ["name,cpu,gpu,rack", "a,8,2,a", &format!("b,8,{gpu_count},b")],
+            );
+            for schedulers in ["", " --schedulers 2"] {
+                let options = format!("--policy {policy} --gang-rack {wish}{schedulers}");
+                metrics(&site, &options);
+                let tasks = site.rows("tasks.csv");
+                assert!(tasks.iter().all(|task| task["final_state"] == "finished"), "{options}");
+                assert_eq!(
+                    tasks.iter().all(|task| task["machine"] == "b"),
+                    gpu_count == 4,
+                    "{options}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_gang_that_kubernetes_can_never_place_does_not_block_the_queue() {
+    // The first gang needs three whole GPUs, and the second more than 110 pods.
+    for gang in ["1,0.5,3", "0.01,0,111"] {
+        let site =
+            jobs(&format!("submit,duration,cpu,gpu,tasks,gang 0,10,{gang},true 5,10,1,0,1,false"));
+        metrics(&site, "--cluster 1:cpu=8,gpu=2 --policy kube-default --queue fcfs");
+        assert_eq!(count_started_at(&site, "5.0"), 1, "{gang}");
+    }
+}
+
+#[test]
+fn a_gang_does_not_run_on_while_a_lost_task_waits_for_its_decision() {
+    let site = jobs("submit,duration,cpu,tasks,gang 0,1000,2,2,true");
+    site.write("spot.csv", ["time,s", "0,2", "100,1", "200,2"]);
+    metrics(
+        &site,
+        "--cluster 2:type=s,cpu=2,max=2,spot=true --autoscaler cluster-autoscaler-style --spot-series spot.csv \
+         --decision-time job=30s --attempts attempts.csv",
+    );
+    let attempts = site.rows("attempts.csv");
+    assert_eq!([&attempts[0]["end"], &attempts[1]["end"]], ["100.0"; 2]);
+}
+
+#[test]
+fn a_consolidation_that_the_policy_always_undoes_comes_to_an_end() {
+    // The plan has the job of kind `any` on the owned machine. The policy puts it on the rented one, so that one of the
+    // other jobs needs a new machine.
+    let site = jobs(
+        "submit,duration,cpu,ram,kind,requested 0,2000,1,5Gi,picky,3000 400,1000,1,1Gi,any,1400 800,1400,3,1Gi,picky,1500",
+    );
+    site.write(
+        "speeds.csv",
+        ["kind,machine_type,speed", "picky,owned,0", "picky,rented,1", "any,*,1"],
+    );
+    let report = site.replay(
+        "--cluster 0:type=rented,cpu=4,ram=16Gi,price=1,max=2,boot=2m --cluster 1:type=owned,cpu=4,ram=16Gi,price=1 --speeds speeds.csv \
+         --autoscaler karpenter-style --policy best-fit --queue srtf --rules master --check-invariants --rentals rentals.csv",
+    );
+    assert!(report["warnings"].to_string().contains("20 times while no task arrived or ended"));
+    assert_eq!(site.rows("rentals.csv").len(), 22);
+}

@@ -69,6 +69,8 @@ pub enum Dispatched {
     Released(TaskNumber),
     /// This task has got a place on this row.
     Placed(TaskNumber, usize),
+    /// No scheduler tries to place this task any more.
+    Abandoned(TaskNumber),
     /// A scheduler has done some work.
     Worked(JobClass, Work),
 }

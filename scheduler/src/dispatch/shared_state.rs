@@ -450,7 +450,9 @@ impl SharedState {
             (!claims.is_empty(), gives_up && !request.tasks.is_empty());
         let work = Work::Committed { has_claims, has_conflict, is_abandoned };
         done.push(Dispatched::Worked(request.class, work));
-        if !gives_up && !request.tasks.is_empty() {
+        if gives_up {
+            done.extend(request.tasks.into_iter().map(Dispatched::Abandoned));
+        } else if !request.tasks.is_empty() {
             self.pause(request, at.now_us + RETRY_AFTER_US);
         }
     }

@@ -103,6 +103,9 @@ pub(crate) struct Task {
     /// Whether the task waits outside the policy's queue: for its decision time, or for the machine that it is bound to.
     #[serde(default)]
     pub is_undecided: bool,
+    /// Whether Omega's schedulers have given up on the task in its current wait.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_abandoned: bool,
     /// The dedicated machine that boots for the task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_to: Option<MachineId>,
@@ -164,6 +167,7 @@ impl Task {
             start_index: 0,
             turn: 0,
             is_undecided: false,
+            is_abandoned: false,
             bound_to: None,
             is_blocked: false,
             log: TaskLog::default(),

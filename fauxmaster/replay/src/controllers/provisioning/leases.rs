@@ -7,7 +7,6 @@ use super::{Provisioning, returns};
 use crate::draw::Draw;
 use crate::kernel::Kernel;
 use crate::kernel::command::{BoundTask, Command};
-use crate::kernel::machines::Rental;
 use crate::options::AfterEviction;
 use crate::records::ReturnCause;
 
@@ -17,7 +16,15 @@ const SPOT_STREAM: u64 = 31;
 /// The part of a machine's lifetime that a task may not get, because of the boot and the start delay: two days.
 const UNUSABLE_US: u64 = 172_800_000_000;
 
-/// Whether a machine has expired, but has a task that would restart, and that no machine lives long enough for.
+/// Whether a rented machine has reached the maximum age of `karpenter-style`.
+pub(super) fn has_expired(machine: MachineId, kernel: &Kernel<'_, '_>) -> bool {
+    kernel
+        .machines()
+        .rental(machine)
+        .is_some_and(|rental| rental.requested_us + MACHINE_LIFETIME_US <= kernel.now_us())
+}
+
+/// Whether an expired machine has a task that would restart, and that no machine lives long enough for.
 pub(super) fn must_outlive_expiry(machine: MachineId, kernel: &Kernel<'_, '_>) -> bool {
     let setup = kernel.setup();
     let usable_us = MACHINE_LIFETIME_US - UNUSABLE_US;
@@ -26,17 +33,13 @@ pub(super) fn must_outlive_expiry(machine: MachineId, kernel: &Kernel<'_, '_>) -
             .scenario
             .checkpoint_every_us
             .is_some_and(|interval_us| interval_us.get() < usable_us);
-    let has_expired =
-        |rental: &Rental| rental.requested_us + MACHINE_LIFETIME_US <= kernel.now_us();
     let takes_too_long = |task| {
         let progress = &kernel.tasks()[task].progress;
         let attempt_us =
             progress.left_within(setup.life(task), &setup.history.acts, setup.time_limit_us(task));
         attempt_us.is_some_and(|us| progress.ran_us + us > usable_us)
     };
-    !keeps_work
-        && kernel.machines().rental(machine).is_some_and(has_expired)
-        && kernel.tasks_on(machine).any(takes_too_long)
+    !keeps_work && kernel.tasks_on(machine).any(takes_too_long)
 }
 
 impl Provisioning {

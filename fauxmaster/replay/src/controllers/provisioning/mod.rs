@@ -1,7 +1,9 @@
 //! Rents and returns machines, as the cluster autoscaler or the hook `provision` proposes.
 //!
 //! `leases` has what follows from a rental by itself: the end of its boot, its replacement, and the spot market.
+//! `churn` ends a consolidation that goes round in circles.
 
+mod churn;
 mod leases;
 #[cfg(test)]
 mod tests;
@@ -15,10 +17,11 @@ use scheduler::internal::{self, Binding, Fleet, Outlook, Proposal, Situation, Wa
 use serde::{Deserialize, Serialize};
 use traces::history::TaskNumber;
 
+use self::churn::Churn;
 use super::{Action, Controller, Prospect, Refused, Saved, Wake};
 use crate::kernel::agenda::{Moment, Turn, next_multiple};
 use crate::kernel::command::{BoundTask, Command, Refusal};
-use crate::kernel::tasks::Phase;
+use crate::kernel::tasks::{Phase, Task};
 use crate::kernel::view::{Notice, View};
 use crate::kernel::{Kernel, checks};
 use crate::records::ReturnCause;
@@ -36,6 +39,8 @@ pub(crate) struct State {
     /// Whether an expired machine was kept for a task that could not end otherwise.
     #[serde(default)]
     has_outlived_expiry: bool,
+    #[serde(default)]
+    churn: Churn,
     /// The time of the last decision.
     decided_us: Option<u64>,
     /// The time of the last pass. The policy has tried the tasks that waited then.
@@ -122,6 +127,7 @@ impl Controller for Provisioning {
                 self.note_if_vacant(machine, kernel);
                 self.notice_change(kernel, false);
             }
+            Notice::ArrivedOrGone => self.state.churn.reset(),
             Notice::RoomFreed(machine) => self.note_if_vacant(machine, kernel),
             Notice::Rented(machine) => self.begin_lease(machine, kernel),
             Notice::Returned(machine) => self.end_lease(machine),
@@ -147,11 +153,11 @@ impl Controller for Provisioning {
             }
             Step::InterruptAtRandom => {
                 self.next_step = Step::FollowSupply;
-                Action::and_continue(self.interrupt_at_random(view))
+                self.interrupt(self.interrupt_at_random(view))
             }
             Step::FollowSupply => {
                 self.next_step = Step::Decide;
-                Action::and_continue(self.follow_supply(view))
+                self.interrupt(self.follow_supply(view))
             }
             // The policy gets the first try on new machines. The timer stays due, so the decision follows the pass.
             Step::Decide
@@ -228,12 +234,17 @@ impl Controller for Provisioning {
                 "{hook}: {count} of its orders were refused, first that for {first}"
             ));
         }
-        if kernel.tasks().any_waiting() && !self.could_ever_start_a_task(kernel) {
+        let is_abandoned = |task: &Task| task.is_waiting() && task.is_abandoned;
+        if kernel.tasks().any_waiting()
+            && !kernel.tasks().iter().any(is_abandoned)
+            && !self.could_ever_start_a_task(kernel)
+        {
             warnings.push(
                 "the tasks that still wait could not start even on all machines up to `max`"
                     .to_owned(),
             );
         }
+        warnings.extend(self.state.churn.warning());
         if self.state.has_outlived_expiry {
             warnings.push("machines were kept beyond their expiry, for tasks that would otherwise restart for ever".to_owned());
         }
@@ -272,6 +283,14 @@ impl Provisioning {
             Decider::Hook { is_called_at_events: true, .. } => self.wake_at(kernel.now_us()),
             Decider::Hook { .. } => {}
         }
+    }
+
+    /// Returns the action in which the spot market takes machines away.
+    fn interrupt(&mut self, returns: Vec<Command>) -> Action {
+        if !returns.is_empty() {
+            self.state.churn.reset();
+        }
+        Action::and_continue(returns)
     }
 
     fn note_if_vacant(&mut self, machine: MachineId, kernel: &Kernel<'_, '_>) {
@@ -316,9 +335,15 @@ impl Provisioning {
         self.vacant.retain(|&row| is_vacant(MachineId::from_index(row), kernel));
 
         let has_spared = Cell::new(false);
+        let churn = &self.state.churn;
         let is_spared = |row| {
-            let is_spared = autoscaler == ClusterAutoscaler::Consolidating
-                && leases::must_outlive_expiry(MachineId::from_index(row), kernel);
+            let machine = MachineId::from_index(row);
+            if autoscaler != ClusterAutoscaler::Consolidating
+                || !leases::has_expired(machine, kernel)
+            {
+                return churn.protects(machine, kernel);
+            }
+            let is_spared = leases::must_outlive_expiry(machine, kernel);
             has_spared.set(has_spared.get() || is_spared);
             is_spared
         };
@@ -343,10 +368,15 @@ impl Provisioning {
             .collect()
     }
 
-    /// Describes a task for the autoscaler, if the task waits without a machine.
+    /// Describes a task for the autoscaler, if the task waits without a machine and could use one.
     fn describe_waiting(&self, number: TaskNumber, kernel: &Kernel<'_, '_>) -> Option<WaitingTask> {
         let task = &kernel.tasks()[number];
         let Phase::Waiting { since_us } = task.phase() else { return None };
+        // Only a dedicated machine starts a task without a scheduler.
+        if task.is_abandoned && !matches!(self.autoscaler(), Some(ClusterAutoscaler::Dedicated(_)))
+        {
+            return None;
+        }
         let id = kernel.tasks().id(number);
         let is_queued = !task.is_undecided || kernel.setup().scenario.schedulers.is_some();
         let is_tried = is_queued && Some(since_us) <= self.state.passed_us;
@@ -369,9 +399,15 @@ impl Provisioning {
                     internal::ReturnCause::Underused => ReturnCause::Underused,
                     internal::ReturnCause::Expired => ReturnCause::Expired,
                 };
+                if cause == ReturnCause::Expired {
+                    self.state.churn.reset();
+                } else {
+                    self.state.churn.count_drain(&rows, kernel);
+                }
                 returns(rows, cause)
             }
             Proposal::Replace { rows, new_row } => {
+                self.state.churn.count_drain(&rows, kernel);
                 let replacement = MachineId::from_index(new_row);
                 let ready_us = kernel.now_us() + kernel.machines().boot_us(replacement);
                 let mut commands = vec![Command::Rent(replacement)];

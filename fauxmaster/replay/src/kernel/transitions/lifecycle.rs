@@ -71,6 +71,7 @@ impl Kernel<'_, '_> {
 
     pub(in crate::kernel) fn begin_wait(&mut self, number: TaskNumber) {
         self.tasks.set_phase(number, Phase::Waiting { since_us: self.now_us });
+        self.tasks[number].is_abandoned = false;
         self.emit_task(number, TaskEvent::Submitted);
         self.notify(Notice::Waits(number));
     }

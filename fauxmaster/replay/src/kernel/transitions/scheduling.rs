@@ -39,7 +39,11 @@ impl Kernel<'_, '_> {
             job: self.setup.life(number).key.job,
             is_new: !log.is_initial && log.started_us.is_none(),
         };
-        if self.has_begun && self.session.dispatch(arrival, self.now_us) {
+        // The batch queue would start or keep the rest of a gang without a task that is away for its decision time.
+        let rejoins_gang = !arrival.is_new
+            && self.setup.history.is_gang(arrival.task.job)
+            && self.session.has_queued_task_of(arrival.task.job);
+        if self.has_begun && !rejoins_gang && self.session.dispatch(arrival, self.now_us) {
             self.tasks[number].is_undecided = true;
             self.show(number);
         } else {
@@ -125,8 +129,10 @@ impl Kernel<'_, '_> {
                 }
                 Dispatched::Placed(number, row) => {
                     self.tasks[number].is_undecided = false;
+                    self.tasks[number].is_abandoned = false;
                     self.assign(number, MachineId::from_index(row));
                 }
+                Dispatched::Abandoned(number) => self.tasks[number].is_abandoned = true,
                 Dispatched::Worked(class, work) => self.emit(Event::Scheduler(class, work)),
             }
         }
