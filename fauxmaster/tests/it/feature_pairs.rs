@@ -348,3 +348,31 @@ fn a_consolidation_that_the_policy_always_undoes_comes_to_an_end() {
     assert!(report["warnings"].to_string().contains("20 times while no task arrived or ended"));
     assert_eq!(site.rows("rentals.csv").len(), 22);
 }
+
+#[test]
+fn a_replacement_is_kept_for_a_task_that_waits_for_the_next_pass() {
+    let site = jobs("submit,duration,cpu 0,100,6 0,5000,2");
+    metrics(
+        &site,
+        "--cluster 0:cpu=8,price=4,max=3,boot=2m --cluster 0:cpu=2,price=1,max=3,boot=2m --autoscaler karpenter-style \
+         --pass-every 5m --rentals rentals.csv",
+    );
+    assert_eq!(site.rows("rentals.csv").len(), 2);
+}
+
+#[test]
+fn a_drain_waits_for_a_gang_whose_spot_machines_are_seldom_all_up() {
+    let site = jobs("submit,duration,cpu,tasks,gang 0,600,2,32,true");
+    // At the higher rate the gang starts only once interruptions are switched off.
+    for (rate, is_switched_off) in [(1.2, false), (10.0, true)] {
+        let report = site.replay(&format!(
+            "--cluster 0:cpu=2,max=32,price=1,spot=true,boot=10m --spot-rate {rate} --autoscaler karpenter-style \
+             --check-invariants --tasks tasks.csv"
+        ));
+        assert_eq!(site.rows("tasks.csv")[0]["final_state"], "finished");
+        assert_eq!(
+            report["warnings"].to_string().contains("no longer taken away"),
+            is_switched_off
+        );
+    }
+}

@@ -122,6 +122,14 @@ impl<'a> Trial<'a> {
             }
         }
         trial.place_all(singles);
+
+        // No machine is rented for a task before the policy has tried it, but the room that the task is going to take is kept.
+        let untried = situation.waiting.iter().filter(|waiting| !waiting.is_tried);
+        let untried = untried.map(|waiting| Pending {
+            need: trial.fit.need(waiting.task),
+            since_us: waiting.since_us,
+        });
+        trial.place_on_bins(untried.collect());
         trial
     }
 
@@ -157,7 +165,17 @@ impl<'a> Trial<'a> {
         true
     }
 
-    fn place_all(&mut self, mut tasks: Vec<Pending>) {
+    /// Plans tasks, and notes those that need new machines.
+    fn place_all(&mut self, tasks: Vec<Pending>) {
+        for Pending { need, since_us } in self.place_on_bins(tasks) {
+            self.unplaced.push(need);
+            self.oldest.note(&need, since_us);
+        }
+    }
+
+    /// Plans tasks on the present machines, the largest first, and returns those that fit nowhere.
+    fn place_on_bins(&mut self, mut tasks: Vec<Pending>) -> Vec<Pending> {
+        let mut left_over = Vec::new();
         tasks.sort_by_key(|task| task.need.rank());
         for equal_tasks in tasks.chunk_by(|a, b| a.need == b.need) {
             // A machine that has refused a task refuses its equals too.
@@ -170,13 +188,11 @@ impl<'a> Trial<'a> {
                         self.free_bounds[position] = Size::of(self.bins[position].free);
                         self.needed.insert(self.bins[position].row);
                     }
-                    None => {
-                        self.unplaced.push(*need);
-                        self.oldest.note(need, *since_us);
-                    }
+                    None => left_over.push(Pending { need: *need, since_us: *since_us }),
                 }
             }
         }
+        left_over
     }
 
     /// Returns the first position from `from` on whose machine holds a task and is not in the rows `without`.

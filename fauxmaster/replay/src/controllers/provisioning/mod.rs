@@ -211,7 +211,10 @@ impl Controller for Provisioning {
         // Checkpoints of version 0.4 have the maximum time for "never".
         } else if self.state.wakes_at_us.is_none_or(|time_us| time_us == u64::MAX) {
             Prospect::Nothing
-        } else if self.precedes_pass() || !kernel.setup().scenario.spot_supply.is_empty() {
+        } else if self.precedes_pass()
+            || !kernel.setup().scenario.spot_supply.is_empty()
+            || self.has_gang_that_needs_luck(kernel)
+        {
             Prospect::Eventually
         } else {
             Prospect::Soon
@@ -415,6 +418,13 @@ impl Provisioning {
                 commands
             }
         }
+    }
+
+    /// Whether a gang waits that may lose some spot machines at random while its other machines boot.
+    fn has_gang_that_needs_luck(&self, kernel: &Kernel<'_, '_>) -> bool {
+        let mut waiting =
+            self.waiting.iter().filter_map(|&task| self.describe_waiting(task, kernel));
+        kernel.setup().scenario.spot_life_us.is_some() && waiting.any(|task| task.gang.is_some())
     }
 
     /// Whether some waiting task could start if all machines up to `max` were rented and empty.

@@ -166,13 +166,13 @@ impl<'a> Kernel<'a, '_> {
     pub(in crate::kernel) fn give_back(&mut self, machine: MachineId, cause: ReturnCause) {
         let task_count =
             self.tasks_on(machine).filter(|&task| self.tasks[task].is_running()).count() as u64;
-        // Tasks that are about to start are not evicted, but they are kept from ending too.
-        if self.tasks_on(machine).next().is_some() {
+        let is_interrupted = cause == ReturnCause::Interrupted;
+        // A task that is about to start is kept from ending too, and so is a gang for which empty machines are collected.
+        if self.tasks_on(machine).next().is_some() || is_interrupted && self.tasks.any_waiting() {
             self.count_disruption_round();
         }
 
         self.write_rental_row(machine, Some(cause));
-        let is_interrupted = cause == ReturnCause::Interrupted;
         self.emit(Event::Returned { task_count, is_interrupted });
         if self.machines.is_up(machine) {
             self.books.watch.rental(self.now_us, machine, false, self.setup.history);
