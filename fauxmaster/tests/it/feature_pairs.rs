@@ -376,3 +376,17 @@ fn a_drain_waits_for_a_gang_whose_spot_machines_are_seldom_all_up() {
         );
     }
 }
+
+#[test]
+fn after_an_interruption_the_older_task_gets_the_only_machine_whatever_its_row() {
+    for rows in ["old,0,500,1 young,10,500,1", "young,10,500,1 old,0,500,1"] {
+        let site = jobs(&format!("id,submit,duration,cpu {rows}"));
+        site.write("spot.csv", ["time,s", "0,2", "100,0", "200,1"]);
+        metrics(
+            &site,
+            "--cluster 0:type=s,cpu=2,max=2,spot=true --autoscaler per-task --spot-series spot.csv --attempts attempts.csv",
+        );
+        let restart = &site.rows("attempts.csv")[2];
+        assert_eq!([&restart["job_id"], &restart["start"]], ["old", "200.0"]);
+    }
+}

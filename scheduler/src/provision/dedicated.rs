@@ -136,7 +136,7 @@ fn due_groups<'a>(
             }
         }
     }
-    due.sort_by_key(|&(ends_us, _)| ends_us);
+    due.sort_by_key(|&(ends_us, group)| (ends_us, group[0].turn));
     due.into_iter().map(|(_, group)| group).collect()
 }
 

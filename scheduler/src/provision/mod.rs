@@ -60,6 +60,8 @@ pub struct WaitingTask {
     pub task: TaskId,
     /// The beginning of its wait.
     pub since_us: u64,
+    /// The serial number of the task's submission, which breaks ties. The order of a table's rows must not.
+    pub turn: u64,
     /// The rules of its gang, if its job is one.
     pub gang: Option<Gang>,
     /// Whether the policy has had a chance to place the task. No machine is rented for it before that.

@@ -121,6 +121,7 @@ impl Bench {
                 None => waiting.push(WaitingTask {
                     task,
                     since_us: 0,
+                    turn: 0,
                     gang: self.gang,
                     is_tried: self.is_tried,
                 }),

@@ -106,7 +106,9 @@ impl<'a> Trial<'a> {
 
         let mut singles = Vec::new();
         let mut hopeless_gangs = Vec::new();
-        for mut group in WaitingTask::groups(situation.waiting) {
+        let mut groups: Vec<_> = WaitingTask::groups(situation.waiting).collect();
+        groups.sort_by_key(|group| group[0].turn);
+        for mut group in groups.iter().copied() {
             let quorum = trial.fit.quorum(group);
             if requires_one_rack(quorum) {
                 if !trial.place_in_one_rack(quorum, &mut hopeless_gangs) {
@@ -124,7 +126,7 @@ impl<'a> Trial<'a> {
         trial.place_all(singles);
 
         // No machine is rented for a task before the policy has tried it, but the room that the task is going to take is kept.
-        let untried = situation.waiting.iter().filter(|waiting| !waiting.is_tried);
+        let untried = groups.into_iter().flatten().filter(|waiting| !waiting.is_tried);
         let untried = untried.map(|waiting| Pending {
             need: trial.fit.need(waiting.task),
             since_us: waiting.since_us,

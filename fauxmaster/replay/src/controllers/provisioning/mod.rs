@@ -383,7 +383,13 @@ impl Provisioning {
         let id = kernel.tasks().id(number);
         let is_queued = !task.is_undecided || kernel.setup().scenario.schedulers.is_some();
         let is_tried = is_queued && Some(since_us) <= self.state.passed_us;
-        Some(WaitingTask { task: id, since_us, gang: kernel.setup().gang(id), is_tried })
+        Some(WaitingTask {
+            task: id,
+            since_us,
+            turn: task.turn,
+            gang: kernel.setup().gang(id),
+            is_tried,
+        })
     }
 
     fn commands_for(&mut self, proposal: Proposal, kernel: &Kernel<'_, '_>) -> Vec<Command> {
