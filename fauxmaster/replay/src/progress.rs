@@ -60,6 +60,7 @@ impl Progress {
     }
 
     /// Returns the present act.
+    #[inline]
     pub(crate) fn act(&self, life: &Life, acts: &[Act]) -> Option<Act> {
         life.act(self.act).map(|act| acts[act as usize])
     }

@@ -314,9 +314,10 @@ pub(crate) fn point(
             continue;
         }
         for &id in snapshot.tasks_on(row) {
-            let limit = &cell.task(id).limit;
+            let job = cell.job(id.job);
+            let limit = &job.tasks[id.position as usize].limit;
             all = (all.0 + limit.cpu.0, all.1 + limit.ram.0);
-            if cell.job(id.job).priority.band().is_prod() {
+            if job.priority.band().is_prod() {
                 production = (production.0 + limit.cpu.0, production.1 + limit.ram.0);
             }
         }

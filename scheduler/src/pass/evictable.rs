@@ -141,33 +141,36 @@ fn larger(a: Amounts, b: Amounts) -> Amounts {
 
 /// Returns the tasks that could be preempted on a row, in the order in which they would be.
 pub(crate) fn on(snapshot: &Snapshot<'_>, row: usize) -> Box<[Evictable]> {
-    let mut all: Vec<Evictable> = snapshot
-        .tasks_on(row)
-        .iter()
-        .map(|&task| (task, importance(snapshot, task)))
-        .filter(|(_, importance)| !importance.band().is_prod())
-        .map(|(task, importance)| {
-            let placed = snapshot.placed(task).expect("it is on the row");
-            let demand = &placed.demand;
-            Evictable {
-                task,
-                importance,
-                charge: demand.charge,
-                gpu: demand.gpu,
-                gpu_devices: placed.at().gpu_devices,
-                disrupts: disrupts(snapshot, task),
-            }
-        })
-        .collect();
+    let tasks = snapshot.tasks_on(row);
+    let mut all = Vec::with_capacity(tasks.len());
+    for &task in tasks {
+        let job = snapshot.cell.job(task.job);
+        if job.priority.band().is_prod() {
+            continue;
+        }
+        let inner_tasks = snapshot.tasks_in(task);
+        let inner_priorities =
+            inner_tasks.iter().map(|inner| snapshot.cell.job(inner.job).priority);
+        let importance = inner_priorities.fold(job.priority, Priority::max);
+        if importance.band().is_prod() {
+            continue;
+        }
+
+        let placed = snapshot.placed(task).expect("it is on the row");
+        let may_have_limit = job.max_disrupted.is_some() || !inner_tasks.is_empty();
+        all.push(Evictable {
+            task,
+            importance,
+            charge: placed.demand.charge,
+            gpu: placed.demand.gpu,
+            gpu_devices: placed.at().gpu_devices,
+            disrupts: if may_have_limit { disrupts(snapshot, task) } else { Box::default() },
+        });
+    }
     all.sort_unstable_by_key(|of| {
         (of.importance, std::cmp::Reverse((of.charge.cpu, of.charge.ram)), of.task)
     });
     all.into()
-}
-
-fn importance(snapshot: &Snapshot<'_>, task: TaskId) -> Priority {
-    let of = |task: TaskId| snapshot.cell.job(task.job).priority;
-    snapshot.tasks_in(task).iter().map(|&inner| of(inner)).fold(of(task), Priority::max)
 }
 
 fn disrupts(snapshot: &Snapshot<'_>, task: TaskId) -> Box<[(JobId, u32)]> {

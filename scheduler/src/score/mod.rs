@@ -86,7 +86,7 @@ impl Default for HostView {
 }
 
 impl HostView {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn of(hosts: &Hosts, row: usize) -> Self {
         let host = &hosts[row];
         let disk_stated = host.capacity.disk != crate::state::snapshot::DISK_UNSTATED;

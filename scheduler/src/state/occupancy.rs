@@ -245,6 +245,7 @@ impl Occupancy {
     /// # Panics
     /// If there is no such row.
     #[must_use]
+    #[inline]
     pub fn capacities(&self, row: usize) -> [f64; 4] {
         let host = &self.hosts[row];
         let disk = if host.capacity.disk == DISK_UNSTATED { 0 } else { host.capacity.disk };

@@ -284,6 +284,7 @@ impl<'a> Tasks<'a> {
         self.change(number, |absent| *absent = task);
     }
 
+    #[inline]
     pub(super) fn set_phase(&mut self, number: TaskNumber, phase: Phase) {
         debug_assert_ne!(self[number].phase, Phase::Gone, "a task that is gone stays gone");
         self.change(number, |task| task.phase = phase);
@@ -366,6 +367,7 @@ impl<'a> Tasks<'a> {
     }
 
     /// Returns the number of the task that has this id in one of its versions.
+    #[inline]
     pub(crate) fn number(&self, id: TaskId) -> TaskNumber {
         self.number_of_version(self.history.number(id))
     }

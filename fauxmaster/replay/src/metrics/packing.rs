@@ -12,6 +12,12 @@ use super::sparse_rows::SparseRows;
 /// Columns of CPU, memory and GPU in a snapshot's amounts.
 const RESOURCES: [usize; 3] = [0, 1, 3];
 
+/// Returns a value for each position in [`RESOURCES`]. Unlike `array::map`, it is inlined without link-time optimisation.
+#[inline(always)]
+fn each_resource<T>(value: impl Fn(usize) -> T) -> [T; 3] {
+    [value(0), value(1), value(2)]
+}
+
 /// How well a cell is packed, as shares from 0 to 1; `docs/reference/metrics.md` has the formulas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -169,7 +175,7 @@ impl Gauge {
             ((part as f64 * 1e6 / whole.max(1) as f64 + 0.5) as i64).unsigned_abs()
         };
         let [stranded_cpu, stranded_memory, stranded_gpu] =
-            [0, 1, 2].map(|at| share(stranded[at], capacity[at]));
+            each_resource(|at| share(stranded[at], capacity[at]));
         let pooled = self.fitting(free);
         Millionths {
             stranded_cpu,
@@ -193,16 +199,18 @@ impl Gauge {
         // Nobody misses a resource that the large task does not ask for, such as memory in a job log.
         let counts =
             |at: &usize| capacity[RESOURCES[*at]] > 0.0 && (*at == 2 || self.large_task[*at] > 0);
-        let (capacity, free) =
-            (RESOURCES.map(|at| capacity[at]), RESOURCES.map(|at| free[at].max(0)));
+        let (capacity, free) = (
+            each_resource(|at| capacity[RESOURCES[at]]),
+            each_resource(|at| free[RESOURCES[at]].max(0)),
+        );
         let least =
             (0..3).filter(counts).map(|at| free[at] as f64 / capacity[at]).fold(1.0, f64::min);
         let stranded = |at: usize| (free[at] as f64 - least * capacity[at]) as i64;
         let is_pinned = |task: &cell::TaskId| snapshot.cell().job(task.job).tied_to_machines;
         Terms {
-            capacity: capacity.map(|amount| amount as i64),
+            capacity: each_resource(|at| capacity[at] as i64),
             free,
-            stranded: [0, 1, 2].map(|at| if counts(&at) { stranded(at) } else { 0 }),
+            stranded: each_resource(|at| if counts(&at) { stranded(at) } else { 0 }),
             counts: [1, snapshot.tasks_on(row).iter().all(is_pinned).into(), self.fitting(free)],
         }
     }

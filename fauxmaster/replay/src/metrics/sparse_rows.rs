@@ -19,7 +19,7 @@ impl<T: Default> SparseRows<T> {
         self.positions[row] != 0
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn get_mut(&mut self, row: usize) -> &mut T {
         if !self.is_written(row) {
             self.positions[row] = u32::try_from(self.values.len()).expect("fewer than 2^32 rows");

@@ -81,10 +81,12 @@ impl JobIndex {
     }
 
     pub(super) fn remove_running(&mut self, job: u64, machine: MachineId) {
-        self.tenants.get_mut(machine.index()).retain_mut(|tenant| {
-            tenant.task_count -= u32::from(tenant.job == job);
-            tenant.task_count > 0
-        });
+        let tenants = self.tenants.get_mut(machine.index());
+        let Some(position) = tenants.iter().position(|tenant| tenant.job == job) else { return };
+        tenants[position].task_count -= 1;
+        if tenants[position].task_count == 0 {
+            tenants.swap_remove(position);
+        }
     }
 
     pub(super) fn rename_machine(&mut self, old: MachineId, new: MachineId) {

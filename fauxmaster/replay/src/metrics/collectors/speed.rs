@@ -75,8 +75,8 @@ impl Collector for Speed {
     #[inline]
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
         let Event::Task { band, load, what, .. } = event else { return };
-        let (sums, amounts) =
-            (&mut self.sums[*band], [load.milli_cpu, load.milli_gpu].map(u128::from));
+        let sums = &mut self.sums[*band];
+        let amounts = [u128::from(load.milli_cpu), u128::from(load.milli_gpu)];
         match *what {
             TaskEvent::Worked(it) => {
                 sums.ran_us += u128::from(it.ran_us);
