@@ -36,6 +36,8 @@ use crate::state::snapshot::Snapshot;
 pub(crate) struct Model<'p> {
     pub profile: &'p Profile,
     pub release: Release,
+    /// Whether a job that prefers to be spread is a Deployment without constraints of its own, and racks are zones.
+    pub has_default_spreading: bool,
 }
 
 /// Plans the tasks as kube-scheduler would place them.
@@ -171,7 +173,7 @@ struct World<'c> {
 impl<'c> World<'c> {
     fn new(model: Model<'_>, snapshot: Snapshot<'c>, seed: u64, speed: Speed) -> Self {
         let cell = snapshot.cell;
-        let translation = Translation::new(cell);
+        let translation = Translation::new(cell, model.has_default_spreading);
         let nodes = (0..snapshot.machine_count())
             .map(|row| translation.node(snapshot.slot(row), &snapshot, row))
             .collect();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cell::kube::{
     AffinityTerm, Amounts, Container, HOSTNAME, HostPort, InclusionPolicy, Node, Pod, Requirement,
-    Selector, SpreadConstraint, UnsatisfiableAction,
+    Selector, SpreadConstraint, UnsatisfiableAction, ZONE,
 };
 use cell::{Cell, Constraint, DomainKind, Job, JobId, Machine, MachineId, Strength, TaskId};
 
@@ -28,6 +28,7 @@ type TemplateKey<'c> = (JobId, Demand, &'c [MachineId], Option<MachineId>, Optio
 /// What was translated so far.
 pub(super) struct Translation<'c> {
     cell: &'c Cell,
+    has_default_spreading: bool,
     /// Templates made so far.
     by_job: BTreeMap<TemplateKey<'c>, TemplateIndex>,
     /// The template that was needed last. Tasks of a job mostly come together and are identical.
@@ -39,7 +40,7 @@ pub(super) struct Translation<'c> {
 }
 
 impl<'c> Translation<'c> {
-    pub(super) fn new(cell: &'c Cell) -> Self {
+    pub(super) fn new(cell: &'c Cell, has_default_spreading: bool) -> Self {
         let mut highest_inside: BTreeMap<JobId, i32> = BTreeMap::new();
         for job in &cell.jobs {
             if let Some(alloc_set) = job.alloc_set {
@@ -47,7 +48,14 @@ impl<'c> Translation<'c> {
                 *highest = i32::from(job.priority.get()).max(*highest);
             }
         }
-        Self { cell, by_job: BTreeMap::new(), last: None, rules: BTreeMap::new(), highest_inside }
+        Self {
+            cell,
+            has_default_spreading,
+            by_job: BTreeMap::new(),
+            last: None,
+            rules: BTreeMap::new(),
+            highest_inside,
+        }
     }
 
     pub(super) fn node(&self, slot: Slot, snapshot: &Snapshot<'_>, row: usize) -> Node {
@@ -60,6 +68,9 @@ impl<'c> Translation<'c> {
         if self.cell.kube.is_none() {
             // A machine that does not state its disk has enough.
             node.allocatable.ephemeral = Some(host.capacity.disk.min(DISK_UNSTATED));
+            if let Some(rack) = machine.rack.as_ref().filter(|_| self.has_default_spreading) {
+                node.labels.insert(ZONE.to_owned(), rack.clone());
+            }
         }
         // As in Kubernetes, pods that tolerate this can still be placed there.
         node.unschedulable |= snapshot.is_closed(row);
@@ -116,7 +127,7 @@ impl<'c> Translation<'c> {
                 Pod {
                     priority: priority.max(i32::from(job.priority.get())),
                     node_name: of_task.only_on.map(|id| self.cell.machine(id).name.clone()),
-                    ..pod_of(job, demand)
+                    ..pod_of(job, demand, self.has_default_spreading)
                 }
             }
         };
@@ -215,7 +226,7 @@ fn container(demand: &Demand, scalar: BTreeMap<String, i64>) -> Container {
     Container { requests, ..Container::default() }
 }
 
-fn pod_of(job: &Job, demand: &Demand) -> Pod {
+fn pod_of(job: &Job, demand: &Demand, has_default_spreading: bool) -> Pod {
     let mut scalar = BTreeMap::new();
     if demand.gpu.count > 0 {
         // Kubernetes counts devices, so a share takes a whole one.
@@ -237,6 +248,12 @@ fn pod_of(job: &Job, demand: &Demand) -> Pod {
             selector: own(),
             ..AffinityTerm::default()
         });
+    }
+    // Kubernetes applies its default constraints only to a pod that has none of its own.
+    let only_prefers = job.spread.iter().all(|spread| spread.max_per_domain.is_none());
+    if has_default_spreading && !job.spread.is_empty() && only_prefers {
+        pod.owner_selector = own().unwrap_or_default();
+        return pod;
     }
     for spread in &job.spread {
         let key = match spread.domain {

@@ -52,6 +52,7 @@ pub struct Policy {
     name: Cow<'static, str>,
     about: &'static str,
     release: Release,
+    has_default_spreading: bool,
     /// The scheduler that decides in place of the model of [`Base::Kube`].
     external: Option<Arc<dyn External>>,
     hooks: Option<Arc<Hooks>>,
@@ -90,6 +91,7 @@ impl Policy {
             about,
             base,
             release: Release::default(),
+            has_default_spreading: false,
             external: None,
             hooks: None,
             ordering: None,
@@ -170,6 +172,14 @@ impl Policy {
     #[must_use]
     pub fn of_release(self, release: Release) -> Self {
         Self { release, ..self }
+    }
+
+    /// Lets a Kubernetes policy treat a job that prefers to be spread as a Deployment, and each rack as a zone. The
+    /// profile's default constraints then spread the job. Other policies do not change. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_default_spreading(self) -> Self {
+        Self { has_default_spreading: true, ..self }
     }
 
     /// Returns the release of a Kubernetes policy.

@@ -164,8 +164,7 @@ impl Policy {
             Base::Peer(Peer::RandomFit) => pass.scored_by(random_fit::RandomFit),
             Base::Own(ref own) => own.0.begin(pass),
             Base::Kube(ref profile) => {
-                let (model, Setup { snapshot, options, .. }) =
-                    (Model { profile, release: self.release }, pass);
+                let (model, Setup { snapshot, options, .. }) = (self.model(profile), pass);
                 match &self.external {
                     Some(external) => Box::new(Driver::new(external, model, snapshot, &options)),
                     None => {
@@ -185,7 +184,11 @@ impl Policy {
         task: TaskId,
     ) -> Option<(Vec<Vec<Reason>>, String)> {
         let Base::Kube(profile) = &self.base else { return None };
-        kube_pass::rejections(Model { profile, release: self.release }, snapshot, task)
+        kube_pass::rejections(self.model(profile), snapshot, task)
+    }
+
+    fn model<'p>(&self, profile: &'p crate::kube::Profile) -> Model<'p> {
+        Model { profile, release: self.release, has_default_spreading: self.has_default_spreading }
     }
 }
 
