@@ -9,7 +9,7 @@ use traces::history::HistoryOptions;
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
-const FORMATS: [(&str, [&str; 2]); 24] = [
+const FORMATS: [(&str, [&str; 2]); 26] = [
     ("google-2011-t0:DIR", ["cell_t0_machines.csv", "cell_t0_tasks.csv"]),
     ("google-2011:DIR", ["machine_events/part-0.csv", "task_events/part-0.csv"]),
     ("openb:DIR/nodes.csv,DIR/pods.csv", ["nodes.csv", "pods.csv"]),
@@ -34,6 +34,8 @@ const FORMATS: [(&str, [&str; 2]); 24] = [
     ("pbs:DIR/log --cluster infer", ["log", "unused"]),
     ("azure-2019:DIR/machines,DIR/vms", ["machines", "vms"]),
     ("sacct:DIR/jobs --slurm-conf DIR/slurm.conf", ["slurm.conf", "jobs"]),
+    ("google-2011-services:DIR", ["jobs.csv", "usage.csv"]),
+    ("bitbrains:DIR", ["tasks.csv", "fragments.csv"]),
 ];
 
 fn check<T>(read: Result<T, TraceError>) {

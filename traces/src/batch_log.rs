@@ -1,6 +1,6 @@
 //! What the log of a batch system tells beside the workload.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::events::TaskKey;
 use crate::history::{Decision, DecisionKind, History};
 use crate::speeds::Profile;
+use crate::usage::curves::TaskRange;
 
 /// Distance between the ids of a job and of its copies. The ids of recorded jobs are far below.
 pub const JOB_IDS: u64 = 1 << 48;
@@ -53,9 +54,22 @@ pub struct BatchLog {
     /// Microseconds from 1970 to the 0 of the trace's clock; 0 if it has no dates.
     #[serde(default)]
     pub origin_us: u64,
+    /// The ids of the jobs that the trace calls services.
+    #[serde(default)]
+    pub(crate) services: Arc<BTreeSet<u64>>,
+    /// The rows of a job table that belong to services, if the table has ids.
+    #[serde(default)]
+    pub(crate) service_rows: Arc<[ServiceRow]>,
     /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
     #[serde(skip)]
     pub(crate) bare_rows: Arc<[Range<usize>]>,
+}
+
+/// The tasks that one row of a job table adds to its service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ServiceRow {
+    pub id: String,
+    pub tasks: TaskRange,
 }
 
 /// How a job of a live cell queues.
@@ -150,6 +164,25 @@ impl History {
     #[must_use]
     pub fn is_gang(&self, job: JobId) -> bool {
         self.gangs && self.terms(job).map_or(self.cell.job(job).tasks.len() > 1, |it| it.is_gang)
+    }
+
+    /// Whether the tasks of a job are replicas of a service: the trace says so, or they are among several production tasks
+    /// that are neither a gang nor pinned. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_service(&self, id: JobId) -> bool {
+        let job = self.cell.job(id);
+        if job.tasks.is_empty() || job.tied_to_machines || self.is_gang(id) {
+            return false;
+        }
+
+        let first = self.first_numbers[id.index()] as usize;
+        let key = self.lives[first].key;
+        // Beside gangs, each task of a service is a job of the cell.
+        let has_sibling =
+            key.index > 0 || self.lives.get(first + 1).is_some_and(|next| next.key.job == key.job);
+        has_sibling && job.priority.band().is_prod()
+            || self.log.services.contains(&original_job(key.job))
     }
 
     /// Makes a job of each task that is in no gang, for schedulers that take every job for one. This is unstable.

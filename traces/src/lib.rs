@@ -12,7 +12,8 @@
 //!
 //! - `format`, `formats`: the list of formats, and those that are presets of `jobs`.
 //! - `jobs`: any table of jobs. `records` reads its rows from CSV, JSON or Parquet.
-//! - [`speeds`], [`catalogue`], [`series`]: tables beside a trace.
+//! - [`speeds`], [`catalogue`], [`series`]: tables beside a trace. `usage`: what tasks use over time.
+//! - `services`: builds histories of long-running services with their usage.
 //! - `batch_log`: recorded starts and accounts of such jobs. `slurm_conf`: their scheduler's settings and nodes.
 //! - `google_2011`, `google_2019`, `openb`, `swf`, `alibaba_2017`, `cell_folder`, `manifests`: other readers.
 //! - `scaled`, `part`: traces that are made of others. `timeline` cuts windows and moments out of a history.
@@ -55,6 +56,7 @@ mod rules;
 pub mod sample;
 mod scaled;
 pub mod series;
+mod services;
 mod slurm_conf;
 mod source;
 pub mod speeds;
@@ -67,6 +69,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod usage;
 mod workload_file;
 
 use std::ops::ControlFlow;
@@ -667,4 +670,7 @@ pub mod internal {
     pub use crate::export::settings::ExportSettings;
     pub use crate::google_2011::write::{SavedTables, cut};
     pub use crate::streamed::{Followed, follow_until};
+    pub use crate::usage::curves::{UsagePeriod, UsageStep, usage_periods};
+    pub use crate::usage::size_with_usage;
+    pub use crate::usage::table::read_usage;
 }

@@ -260,6 +260,11 @@ impl Submissions {
         small(first)
     }
 
+    /// Returns the identity in the trace of a task that was added.
+    pub(crate) fn key(&self, task: TaskNumber) -> TaskKey {
+        self.lives[task as usize].key
+    }
+
     /// Adds lives like the last one, by which its elastic job may grow.
     pub(crate) fn add_spare_tasks(&mut self, count: u32) {
         let Some(last) = self.lives.last().cloned() else { return };

@@ -28,6 +28,7 @@ use crate::input::{self, InputFile};
 use crate::rules::Rules;
 use crate::source::Source;
 use crate::submissions::{TASK_COUNT_MAX, job_of_alike};
+use crate::usage::curves::Curves;
 
 const NAME: &str = "workload.jsonl.gz";
 const VERSION: u32 = 1;
@@ -125,6 +126,8 @@ struct Stored {
     fragments: BTreeMap<u64, Vec<(u64, u64)>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     log: Option<BatchLog>,
+    #[serde(default, skip_serializing_if = "Curves::is_empty")]
+    curves: Curves,
 }
 
 /// Job id, index, arrival, range of acts, repeated acts, whether the task ran, family.
@@ -269,6 +272,7 @@ impl Stored {
             dependencies: history.dependencies.clone(),
             requested_us: (*history.requested_us).clone(),
             log: Some(history.log.clone()).filter(|it| *it != BatchLog::default()),
+            curves: history.usage.as_ref().map(|usage| usage.curves.clone()).unwrap_or_default(),
             fragments: history.usage.as_ref().map(|it| it.fragments.clone()).unwrap_or_default(),
             usage: history.usage.as_ref().map(|it| {
                 it.parts().map(|(at, key, used)| (at, key.job, key.index, used)).collect()
@@ -388,7 +392,11 @@ impl Stored {
             families: families.collect::<Option<_>>()?,
             absent: self.absent.into_iter().map(machine).collect::<Option<_>>()?,
             kinship,
-            usage: usage.map(|it| Usage::of_parts(it).with_fragments(self.fragments).into()),
+            usage: if self.curves.is_empty() {
+                usage.map(|it| Usage::of_parts(it).with_fragments(self.fragments).into())
+            } else {
+                Some(Usage::of_curves(Some(self.curves).filter(Curves::is_sound)?).into())
+            },
             gangs: false,
             nodes: Default::default(),
             decisions: Default::default(),

@@ -13,6 +13,7 @@ pub(crate) mod philly;
 pub(crate) mod sacct;
 #[cfg(test)]
 mod tests;
+mod usage_extracts;
 
 use crate::format::Format;
 
@@ -44,4 +45,6 @@ pub(crate) const ALL: &[Format] = &[
     dlrm::FORMAT,
     opendc::FORMAT,
     crate::google_2019::FORMAT,
+    usage_extracts::GOOGLE_SERVICES,
+    usage_extracts::BITBRAINS,
 ];

@@ -34,6 +34,25 @@ pub(super) struct Kind {
     pub classes: &'static [Class],
 }
 
+// These are not fields, because the fields are a part of each released workload's hash.
+impl Kind {
+    /// Whether each job is a service.
+    pub(super) fn has_services(&self) -> bool {
+        [SERVICES.name, ANTI_AFFINE.name].contains(&self.name)
+    }
+
+    /// Returns the number of equally long phases. Each phase has an equal part of the classes, in their order.
+    pub(super) fn phase_count(&self) -> usize {
+        if self.name == DRIFT.name { 3 } else { 1 }
+    }
+
+    /// Returns the maximum size of a batch, in mean sizes.
+    pub(super) fn batch_max(&self) -> f64 {
+        // The widest service must not decide the number of machines by itself.
+        if self.name == ANTI_AFFINE.name { 1.5 } else { 20.0 }
+    }
+}
+
 /// Makes a class of cores, GiB and thousandths of a GPU; tasks and batches; the median run time in seconds and its deviation.
 const fn class(shape: (f64, f64, u32), counts: (u32, u32), (median_s, sigma): (u32, f64)) -> Class {
     let (cores, gib, milli_gpu) = shape;
@@ -54,7 +73,7 @@ const fn limited(most: u32, class: Class) -> Class {
     Class { per_machine: Some(most), ..class }
 }
 
-pub(super) const KINDS: &[Kind] = &[VM, GPU, LARGE, SERVICES, UNIT, SMALL];
+pub(super) const KINDS: &[Kind] = &[VM, GPU, LARGE, SERVICES, DRIFT, ANTI_AFFINE, UNIT, SMALL];
 
 /// The VMs that begin in the last 5.7 days of Azure's trace of 2017 (Cortez et al., SOSP '17; CC BY 4.0).
 const VM: Kind = Kind {
@@ -145,6 +164,42 @@ const SERVICES: Kind = Kind {
         limited(2, class((12.0, 120.0, 1000), (688, 30), (834_000, 3.0))),
         limited(2, class((8.0, 16.0, 1000), (482, 230), (834_000, 3.0))),
         limited(2, class((8.0, 32.0, 1000), (415, 90), (834_000, 3.0))),
+    ],
+};
+
+/// A mix that drifts: tasks need mostly CPU at first, then mostly memory, and at last some are large. It imitates no trace.
+const DRIFT: Kind = Kind {
+    name: "drift",
+    share: 1.0,
+    days: 0.5,
+    initial: 0.0,
+    machines: &[(60.0, 32.0, 128.0, 0), (60.0, 48.0, 96.0, 0)],
+    classes: &[
+        class((2.0, 2.0, 0), (500, 500), (2400, 0.8)),
+        class((5.0, 6.0, 0), (500, 500), (2400, 0.8)),
+        class((8.0, 12.0, 0), (500, 500), (2400, 0.8)),
+        class((1.0, 10.0, 0), (500, 500), (2400, 0.8)),
+        class((2.0, 22.0, 0), (500, 500), (2400, 0.8)),
+        class((4.0, 36.0, 0), (400, 400), (2400, 0.8)),
+        class((1.0, 3.0, 0), (600, 600), (2400, 0.8)),
+        class((2.0, 7.0, 0), (600, 600), (2400, 0.8)),
+        class((24.0, 88.0, 0), (230, 230), (2400, 0.8)),
+    ],
+};
+
+/// Services with at most one replica per machine, of which the widest need most of the cell. It imitates no trace.
+const ANTI_AFFINE: Kind = Kind {
+    name: "anti-affine",
+    share: 1.0,
+    days: 1.0,
+    initial: 0.6,
+    machines: &[(120.0, 24.0, 96.0, 0)],
+    classes: &[
+        limited(1, class((1.0, 4.0, 0), (400, 10), (400_000, 0.8))),
+        limited(1, class((2.0, 4.0, 0), (240, 8), (400_000, 0.8))),
+        limited(1, class((2.0, 10.0, 0), (180, 30), (400_000, 0.8))),
+        limited(1, class((4.0, 16.0, 0), (160, 40), (400_000, 0.8))),
+        limited(1, class((6.0, 16.0, 0), (60, 20), (400_000, 0.8))),
     ],
 };
 

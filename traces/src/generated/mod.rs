@@ -4,10 +4,13 @@
 //! the run times are log-normal, and half of the variance of a run time's logarithm is shared by the batch.
 //!
 //! - `kinds`: the classes and machines of each workload, with their sources.
+//! - `daily`: services with usage, which do not arrive in batches.
 
+mod daily;
 mod kinds;
 
 use std::f64::consts::TAU;
+use std::sync::Arc;
 
 use cell::{
     Band, Bytes, Capacity, DomainKind, GpuRequest, Job, Machine, MilliCpu, MilliGpu, Resources,
@@ -31,17 +34,15 @@ pub(crate) const FORMAT: Format = Format {
     ..Format::new(
         "generated",
         "generated:KIND[,seed=S][,scale=F]",
-        "a workload like a published one: vm, gpu, large or services; or a control: unit or small",
+        "a workload like a published one: vm, gpu, large or services; daily, with usage; drift or anti-affine; or a control: unit or small",
     )
 };
 
 const DAY_S: f64 = 86_400.0;
 
-/// Our choices: the rate swings by this share within a day, or a shorter workload; the deviation of the logarithm of a batch's size; the most
-/// tasks of a batch, in mean sizes.
+/// Our choices: the rate swings by this share within a day, or a shorter workload; the deviation of the logarithm of a batch's size.
 const DAILY_SWING: f64 = 0.2;
 const BATCH_SIGMA: f64 = 1.0;
-const BATCH_MAX: f64 = 20.0;
 
 /// Our limit: some three million tasks.
 const SCALE_MAX: f64 = 100.0;
@@ -56,6 +57,15 @@ impl Draws {
         ((self.0 >> 12) as f64 + 0.5) / (1_u64 << 52) as f64
     }
 
+    fn between(&mut self, low: f64, high: f64) -> f64 {
+        low + (high - low) * self.uniform()
+    }
+
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a position")]
+    fn pick<T: Copy>(&mut self, values: &[T]) -> T {
+        values[((self.uniform() * values.len() as f64) as usize).min(values.len() - 1)]
+    }
+
     /// Draws a number with the median 1, by Box and Muller's transform.
     fn log_normal(&mut self, sigma: f64) -> f64 {
         libm::exp(
@@ -64,14 +74,24 @@ impl Draws {
     }
 }
 
-fn parse(text: &str) -> Result<(&'static Kind, u64, f64), String> {
+const DAILY: &str = "daily";
+
+/// The parts of a generated workload's name.
+struct Wanted {
+    /// `None` for [`DAILY`].
+    kind: Option<&'static Kind>,
+    seed: u64,
+    scale: f64,
+}
+
+fn parse(text: &str) -> Result<Wanted, String> {
     let mut parts = text.split(',').map(str::trim);
     let name = parts.next().unwrap_or_default();
     let known = || KINDS.iter().map(|it| it.name).collect::<Vec<_>>().join(", ");
-    let kind = KINDS
-        .iter()
-        .find(|it| it.name == name)
-        .ok_or_else(|| format!("KIND is one of {}", known()))?;
+    let kind = KINDS.iter().find(|kind| kind.name == name);
+    if kind.is_none() && name != DAILY {
+        return Err(format!("KIND is one of {}, {DAILY}", known()));
+    }
     let (mut seed, mut scale) = (None, None);
     for part in parts {
         match part.split_once('=') {
@@ -87,7 +107,7 @@ fn parse(text: &str) -> Result<(&'static Kind, u64, f64), String> {
             _ => return Err(format!("{part:?}: write `{}`", FORMAT.syntax)),
         }
     }
-    Ok((kind, seed.unwrap_or(1), scale.unwrap_or(1.0)))
+    Ok(Wanted { kind, seed: seed.unwrap_or(1), scale: scale.unwrap_or(1.0) })
 }
 
 /// The arrival of a batch in seconds, its class, and the run time of each task.
@@ -112,7 +132,8 @@ fn batches(kind: &Kind, class: &'static Class, scale: f64, draws: &mut Draws) ->
             continue;
         }
         let factor = draws.log_normal(BATCH_SIGMA) / libm::exp(BATCH_SIGMA * BATCH_SIGMA / 2.0);
-        let size = 1 + ((mean_size - 1.0) * factor.min(BATCH_MAX) + draws.uniform()) as usize;
+        let size =
+            1 + ((mean_size - 1.0) * factor.min(kind.batch_max()) + draws.uniform()) as usize;
         let median_s = class.median_s * draws.log_normal(sigma);
         all.push((
             at_s.max(0.0),
@@ -129,13 +150,18 @@ fn batches(kind: &Kind, class: &'static Class, scale: f64, draws: &mut Draws) ->
 )]
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let source = reader.source;
-    let (kind, seed, scale) =
+    let Wanted { kind, seed, scale } =
         parse(source.path.unwrap_or_default()).map_err(|it| source.error(it))?;
     // The tables are the input, so that a change to them shows when a result is verified.
+    let tables = kind.map_or_else(|| format!("{:?}", daily::PROFILES), |kind| format!("{kind:?}"));
     reader.hash.add(
         "generated",
-        &InputFile::of("generated", format!("{kind:?} {seed} {scale}").as_bytes()),
+        &InputFile::of("generated", format!("{tables} {seed} {scale}").as_bytes()),
     );
+    let Some(kind) = kind else {
+        let services = daily::services(scale, &mut Draws(scatter(seed)));
+        return crate::services::history(reader, daily::MACHINE, !seed, services);
+    };
     reader.parents = Parents::None;
     let amounts = |cores: f64, gib: f64| {
         (MilliCpu((cores * 1e3).round() as u64), Bytes((gib * 1024.0).round() as u64 * (1 << 20)))
@@ -157,7 +183,12 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         .for_each(|it| submissions.add_machine(it, 0));
     submissions.cell.users = vec![kind.name.to_owned()].into();
     let of_class = |(class, stream): (_, u64)| {
-        batches(kind, class, scale, &mut Draws(scatter(seed) ^ scatter(!stream)))
+        let mut drawn = batches(kind, class, scale, &mut Draws(scatter(seed) ^ scatter(!stream)));
+        let phase = stream as usize * kind.phase_count() / kind.classes.len();
+        for (at_s, ..) in &mut drawn {
+            *at_s = (*at_s + phase as f64 * kind.days * DAY_S) / kind.phase_count() as f64;
+        }
+        drawn
     };
     let mut all: Vec<(u64, Batch)> =
         (0..).zip(kind.classes.iter().zip(0..).flat_map(of_class)).collect();
@@ -196,7 +227,11 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         submissions
             .push_job(Job { spread: class.per_machine.map(rule).into_iter().collect(), ..job });
     }
-    submissions.finish(source.given)
+    let mut history = submissions.finish(source.given)?;
+    if kind.has_services() {
+        history.log.services = Arc::new(history.lives.iter().map(|life| life.key.job).collect());
+    }
+    Ok(history)
 }
 
 #[cfg(test)]
@@ -216,7 +251,8 @@ mod tests {
 
     #[test]
     fn a_workload_has_the_counts_and_run_times_of_its_table() {
-        for kind in KINDS {
+        // The batches of `anti-affine` are cut off far below those of its table.
+        for kind in KINDS.iter().filter(|kind| kind.name != "anti-affine") {
             let class =
                 kind.classes.iter().max_by(|a, b| a.batch_count.total_cmp(&b.batch_count)).unwrap();
             let scale = 20_000.0 / (class.batch_count * kind.share);
@@ -250,6 +286,42 @@ mod tests {
         assert_eq!((&one.cell, &one.acts, &one.sha256), (&again.cell, &again.acts, &again.sha256));
         assert!(one.acts != other.acts && one.sha256 != other.sha256);
         assert_eq!(read("vm,scale=0.1 --cluster 3:cpu=64,ram=1Ti").unwrap().cell.machines.len(), 3);
+    }
+
+    #[test]
+    fn the_mix_drifts_and_anti_affine_services_are_wide() {
+        let history = read("drift").unwrap();
+        for ((.., task), arrival_us) in history.cell.tasks().zip(history.arrivals_us()) {
+            let hours = match task.limit.ram.0 >> 30 {
+                2 | 6 | 12 => 0.0..=4.0,
+                10 | 22 | 36 => 4.0..=8.0,
+                _ => 8.0..=12.0,
+            };
+            assert!(hours.contains(&(arrival_us as f64 / 3.6e9)));
+        }
+
+        let jobs = read("anti-affine").unwrap().cell.jobs;
+        assert!(jobs.iter().all(|job| job.spread[0].max_per_domain == Some(1)));
+        assert!((40..=61).contains(&jobs.iter().map(|job| job.tasks.len()).max().unwrap()));
+    }
+
+    #[test]
+    fn daily_usage_is_seeded_and_peaks_in_the_afternoon() {
+        let [history, again, other] =
+            ["daily", "daily,seed=1", "daily,seed=2"].map(|name| read(name).unwrap());
+        assert!(history.usage == again.usage && history.usage != other.usage);
+
+        let usage = history.usage.as_ref().unwrap();
+        let demand_at = |hour: u64| -> u64 {
+            history
+                .lives
+                .iter()
+                .map(|life| usage.of(life.key, hour * 3_600_000_000).unwrap()[0])
+                .sum()
+        };
+        for day in 0..5 {
+            assert!(demand_at(24 * day + 14) * 10 > demand_at(24 * day + 2) * 12);
+        }
     }
 
     #[test]

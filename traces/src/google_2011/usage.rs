@@ -4,6 +4,7 @@
 //! columns only the times, the task, the CPU rate and the canonical memory usage are read.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,7 @@ use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::input::{InputFile, InputHash, Place};
 use crate::table::Row;
+use crate::usage::curves::{Curves, TaskRange, UsageStep, summarize};
 
 /// Duration of the windows in which the trace measures usage.
 pub(crate) const WINDOW_US: TimeUs = 300_000_000;
@@ -48,13 +50,19 @@ const COLUMNS: &[&str] = &[
 ];
 
 /// Usage of tasks over time.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     /// For each window the tasks in order, each with its CPU and memory in [`PARTS_OF_ONE`].
     windows: BTreeMap<u64, Vec<(TaskKey, [u32; 2])>>,
     /// The mean of each task over its windows.
     means: BTreeMap<TaskKey, [u32; 2]>,
     pub(crate) fragments: Fragments,
+    /// The usage of a workload that has curves instead of windows.
+    #[serde(default)]
+    pub(crate) curves: Curves,
+    /// The windows as curves, once a replay has asked for them.
+    #[serde(skip)]
+    curves_of_windows: OnceLock<Curves>,
 }
 
 /// Readings that are finer than windows, which a power that is not linear needs: for each job, the times from which it uses so
@@ -176,9 +184,68 @@ impl Usage {
         Self { fragments, ..self }
     }
 
+    pub(crate) fn of_curves(curves: Curves) -> Self {
+        Self { curves: curves.sorted(), ..Self::default() }
+    }
+
+    /// Whether the usage was given as curves, and not as a trace's own table of windows. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_curves(&self) -> bool {
+        !self.curves.is_empty()
+    }
+
+    /// Returns the usage of a task by ascending time, which is empty if the task has no rows. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn curve(&self, task: TaskKey) -> &[UsageStep] {
+        if self.has_curves() {
+            return self.curves.of(task);
+        }
+        self.curves_of_windows.get_or_init(|| self.windows_as_curves()).of(task)
+    }
+
+    /// Returns the time of the first measurement in a curve. A curve of windows begins earlier, with the task's mean.
+    /// This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn measured_from_us(&self, task: TaskKey) -> TimeUs {
+        let is_in_first_window = self
+            .windows
+            .get(&0)
+            .is_some_and(|tasks| tasks.binary_search_by_key(&task, |(task, _)| *task).is_ok());
+        let first = usize::from(!self.has_curves() && !is_in_first_window);
+        self.curve(task).get(first).map_or(u64::MAX, |step| step.time_us)
+    }
+
+    /// Makes curves that agree with [`Usage::of`]: outside its windows a task uses its mean.
+    fn windows_as_curves(&self) -> Curves {
+        let mut by_task: BTreeMap<TaskKey, Vec<UsageStep>> = BTreeMap::new();
+        for (window, task, used) in self.parts() {
+            let steps = by_task.entry(task).or_insert_with(|| vec![step(0, self.means[&task])]);
+            let mean = steps[steps.len() - 1];
+            let time_us = window.saturating_mul(WINDOW_US);
+            steps.pop_if(|last| last.time_us == time_us);
+            steps.push(step(time_us, used));
+            steps.push(UsageStep { time_us: time_us.saturating_add(WINDOW_US), ..mean });
+        }
+
+        let mut curves = Curves::default();
+        for (first, steps) in by_task {
+            curves.add(steps, &[TaskRange { first, count: 1 }]);
+        }
+        curves
+    }
+
     /// Returns the cores of [`Usage::of`], by the finest readings that there are, and the time up to which they hold.
     #[must_use]
     pub fn cores(&self, task: TaskKey, time: TimeUs) -> Option<(f64, TimeUs)> {
+        if self.has_curves() {
+            let curve = self.curves.of(task);
+            let next = curve.partition_point(|step| step.time_us <= time);
+            let until_us = curve.get(next).map_or(u64::MAX, |step| step.time_us);
+            return Some((curve[..next].last()?.milli_cpu as f64 / 1e3, until_us));
+        }
         let own = self.fragments.get(&task.job).map_or(&[][..], Vec::as_slice);
         match own.partition_point(|it| it.0 <= time) {
             next if (1..own.len()).contains(&next) => {
@@ -198,16 +265,31 @@ impl Usage {
     /// are its means; `None` if it has no rows.
     #[must_use]
     pub fn of(&self, task: TaskKey, time: TimeUs) -> Option<[u64; 2]> {
+        if self.has_curves() {
+            let from_us = time - time % WINDOW_US;
+            let window =
+                summarize(self.curves.of(task), from_us, from_us.saturating_add(WINDOW_US))?;
+            return Some([window.milli_cpu, window.bytes]);
+        }
         let now = self.windows.get(&(time / WINDOW_US)).and_then(|tasks| {
             let at = tasks.binary_search_by_key(&task, |(task, _)| *task).ok()?;
             Some(tasks[at].1)
         });
-        let [cpu, memory] = now.or_else(|| self.means.get(&task).copied())?;
-        let amount = |parts: u32, of_one: u64| {
-            let amount = u128::from(parts) * u128::from(of_one) / u128::from(PARTS_OF_ONE);
-            u64::try_from(amount).expect("at most the largest machine")
-        };
-        Some([amount(cpu, scale::CPU_OF_ONE), amount(memory, scale::BYTES_OF_ONE)])
+        let used = step(time, now.or_else(|| self.means.get(&task).copied())?);
+        Some([used.milli_cpu, used.bytes])
+    }
+}
+
+/// Converts CPU and memory in [`PARTS_OF_ONE`].
+fn step(time_us: TimeUs, [cpu, memory]: [u32; 2]) -> UsageStep {
+    let amount = |parts: u32, of_one: u64| {
+        let amount = u128::from(parts) * u128::from(of_one) / u128::from(PARTS_OF_ONE);
+        u64::try_from(amount).expect("at most the largest machine")
+    };
+    UsageStep {
+        time_us,
+        milli_cpu: amount(cpu, scale::CPU_OF_ONE),
+        bytes: amount(memory, scale::BYTES_OF_ONE),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Makes a history of machines and the rows of jobs.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use cell::{Band, DomainKind, Job, Machine, MilliCpu, Spread, Task, UserId};
 
@@ -8,12 +8,14 @@ use super::machines::Room;
 use super::read::{JobRow, Jobs, priority_of};
 use super::rooms::Rooms;
 use super::span::{self, Parts};
+use crate::batch_log::ServiceRow;
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::{Parents, Reader};
 use crate::history::{Arrival, BatchLog, History, Start};
 use crate::speeds::{Profile, WorkUnit};
-use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
+use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike, small};
+use crate::usage::curves::TaskRange;
 
 pub(super) const DAY_US: u64 = 86_400_000_000;
 
@@ -172,6 +174,8 @@ pub(crate) fn build(
     let plain =
         job_of_alike(String::new(), UserId(0), priority_of(Band::Free), 0, Default::default());
     let mut requested_us = Vec::new();
+    let mut services = BTreeSet::new();
+    let mut service_rows = Vec::new();
     for rows in groups {
         let number = leaders[rows[0]] as u64 + 1;
         let name = match jobs.rows[rows[0]].service as usize {
@@ -197,11 +201,20 @@ pub(crate) fn build(
                 }
             }
             is_one |= is_gang(job, parts[0].0 + parts[1].0) && rows.len() == 1 || job.is_component;
-            submissions.add_tasks(
+            let first_task = submissions.add_tasks(
                 tasks.len() - before,
                 job.priority,
                 submission(job, number, origin_us),
             );
+            if job.service > 0 && !job.is_component && tasks.len() > before {
+                services.insert(number);
+                let tasks = TaskRange {
+                    first: submissions.key(first_task),
+                    count: small(tasks.len() - before),
+                };
+                service_rows
+                    .extend(jobs.has_ids.then(|| ServiceRow { id: job.name.clone(), tasks }));
+            }
             if let Some([_, most]) = job.bounds {
                 let limit = tasks[0].limit;
                 tasks.extend((job.tasks..most).map(|index| Task::new(index, limit)));
@@ -241,7 +254,7 @@ pub(crate) fn build(
     });
     let mut history = History {
         gangs: has_gangs,
-        log,
+        log: BatchLog { services: services.into(), service_rows: service_rows.into(), ..log },
         requested_us: BTreeMap::from_iter(requested_us).into(),
         dependencies: dependencies.collect(),
         ..submissions.finish(reader.source.given)?

@@ -1,0 +1,145 @@
+//! Usage as step functions of time. The replicas of a service share one curve.
+
+use serde::{Deserialize, Serialize};
+
+use crate::events::TaskKey;
+
+/// What one task uses from a time on, until the next step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsageStep {
+    /// The time on the trace's clock.
+    pub time_us: u64,
+    /// The demand for CPU.
+    pub milli_cpu: u64,
+    /// The memory in use.
+    pub bytes: u64,
+}
+
+impl UsageStep {
+    /// The maximum usage of a task: a million cores and a pebibyte. Sums over the tasks of a machine then fit in 64 bits.
+    pub(crate) const MILLI_CPU_MAX: u64 = 1_000_000_000;
+    pub(crate) const BYTES_MAX: u64 = 1 << 50;
+}
+
+/// The tasks of one job whose indexes are consecutive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct TaskRange {
+    pub first: TaskKey,
+    pub count: u32,
+}
+
+impl TaskRange {
+    pub(crate) const fn whole_job(job: u64) -> Self {
+        Self { first: TaskKey { job, index: 0 }, count: u32::MAX }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Assignment {
+    tasks: TaskRange,
+    curve: usize,
+}
+
+/// The curves of a workload.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Curves {
+    curves: Vec<Vec<UsageStep>>,
+    /// The ranges do not overlap, and are ascending after [`Curves::sorted`].
+    assignments: Vec<Assignment>,
+}
+
+impl Curves {
+    /// Adds a curve whose times are ascending. Steps that change nothing are left out, except for the second and the last
+    /// one, which can mark the beginning and the end of the measurements.
+    pub(crate) fn add(&mut self, mut steps: Vec<UsageStep>, ranges: &[TaskRange]) {
+        let Some(last) = steps.pop() else { return };
+        let second_us = steps.get(1).map(|step| step.time_us);
+        steps.dedup_by(|next, kept| {
+            Some(next.time_us) != second_us
+                && next.milli_cpu == kept.milli_cpu
+                && next.bytes == kept.bytes
+        });
+        steps.push(last);
+        steps.shrink_to_fit();
+
+        let curve = self.curves.len();
+        self.assignments.extend(ranges.iter().map(|&tasks| Assignment { tasks, curve }));
+        self.curves.push(steps);
+    }
+
+    /// Prepares the curves for [`Curves::of`].
+    pub(crate) fn sorted(mut self) -> Self {
+        self.assignments.sort_unstable();
+        self
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.curves.is_empty()
+    }
+
+    /// Returns the curve of a task, which is empty if the task has none.
+    pub(crate) fn of(&self, task: TaskKey) -> &[UsageStep] {
+        let next = self.assignments.partition_point(|assignment| assignment.tasks.first <= task);
+        match self.assignments[..next].last() {
+            Some(&Assignment { tasks: TaskRange { first, count }, curve })
+                if first.job == task.job && task.index - first.index < count =>
+            {
+                &self.curves[curve]
+            }
+            _ => &[],
+        }
+    }
+
+    /// Whether curves from a stored file are as a reader makes them.
+    pub(crate) fn is_sound(&self) -> bool {
+        let is_in_range = |step: &UsageStep| {
+            step.time_us < 1 << 56
+                && step.milli_cpu <= UsageStep::MILLI_CPU_MAX
+                && step.bytes <= UsageStep::BYTES_MAX
+        };
+        self.assignments.is_sorted()
+            && self.assignments.iter().all(|assignment| assignment.curve < self.curves.len())
+            && self.curves.iter().all(|curve| curve.is_sorted_by(|a, b| a.time_us < b.time_us))
+            && self.curves.iter().flatten().all(is_in_range)
+    }
+}
+
+/// A time in which the usage of a task does not change.
+#[derive(Clone, Copy, Debug)]
+pub struct UsagePeriod {
+    /// The length of the period.
+    pub duration_us: u64,
+    /// The demand for CPU.
+    pub milli_cpu: u64,
+    /// The memory in use.
+    pub bytes: u64,
+}
+
+/// Iterates over the periods of a curve between two times. The time before the first step belongs to no period.
+pub fn usage_periods(
+    curve: &[UsageStep],
+    from_us: u64,
+    until_us: u64,
+) -> impl Iterator<Item = UsagePeriod> {
+    let first = curve.partition_point(|step| step.time_us <= from_us).saturating_sub(1);
+    (first..curve.len()).map_while(move |position| {
+        let UsageStep { time_us, milli_cpu, bytes } = curve[position];
+        let end_us = curve.get(position + 1).map_or(until_us, |next| next.time_us.min(until_us));
+        let duration_us = end_us.saturating_sub(time_us.max(from_us));
+        (duration_us > 0).then_some(UsagePeriod { duration_us, milli_cpu, bytes })
+    })
+}
+
+/// Returns the mean CPU and the peak memory of a curve between two times; `None` if the curve begins later.
+pub(crate) fn summarize(curve: &[UsageStep], from_us: u64, until_us: u64) -> Option<UsagePeriod> {
+    let mut duration_us = 0;
+    let mut milli_cpu_us = 0;
+    let mut bytes = 0;
+    for period in usage_periods(curve, from_us, until_us) {
+        duration_us += period.duration_us;
+        milli_cpu_us += u128::from(period.milli_cpu) * u128::from(period.duration_us);
+        bytes = period.bytes.max(bytes);
+    }
+    let milli_cpu = milli_cpu_us.checked_div(duration_us.into())?.try_into().ok()?;
+    Some(UsagePeriod { duration_us, milli_cpu, bytes })
+}

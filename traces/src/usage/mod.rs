@@ -1,0 +1,43 @@
+//! Usage over time, for any workload.
+//!
+//! - `curves`: usage as step functions, which tasks can share.
+//! - `table`: reads the table of `--usage`.
+
+pub(crate) mod curves;
+pub(crate) mod table;
+
+use std::fs;
+use std::path::Path;
+
+use crate::part;
+use crate::source::Source;
+
+/// Returns the size in bytes of a trace that has a usage table of its own, which is read only on request.
+#[must_use]
+pub fn size_with_usage(source: &str) -> Option<u64> {
+    if let Some(part) = part::Wish::read(source) {
+        return size_with_usage(part.ok()?.of);
+    }
+
+    let source = Source::new(source);
+    let table = match source.format {
+        "google-2011" => "task_usage",
+        "google-2019" => "instance_usage",
+        "opendc" => "fragments",
+        _ => return None,
+    };
+    let (_, folder) = source.machines_and_jobs().ok()?;
+    let mut entries = fs::read_dir(&folder).ok()?.flatten();
+    let has_table = entries.any(|entry| entry.file_name().to_string_lossy().starts_with(table));
+    has_table.then(|| size_of(&folder, 2))
+}
+
+/// Adds up the sizes of the files that are at most `depth` levels below a path.
+fn size_of(path: &Path, depth: u32) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) if depth > 0 => {
+            entries.flatten().map(|entry| size_of(&entry.path(), depth - 1)).sum()
+        }
+        _ => fs::metadata(path).map_or(0, |metadata| metadata.len()),
+    }
+}

@@ -1,0 +1,231 @@
+//! The table of `--usage`, which `docs/usage.md` describes.
+
+use std::collections::BTreeMap;
+
+use super::curves::{Curves, TaskRange, UsageStep};
+use crate::ReadOptions;
+use crate::doctor::{Examiner, FindingKind};
+use crate::error::{TraceError, quoted};
+use crate::events::Usage;
+use crate::history::History;
+use crate::input::{self, InputFile, InputHash, Place};
+use crate::jobs::DATE_US_MIN;
+use crate::jobs::mapping::{Field, Mapping, is_known};
+use crate::jobs::units::Kind;
+use crate::records::{Layout, Records};
+
+const FIELDS: &[Field] = &[
+    Field { name: "id", kind: Kind::Text, usual: "jobid id job vmid" },
+    Field { name: "service", kind: Kind::Text, usual: "service" },
+    Field { name: "time", kind: Kind::Instant, usual: "time timestamp datetime date" },
+    Field { name: "cpu", kind: Kind::Devices, usual: "cpu cpus cores" },
+    Field { name: "ram", kind: Kind::Bytes, usual: "ram memory mem" },
+];
+const ID: usize = 0;
+const SERVICE: usize = 1;
+const TIME: usize = 2;
+const CPU: usize = 3;
+const RAM: usize = 4;
+
+/// A name that rows can have, with its tasks and the rows so far.
+#[derive(Default)]
+struct Subject {
+    tasks: Vec<TaskRange>,
+    rows: Vec<Row>,
+}
+
+struct Row {
+    step: UsageStep,
+    line: u64,
+}
+
+/// The names of a workload's jobs and services, and the ids of the rows of its services.
+struct Subjects<'h> {
+    jobs: BTreeMap<&'h str, Subject>,
+    service_rows: BTreeMap<&'h str, Subject>,
+}
+
+/// Reads a usage table, which replaces the usage of a history. The table becomes a part of the history's hash.
+///
+/// # Errors
+/// If the file cannot be read, a value is wrong, two rows disagree, or no row is about a job of the history.
+pub fn read_usage(
+    path: &str,
+    history: &mut History,
+    options: ReadOptions,
+) -> Result<(), TraceError> {
+    let file = InputFile::read(&input::path(path))?;
+    let mut examiner = Examiner::new(options);
+    let is_known = |name: &str| is_known(FIELDS, &[], name);
+    let mut records = Records::open(&file, &Layout { is_known: &is_known, without_header: &[] })?;
+    let mapping = Mapping::find(FIELDS, &mut records, (&[], &[]), None)?;
+    if !mapping.has(ID) && !mapping.has(SERVICE) {
+        return Err(records.lacks("id", "; a usage table needs `id` or `service`"));
+    }
+    if let Some(field) = [TIME, CPU, RAM].into_iter().find(|&field| !mapping.has(field)) {
+        return Err(records.lacks(FIELDS[field].name, ""));
+    }
+    examiner.tell(&file.label, format!("columns {}", mapping.written(&records)));
+    records.report_unread(&mut examiner);
+
+    let mut subjects = Subjects::of(history);
+    records.for_each(&mut examiner, |records, examiner| {
+        let step = read_step(records, &mapping, history.log.origin_us)?;
+        subjects.add_row(records, &mapping, step, examiner)
+    })?;
+    let curves = subjects.into_curves(&file)?;
+    if curves.is_empty() {
+        let example = history.cell.jobs.iter().next().map_or("", |job| &job.name);
+        let problem = format!(
+            "no row has the id or the service of a job of the trace, such as {}",
+            quoted(example)
+        );
+        return Err(TraceError::Unreadable { file: file.label.to_string(), problem });
+    }
+
+    let mut hash = InputHash::default();
+    hash.add(&history.sha256, &file);
+    history.sha256 = hash.finish();
+    history.usage = Some(Usage::of_curves(curves).into());
+    let mut of_trace = Examiner::of(std::mem::take(&mut history.doctor));
+    of_trace.absorb(examiner);
+    history.doctor = of_trace.finish();
+    Ok(())
+}
+
+fn read_step(
+    records: &Records<'_>,
+    mapping: &Mapping,
+    origin_us: u64,
+) -> Result<UsageStep, TraceError> {
+    let amount =
+        |field, maximum| match mapping.amount(records, field).map_err(without_columns_advice)? {
+            None => Err(mapping.error(records, field, "is empty")),
+            Some(amount) if amount > maximum => Err(mapping.error(records, field, "is too large")),
+            Some(amount) => Ok(amount),
+        };
+
+    let mut time_us = amount(TIME, u64::MAX)?;
+    if time_us >= DATE_US_MIN {
+        if origin_us == 0 {
+            return Err(mapping.error(
+                records,
+                TIME,
+                "is a date, but the trace has no dates: write seconds on its clock",
+            ));
+        }
+        let problem = "is before the trace's clock, which begins at the midnight before the first job: \
+            leave such rows out, or write seconds in both tables";
+        time_us =
+            time_us.checked_sub(origin_us).ok_or_else(|| mapping.error(records, TIME, problem))?;
+    }
+    Ok(UsageStep {
+        time_us,
+        milli_cpu: amount(CPU, UsageStep::MILLI_CPU_MAX)?,
+        bytes: amount(RAM, UsageStep::BYTES_MAX)?,
+    })
+}
+
+/// Replaces the advice to add `--columns`, because that option is about the job table.
+fn without_columns_advice(mut error: TraceError) -> TraceError {
+    if let TraceError::Field { problem, .. } = &mut error
+        && let Some((what, _)) = problem.split_once(": add --columns")
+    {
+        *problem = format!(
+            "{what}: write values such as 4Gi or 2025-03-01 09:00, or a unit in the column's name, as in ram_gib or time_ms"
+        );
+    }
+    error
+}
+
+impl<'h> Subjects<'h> {
+    fn of(history: &'h History) -> Self {
+        let mut jobs: BTreeMap<&str, Subject> = BTreeMap::new();
+        for (job, &first) in history.cell.jobs.iter().zip(&history.first_numbers) {
+            let Some(life) = history.lives.get(first as usize).filter(|_| !job.tasks.is_empty())
+            else {
+                continue;
+            };
+            // A job of Google's may be in the cell in several parts, named `ID.PART`.
+            let name = match job.name.split_once('.') {
+                Some((id, _))
+                    if id.parse() == Ok(life.key.job) && !history.decisions.is_empty() =>
+                {
+                    id
+                }
+                _ => &job.name,
+            };
+            jobs.entry(name).or_default().tasks.push(TaskRange::whole_job(life.key.job));
+        }
+
+        let mut service_rows: BTreeMap<&str, Subject> = BTreeMap::new();
+        for row in history.log.service_rows.iter() {
+            service_rows.entry(&row.id).or_default().tasks.push(row.tasks);
+        }
+        Self { jobs, service_rows }
+    }
+
+    fn add_row(
+        &mut self,
+        records: &Records<'_>,
+        mapping: &Mapping,
+        step: UsageStep,
+        examiner: &mut Examiner,
+    ) -> Result<(), TraceError> {
+        let id = mapping.name(records, ID);
+        let is_by_id = id.is_some();
+        let field = if mapping.has(ID) { ID } else { SERVICE };
+        let name = id
+            .or_else(|| mapping.name(records, SERVICE))
+            .ok_or_else(|| mapping.error(records, field, "is empty"))?;
+
+        let service_row = self.service_rows.get_mut(&*name).filter(|_| is_by_id);
+        match service_row.or_else(|| self.jobs.get_mut(&*name)) {
+            Some(subject) => subject.rows.push(Row { step, line: records.rows.line() }),
+            None => {
+                let note = "rows of usage for jobs that are not replayed, left out";
+                examiner.remark(FindingKind::OrphanTask, note, &records.place(), || quoted(&name));
+            }
+        }
+        Ok(())
+    }
+
+    fn into_curves(self, file: &InputFile) -> Result<Curves, TraceError> {
+        let place = |row: &Row| Place { file: file.label.clone(), line: row.line };
+        let mut curves = Curves::default();
+        // For each job that has a curve as a whole, the first line of that curve.
+        let mut whole_jobs = BTreeMap::new();
+        for (name, Subject { mut tasks, mut rows }) in
+            self.jobs.into_iter().chain(self.service_rows)
+        {
+            let Some(first) = rows.first() else { continue };
+            tasks.dedup();
+            for range in &tasks {
+                if *range == TaskRange::whole_job(range.first.job) {
+                    whole_jobs.insert(range.first.job, first.line);
+                } else if let Some(line) = whole_jobs.get(&range.first.job) {
+                    let problem = format!(
+                        "{} belongs to a service that has usage as a whole, in line {line}",
+                        quoted(name)
+                    );
+                    return Err(place(first).field("id", problem));
+                }
+            }
+
+            rows.sort_by_key(|row| row.step.time_us);
+            rows.dedup_by_key(|row| row.step);
+            if let Some([earlier, later]) =
+                rows.array_windows().find(|[a, b]| a.step.time_us == b.step.time_us)
+            {
+                let problem = format!(
+                    "{} has another usage at the same time, in line {}",
+                    quoted(name),
+                    earlier.line
+                );
+                return Err(place(later).field("time", problem));
+            }
+            curves.add(rows.into_iter().map(|row| row.step).collect(), &tasks);
+        }
+        Ok(curves)
+    }
+}
