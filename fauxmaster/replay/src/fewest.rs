@@ -7,6 +7,7 @@
 //! Waiting only delays ends. So at each time, whatever runs then if nobody waits is running or waiting under any
 //! scheduler, and its excess over the capacity has to wait. The bound leaves out what a delay can shift away: a task after
 //! its first pause, and tasks that others submit or have to wait for. It ignores the backlog, and machines that are down.
+//! If reservations follow usage, it counts only the limits of production and the GPUs.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +17,14 @@ use traces::history::{Arrival, History};
 
 use crate::metrics::collectors::Collectors;
 use crate::offered_load::{self, machine_order};
+use crate::tally::Load;
 use crate::{Options, Unbalanced, Watch, Whole};
 
 /// CPU, memory and GPUs, and the limits of CPU and memory that Borg's rule counts apart for production.
 type Accounts = [i128; 5];
+
+/// The first accounts, CPU and memory, are those that reclamation changes.
+const RECLAIMED_ACCOUNT_COUNT: usize = 2;
 
 /// The resource of each account.
 const RESOURCES: [usize; 5] = [0, 1, 2, 0, 1];
@@ -31,8 +36,47 @@ pub struct Probe {
     demand: [u128; 3],
     allowed: [u128; 3],
     pub(crate) lower_bound: usize,
+    /// The number of machines at which the search ends.
+    machines_max: usize,
     /// Whether the replay ends as soon as too much has waited.
     pub(crate) gives_up: bool,
+    /// Whether the report names a task without which the machines would be enough.
+    pub(crate) seeks_deciding_task: bool,
+    harm_limits: HarmLimits,
+    /// The unserved CPU that is too much even if all tasks run as long as they can.
+    hopeless_milli_cpu_us: u128,
+}
+
+/// The harm that a search accepts, in billionths. `None` accepts any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HarmLimits {
+    /// The maximum of the metric `cpu_unserved`.
+    pub cpu_unserved: Option<u32>,
+    /// The maximum of the metric `memory_shortage_share`.
+    pub memory_shortage: Option<u32>,
+}
+
+/// Returns a share of an amount, or the maximum number if there is no share.
+fn allowance(billionths: Option<u32>, amount: u128) -> u128 {
+    billionths
+        .map_or(u128::MAX, |billionths| amount.saturating_mul(billionths.into()) / 1_000_000_000)
+}
+
+/// The beginning of the warning that one task decides the result of a search.
+pub const DECIDING_TASK: &str = "one task decides the result";
+
+/// Returns that warning, for a task without which so many machines would be within the tolerance.
+#[must_use]
+pub fn deciding_task_warning(task: &str, machine_count: usize) -> String {
+    format!("{DECIDING_TASK}: {machine_count} machines would be enough if {task} did not count")
+}
+
+/// Returns the number of machines on which a search looks for a deciding task: a tenth fewer than its result, and at least
+/// two fewer. Returns `None` if the result is closer than that to the bound.
+#[must_use]
+pub fn clearly_fewer(machine_count: usize, lower_bound: usize) -> Option<usize> {
+    let count = machine_count.min(most_for(lower_bound));
+    count.checked_sub(count.div_ceil(10).max(2)).filter(|&fewer| fewer >= lower_bound)
 }
 
 impl Probe {
@@ -42,10 +86,62 @@ impl Probe {
         self.lower_bound
     }
 
+    /// Returns the number of machines at which the search ends. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn machines_max(self) -> usize {
+        self.machines_max
+    }
+
     /// Returns the same for a replay that runs to its end in any case.
     #[must_use]
     pub const fn to_the_end(self) -> Self {
         Self { gives_up: false, ..self }
+    }
+
+    /// Returns the same for a replay that runs to its end and names a deciding task. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn seeking_deciding_task(self) -> Self {
+        Self { gives_up: false, seeks_deciding_task: true, ..self }
+    }
+
+    /// Returns the same with limits on the harm of overcommitment. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn within(self, harm_limits: HarmLimits, history: &History, options: &Options) -> Self {
+        let demand = harm_limits
+            .cpu_unserved
+            .filter(|_| options.reclaim.is_none())
+            .and_then(|_| crate::usage::cpu_demand_at_most(history));
+        let hopeless_milli_cpu_us =
+            demand.map_or(u128::MAX, |demand| allowance(harm_limits.cpu_unserved, demand));
+        Self { harm_limits, hopeless_milli_cpu_us, ..self }
+    }
+
+    /// Whether a replay that has ended had too few machines.
+    pub(crate) fn has_failed(&self, all: &Collectors) -> bool {
+        self.is_exceeded(all) || self.has_too_much_harm(all)
+    }
+
+    fn has_too_much_harm(&self, all: &Collectors) -> bool {
+        let harm = all.harm.total;
+        harm.unserved_milli_cpu_us
+            > allowance(self.harm_limits.cpu_unserved, harm.demanded_milli_cpu_us)
+            || u128::from(harm.memory_shortage_count)
+                > allowance(self.harm_limits.memory_shortage, harm.window_count.into())
+    }
+
+    /// Whether the wait of one task is too much by itself, and the machines would be enough without it.
+    pub(crate) fn is_decided_by(&self, all: &Collectors, load: Load, waited_us: u64) -> bool {
+        let own = [load.milli_cpu, load.bytes, load.milli_gpu]
+            .map(|amount| u128::from(amount) * u128::from(waited_us));
+        (0..3).any(|resource| own[resource] > self.allowed[resource])
+            && (0..3).all(|resource| {
+                Self::waited(all)[resource].saturating_sub(own[resource]) <= self.allowed[resource]
+            })
+            && self.is_exceeded(all)
+            && !self.has_too_much_harm(all)
     }
 
     fn waited(all: &Collectors) -> [u128; 3] {
@@ -54,8 +150,10 @@ impl Probe {
         amounts.fold([0; 3], |sum, it| [0, 1, 2].map(|at| sum[at] + it[at]))
     }
 
+    /// Whether the machines are too few, whatever happens in the rest of the replay.
     pub(crate) fn is_exceeded(&self, all: &Collectors) -> bool {
         Self::waited(all).into_iter().zip(self.allowed).any(|(waited, most)| waited > most)
+            || all.harm.total.unserved_milli_cpu_us > self.hopeless_milli_cpu_us
     }
 
     /// Returns the largest share of a resource's demand that has waited.
@@ -152,9 +250,9 @@ pub fn probe(
     };
     let machines: Vec<[i128; 3]> =
         machine_order(history, options.seed).iter().map(capacity).collect();
-    let is_enough = |count: usize| {
+    let is_enough = |count: usize, first_account: usize| {
         let (rounds, rest) = (count / machines.len(), count % machines.len());
-        RESOURCES.into_iter().enumerate().all(|(account, at)| {
+        RESOURCES.into_iter().enumerate().skip(first_account).all(|(account, at)| {
             let sum = |some: &[[i128; 3]]| some.iter().map(|it| it[at]).sum::<i128>();
             let capacity = sum(&machines) * rounds as i128 + sum(&machines[..rest]);
             let excess = spans
@@ -163,8 +261,21 @@ pub fn probe(
             excess.sum::<u128>() <= allowed[at]
         })
     };
-    let lower_bound = search(1, most, is_enough);
-    Ok(lower_bound.map(|lower_bound| Probe { demand, allowed, lower_bound, gives_up: true }))
+    let Some(by_charges) = search(1, most, |count| is_enough(count, 0)) else { return Ok(None) };
+    let lower_bound = match options.reclaim {
+        Some(_) => search(1, most, |count| is_enough(count, RECLAIMED_ACCOUNT_COUNT)),
+        None => Some(by_charges),
+    };
+    Ok(lower_bound.map(|lower_bound| Probe {
+        demand,
+        allowed,
+        lower_bound,
+        machines_max: most_for(by_charges),
+        gives_up: true,
+        seeks_deciding_task: false,
+        harm_limits: HarmLimits::default(),
+        hopeless_milli_cpu_us: u128::MAX,
+    }))
 }
 
 /// Returns the most machines that count as a result. Our choice: a policy that spreads may need a machine for every task,

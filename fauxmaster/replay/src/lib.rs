@@ -6,13 +6,14 @@
 //! [`scheduler::Session`]. The same input gives the same report on any machine.
 //!
 //! - `kernel`: owns the agenda, the tasks and the machines, and checks every command.
-//! - `controllers`: provisioning, speeds, migration, reclamation, autoscaling and the timer of hooks, which give commands.
+//! - `controllers`: provisioning, speeds, migration, outages, reclamation, autoscaling and the timer of hooks, which give commands.
 //! - `engine`: the loop around these two, and the pauses of a replay. `watch`: its observer.
 //! - `invariants`: what holds in every replay. `watchdog`: stops one that makes no progress. `failure`: their errors.
 //! - `accounts`: what a task is charged. `pool`: the nodes of a job log.
 //! - `progress`: a task's way through its acts.
 //! - `tally`: amounts of tasks by band.
-//! - `usage`: what tasks use of their limits.
+//! - `usage`: what tasks use of their limits. `harm`: adds usage up by machine. `right_size`: requests from past usage.
+//! - `redeploy`: replaces long-running jobs by fresh copies.
 //! - `waits`: quantiles of waiting times, of which some are not over.
 //! - `options`, `scenario` and `report`: what goes in, and what comes out.
 //! - [`metrics`] and [`records`]: the collectors of metrics, and a row for each job and task.
@@ -36,6 +37,7 @@ pub mod fewest;
 #[cfg(test)]
 mod fixtures;
 mod groups;
+mod harm;
 mod invariants;
 mod kernel;
 pub mod metrics;
@@ -44,7 +46,9 @@ mod options;
 mod pool;
 mod progress;
 pub mod records;
+mod redeploy;
 mod report;
+mod right_size;
 mod scenario;
 pub mod speeds;
 pub mod steady;
@@ -79,4 +83,9 @@ pub mod internal {
     pub use crate::engine::baseline::replay_with_baseline;
     pub use crate::engine::stretches::try_replay;
     pub use crate::failure::Failure;
+    pub use crate::fewest::{DECIDING_TASK, HarmLimits, clearly_fewer, deciding_task_warning};
+    pub use crate::redeploy::redeploy;
+    pub use crate::right_size::{RightSizing, right_size};
+    pub use crate::scenario::Outages;
+    pub use crate::usage::tasks_without_usage;
 }

@@ -149,9 +149,22 @@ pub(crate) enum ReturnCause {
     Interrupted,
     /// The hook `provision` returned the machine.
     Hook,
+    /// The machine or its rack failed.
+    Failed,
 }
 
 impl ReturnCause {
+    /// Returns why the attempts on the machine end.
+    pub(crate) const fn for_tasks(self) -> EndCause {
+        match self {
+            Self::Interrupted => EndCause::Interrupted,
+            Self::Failed => EndCause::MachineFailed,
+            Self::Empty | Self::Underused | Self::Replaced | Self::Expired | Self::Hook => {
+                EndCause::Drained
+            }
+        }
+    }
+
     /// Returns the name in the table of rentals.
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -161,6 +174,7 @@ impl ReturnCause {
             Self::Expired => "expired",
             Self::Interrupted => "interrupted",
             Self::Hook => "hook",
+            Self::Failed => "failed",
         }
     }
 }

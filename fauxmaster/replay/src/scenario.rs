@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cell::cost::Series;
 use cell::queue::{QueueSettings, Rack};
 use scheduler::ClusterAutoscaler;
+use traces::events::Usage;
 
 use crate::fewest::Probe;
 use crate::speeds::Speeds;
@@ -110,6 +111,17 @@ pub struct Migration {
     pub budget: Option<u64>,
 }
 
+/// Random failures of machines and racks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outages {
+    /// The mean time for which a machine is up before it fails by itself.
+    pub machine_mtbf_us: Option<u64>,
+    /// The mean time between two failures of one rack.
+    pub rack_mtbf_us: Option<u64>,
+    /// The time from a failure until the machine is back.
+    pub repair_us: u64,
+}
+
 /// Settings of a replay beside its [`Options`](crate::Options).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -162,6 +174,18 @@ pub struct Scenario {
     /// Whether the history is a job table, whose tasks are pods even if each has one core.
     #[doc(hidden)]
     pub is_job_table: bool,
+    /// The failures that are added to those of the trace.
+    #[doc(hidden)]
+    pub outages: Option<Outages>,
+    /// Whether the replay measures how much of a service one machine and one rack hold.
+    #[doc(hidden)]
+    pub measures_exposure: bool,
+    /// Usage that only the metrics of harm see, for a history that has none.
+    #[doc(hidden)]
+    pub usage_for_metrics: Option<Arc<Usage>>,
+    /// Whether a task may use more CPU than it requests, as it may if its request was right-sized.
+    #[doc(hidden)]
+    pub allows_bursts: bool,
 }
 
 impl Scenario {

@@ -30,6 +30,12 @@ impl From<cell::Resources> for CpuAndMemory {
     }
 }
 
+impl From<&cell::Capacity> for CpuAndMemory {
+    fn from(capacity: &cell::Capacity) -> Self {
+        Self { milli_cpu: capacity.cpu.0, bytes: capacity.ram.0 }
+    }
+}
+
 impl From<[u64; 2]> for CpuAndMemory {
     fn from([milli_cpu, bytes]: [u64; 2]) -> Self {
         Self { milli_cpu, bytes }

@@ -7,6 +7,8 @@
 use scheduler::mix;
 use traces::events::TaskKey;
 use traces::events::Usage;
+use traces::history::{History, What};
+use traces::internal::usage_periods;
 
 /// Share of the limits that each job of the usage sample of clusterdata-2011-2 (677 tasks, the first
 /// five minutes) used on average, in thousandths: CPU and memory. The data is Google's, under CC-BY
@@ -113,6 +115,53 @@ pub(crate) fn measured_or_modelled(
     measured
         .and_then(|it| it.of(crate::what_if::original(task), time_us))
         .unwrap_or_else(|| of(seed, task, limit, time_us))
+}
+
+/// Returns the integral of the CPU usage if each task runs from its submission until it is killed or the history ends. No
+/// schedule without a drain has more. Returns `None` if some of that usage is unknown.
+pub(crate) fn cpu_demand_at_most(history: &History) -> Option<u128> {
+    let usage = history.usage.as_ref()?;
+    let mut spans_us = vec![history.begin_us..history.end_us; history.lives.len()];
+    for event in history.outside.iter().filter(|event| event.time_us <= history.end_us) {
+        if let What::Submit(task) = event.what {
+            spans_us[task as usize].start = event.time_us;
+        } else if let What::Kill(task) = event.what {
+            spans_us[task as usize].end = event.time_us;
+        }
+    }
+
+    let curve = |task: usize| usage.curve(crate::what_if::original(history.lives[task].key));
+    let tasks: Vec<usize> = (0..history.lives.len()).collect();
+    let mut demand = 0;
+    for replicas in
+        tasks.chunk_by(|&a, &b| spans_us[a] == spans_us[b] && std::ptr::eq(curve(a), curve(b)))
+    {
+        let span_us = &spans_us[replicas[0]];
+        let steps = curve(replicas[0]);
+        if steps.first()?.time_us > span_us.start {
+            return None;
+        }
+        let periods = usage_periods(steps, span_us.start, span_us.end);
+        let of_one: u128 = periods
+            .map(|period| u128::from(period.milli_cpu) * u128::from(period.duration_us))
+            .sum();
+        demand += of_one * replicas.len() as u128;
+    }
+    Some(demand)
+}
+
+/// Returns the tasks whose usage is unknown when they arrive.
+#[must_use]
+pub fn tasks_without_usage(history: &History, usage: &Usage) -> Vec<cell::TaskId> {
+    let mut tasks = Vec::new();
+    let lives = history.lives.iter().zip(history.unhindered_us());
+    for ((id, ..), (life, (arrival_us, _))) in history.cell.tasks().zip(lives) {
+        let curve = usage.curve(crate::what_if::original(life.key));
+        if life.has_run && arrival_us < curve.first().map_or(u64::MAX, |step| step.time_us) {
+            tasks.push(id);
+        }
+    }
+    tasks
 }
 
 /// Returns the CPU and the memory that a task uses at a time. Memory is at most the limit: a task that

@@ -13,6 +13,7 @@
 mod autoscaling;
 pub(crate) mod hook_timer;
 pub(crate) mod migration;
+mod outages;
 pub(crate) mod provisioning;
 mod reclamation;
 mod speeds;
@@ -31,6 +32,7 @@ type Make = fn(&Kernel<'_, '_>, Option<&Saved>) -> Option<Box<dyn Controller>>;
 
 /// All controllers. Those that are due at the same moment act in this order.
 pub(crate) const CONTROLLERS: &[Make] = &[
+    outages::make,
     reclamation::make,
     speeds::make,
     hook_timer::make,
@@ -45,6 +47,7 @@ pub(crate) const CONTROLLERS: &[Make] = &[
 pub(crate) struct Saved {
     pub hook_timer: hook_timer::State,
     pub migration: migration::State,
+    pub outages: outages::State,
     pub provisioning: provisioning::State,
 }
 

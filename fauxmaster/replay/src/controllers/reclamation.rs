@@ -17,7 +17,6 @@ use crate::kernel::agenda::{Moment, Turn, next_multiple};
 use crate::kernel::command::Command;
 use crate::kernel::tasks::Phase;
 use crate::kernel::view::{ProposedReservation, View};
-use crate::metrics::event::Event;
 use crate::records::EndCause;
 use crate::tally::CpuAndMemory;
 use crate::usage::WINDOW_US;
@@ -174,11 +173,7 @@ impl Review {
             }
         }
 
-        for (machine, used) in view.setup().history.cell.machines.iter().zip(used_by_row) {
-            let capacity =
-                CpuAndMemory { milli_cpu: machine.capacity.cpu.0, bytes: machine.capacity.ram.0 };
-            view.measure(Event::Reviewed { used, capacity });
-        }
+        view.measure_machines(&used_by_row);
         commands
     }
 

@@ -46,6 +46,12 @@ impl Drain {
             return false;
         }
 
+        // A waiting task may need a machine that is being repaired.
+        if !kernel.machines().repairs_us().is_empty() && kernel.tasks().any_waiting() {
+            self.idle_since_us = None;
+            return false;
+        }
+
         let idle_us = kernel.now_us() - *self.idle_since_us.get_or_insert(kernel.now_us());
         if !kernel.tasks().any_waiting() {
             return true;

@@ -91,6 +91,7 @@ impl TryFrom<StoredPaused> for Paused {
 fn from_version_1(stored: StoredPaused) -> Option<Paused> {
     let mut record = stored.record?;
     let controllers = controllers::Saved {
+        outages: Default::default(),
         hook_timer: controllers::hook_timer::State {
             is_due_now: record.is_tick_wanted,
             refused: record.refused_moves.take(),
@@ -110,7 +111,7 @@ fn from_version_1(stored: StoredPaused) -> Option<Paused> {
     let kernel = SavedKernel {
         now_us: stored.now_us?,
         tasks: stored.tasks?,
-        machines: SavedMachines { is_up: stored.is_up?, rentals },
+        machines: SavedMachines { is_up: stored.is_up?, rentals, repairs_us: BTreeMap::new() },
         expected: stored.due?,
         next_pass_us: stored.pass_at,
         record: Record { futile_round_count: drain.futile_round_count, ..record.into() },
@@ -232,6 +233,8 @@ impl From<StoredRecord> for Record {
             handover: stored.handover,
             turn_count: stored.turn_count,
             futile_round_count: 0,
+            usage_read_us: 0,
+            counted_windows: BTreeMap::new(),
         }
     }
 }

@@ -51,7 +51,10 @@ impl Invariant for Completion {
 
         let busy_until_us = cell.last_activity_us.max(cell.input.history.end_us);
         let idle_us = cell.now_us.saturating_sub(busy_until_us);
-        if idle_us > IDLE_US_MAX + cell.input.options.pass_every_us && !has_reason_to_wait {
+        let repair_us = cell.input.scenario.outages.map_or(0, |outages| outages.repair_us);
+        if idle_us > IDLE_US_MAX + repair_us + cell.input.options.pass_every_us
+            && !has_reason_to_wait
+        {
             let idle_s = seconds(idle_us);
             return Err(format!("the drain has waited {idle_s} s for tasks that fit nowhere"));
         }

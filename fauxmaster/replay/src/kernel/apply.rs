@@ -112,6 +112,15 @@ impl Kernel<'_, '_> {
                 }
                 self.give_back(machine, cause);
             }
+            Command::Fail { machine, repair_us } => {
+                Refusal::WrongMachineState.unless(self.machines.is_up(machine))?;
+                self.fail(machine, repair_us);
+            }
+            Command::Repair(machine) => {
+                let due_us = self.machines.repairs_us().get(&machine.index());
+                Refusal::WrongMachineState.unless(due_us.is_some_and(|&us| us <= self.now_us))?;
+                self.finish_boot(machine);
+            }
 
             Command::RequestPass { from_us } => self.request_later_pass(from_us),
             Command::RetryWaiting => self.retry_waiting(),

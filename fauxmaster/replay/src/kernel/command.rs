@@ -50,6 +50,10 @@ pub(crate) enum Command {
     Cordon { machine: MachineId, is_cordoned: bool },
     /// Evict the tasks of a rented machine, and stop paying for it.
     Return { machine: MachineId, cause: ReturnCause },
+    /// Let a machine fail that is up. It can be repaired after this time, unless it is rented.
+    Fail { machine: MachineId, repair_us: u64 },
+    /// Bring up a failed machine whose repair time is over.
+    Repair(MachineId),
 
     /// Have a scheduling pass after this instant, at the first opportunity from this time on.
     RequestPass { from_us: u64 },

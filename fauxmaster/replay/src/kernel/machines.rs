@@ -42,6 +42,8 @@ pub(crate) struct SavedMachines {
     pub is_up: Vec<bool>,
     /// The rentals by row.
     pub rentals: BTreeMap<usize, Rental>,
+    #[serde(default)]
+    pub repairs_us: BTreeMap<usize, u64>,
 }
 
 pub(crate) struct Machines<'a> {
@@ -50,6 +52,8 @@ pub(crate) struct Machines<'a> {
     /// The rows that are up, which are few of a catalogue's.
     up_rows: BTreeSet<usize>,
     rentals: BTreeMap<usize, Rental>,
+    /// When each row that has failed at random is back.
+    repairs_us: BTreeMap<usize, u64>,
     /// The machines for rent; none unless the replay has an autoscaler or the hook `provision`.
     market: Market,
     /// The sum over the machines that are up.
@@ -65,12 +69,15 @@ impl SavedMachines {
         for machine in &setup.history.absent {
             is_up[machine.index()] = false;
         }
-        Self { is_up, rentals: BTreeMap::new() }
+        Self { is_up, rentals: BTreeMap::new(), repairs_us: BTreeMap::new() }
     }
 }
 
 impl<'a> Machines<'a> {
-    pub(super) fn new(setup: &Setup<'a>, SavedMachines { is_up, rentals }: SavedMachines) -> Self {
+    pub(super) fn new(
+        setup: &Setup<'a>,
+        SavedMachines { is_up, rentals, repairs_us }: SavedMachines,
+    ) -> Self {
         let cell = &setup.history.cell;
         let mut market =
             if setup.scenario.autoscaler.is_some() || setup.hook(&["provision"]).is_some() {
@@ -89,8 +96,16 @@ impl<'a> Machines<'a> {
 
         let up_rows = (0..is_up.len()).filter(|&row| is_up[row]).collect();
         let largest = LargestMachine::of(setup.history);
-        let mut machines =
-            Self { cell, is_up, up_rows, rentals, market, capacity: Load::default(), largest };
+        let mut machines = Self {
+            cell,
+            is_up,
+            up_rows,
+            rentals,
+            repairs_us,
+            market,
+            capacity: Load::default(),
+            largest,
+        };
         for machine in machines.ids() {
             if machines.is_up(machine) {
                 machines.capacity += machines.capacity_of(machine);
@@ -100,7 +115,11 @@ impl<'a> Machines<'a> {
     }
 
     pub(super) fn save(&self) -> SavedMachines {
-        SavedMachines { is_up: self.is_up.clone(), rentals: self.rentals.clone() }
+        SavedMachines {
+            is_up: self.is_up.clone(),
+            rentals: self.rentals.clone(),
+            repairs_us: self.repairs_us.clone(),
+        }
     }
 
     pub(super) fn set_up(&mut self, machine: MachineId, is_up: bool) {
@@ -112,6 +131,20 @@ impl<'a> Machines<'a> {
             self.up_rows.insert(machine.index());
             self.capacity += self.capacity_of(machine);
         }
+    }
+
+    pub(super) fn plan_repair(&mut self, machine: MachineId, time_us: u64) {
+        self.repairs_us.insert(machine.index(), time_us);
+    }
+
+    /// Forgets the repair of a machine, and returns the time at which it was due.
+    pub(super) fn cancel_repair(&mut self, machine: MachineId) -> Option<u64> {
+        self.repairs_us.remove(&machine.index())
+    }
+
+    /// Returns when each row that has failed at random is back.
+    pub(crate) fn repairs_us(&self) -> &BTreeMap<usize, u64> {
+        &self.repairs_us
     }
 
     pub(super) fn begin_rental(&mut self, machine: MachineId, rental: Rental) {

@@ -54,6 +54,7 @@ use self::tasks::Tasks;
 use self::timeline::HookTimeline;
 use self::view::Notice;
 use self::work::WorkCounter;
+use crate::harm::Counted;
 use crate::metrics::collectors::Collectors;
 use crate::metrics::packing::LargeTask;
 use crate::records::EndCause;
@@ -119,6 +120,11 @@ pub(crate) struct Record {
     pub points: Vec<Point>,
     /// The reference task of fragmentation; `None` if no ledger is kept.
     pub large_task: Option<LargeTask>,
+    /// The time up to which usage has been added up, and the windows that are counted, by row.
+    #[serde(default)]
+    pub usage_read_us: u64,
+    #[serde(default)]
+    pub counted_windows: BTreeMap<usize, Counted>,
     pub jobs: Jobs,
     pub collectors: Collectors,
 }
@@ -225,7 +231,11 @@ impl Kernel<'_, '_> {
     pub(crate) fn on_trace_event(&mut self, event: What) {
         match event {
             What::Kill(task) => self.kill(self.tasks.number_of_version(task)),
-            What::Leave(machine) => self.leave(machine, EndCause::MachineFailed),
+            What::Leave(machine) => {
+                // The trace decides when the machine is back.
+                self.machines.cancel_repair(machine);
+                self.leave(machine, EndCause::MachineFailed);
+            }
             What::Join(machine) => self.join(machine),
             What::Resize(old, new) => self.change_capacity(old, new),
             What::Update(old, new) => self.update(self.tasks.number_of_version(old), new),

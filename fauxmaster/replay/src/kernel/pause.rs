@@ -20,6 +20,7 @@ use crate::watch::Watch;
 impl<'a, 'w> Kernel<'a, 'w> {
     pub(crate) fn save(mut self) -> SavedKernel {
         self.session.flush_events();
+        self.read_usage();
         if let Some(timeline) = &self.timeline {
             self.record.finished = timeline.take_finished_jobs();
         }
@@ -80,6 +81,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             Self::assemble(setup, snapshot, pass_options, watch, saved.machines, saved.record);
         kernel.has_begun = true;
         kernel.now_us = now_us;
+        kernel.record.usage_read_us = now_us;
         kernel.session.advance(kernel.now_ms());
         kernel.decision_count =
             history.decisions.partition_point(|decision| decision.time_us <= now_us);

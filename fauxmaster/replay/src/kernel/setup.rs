@@ -6,6 +6,7 @@ use cell::queue::Rack;
 use cell::{JobId, TaskId};
 use scheduler::own::Hooks;
 use scheduler::queue::{Gang, Named, discipline_of};
+use traces::events::Usage;
 use traces::history::{DecisionKind, History, Life, TaskNumber};
 
 use crate::options::Options;
@@ -149,6 +150,21 @@ impl<'a> Setup<'a> {
             at_us,
         )
         .into()
+    }
+
+    /// Returns the measured usage, if the replay has any.
+    pub(crate) fn measured_usage(&self) -> Option<&Arc<Usage>> {
+        self.history.usage.as_ref().or(self.scenario.usage_for_metrics.as_ref())
+    }
+
+    /// Returns the usage that the kernel adds up. Autoscaling moves load between tasks, and reclamation completes a trace's
+    /// own table with a model, so these two measure the machines themselves.
+    pub(crate) fn metered_usage(&self) -> Option<&Arc<Usage>> {
+        let usage = self.measured_usage()?;
+        let is_left_to_controller = self.options.autoscaling.is_some()
+            || self.options.reclaim.is_some() && !usage.has_curves();
+        (self.knows_machines && !self.options.is_unlimited && !is_left_to_controller)
+            .then_some(usage)
     }
 
     /// Returns the rules of a task's gang, if its job is one.

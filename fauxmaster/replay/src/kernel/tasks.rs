@@ -106,6 +106,9 @@ pub(crate) struct Task {
     /// Whether Omega's schedulers have given up on the task in its current wait.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_abandoned: bool,
+    /// Whether the task waits because its machine has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovering: bool,
     /// The dedicated machine that boots for the task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_to: Option<MachineId>,
@@ -168,6 +171,7 @@ impl Task {
             turn: 0,
             is_undecided: false,
             is_abandoned: false,
+            is_recovering: false,
             bound_to: None,
             is_blocked: false,
             log: TaskLog::default(),

@@ -10,7 +10,9 @@ use traces::history::TaskNumber;
 
 use super::Kernel;
 use super::tasks::Tasks;
+use crate::harm::Harm;
 use crate::metrics::event::Event;
+use crate::tally::CpuAndMemory;
 
 /// What hooks want a task to reserve. A resource about which they have no opinion is `None`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,6 +44,8 @@ pub(crate) enum Notice {
     RoomFreed(MachineId),
     Rented(MachineId),
     Returned(MachineId),
+    /// A machine has failed at random.
+    Failed,
     /// The policy has tried to place the waiting tasks.
     PassEnded,
     /// The reservations of all running tasks have been reviewed.
@@ -119,6 +123,21 @@ impl<'k, 'a, 'w> View<'k, 'a, 'w> {
         jobs: &BTreeMap<JobKey, JobUse>,
     ) -> Vec<(JobKey, Size)> {
         self.kernel.session.sizes(jobs)
+    }
+
+    /// Gives the collectors the usage of each machine in the window that ends now, unless the kernel measures it itself.
+    pub(crate) fn measure_machines(&mut self, used_by_row: &[CpuAndMemory]) {
+        if self.setup.metered_usage().is_some() {
+            return;
+        }
+        let mut harm = Harm::default();
+        for &row in self.machines.up_rows() {
+            harm += Harm::of_window(
+                used_by_row[row],
+                (&self.setup.history.cell.machines[row].capacity).into(),
+            );
+        }
+        self.measure(Event::Harmed(&harm));
     }
 
     /// Gives the collectors a measurement that the controller has made.

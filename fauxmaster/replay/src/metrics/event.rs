@@ -7,6 +7,7 @@ use scheduler::internal::{JobClass, JobKey, JobUse, Work};
 use serde::{Deserialize, Serialize};
 use traces::history::{ActEnd, TaskNumber};
 
+use crate::harm::Harm;
 use crate::kernel::books::job_log::JobLog;
 use crate::metrics::packing::Millionths;
 use crate::records::{EndCause, FinalState};
@@ -45,8 +46,14 @@ pub(crate) enum Event<'a> {
     Reported(&'a super::Metrics),
     /// The job with this id in the trace has ended or was censored.
     JobClosed { key: u64, job: &'a JobLog, starts_empty: bool },
-    /// The tasks on a machine have used these milli-cores and bytes for five minutes.
-    Reviewed { used: CpuAndMemory, capacity: CpuAndMemory },
+    /// The usage of machines has been added up.
+    Harmed(&'a Harm),
+    /// So much time after the warm-up has passed with the services placed like this.
+    Exposed(u64, Exposure),
+    /// A machine or a whole rack has failed at random.
+    Failed { is_rack: bool },
+    /// The wait of a task whose machine failed has ended, by a start or censored.
+    Recovered { waited_us: u64, is_over: bool, is_replica: bool },
     /// A window of autoscaling has ended within the trace.
     Window { jobs: &'a BTreeMap<JobKey, JobUse>, cell: &'a Cell, capacity: Load },
     /// One of Omega's schedulers has worked on a job.
@@ -59,6 +66,15 @@ pub(crate) enum Event<'a> {
     Rented,
     /// A machine on which so many tasks ran was returned, or taken away.
     Returned { task_count: u64, is_interrupted: bool },
+}
+
+/// Sums over the services that run two or more replicas.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Exposure {
+    pub service_count: u64,
+    /// The largest share of a service's running replicas on one machine, and in one rack.
+    pub machine_billionths: u64,
+    pub rack_billionths: u64,
 }
 
 /// What machines cost and hold at one time. They are integers, so that sums do not depend on pauses.

@@ -5,7 +5,6 @@ use traces::history::BatchLog;
 
 use super::Value;
 use super::collectors::Collectors;
-use crate::options::Options;
 use crate::scenario::Scenario;
 
 pub(crate) const HOUR_US: f64 = 3.6e9;
@@ -16,7 +15,6 @@ pub(crate) struct Source<'a> {
     pub cell: &'a Cell,
     pub log: &'a BatchLog,
     pub is_gpu_cluster: bool,
-    pub options: &'a Options,
     pub scenario: &'a Scenario,
     /// The time after the warm-up.
     pub window_us: u64,
@@ -28,6 +26,7 @@ pub(crate) struct Source<'a> {
     pub has_timer: bool,
     pub has_speeds: bool,
     pub has_autoscaler: bool,
+    pub measures_harm: bool,
     pub is_pool: bool,
 }
 

@@ -99,6 +99,17 @@ impl Autoscaling {
                 capacity: view.machines().capacity(),
             });
         }
+
+        // Under reclamation, the review measures the machines.
+        if view.setup().options.reclaim.is_none() && history.usage.is_some() {
+            let mut used_by_row = vec![CpuAndMemory::default(); view.machines().row_count()];
+            for task in self.jobs.values().flat_map(|job| &job.running) {
+                let used = CpuAndMemory::from(task.used());
+                used_by_row[task.on.index()].milli_cpu += used.milli_cpu;
+                used_by_row[task.on.index()].bytes += used.bytes;
+            }
+            view.measure_machines(&used_by_row);
+        }
     }
 
     /// Ends the tasks that needed more memory than a lowered limit. Deaths at the submitted limit are in the trace already.

@@ -122,6 +122,10 @@ impl Controller for Provisioning {
                     self.waiting.insert(position, task);
                 }
             }
+            Notice::Failed => {
+                self.state.churn.reset();
+                self.notice_change(kernel, kernel.tasks().any_waiting());
+            }
             Notice::Withdrawn | Notice::Reviewed => self.notice_change(kernel, false),
             Notice::Stopped { machine, .. } => {
                 self.note_if_vacant(machine, kernel);

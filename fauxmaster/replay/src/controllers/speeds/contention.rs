@@ -59,7 +59,7 @@ impl Contention {
 fn claim(number: TaskNumber, demand: u64, kernel: &Kernel<'_, '_>) -> Claim {
     let task = &kernel.tasks()[number];
     Claim {
-        milli_cpu: capped(demand, task.load.milli_cpu),
+        milli_cpu: capped(demand, task.load.milli_cpu, kernel.setup()),
         weight: cpu::weight(task.band, task.load.milli_cpu),
     }
 }
@@ -76,10 +76,10 @@ fn demand_milli_cpu(number: TaskNumber, kernel: &Kernel<'_, '_>) -> u64 {
             setup.history.usage.as_ref().and_then(|usage| usage.of(key, kernel.now_us()));
         measured.map_or(limit, CpuAndMemory::from)
     };
-    capped(used.milli_cpu, limit.milli_cpu)
+    capped(used.milli_cpu, limit.milli_cpu, setup)
 }
 
 /// Caps an amount at a limit, where 0 means no limit.
-fn capped(milli_cpu: u64, limit: u64) -> u64 {
-    if limit == 0 { milli_cpu } else { milli_cpu.min(limit) }
+fn capped(milli_cpu: u64, limit: u64, setup: &Setup<'_>) -> u64 {
+    if limit == 0 || setup.scenario.allows_bursts { milli_cpu } else { milli_cpu.min(limit) }
 }

@@ -3,6 +3,7 @@
 use cell::MachineId;
 use traces::history::{Arrival, TaskNumber};
 
+use super::exposure::Services;
 use super::job_index::JobIndex;
 use super::job_log::{JobLog, Jobs};
 use crate::kernel::tasks::{Phase, Tasks};
@@ -40,6 +41,9 @@ impl Kernel<'_, '_> {
             return;
         }
         self.books.jobs = JobIndex::new(self.setup.history, &self.tasks);
+        if self.setup.scenario.measures_exposure {
+            self.books.services = Some(Box::new(Services::new(self.setup.history, &self.tasks)));
+        }
         let open = self.record.jobs.open.keys().copied();
         for job in open.filter(|&job| !self.books.jobs.has_open_tasks(job)).collect::<Vec<_>>() {
             self.close_job(job);
@@ -77,6 +81,10 @@ impl Kernel<'_, '_> {
         let is_initial = self.tasks.waits_initially(number);
         self.tasks[number].log.waited_us += self.now_us - since_us;
         self.emit_task(number, TaskEvent::Waited { since_us, is_over, is_initial });
+        if std::mem::take(&mut self.tasks[number].is_recovering) {
+            let is_replica = self.setup.history.is_service(self.tasks.id_of_version(number).job);
+            self.emit(Event::Recovered { waited_us: self.now_us - since_us, is_over, is_replica });
+        }
     }
 
     pub(in crate::kernel) fn log_start(&mut self, number: TaskNumber, machine: MachineId) {
@@ -88,6 +96,9 @@ impl Kernel<'_, '_> {
         }
 
         self.books.machine_changed(machine);
+        if let Some(services) = &mut self.books.services {
+            services.count(number, machine, true);
+        }
         let width = self.width(number);
         let job = self.record.jobs.of_task(&self.setup, &self.tasks, number);
         job.started_us.get_or_insert(self.now_us);
@@ -115,6 +126,9 @@ impl Kernel<'_, '_> {
             return;
         }
         self.books.machine_changed(machine);
+        if let Some(services) = &mut self.books.services {
+            services.count(number, machine, false);
+        }
         self.books.jobs.remove_running(self.setup.life(number).key.job, machine);
         if let Some(pool) = &mut self.books.pool {
             pool.give_back(number);

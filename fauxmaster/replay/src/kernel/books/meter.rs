@@ -129,12 +129,15 @@ impl Reading {
         let history = kernel.setup.history;
         let mut micro_cores = 0;
         for task in kernel.tasks_on(machine).filter(|&task| kernel.tasks[task].is_running()) {
-            let measured = history
-                .usage
-                .as_ref()
-                .and_then(|usage| usage.cores(original(kernel.setup.life(task).key), at_us));
-            let (cores, until_us) =
-                measured.unwrap_or((kernel.tasks[task].load.milli_cpu as f64 / 1e3, u64::MAX));
+            let key = original(kernel.setup.life(task).key);
+            let measured = history.usage.as_ref().and_then(|usage| usage.cores(key, at_us));
+            let (cores, until_us) = measured.unwrap_or_else(|| {
+                let first_step = history.usage.as_ref().and_then(|usage| usage.curve(key).first());
+                (
+                    kernel.tasks[task].load.milli_cpu as f64 / 1e3,
+                    first_step.map_or(u64::MAX, |step| step.time_us),
+                )
+            });
             micro_cores += (cores * 1e6).round() as u128;
             self.valid_until_us = self.valid_until_us.min(until_us);
         }

@@ -2,9 +2,11 @@
 //!
 //! - This file sends events to the collectors, the invariants and the observer, and takes samples.
 //! - `ledger`, `job_index`, `job_log`, `unplaceable`: the past of each task and job. `rows`: their rows in tables.
-//! - `meter`: the price and the power of the machines.
+//! - `meter`: the price and the power of the machines. `usage_meter`: what their tasks use.
+//! - `exposure`: the replicas of services by machine and rack.
 //! - `report`, `warnings`: the end of a replay.
 
+mod exposure;
 mod job_index;
 pub(crate) mod job_log;
 mod ledger;
@@ -12,6 +14,7 @@ mod meter;
 mod report;
 mod rows;
 pub(crate) mod unplaceable;
+mod usage_meter;
 mod warnings;
 
 use std::ops::ControlFlow;
@@ -20,9 +23,11 @@ use cell::{Bytes, MachineId, MilliCpu};
 use traces::events::{Happened, TaskEventKind, TaskKey};
 use traces::history::TaskNumber;
 
+use self::exposure::Services;
 use self::job_index::JobIndex;
 use self::meter::Meter;
 use self::unplaceable::Placeability;
+use self::usage_meter::UsageMeter;
 use super::agenda::next_multiple;
 use super::tasks::{Phase, Task};
 use super::{Kernel, Setup, timeline};
@@ -49,6 +54,10 @@ pub(super) struct Books<'a, 'w> {
     gauge: Gauge,
     /// `None` if no machine has a price or a power.
     meter: Option<Box<Meter>>,
+    /// `None` without measured usage.
+    usage_meter: Option<Box<UsageMeter>>,
+    /// `None` unless the replay measures exposure.
+    services: Option<Box<Services>>,
 }
 
 impl<'a, 'w> Books<'a, 'w> {
@@ -76,6 +85,8 @@ impl<'a, 'w> Books<'a, 'w> {
             placeability: Placeability::default(),
             gauge: Gauge::new(history.cell.machines.len(), large_task.unwrap_or_default()),
             meter: large_task.and_then(|_| Meter::new(&history.cell)).map(Box::new),
+            usage_meter: UsageMeter::new(setup).map(Box::new),
+            services: None,
         }
     }
 
@@ -208,6 +219,10 @@ impl Kernel<'_, '_> {
             charged: self.books.unlimited_demand.to_array(),
         };
         self.record.collectors.hear(&Event::Elapsed(to_us - from_us, &state), clock);
+        if let Some(services) = &mut self.books.services {
+            self.record.collectors.hear(&Event::Exposed(to_us - from_us, services.read()), clock);
+        }
+        self.read_usage_if_due();
 
         if let Some(mut meter) = self.books.meter.take() {
             while from_us < to_us {

@@ -19,6 +19,7 @@ impl Kernel<'_, '_> {
     /// Checks that no task was lost, censors what has not ended, and returns the report.
     pub(crate) fn finish(&mut self) -> Result<Report, Unbalanced> {
         self.session.flush_events();
+        self.read_usage();
         if self.record.points.last().is_none_or(|point| point.time_us < self.now_us) {
             let _ = self.sample();
         }
@@ -62,7 +63,6 @@ fn source_of_metrics<'k>(kernel: &'k Kernel<'_, '_>) -> Source<'k> {
         cell: &setup.history.cell,
         log: &setup.history.log,
         is_gpu_cluster: setup.history.is_gpu_cluster(),
-        options: setup.options,
         scenario: &setup.scenario,
         window_us: kernel.now_us.saturating_sub(kernel.clock().warm_us),
         end_us: kernel.now_us,
@@ -72,6 +72,8 @@ fn source_of_metrics<'k>(kernel: &'k Kernel<'_, '_>) -> Source<'k> {
         has_timer: kernel.session.timing().is_some(),
         has_speeds: setup.speed_classes.is_some(),
         has_autoscaler: kernel.machines.has_market(),
+        measures_harm: setup.options.reclaim.is_some()
+            || setup.measured_usage().is_some() && setup.knows_machines,
         is_pool: kernel.books.pool.is_some(),
     }
 }

@@ -1,8 +1,10 @@
 //! The warnings of a report that no controller gives.
 
 use super::unplaceable::Unplaceable;
+use crate::fewest::deciding_task_warning;
 use crate::kernel::Kernel;
 use crate::kernel::tasks::Phase;
+use crate::offered_load::machine_count;
 use crate::options::NeverRan;
 use crate::report::Report;
 
@@ -10,6 +12,7 @@ pub(super) fn warnings(kernel: &Kernel<'_, '_>, report: &Report) -> Vec<String> 
     let mut warnings = about_settings(kernel);
     warnings.extend(about_oracle(kernel, report));
     warnings.extend(about_tasks(kernel, report));
+    warnings.extend(about_deciding_task(kernel));
     if !kernel.books.keeps_ledger && !kernel.setup.options.is_unlimited {
         warnings.push(
             "the checkpoint has no past of jobs and machines, so their metrics are missing"
@@ -17,6 +20,20 @@ pub(super) fn warnings(kernel: &Kernel<'_, '_>, report: &Report) -> Vec<String> 
         );
     }
     warnings
+}
+
+fn about_deciding_task(kernel: &Kernel<'_, '_>) -> Option<String> {
+    let probe = kernel.setup.scenario.probe.filter(|probe| probe.seeks_deciding_task)?;
+    let number = kernel.tasks.numbers().find(|&number| {
+        let task = &kernel.tasks[number];
+        let warm_up_us = kernel.clock().warm_us.saturating_sub(task.arrived_us);
+        probe.is_decided_by(
+            kernel.collectors(),
+            task.load,
+            task.log.waited_us.saturating_sub(warm_up_us),
+        )
+    })?;
+    Some(deciding_task_warning(&kernel.tasks.name(number), machine_count(kernel.setup.history)))
 }
 
 fn about_settings(kernel: &Kernel<'_, '_>) -> Vec<String> {

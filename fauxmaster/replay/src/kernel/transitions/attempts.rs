@@ -113,6 +113,7 @@ impl Kernel<'_, '_> {
         let Phase::Running { machine, since_us } = self.tasks[number].phase() else {
             unreachable!("only a running task has an attempt");
         };
+        self.end_stay(number, false);
         self.hide(number);
         self.remove_demand(number);
         self.tasks[number].progress = self.progress_until_now(number);
@@ -124,6 +125,7 @@ impl Kernel<'_, '_> {
         task.progress.add_pause(pause_us, 0);
         task.generation += 1;
         task.is_placed = false;
+        task.is_recovering = cause == EndCause::MachineFailed;
         task.log.evictions += u32::from(cause.is_eviction());
         task.log.preemptions += u32::from(cause.is_preemption());
         task.log.lost_us += lost_us;

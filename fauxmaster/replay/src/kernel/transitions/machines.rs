@@ -15,7 +15,11 @@ impl<'a> Kernel<'a, '_> {
     /// Changes the state of a machine, and brings the scheduler's view and the metrics up to date.
     fn change_machine(&mut self, machine: MachineId, change: impl FnOnce(&mut Machines<'a>)) {
         let was_open = self.machines.state(machine) == MachineState::Open;
+        let was_up = self.machines.is_up(machine);
         change(&mut self.machines);
+        if self.machines.is_up(machine) != was_up {
+            self.meter_machine(machine);
+        }
         let is_open = self.machines.state(machine) == MachineState::Open;
         if is_open != was_open {
             self.session.set_open(machine.index(), is_open, self.now_ms());
@@ -46,6 +50,7 @@ impl<'a> Kernel<'a, '_> {
             return;
         }
 
+        self.machines.cancel_repair(machine);
         self.change_machine(machine, |machines| machines.set_up(machine, true));
         self.emit_machine_up(machine);
         self.notify(Notice::RoomFreed(machine));
@@ -53,6 +58,21 @@ impl<'a> Kernel<'a, '_> {
             self.start_at_home(number, machine);
         }
         self.retry_waiting();
+    }
+
+    /// Takes a machine down until it is repaired. A rented machine is not repaired: its rental ends.
+    pub(in crate::kernel) fn fail(&mut self, machine: MachineId, repair_us: u64) {
+        if self.machines.is_rented(machine) {
+            self.give_back(machine, ReturnCause::Failed);
+        } else {
+            if self.tasks_on(machine).next().is_some() {
+                self.count_disruption_round();
+            }
+            self.books.watch.rental(self.now_us, machine, false, self.setup.history);
+            self.leave(machine, EndCause::MachineFailed);
+            self.machines.plan_repair(machine, self.now_us + repair_us);
+        }
+        self.notify(Notice::Failed);
     }
 
     pub(in crate::kernel) fn emit_machine_up(&mut self, machine: MachineId) {
@@ -66,6 +86,9 @@ impl<'a> Kernel<'a, '_> {
             self.requeue_if_starting(number);
         }
         self.books.rename_machine(old, new);
+        if let Some(time_us) = self.machines.cancel_repair(old) {
+            self.machines.plan_repair(new, time_us);
+        }
         for number in self.tasks_on(old).collect::<Vec<_>>() {
             self.carry_over(number, new);
         }
@@ -90,6 +113,7 @@ impl<'a> Kernel<'a, '_> {
     /// Lets an attempt go on in another row of the same machine.
     fn carry_over(&mut self, number: TaskNumber, machine: MachineId) {
         let Phase::Running { since_us, .. } = self.tasks[number].phase() else { return };
+        self.end_stay(number, true);
         self.remove_demand(number);
         self.tasks.set_phase(number, Phase::Running { since_us, machine });
         self.tasks[number].reserved = self.tasks[number].limit();
@@ -173,11 +197,13 @@ impl<'a> Kernel<'a, '_> {
         }
 
         self.write_rental_row(machine, Some(cause));
-        self.emit(Event::Returned { task_count, is_interrupted });
+        if cause != ReturnCause::Failed {
+            self.emit(Event::Returned { task_count, is_interrupted });
+        }
         if self.machines.is_up(machine) {
             self.books.watch.rental(self.now_us, machine, false, self.setup.history);
         }
-        self.leave(machine, if is_interrupted { EndCause::Interrupted } else { EndCause::Drained });
+        self.leave(machine, cause.for_tasks());
         self.change_machine(machine, |machines| machines.end_rental(machine));
         self.notify(Notice::Returned(machine));
     }

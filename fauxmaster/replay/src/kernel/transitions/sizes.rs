@@ -20,6 +20,7 @@ impl Kernel<'_, '_> {
     /// Gives a task the limits and the priority of another of its versions.
     pub(in crate::kernel) fn update(&mut self, number: TaskNumber, version: TaskNumber) {
         self.requeue_if_starting(number);
+        self.end_stay(number, true);
         self.hide(number);
         self.remove_demand(number);
 

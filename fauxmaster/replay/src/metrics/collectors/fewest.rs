@@ -23,7 +23,7 @@ pub(crate) struct Fewest {
 /// Makes a value that only the replays of a search have.
 fn of_probe(of: &Source<'_>, value: impl Fn(&Probe) -> f64, is_bound: bool) -> Value {
     let probe = of.scenario.probe.as_ref();
-    let lower_bound = is_bound && probe.is_some_and(|it| it.is_exceeded(of.all));
+    let lower_bound = is_bound && probe.is_some_and(|it| it.has_failed(of.all));
     Value::Cell { value: probe.map(value), lower_bound }
 }
 

@@ -11,11 +11,14 @@ pub(crate) mod cost;
 pub(crate) mod efficiency;
 pub(crate) mod energy;
 pub(crate) mod evictions;
+pub(crate) mod exposure;
 pub(crate) mod fewest;
+pub(crate) mod harm;
 pub(crate) mod jobs;
 pub(crate) mod migrations;
 pub(crate) mod packing;
 pub(crate) mod record;
+pub(crate) mod recovery;
 pub(crate) mod rentals;
 pub(crate) mod schedulers;
 pub(crate) mod shortages;
@@ -84,6 +87,9 @@ collectors! {
     spread: spread::Spread,
     schedulers: schedulers::Schedulers,
     shortages: shortages::Shortages,
+    harm: harm::Shares,
+    exposure: exposure::Averages,
+    recovery: recovery::Recovery,
     migrations: migrations::Migrations,
     efficiency: efficiency::Windows,
     fewest: fewest::Fewest,

@@ -15,9 +15,9 @@ impl Collector for Shortages {
             label: "five-minute windows of machines short of CPU",
             unit: Unit::Number,
             negligible: 10.0,
-            definition: "with --reclaim: windows, over all machines, in which the tasks on one used more CPU than it has",
+            definition: "with usage or --reclaim: windows, over all machines, in which the tasks on one used more CPU than it has",
             scope: Scope::Cell,
-            compute: |of| cell(of.options.reclaim.map(|_| of.all.shortages.0[0] as f64)),
+            compute: |of| cell(of.measures_harm.then_some(of.all.shortages.0[0] as f64)),
         },
         Metric {
             key: "memory_shortages",
@@ -26,15 +26,15 @@ impl Collector for Shortages {
             negligible: 10.0,
             definition: "the same for memory: the OOM events of machines",
             scope: Scope::Cell,
-            compute: |of| cell(of.options.reclaim.map(|_| of.all.shortages.0[1] as f64)),
+            compute: |of| cell(of.measures_harm.then_some(of.all.shortages.0[1] as f64)),
         },
     ];
 
     fn hear(&mut self, event: &Event<'_>, _: Clock) {
-        if let Event::Reviewed { used, capacity } = event {
+        if let Event::Harmed(harm) = event {
             let [cpu_count, memory_count] = &mut self.0;
-            *cpu_count += u64::from(used.milli_cpu > capacity.milli_cpu);
-            *memory_count += u64::from(used.bytes > capacity.bytes);
+            *cpu_count += harm.cpu_shortage_count;
+            *memory_count += harm.memory_shortage_count;
         }
     }
 }

@@ -1,0 +1,169 @@
+//! Lets machines and racks fail at random, and repairs them.
+//!
+//! The failures of all machines together are one Poisson process, and so are those of all racks. Each failure hits a random
+//! machine or rack, and does nothing if that is down. The draws depend only on the seed and the cell, so all policies meet the
+//! same failures.
+
+use std::collections::BTreeMap;
+
+use cell::MachineId;
+use serde::{Deserialize, Serialize};
+
+use super::{Action, Controller, Saved, Wake};
+use crate::draw::Draw;
+use crate::kernel::Kernel;
+use crate::kernel::agenda::{EventKind, Moment, Turn};
+use crate::kernel::command::Command;
+use crate::kernel::view::View;
+use crate::metrics::event::Event;
+
+/// The streams of random numbers.
+const MACHINE_STREAM: u64 = 41;
+const RACK_STREAM: u64 = 42;
+
+/// The state that outlasts a pause: the next failure of each process.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct State {
+    next_failures: Vec<Failure>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Failure {
+    serial_number: u64,
+    time_us: u64,
+}
+
+/// The failures of all machines, or of all racks.
+struct Process {
+    is_of_racks: bool,
+    /// The machines that fail together.
+    domains: Vec<Vec<MachineId>>,
+    mtbf_us: u64,
+    draw: Draw,
+    next: Failure,
+}
+
+impl Process {
+    /// Returns the machines that the next failure hits.
+    fn victims(&self) -> &[MachineId] {
+        let position = self.draw.below(self.next.serial_number, self.domains.len() as u64);
+        &self.domains[usize::try_from(position).expect("a position")]
+    }
+
+    /// Draws the failure after the next one.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive time")]
+    fn advance(&mut self) {
+        self.next.serial_number += 1;
+        let gap_us = self.draw.exponential(self.next.serial_number) * self.mtbf_us as f64
+            / self.domains.len() as f64;
+        self.next.time_us = self.next.time_us.saturating_add((gap_us as u64).max(1));
+    }
+}
+
+struct Outages {
+    processes: Vec<Process>,
+    repair_us: u64,
+    next_repair_us: Option<u64>,
+}
+
+pub(super) fn make(kernel: &Kernel<'_, '_>, saved: Option<&Saved>) -> Option<Box<dyn Controller>> {
+    let setup = kernel.setup();
+    let outages = setup.scenario.outages.filter(|_| setup.has_policy())?;
+    let mut racks: BTreeMap<&str, Vec<MachineId>> = BTreeMap::new();
+    for machine in kernel.machines().ids() {
+        if let Some(rack) = &setup.history.cell.machine(machine).rack {
+            racks.entry(rack).or_default().push(machine);
+        }
+    }
+
+    let mut processes = Vec::new();
+    let mut add = |stream, mtbf_us: Option<u64>, domains: Vec<Vec<MachineId>>| {
+        let Some(mtbf_us) = mtbf_us.filter(|_| !domains.is_empty()) else { return };
+        let mut process = Process {
+            is_of_racks: stream == RACK_STREAM,
+            domains,
+            mtbf_us,
+            draw: Draw::new(setup.options.seed, stream),
+            next: Failure { serial_number: 0, time_us: kernel.now_us() },
+        };
+        match saved.and_then(|saved| saved.outages.next_failures.get(processes.len())) {
+            Some(&next) => process.next = next,
+            None => process.advance(),
+        }
+        processes.push(process);
+    };
+    add(
+        MACHINE_STREAM,
+        outages.machine_mtbf_us,
+        kernel.machines().ids().map(|machine| vec![machine]).collect(),
+    );
+    add(RACK_STREAM, outages.rack_mtbf_us, racks.into_values().collect());
+    Some(Box::new(Outages {
+        processes,
+        repair_us: outages.repair_us,
+        next_repair_us: next_repair_us(kernel),
+    }))
+}
+
+fn next_repair_us(kernel: &Kernel<'_, '_>) -> Option<u64> {
+    kernel.machines().repairs_us().values().copied().min()
+}
+
+/// Whether machines still fail. After the end of the trace they do only while a finite task runs, so that a drain can end.
+fn may_fail(kernel: &Kernel<'_, '_>) -> bool {
+    let runs_finite_task = || {
+        kernel.agenda().expected().any(|event| {
+            event.kind == EventKind::End
+                && kernel.tasks().is_valid(event)
+                && kernel.setup().is_finite(event.task)
+        })
+    };
+    kernel.now_us() <= kernel.setup().history.end_us
+        || !kernel.disruptions_are_off() && runs_finite_task()
+}
+
+impl Controller for Outages {
+    fn wake(&self) -> Wake {
+        let failures_us = self.processes.iter().map(|process| process.next.time_us);
+        let time_us = failures_us.chain(self.next_repair_us).min();
+        time_us.map_or(Wake::Never, |time_us| Wake::At(Moment { time_us, turn: Turn::First }))
+    }
+
+    fn act(&mut self, view: &mut View<'_, '_, '_>) -> Action {
+        let now_us = view.now_us();
+        self.next_repair_us = next_repair_us(view);
+        if self.next_repair_us.is_some_and(|time_us| time_us <= now_us) {
+            let due =
+                view.machines().repairs_us().iter().filter(|(_, time_us)| **time_us <= now_us);
+            return Action::and_continue(
+                due.map(|(&row, _)| Command::Repair(MachineId::from_index(row))).collect(),
+            );
+        }
+
+        let Some(process) =
+            self.processes.iter_mut().find(|process| process.next.time_us <= now_us)
+        else {
+            return Action::default();
+        };
+        let victims = process
+            .victims()
+            .iter()
+            .filter(|&&machine| view.machines().is_up(machine) && may_fail(view));
+        let commands: Vec<Command> =
+            victims.map(|&machine| Command::Fail { machine, repair_us: self.repair_us }).collect();
+        if !commands.is_empty() {
+            view.measure(Event::Failed { is_rack: process.is_of_racks });
+        }
+        process.advance();
+        Action::and_continue(commands)
+    }
+
+    fn save(&self, saved: &mut Saved) {
+        saved.outages.next_failures = self.processes.iter().map(|process| process.next).collect();
+    }
+
+    fn warnings(&self, kernel: &Kernel<'_, '_>) -> Vec<String> {
+        let warning = "the last tasks did not end, so machines no longer failed";
+        kernel.disruptions_are_off().then(|| warning.to_owned()).into_iter().collect()
+    }
+}
