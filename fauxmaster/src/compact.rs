@@ -28,6 +28,7 @@ use std::time::Instant;
 use cell::{Attributes, Capacity, Cell, JobKind, Strength, TaskId};
 use rayon::prelude::*;
 use replay::fewest::{search, search_thoroughly};
+use replay::internal::{clearly_fewer, deciding_task_warning};
 use scheduler::{Accounting, PassOptions, PendingLimit, Plan, Policy, Slot, Snapshot, Speed, pass};
 use traces::Trace;
 
@@ -133,6 +134,22 @@ pub(crate) struct Costs {
     pub decision_s: Option<f64>,
     /// Whether even all machines were too few.
     pub is_censored: bool,
+    deciding_task: Option<DecidingTask>,
+}
+
+/// A task that alone keeps clearly fewer machines from being enough.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct DecidingTask {
+    task: TaskId,
+    machine_count: usize,
+}
+
+impl Costs {
+    /// Returns a warning if one task decides the result.
+    pub(crate) fn warning(&self, cell: &Cell) -> Option<String> {
+        let DecidingTask { task, machine_count } = self.deciding_task?;
+        Some(deciding_task_warning(&cell.task_name(task).to_string(), machine_count))
+    }
 }
 
 /// A cell to compact, with everything that its trials share.
@@ -236,10 +253,13 @@ impl<'a> Compaction<'a> {
         rules: CompactRules,
     ) -> Result<Self, CompactError> {
         Self::check(&tasks, options)?;
-        let (cell, jobs_softened) = match rules.keep_constraints {
+        let (mut cell, jobs_softened) = match rules.keep_constraints {
             true => (Cow::Borrowed(cell), 0),
             false => soften_large_jobs(cell, &tasks),
         };
+        if rules.changes_cell() {
+            rules.configure(cell.to_mut());
+        }
         let fitting = fitting_machines(&cell, &tasks);
         let hopeless = tasks.iter().zip(&fitting).filter(|it| *it.1 == 0).map(|it| *it.0).collect();
         let demand = rules::demand(&cell, &tasks);
@@ -330,8 +350,13 @@ impl<'a> Compaction<'a> {
         pending_limit: Option<PendingLimit<'p>>,
     ) -> PassOptions<'p> {
         let options = self.options;
+        let policy = options.policy.clone();
         PassOptions {
-            policy: options.policy.clone(),
+            policy: if self.rules.spread_services {
+                policy.with_default_spreading()
+            } else {
+                policy
+            },
             queue: options.queue.for_policy(&options.policy),
             seed: pass_seed(options.seed, trial),
             speed: options.speed,
@@ -471,12 +496,30 @@ impl<'a> Compaction<'a> {
         };
         costs.is_censored = found.is_none();
         let found = found.or(self.rules.censors.then_some(order.len()));
+        // Only the costs of the first trial are reported.
+        if let Some(fewer) = found.and_then(|count| clearly_fewer(count, lower_bound))
+            && self.rules.pending_share.is_some()
+            && number == 0
+        {
+            costs.deciding_task = self.deciding_task(&order[..fewer], number);
+        }
         Ok(Trial {
             machines: found.ok_or(self.does_not_fit(clones, pending))?,
             lower_bound,
             packings,
             costs,
         })
+    }
+
+    /// Returns the task that alone is more than may stay pending on these machines, if the other pending tasks are not.
+    fn deciding_task(&self, machines: &[Slot], trial: u64) -> Option<DecidingTask> {
+        let snapshot = Snapshot::empty(&self.cell, machines, self.options.accounting);
+        let limit = PendingLimit { max: self.allowed + 1, picky: None };
+        let mut plan = pass(&snapshot, &self.tasks, &self.pass_options(trial, Some(limit)));
+        let position = plan.pending.iter().position(|&task| !self.may_stay(&[task]))?;
+        let task = plan.pending.remove(position);
+        (plan.is_complete && self.may_stay(&plan.pending))
+            .then_some(DecidingTask { task, machine_count: machines.len() })
     }
 
     /// Checks that the workload fits on these machines. The error is the number of tasks that were
@@ -490,7 +533,7 @@ impl<'a> Compaction<'a> {
             Some(_) if plan.is_complete && self.may_stay(&plan.pending) => Ok(Costs {
                 spread: rules::spread(&plan.end, &self.tasks),
                 decision_s,
-                is_censored: false,
+                ..Costs::default()
             }),
             None | Some(_) => Err(plan.pending.len()),
         }

@@ -62,6 +62,7 @@ mod compact;
 mod compat;
 mod focus;
 mod inflate;
+mod operations;
 mod ordered;
 mod pack;
 mod placements;

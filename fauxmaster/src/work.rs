@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use replay::internal::{Failure, replay_with_baseline, try_replay};
+use replay::internal::{Failure, HarmLimits, replay_with_baseline, try_replay};
 use replay::offered_load::OfferedLoad;
 use replay::speeds::Speeds;
 use replay::steady::Steady;
@@ -47,6 +47,12 @@ pub struct Work {
     pub(crate) has_band_ratios: bool,
     /// Whether reports name the offered load even if it was not set, which takes a replay of its own.
     pub(crate) measures_load: bool,
+    /// The value of `--racks`.
+    pub(crate) rack_count: Option<u32>,
+    /// The harm that a search for the fewest machines accepts.
+    pub(crate) harm_limits: HarmLimits,
+    /// The hash of the trace with the usage that only metrics see; empty if there is no such usage.
+    pub(crate) usage_sha256: String,
 }
 
 fn is_generated(trace: &str) -> bool {
@@ -86,6 +92,9 @@ impl Work {
             warnings: Vec::new(),
             has_band_ratios: false,
             measures_load: true,
+            rack_count: None,
+            harm_limits: HarmLimits::default(),
+            usage_sha256: String::new(),
         }
     }
 
@@ -253,6 +262,13 @@ impl Work {
                 .push(format!("{count} of the jobs have no recorded start, and start at once"));
         }
         Ok(())
+    }
+
+    /// Deals the machines to the racks of `--racks` again, after their number has changed.
+    fn even_out_racks(&mut self) {
+        if let Some(count) = self.rack_count {
+            crate::operations::assign_racks(&mut self.recording.cell, count);
+        }
     }
 
     /// Lets replays end at a time, which may be after the last row.

@@ -45,6 +45,7 @@ pub(crate) fn compact(
     let custom = judge.as_ref().map(|judge| wish.policy(judge)).transpose()?;
     let options = shape.options_with(custom).map_err(wrong)?;
     changes.check(&options).map_err(wrong)?;
+    changes.rules.check_for(trace, &options).map_err(wrong)?;
     let Some(judge) = judge else {
         let (trace, of_worker) = (Arc::clone(trace), Arc::clone(&meter));
         return apart(py, &meter, move || compacted(&trace, &options, changes, &of_worker))?;

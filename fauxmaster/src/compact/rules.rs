@@ -1,12 +1,14 @@
 //! The options of a compaction that go beyond the paper's method.
 
-use cell::{Cell, JobKind, TaskId};
+use cell::{Cell, JobId, JobKind, TaskId};
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use scheduler::{Slot, Snapshot};
+use traces::Trace;
 
-use super::CompactError;
+use super::{CompactError, CompactOptions};
 use crate::bound::amounts;
+use crate::operations::Operations;
 use crate::run::values::ShareArg;
 
 /// Where a compaction departs from the paper's method; by default nowhere.
@@ -24,6 +26,22 @@ pub struct CompactRules {
     /// Which machines are kept.
     #[arg(long, value_enum, default_value_t)]
     pub machine_order: MachineOrder,
+    /// Let every job prefer the machines that have the fewest of its tasks.
+    #[arg(long)]
+    pub(crate) spread: bool,
+    /// Spread the replicas of each service over machines and racks: under Kubernetes' policies by the default constraints
+    /// of a Deployment, and under Borg's by the term for failure domains.
+    #[arg(long)]
+    pub(crate) spread_services: bool,
+    /// Deal the machines to this many racks, if they name none.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) racks: Option<u32>,
+    /// Keep jobs without GPUs off the machines with GPUs, unless they fit no other machine.
+    #[arg(long)]
+    pub(crate) taint_gpu_nodes: bool,
+    /// Round each share of a GPU up to a whole GPU under every policy, as Kubernetes' policies always do.
+    #[arg(long)]
+    pub(crate) whole_gpus: bool,
     /// Whether a trial without enough machines is a censored result, and no error.
     #[arg(skip)]
     pub(crate) censors: bool,
@@ -53,7 +71,50 @@ impl CompactRules {
             all["machine_order"] =
                 self.machine_order.to_possible_value().as_ref().map(PossibleValue::get_name).into();
         }
+        if self.changes_cell() {
+            all["spread"] = self.spread.into();
+            all["spread_services"] = self.spread_services.into();
+            all["racks"] = self.racks.into();
+            all["taint_gpu_nodes"] = self.taint_gpu_nodes.into();
+            all["whole_gpus"] = self.whole_gpus.into();
+        }
         Ok(all)
+    }
+
+    fn operations(self) -> Operations {
+        let Self { racks, spread_services, taint_gpu_nodes, whole_gpus, .. } = self;
+        Operations { racks, spread_services, taint_gpu_nodes, whole_gpus }
+    }
+
+    pub(super) fn changes_cell(self) -> bool {
+        self.spread || self.operations().changes_cell()
+    }
+
+    /// Refuses the rules that a trace or a policy cannot honour. This is unstable.
+    #[doc(hidden)]
+    pub fn check_for(self, trace: &Trace, options: &CompactOptions) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            !self.changes_cell() || trace.cell.kube.is_none(),
+            "Kubernetes objects state their own spreading, zones and taints, so --spread, --spread-services, --racks, \
+             --taint-gpu-nodes and --whole-gpus do not apply"
+        );
+        anyhow::ensure!(
+            !self.spread || options.policy.abilities().spreads,
+            "--spread: {} gives no weight to spreading",
+            options.policy.name()
+        );
+        self.operations().check(&trace.cell)
+    }
+
+    /// Adds the racks, preferences and taints to a cell. The services of a single moment are its production jobs.
+    pub(super) fn configure(self, cell: &mut Cell) {
+        let jobs = (0..cell.jobs.len()).map(JobId::from_index);
+        let services: Vec<JobId> =
+            jobs.filter(|&job| cell.job(job).priority.band().is_prod()).collect();
+        self.operations().apply(cell, &services);
+        if self.spread {
+            replay::what_if::spread_jobs(cell);
+        }
     }
 
     /// Words the error of a compaction by these rules.

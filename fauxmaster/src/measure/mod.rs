@@ -9,6 +9,7 @@
 pub(crate) mod names;
 mod values;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
@@ -18,6 +19,7 @@ use cell::{Cell, JobKind};
 use clap::{ArgMatches, Args, FromArgMatches};
 use rand::RngExt;
 use replay::Watch;
+use replay::offered_load::machine_count;
 use scheduler::Policy;
 use traces::Trace;
 use xxhash_rust::xxh3::Xxh3;
@@ -26,6 +28,7 @@ pub use self::names::{Form, Quantity, main_metrics, quantity};
 pub use self::values::{Curve, Measured, Number};
 use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
 use crate::kube::real::{self, RealScheduler};
+use crate::metrics::distinct;
 use crate::ordered::Ordered;
 use crate::run::{Run, RunConfig};
 use crate::transform::{Transform, TransformArgs, compact_with};
@@ -103,6 +106,16 @@ impl Input {
         match &self.0 {
             Read::History(work) => &work.recording.sha256,
             Read::Moment(trace) => &trace.sha256,
+        }
+    }
+
+    /// Returns a hash of the usage that only metrics see, which is empty without such usage. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn usage_sha256(&self) -> &str {
+        match &self.0 {
+            Read::History(work) => &work.usage_sha256,
+            Read::Moment(_) => "",
         }
     }
 
@@ -267,6 +280,7 @@ impl Setup {
             (Shape::Compact(shape, changes), Read::Moment(trace)) => {
                 let options = shape.options_with(custom)?;
                 changes.check(&options)?;
+                changes.rules.check_for(trace, &options)?;
                 something_runs(trace, "").context("--trace")?;
                 Compaction::check(&workload::from_scratch(trace), &options)
                     .context("--pending-allowance and --trace")?;
@@ -329,26 +343,32 @@ impl Setup {
         run.prepare_for(&mut work, &options)?;
         // A replay without limits asks no policy.
         let plain = run.options_of(Policy::by_name("best-fit")?, options[0].accounting)?;
-        let mut best = Measured::default();
+        // The result on each number of machines that was enough, or that was tried last.
+        let mut results = BTreeMap::new();
         let mut replay = |work: &Work, is_last: bool| {
-            let mut has_enough = false;
+            let mut kept = None;
             let measured = afresh(&mut |custom, watch| {
                 let (options, began) = (run.options(custom)?, cpu_seconds());
-                let report = work.try_replay(&options, watch, false, None)?;
+                let report = kept.insert(work.try_replay(&options, watch, false, None)?);
                 let decision_s = Some((cpu_seconds() - began) / report.tasks.begun.max(1) as f64);
                 ensure!(!watch.is_over(), "stopped");
-                has_enough = is_enough(&report);
-                Ok(Measured { decision_s, ..values::of_replay(&report) })
+                Ok(Measured { decision_s, ..values::of_replay(report) })
             })?;
-            // Each success is on fewer machines than the one before.
-            if has_enough || is_last {
-                best = measured;
+            let report = kept.context("the host did not run the policy")?;
+            if is_enough(&report) || is_last {
+                results.insert(machine_count(&work.recording), measured);
             }
-            Ok(has_enough)
+            Ok(report)
         };
-        if !work.take_fewest_machines(&plain, share, |it| replay(it, false))? {
+        if work.take_fewest_machines(&plain, share, |candidate| replay(candidate, false))?.is_none()
+        {
             replay(&work, true)?;
         }
+
+        let mut best = results
+            .remove(&machine_count(&work.recording))
+            .expect("the search ends on machines that it has tried");
+        best.warnings = distinct(best.warnings.into_iter().chain(work.warnings));
         Ok(best)
     }
 
@@ -417,6 +437,7 @@ impl Setup {
                 let compacted = compact_with(trace, &options, transform, &|_| ())
                     .map_err(|it| transform.rules.explain(it))?;
                 let mut measured = values::of_compaction(&compacted, trace.cell.machines.len());
+                measured.warnings.extend(compacted.costs.warning(&trace.cell));
                 measured.warnings.extend(notes::version_hint(trace, &options.policy));
                 Ok(measured)
             }

@@ -244,6 +244,7 @@ fn answer_compact(
     threads: Option<usize>,
     is_json: bool,
 ) -> anyhow::Result<ExitCode> {
+    changes.rules.check_for(trace, options)?;
     let bar = ProgressBar::with_draw_target(
         Some(options.trials as u64),
         // The bar is drawn only if stderr is a terminal.
@@ -262,6 +263,9 @@ fn answer_compact(
         }
         Err(error) => return Err(error.into()),
     };
+    if let Some(warning) = compacted.costs.warning(&trace.cell) {
+        complain(NAME, &anyhow::anyhow!("warning: {warning}"));
+    }
     let text = match (changes.transform, is_json) {
         (Transform::None, true) => json(&changes.rules.beside(&compacted.report)?)?,
         (Transform::None, false) => table::of_compact_by(&compacted.report, changes.rules),

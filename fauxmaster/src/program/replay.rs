@@ -100,7 +100,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     for line in notes(&work.recording).into_iter().filter(|_| !args.quiet) {
         complain(NAME, &anyhow::Error::msg(line));
     }
-    if let Some(usage) = &work.recording.usage {
+    if let Some(usage) = work.recording.usage.as_ref().filter(|usage| !usage.has_curves()) {
         let table =
             if traces::is_google_2011(&run.trace) { "the table `task_usage`" } else { "the trace" };
         let count = grouped(usage.task_count() as u64);
@@ -178,6 +178,9 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     say(NAME, &text);
     if !args.json {
         run.caveats(report.accounting).into_iter().for_each(|line| say(NAME, line));
+        if let Some(line) = run.spreading_caveat(&work.recording, &replay_options) {
+            say(NAME, line);
+        }
     }
     for warning in &report.warnings {
         complain(NAME, &anyhow!("warning: {warning}"));

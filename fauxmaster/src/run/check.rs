@@ -15,7 +15,8 @@ use crate::kube::real;
 use crate::work::Work;
 
 /// The options that the recorded schedule can honour.
-const WITH_RECORDED: [&str; 12] = [
+const WITH_RECORDED: [&str; 13] = [
+    "usage",
     "check-invariants",
     "ignore-settings",
     "lenient",
@@ -59,6 +60,8 @@ impl Run {
         self.check_accounting()?;
         self.check_schedulers()?;
         self.check_checkpoints()?;
+        self.check_usage_options()?;
+        self.check_service_options()?;
         self.cluster_autoscaler()?;
         ensure!(
             self.budget == DEFAULT.budget
@@ -196,12 +199,14 @@ impl Run {
 
     /// Refuses what this workload cannot give, as far as that is known without replaying it.
     fn check_workload(&self, work: &Work) -> anyhow::Result<()> {
+        self.check_usage(work)?;
+        self.check_services(work)?;
         let history = &work.recording;
         ensure!(
             !(history.gangs && self.commit == Some(CommitName::Incremental)),
             "--commit incremental: the gangs of a job log start as a whole"
         );
-        let has_racks = || history.cell.machines.iter().any(|it| it.rack.is_some());
+        let has_racks = || self.racks.is_some() || crate::operations::has_racks(&history.cell);
         ensure!(
             self.gang_rack.is_none() || history.gangs && has_racks(),
             "--gang-rack needs a trace with gangs, whose machines name their racks"

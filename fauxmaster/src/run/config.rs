@@ -16,7 +16,8 @@ use super::choices::{
 use super::queues;
 use super::renting::{AutoscalerName, PowerModelName};
 use super::values::{
-    AwayArg, BandRatioArg, DecisionTimeArg, FactorArg, SchedulersArg, ShareArg, TimeArg, steps,
+    AwayArg, BandRatioArg, DecisionTimeArg, FactorArg, RightSizeArg, SchedulersArg, ShareArg,
+    TimeArg, steps,
 };
 use crate::args::{AccountingName, QueueName, RatioArg};
 use crate::autoscaling::{LimitsName, ScaleName};
@@ -92,6 +93,23 @@ pub struct RunConfig {
     /// Let every job prefer the machines that have the fewest of its tasks.
     #[arg(long)]
     pub spread: bool,
+    /// Spread the replicas of each service over machines and racks: under Kubernetes' policies by the default constraints
+    /// of a Deployment, and under Borg's by the term for failure domains.
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub spread_services: bool,
+    /// Deal the machines to this many racks, if they name none.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub racks: Option<u32>,
+    /// Keep jobs without GPUs off the machines with GPUs, unless they fit no other machine.
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub taint_gpu_nodes: bool,
+    /// Round each share of a GPU up to a whole GPU under every policy, as Kubernetes' policies always do.
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub whole_gpus: bool,
     /// Let the policy place each processor of an SWF log, instead of taking the first free ones of a pool. Any policy but
     /// the default switches this on, and so do the options about accounting, decision times, cells, rules, migration,
     /// speeds and prices. Other traces have no pool.
@@ -113,6 +131,16 @@ pub struct RunConfig {
     /// Reservation as a share of the limit in one band, instead of --usage-ratio; may be repeated.
     #[arg(long, value_name = "BAND:cpu=C,ram=R")]
     pub band_ratio: Vec<BandRatioArg>,
+    /// A table of usage over time with the columns id (or service), time, cpu and ram: what one task uses from that time
+    /// until the next row. `trace` reads the trace's own table, however large it is.
+    #[arg(long, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usage: Option<String>,
+    /// Set each task's requests when it arrives, from the past week of its service: cpu times a percentile of the CPU usage
+    /// (p1 to p99, or peak), and ram times the peak of the memory [without a value: p90,cpu=1.15,ram=1.15]
+    #[arg(long, value_name = "PERCENTILE,cpu=F,ram=F", num_args = 0..=1, default_missing_value = "p90")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub right_size: Option<RightSizeArg>,
     /// Let the reservation of each task follow what it uses, instead of --accounting. The trace's table
     /// `task_usage` says what that is, or else a model. Kubernetes' policies keep to the limits.
     #[arg(long, value_enum)]
@@ -256,6 +284,19 @@ pub struct RunConfig {
     #[arg(long, value_name = "SHARE", num_args = 0..=1, default_missing_value = "0.2%")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fewest_machines: Option<ShareArg>,
+    /// Let --fewest-machines also keep the metric `cpu_unserved` within this share, such as 0.1%.
+    #[arg(long, value_name = "SHARE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_cpu_unserved: Option<ShareArg>,
+    /// Let --fewest-machines also keep the metric `memory_shortage_share` within this share.
+    #[arg(long, value_name = "SHARE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_memory_shortage: Option<ShareArg>,
+    /// Deploy each running job of a job table again after random times with this mean, such as 48h: its tasks are killed,
+    /// and copies of them are submitted.
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redeploy: Option<TimeArg>,
     /// Scale the arriving workload: 1.2 is a fifth more, 0.5 half as much, drawn by whole jobs.
     #[arg(long, value_name = "FACTOR")]
     pub load: Option<FactorArg>,
@@ -265,6 +306,18 @@ pub struct RunConfig {
     /// Change the number of machine failures: 2x is twice as many.
     #[arg(long, value_name = "FACTOR")]
     pub machines_fail: Option<FactorArg>,
+    /// Let machines fail at random, each with this mean time between failures, such as 30d.
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub machine_mtbf: Option<TimeArg>,
+    /// Let whole racks fail at random, each with this mean time between failures.
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rack_mtbf: Option<TimeArg>,
+    /// Time until a machine that has failed at random is back [default: 1h]
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repair_time: Option<TimeArg>,
 
     /// Check every event against the invariants of a replay, such as capacity, hard rules and the conservation of work, and
     /// end with an error at the first violation.

@@ -22,7 +22,6 @@ pub enum Feature {
     Checkpoint,
     Discipline,
     FewestMachines,
-    FollowsUsage,
     Gangs,
     HookState,
     Kubernetes,
@@ -65,7 +64,6 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::ProvisionHook, F::FewestMachines, ONE_SIZE),
     (F::Dedicated, F::Schedulers, "it would start tasks that no scheduler has taken up yet"),
     (F::Real, F::Dedicated, DECIDES_ALONE),
-    (F::FewestMachines, F::FollowsUsage, FIXED_DEMAND),
     (F::FewestMachines, F::Autoscaling, FIXED_DEMAND),
     (F::FewestMachines, F::Speeds, FIXED_DEMAND),
     (F::Kubernetes, F::ReserveHook, NO_RECLAMATION),
@@ -94,7 +92,6 @@ impl Feature {
             Self::Checkpoint => "`--checkpoint`",
             Self::Discipline => "a `--queue` discipline",
             Self::FewestMachines => "`--fewest-machines`",
-            Self::FollowsUsage => "`--reclaim`",
             Self::Gangs => "a trace with gangs",
             Self::HookState => "`Hooks::with_state`",
             Self::Kubernetes => "a Kubernetes base",
@@ -114,7 +111,7 @@ impl Feature {
             Self::Renting => "`--autoscaler`",
             Self::Dedicated => "`--autoscaler per-task` or `wait-then-rent`",
             Self::ProvisionHook => "the hook `provision`",
-            Self::Speeds => "`--speeds` or `--cpu-contention`",
+            Self::Speeds => "`--speeds`",
         }
     }
 }
@@ -170,7 +167,6 @@ impl Run {
             (F::Autoscaling, self.autoscaling().is_some()),
             (F::Discipline, self.discipline().is_some()),
             (F::FewestMachines, self.fewest_machines.is_some()),
-            (F::FollowsUsage, self.reclaim.is_some()),
             (F::LargestFirst, self.ordering() == Some(Ordering::LargestFirst)),
             (F::MasterRules, self.has_master_rules()),
             (F::Migration, self.migrate.is_some()),
@@ -180,7 +176,7 @@ impl Run {
             (F::Real, real::is_named(policy)),
             (F::Reclamation, self.accounting_name() == AccountingName::Reclaimed),
             (F::Schedulers, self.schedulers.is_some()),
-            (F::Speeds, self.has_speeds()),
+            (F::Speeds, !self.speeds.is_empty()),
             (F::Renting, self.autoscaler.is_some()),
             (F::Dedicated, matches!(self.autoscaler, Some(PerTask | WaitThenRent))),
         ])

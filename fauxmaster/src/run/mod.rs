@@ -13,7 +13,7 @@
 //! - `config`: the options. `choices` and `values`: their types. `queues`: those of disciplines.
 //! - `resolve` and `rules`: the defaults. `exported`: those that an export brings. `exclusions`: features that do not combine. `check`: all other refusals.
 //! - `settings` and `workload`: what the options mean to the engine and to the trace. `speeds`: those about speeds.
-//!   `renting`: those about machines that cost.
+//!   `renting`: those about machines that cost. `usage`: those about usage. `services`: spreading, deployments and failures.
 
 mod check;
 pub(crate) mod choices;
@@ -24,8 +24,10 @@ mod queues;
 mod renting;
 mod resolve;
 mod rules;
+mod services;
 mod settings;
 mod speeds;
+mod usage;
 pub(crate) mod values;
 mod workload;
 

@@ -132,6 +132,7 @@ impl RunConfig {
             self.decision_time.take_if(|it| DecisionTime::from(*it) == DecisionTime::default());
             self.commit.take_if(|it| *it == CommitName::Incremental);
         }
+        self.repair_time.take_if(|time| *time == super::services::REPAIR_TIME);
         self.cells.take_if(|count| *count == 1);
         let is_needed = self.needs_processors() || policies.iter().any(|it| chooses_nodes(it));
         self.per_processor = self.is_swf() && (self.per_processor || is_needed);
@@ -194,6 +195,7 @@ impl RunConfig {
         chooses_nodes(self.policy_name())
             || self.sample.is_some()
             || self.spread
+            || self.has_service_options()
             || !self.speeds.is_empty()
             || self.has_master_rules()
             || self.accounting != Some(AccountingName::Limits)

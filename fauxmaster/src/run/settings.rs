@@ -112,6 +112,9 @@ impl Run {
         if let Some(ordering) = self.ordering() {
             options.policy = options.policy.in_order(ordering);
         }
+        if self.spread_services {
+            options.policy = options.policy.with_default_spreading();
+        }
         if self.reclaim.is_some() || !self.band_ratio.is_empty() {
             options.accounting = Accounting::Recorded;
         }
@@ -141,6 +144,10 @@ impl Run {
             (micros(self.grace_period), micros(self.start_delay));
         scenario.has_cpu_contention = self.cpu_contention;
         scenario.checkpoint_every_us = micros(self.checkpoint_interval).try_into().ok();
+        scenario.allows_bursts = self.right_size.is_some();
+        scenario.outages = self.outages();
+        scenario.measures_exposure =
+            self.outages().is_some() || self.racks.is_some() || self.spread_services;
         scenario.schedulers = self.omega();
         scenario.queueing = self.queueing()?;
         scenario.migration = self.migrate.map(|cost| {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use cell::Band;
 use jiff::{SignedDuration, Span, SpanRelativeTo};
+use replay::internal::RightSizing;
 use replay::what_if::Factor;
 use replay::{Away, DecisionTime};
 use scheduler::UsageRatio;
@@ -55,7 +56,7 @@ pub(crate) fn in_parts(text: &str, parts: u64) -> anyhow::Result<u64> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ShareArg {
-    billionths: u32,
+    pub(crate) billionths: u32,
 }
 
 impl ShareArg {
@@ -254,6 +255,57 @@ impl fmt::Display for SchedulersArg {
     }
 }
 
+/// A rule of right-sizing: `p90,cpu=1.15,ram=1.15`. A part that is left out has the value in this example.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct RightSizeArg(pub(super) RightSizing);
+
+impl FromStr for RightSizeArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        const FORM: &str = "write a percentile from p1 to p99 or peak, and factors above 0, such as p90,cpu=1.15,ram=1.15";
+        const MARGIN: Factor = Factor(1150);
+        let factor = |text: &str| {
+            text.parse()
+                .ok()
+                .map(|FactorArg(factor)| factor)
+                .filter(|factor| factor.0 > 0)
+                .context(FORM)
+        };
+
+        let (mut percentile, mut cpu, mut ram) = (None, None, None);
+        for part in text.split(',').map(str::trim) {
+            match part.split_once('=') {
+                Some(("cpu", value)) if cpu.is_none() => cpu = Some(factor(value)?),
+                Some(("ram", value)) if ram.is_none() => ram = Some(factor(value)?),
+                None if percentile.is_none() && part == "peak" => percentile = Some(100),
+                None if percentile.is_none() => {
+                    let number = part.strip_prefix('p').and_then(|number| number.parse().ok());
+                    percentile =
+                        Some(number.filter(|number| (1..=100).contains(number)).context(FORM)?);
+                }
+                _ => bail!(FORM),
+            }
+        }
+        Ok(Self(RightSizing {
+            percentile: percentile.unwrap_or(90),
+            cpu: cpu.unwrap_or(MARGIN),
+            ram: ram.unwrap_or(MARGIN),
+        }))
+    }
+}
+
+impl fmt::Display for RightSizeArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.percentile {
+            100 => f.write_str("peak")?,
+            percentile => write!(f, "p{percentile}")?,
+        }
+        write!(f, ",cpu={},ram={}", FactorArg(self.0.cpu), FactorArg(self.0.ram))
+    }
+}
+
 /// Reads a budget of work.
 pub(crate) fn steps(text: &str) -> Result<u64, &'static str> {
     let number = text.trim().trim_end_matches("steps").trim_end();
@@ -287,5 +339,6 @@ written_as_text!(
     DecisionTimeArg,
     BandRatioArg,
     SchedulersArg,
+    RightSizeArg,
     RatioArg
 );

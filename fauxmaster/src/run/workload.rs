@@ -11,7 +11,7 @@ use super::values::{FactorArg, TimeArg};
 use super::{Run, is_of_google};
 use crate::args::AccountingName;
 use crate::kube::real;
-use crate::work::{Work, is_enough};
+use crate::work::Work;
 
 impl Run {
     /// Reads the trace.
@@ -22,7 +22,7 @@ impl Run {
         let (options, of) = (ReadOptions { lenient: self.lenient }, self.history_options());
         match self.pools() {
             true => Ok(Work::new(traces::pooled_history(&self.trace, options, of)?, None)),
-            false => self.add_speeds(Work::read(&self.trace, options, of)?),
+            false => self.add_usage(self.add_speeds(Work::read(&self.trace, options, of)?)?),
         }
     }
 
@@ -33,6 +33,7 @@ impl Run {
             || self.cells.is_some()
             || self.machines_fail.is_some()
             || self.spread
+            || self.has_service_options()
             || self.has_speeds()
             || !self.band_ratio.is_empty()
             || self.fewest_machines.is_some()
@@ -41,7 +42,7 @@ impl Run {
             return self.read();
         }
         let options = ReadOptions { lenient: self.lenient };
-        Work::read_in_stretches(&self.trace, options, self.history_options())
+        self.add_usage(Work::read_in_stretches(&self.trace, options, self.history_options())?)
     }
 
     /// Returns a text that is the same for runs that [read](Run::read) the same.
@@ -49,10 +50,11 @@ impl Run {
     pub fn input_key(&self) -> String {
         let speeds: String = self.speeds.iter().map(|it| format!(" {it:?}")).collect();
         format!(
-            "{} {} {:?} {}{speeds}",
+            "{} {} {:?} {:?} {}{speeds}",
             self.lenient,
             self.pools(),
             self.history_options(),
+            self.usage_file(),
             self.trace
         )
     }
@@ -61,9 +63,11 @@ impl Run {
         HistoryOptions {
             until_us: self.until_us(),
             follows_parents: self.children == ChildrenName::Follow,
-            reads_usage: self.cpu_contention
-                || self.reclaim.is_some()
-                || self.autoscaling().is_some(),
+            reads_usage: self.usage_file().is_none()
+                && (self.cpu_contention
+                    || self.reclaim.is_some()
+                    || self.autoscaling().is_some()
+                    || self.option_that_needs_usage().is_some()),
         }
     }
 
@@ -80,12 +84,14 @@ impl Run {
         if !self.is_recorded() {
             self.prepare_for(work, std::slice::from_ref(&options))?;
             if let Some(share) = self.fewest_machines {
-                work.take_fewest_machines(&options, share, |it| {
-                    Ok(is_enough(&it.try_replay(&options, &mut (), false, None)?))
+                work.take_fewest_machines(&options, share, |candidate| {
+                    Ok(candidate.try_replay(&options, &mut (), false, None)?)
                 })?;
             }
             return Ok(options);
         }
+        self.check_usage(work)?;
+        self.warn_of_missing_usage(work);
         work.follow_record(self.drain)?;
         work.scenario.checks_invariants = self.check_invariants;
         self.until.into_iter().for_each(|until| work.run_until(until.micros()));
@@ -108,7 +114,12 @@ impl Run {
         self.check_for(work, policies)?;
         self.warn(work, first);
         self.change(work, first.seed);
-        work.scenario.speeds = std::mem::replace(&mut work.scenario, self.scenario()?).speeds;
+        self.operate(work, policies)?;
+        self.right_size(work);
+        let as_read = std::mem::replace(&mut work.scenario, self.scenario()?);
+        work.scenario.speeds = as_read.speeds;
+        work.scenario.usage_for_metrics = as_read.usage_for_metrics;
+        work.harm_limits = self.harm_limits();
         self.add_renting(work, first)?;
         if self.schedulers.is_some() {
             work.recording.split_beside_gangs();
@@ -144,12 +155,13 @@ impl Run {
     }
 
     fn warn(&self, work: &mut Work, options: &Options) {
+        self.warn_of_missing_usage(work);
         work.warnings.extend(self.contention_warning(work).map(str::to_owned));
         let has_failures =
             || work.recording.outside.iter().any(|it| matches!(it.what, What::Leave(_)));
         if self.machines_fail.is_some() && !has_failures() {
             work.warnings
-                .push("the trace has no failures for --machines-fail to multiply".to_owned());
+                .push("the trace has no failures for --machines-fail to multiply; --machine-mtbf adds some".to_owned());
         }
         if real::is_named(options.policy.name())
             && is_of_google(&work.recording.source)

@@ -1,7 +1,9 @@
 //! Gives a workload the [fewest machines](replay::fewest) that it needs.
 
 use anyhow::Context;
-use replay::fewest::{most_for, probe, search_thoroughly};
+use cell::Cell;
+use replay::fewest::{probe, search_thoroughly};
+use replay::internal::{DECIDING_TASK, HarmLimits, clearly_fewer};
 use replay::offered_load::resize_cell;
 use replay::synthetic::Synthetic;
 use replay::{Options, Report};
@@ -16,42 +18,65 @@ pub(crate) fn is_enough(report: &Report) -> bool {
 }
 
 impl Work {
-    /// Searches, and keeps the machines that it has found, or the most that it has tried. `is_enough` replays the work on
-    /// some. Returns whether they are enough.
+    /// Searches, and keeps the machines that it has found, or the most that it has tried. `replay` replays the work on
+    /// some. Returns the number of machines if they are enough.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a million")]
     pub(crate) fn take_fewest_machines(
         &mut self,
         options: &Options,
         share: ShareArg,
-        mut is_enough: impl FnMut(&Self) -> anyhow::Result<bool>,
-    ) -> anyhow::Result<bool> {
+        mut replay: impl FnMut(&Self) -> anyhow::Result<Report>,
+    ) -> anyhow::Result<Option<usize>> {
         if let Some(spec) = self.synthetic.take() {
             let mut synthetic = Synthetic::new(self.recording.clone(), &spec);
             synthetic.end_at(self.until_us);
             self.recording = synthetic.whole();
         }
         let probe = probe(&self.recording, options, share.value(), MACHINES_MAX as usize)?
-            .context("--fewest-machines: no number of these machines has the resources that the tasks ask for")?;
+            .with_context(|| format!("--fewest-machines: no number of these machines has the resources that the tasks ask for{}", missing_resource(&self.recording.cell).unwrap_or_default()))?
+.within(self.harm_limits, &self.recording, options);
         let on = |count, probe, measures_load| {
             let mut work = Self { measures_load, ..self.clone() };
             resize_cell(&mut work.recording, count, options.seed);
+            work.even_out_racks();
             work.scenario.probe = Some(probe);
             work
         };
-        let (most, mut failure) = (most_for(probe.lower_bound()), None);
+        let (most, mut failure) = (probe.machines_max(), None);
         let found = search_thoroughly(probe.lower_bound(), most, |count| {
             failure.is_some()
-                || is_enough(&on(count, probe, false))
+                || replay(&on(count, probe, false))
+                    .map(|report| is_enough(&report))
                     .map_err(|it| failure = Some(it))
                     .unwrap_or(true)
         });
         failure.map_or(Ok(()), Err)?;
-        *self = on(found.unwrap_or(most), probe.to_the_end(), self.measures_load);
-        if found.is_none() {
-            self.warnings.push(format!(
-                "more than {share} of the demand waits even on {most} machines, where the search ends"
-            ));
+
+        let count = found.unwrap_or(most);
+        let mut result = on(count, probe.to_the_end(), self.measures_load);
+        let limits_harm = self.harm_limits != HarmLimits::default();
+        if let Some(fewer) = clearly_fewer(count, probe.lower_bound()).filter(|_| !limits_harm) {
+            let report = replay(&on(fewer, probe.seeking_deciding_task(), false))?;
+            result.warnings.extend(
+                report.warnings.into_iter().find(|warning| warning.starts_with(DECIDING_TASK)),
+            );
         }
-        Ok(found.is_some())
+        if found.is_none() {
+            let or_harm = if limits_harm { ", or usage exceeds a limit on harm," } else { "" };
+            result.warnings.push(format!("more than {share} of the demand waits{or_harm} even on {most} machines, where the search ends"));
+        }
+        *self = result;
+        Ok(found)
     }
+}
+
+/// Names a resource that no machine has, with the first task that asks for it.
+fn missing_resource(cell: &Cell) -> Option<String> {
+    let has_memory = cell.machines.iter().any(|machine| machine.capacity.ram.0 > 0);
+    let has_gpus = cell.machines.iter().any(|machine| machine.capacity.gpu_count > 0);
+    cell.tasks().find_map(|(id, _, task)| {
+        let memory = (task.limit.ram.0 > 0 && !has_memory).then_some("memory");
+        let gpus = (task.limit.gpu.count > 0 && !has_gpus).then_some("a GPU");
+        Some(format!(": no machine has {}, which {} needs", memory.or(gpus)?, cell.task_name(id)))
+    })
 }

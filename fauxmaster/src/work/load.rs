@@ -30,7 +30,7 @@ impl Work {
         }
     }
 
-    fn is_job_log(&self) -> bool {
+    pub(crate) fn is_job_log(&self) -> bool {
         self.recording.gangs && self.synthetic.is_none() && self.spool.is_none()
     }
 
@@ -110,6 +110,7 @@ impl Work {
         let (count, load) =
             tried.into_iter().min_by(|a, b| error(a).total_cmp(&error(b))).expect("one was tried");
         self.recording = resized(count);
+        self.even_out_racks();
         self.loads.insert(follows_usage(options), load);
         Ok(())
     }

@@ -9,7 +9,9 @@ use crate::tables::{Job, Site};
 const POLICIES: [&str; 4] = ["borg-hybrid", "kube-default", "random-fit", "best-fit+optimizer"];
 
 /// Each option with the policies and formats where the right result is the same as without it.
-const OPTIONS: [(&str, &[&str]); 28] = [
+const OPTIONS: [(&str, &[&str]); 30] = [
+    ("--machine-mtbf 1h --repair-time 5m", &[]),
+    ("--racks 2 --rack-mtbf 20m", &[]),
     ("--accounting right-sized", &[]),
     ("--reclaim medium", &[]),
     ("--preset google-2011", &[]),
@@ -52,7 +54,8 @@ const ELSEWHERE: &str = "--trace --lenient --quiet --policy --recorded --events 
     --schedulers --service-decision-time --conflicts --commit --cluster --columns --from --for --export --hash-names \
     --oracle --preemption-cost --weights --half-life --thresholds --gang-rack --per-processor \
     --migrate --migration-budget --fewest-machines --slurm-conf --ignore-settings --speeds --cpu-contention --checkpoint-interval \
-    --catalogue --autoscaler --rent-after --spot-rate --spot-series --power-model --carbon --check-invariants --attempts --rentals";
+    --catalogue --autoscaler --rent-after --spot-rate --spot-series --power-model --carbon --check-invariants --attempts --rentals \
+--usage --right-size --max-cpu-unserved --max-memory-shortage --redeploy --spread-services --taint-gpu-nodes --whole-gpus";
 
 pub(crate) fn sites() -> [Site; 4] {
     let mut random = ChaCha8Rng::seed_from_u64(1);

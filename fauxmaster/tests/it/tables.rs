@@ -122,6 +122,15 @@ impl Site {
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
+    /// Runs a command that has to be refused, and returns its message.
+    #[track_caller]
+    pub(crate) fn refusal(&self, line: &str) -> String {
+        let output = self.run(&format!("{line} --trace"));
+        let message = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{line}: {message}");
+        message
+    }
+
     pub(crate) fn rows(&self, file: &str) -> Vec<Row> {
         let reader = csv::Reader::from_path(self.folder.path().join(file)).unwrap();
         reader.into_deserialize().map(Result::unwrap).collect()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -15,7 +16,7 @@ from ._options import named_in_python, written
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 from ._refused import Refused
-from ._traces import Cluster, Columns, named
+from ._traces import Cluster, Columns, named, saved
 
 
 @dataclass(frozen=True, repr=False)
@@ -98,6 +99,7 @@ def replay(
     cluster: Cluster = None,
     columns: Columns = None,
     speeds: Any = None,
+    usage: Any = None,
     **options: str | float | bool | list[str],
 ) -> Replay:
     """Replay a trace in a discrete-event simulation: tasks arrive, run, end, are evicted and come back.
@@ -109,6 +111,7 @@ def replay(
     `policy` may also be `NAME+optimizer`, or `recorded` for the trace's own scheduler.
     `records=False` saves the memory of `jobs`, `tasks` and `events`.
     `speeds` is a file, a table or a function as in `help(fauxmaster.speeds)`, or a list of these.
+    `usage` is a file or a table with the columns `id` (or `service`), `time`, `cpu` and `ram`.
 
     `options` are those of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`, `drain`,
     `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
@@ -119,11 +122,16 @@ def replay(
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """
     name = named(trace, cluster=cluster, columns=columns)
+    if isinstance(usage, os.PathLike):
+        usage = os.fspath(usage)
+    elif usage is not None and not isinstance(usage, str):
+        usage = saved(usage, "a file or a table of usage")
     models = [] if speeds is None else speeds if isinstance(speeds, list) else [speeds]
     reading: dict[str, Any] = {"until": until, "lenient": lenient, **options}
     arguments = written(
         trace=name,
         speeds=[_speeds.speeds(it, name, **reading) for it in models],
+        usage=usage,
         until=until,
         accounting=accounting,
         usage_ratio=usage_ratio,

@@ -23,6 +23,7 @@ use std::fs;
 use std::path::Path;
 
 use scheduler::Policy;
+use scheduler::kube::fit::{ResourceWeight, Strategy};
 use scheduler::kube::profile::Backoff;
 use scheduler::kube::{Profile, Release};
 use serde_saphyr::UserMessageFormatter;
@@ -84,7 +85,8 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
         "{name}: the optimizer improves the passes of replays; for a packing, use the program `optimizer`"
     );
     let Some((path, scheduler_name)) = place_of(name) else {
-        let policy = Policy::by_name(name);
+        let policy =
+            Policy::by_name(name).or_else(|unknown| bin_packing_policy(name).ok_or(unknown));
         anyhow::ensure!(
             policy.is_ok() || scheduler::queue::DISCIPLINES.iter().all(|it| it.name != name),
             "{name} is a queue discipline, and no placement policy: write --queue {name}"
@@ -119,6 +121,17 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
             names()
         ),
     }
+}
+
+/// Returns the policy `kube-VERSION-most-allocated`: the configuration for bin packing, in which GPUs count too.
+///
+/// Source: "Resource Bin Packing" in Kubernetes' documentation, which gives extended resources the weight 3.
+fn bin_packing_policy(name: &str) -> Option<Policy> {
+    let version = name.strip_prefix("kube-")?.strip_suffix("-most-allocated")?;
+    let release = Release::parse(version).filter(|release| release.is_modelled())?;
+    let mut profile = Profile { strategy: Strategy::MostAllocated, ..Profile::v1_36() };
+    profile.fit_resources.push(ResourceWeight { name: "nvidia.com/gpu".to_owned(), weight: 3 });
+    Some(Policy::kubernetes(name.to_owned(), profile).of_release(release))
 }
 
 /// Returns the file and the name of the scheduler in a policy's name; `None` if it names no file.

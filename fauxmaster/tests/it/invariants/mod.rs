@@ -5,6 +5,7 @@
 //! `REPLAY_SEEDS=501..9000` draws other combinations. The files of each failing case are kept, and the failure prints its
 //! command.
 
+mod harm;
 mod hooks;
 mod options;
 mod tables;
@@ -139,8 +140,20 @@ impl Case {
         tables.check_metrics(&report, &work.recording, &run)?;
 
         let mut with_pauses = Tables::default();
-        work.try_replay(&options, &mut with_pauses, true, None)?;
+        let paused_report = work.try_replay(&options, &mut with_pauses, true, None)?;
         ensure!(with_pauses.has_same_rows(&tables), "hourly pauses change the result");
+        for key in [
+            "cpu_unserved",
+            "memory_shortage_share",
+            "cpu_shortages",
+            "rack_exposure",
+            "recovery_s",
+        ] {
+            ensure!(
+                report.metrics.value(key) == paused_report.metrics.value(key),
+                "hourly pauses change `{key}`"
+            );
+        }
         Ok(true)
     }
 }

@@ -102,6 +102,11 @@ fn samples(name: &str, kind: &str) -> &'static str {
         ("offered-load", _) => "0.7 1.1",
         ("speeds", _) => "@/speeds.csv",
         ("spot-series", _) => "@/spot.csv",
+        ("usage", _) => "@/usage.csv",
+        ("right-size", _) => "p90 peak,cpu=0.5,ram=0.8",
+        ("machine-mtbf" | "rack-mtbf", _) => "40m 3h",
+        ("repair-time", _) => "0s 2m 30h",
+        ("redeploy", _) => "20m",
         ("carbon", _) => "@/carbon.csv",
         ("catalogue", _) => "@/catalogue.csv",
         (_, "TIME" | "COST") => "0s 5s 30s 2m",
@@ -134,6 +139,9 @@ fn chance(name: &str, workload: &Workload) -> f64 {
             0.25
         }
         "start-delay" | "grace-period" | "pass-every" | "schedulers" => 0.25,
+        "usage" | "right-size" | "repair-time" => 0.4,
+        "max-cpu-unserved" | "max-memory-shortage" => 0.8,
+        "fewest-machines" | "machine-mtbf" => 0.2,
         "recorded" | "until" | "for" | "from" | "cells" | "preset" => 0.04,
         _ => 0.12,
     }

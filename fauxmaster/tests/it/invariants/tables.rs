@@ -19,6 +19,10 @@ pub(super) struct Tables {
     attempts: Vec<AttemptRecord>,
     rentals: Vec<RentalRecord>,
     step_count: u64,
+    /// The hourly price of the owned machines that are down. Its integral up to a later time `t` is
+    /// `failed_price * t + failed_price_seconds`.
+    failed_price: f64,
+    failed_price_seconds: f64,
 }
 
 impl Watch for Tables {
@@ -41,6 +45,15 @@ impl Watch for Tables {
 
     fn wants_attempts_and_rentals(&self) -> bool {
         true
+    }
+
+    fn rental(&mut self, time_us: u64, machine: cell::MachineId, is_up: bool, history: &History) {
+        let terms = history.machine_model(machine).terms();
+        if let Some(price) = terms.price.filter(|_| !terms.is_for_rent) {
+            let change = if is_up { -price } else { price };
+            self.failed_price += change;
+            self.failed_price_seconds -= change * time_us as f64 / 1e6;
+        }
     }
 
     fn job_ended(&mut self, record: JobRecord) {
@@ -115,6 +128,14 @@ impl Tables {
                 self.attempts.iter().map(|attempt| attempt.lost_work * attempt.requested_cpu);
             check("lost_work_core_hours", lost.sum::<f64>() / 3600.0)?;
         }
+        if run.usage.is_some()
+            && run.autoscaling().is_none()
+            && report.metrics.value("cpu_unserved").is_some()
+        {
+            let harm = super::harm::of_attempts(&self.attempts, history, report.end_s);
+            check("cpu_unserved", harm.unserved_share)?;
+            check("cpu_shortages", harm.shortage_count as f64)?;
+        }
         if !self.rentals.is_empty() {
             check("cost", self.cost(report, history))?;
         }
@@ -130,6 +151,7 @@ impl Tables {
             .filter(|terms| !terms.is_for_rent);
         let mut price_seconds =
             owned.filter_map(|terms| terms.price).sum::<f64>() * (report.end_s - report.begin_s);
+        price_seconds -= self.failed_price * report.end_s + self.failed_price_seconds;
         for rental in &self.rentals {
             price_seconds += rental.price.unwrap_or(0.0)
                 * (rental.returned.unwrap_or(report.end_s) - rental.requested);

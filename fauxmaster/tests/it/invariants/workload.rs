@@ -61,8 +61,26 @@ impl Workload {
         let supply =
             |hour: u32| format!("{},{}", hour * 3600 + 1500, [1, 3, 0, 4][hour as usize % 4]);
         site.write("spot.csv", ["time,a\n0,2".to_owned()].into_iter().chain((0..12).map(supply)));
+        site.write("usage.csv", usage_rows(random));
         workload
     }
+}
+
+/// Gives most jobs usage, which changes at the boundaries of windows and between them.
+fn usage_rows(random: &mut Random) -> Vec<String> {
+    let mut rows = vec!["id,time,cpu,ram_gib".to_owned()];
+    for id in 1..9 {
+        let mut time_s = pick(random, &[0, 0, 1500]);
+        for _ in 0..10 {
+            rows.push(format!(
+                "{id},{time_s},{},{}",
+                random.random_range(0..9),
+                random.random_range(0..20)
+            ));
+            time_s += pick(random, &[50, 250, 300, 1800]);
+        }
+    }
+    rows
 }
 
 fn swf_log(random: &mut Random) -> Site {

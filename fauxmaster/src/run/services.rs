@@ -1,0 +1,148 @@
+//! The options about how services are run: spreading, deployments, and the failures of machines and racks.
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use cell::JobId;
+use replay::Options;
+use replay::internal::{Outages, redeploy};
+use traces::history::History;
+
+use super::values::TimeArg;
+use super::{Run, RunConfig};
+use crate::operations::{Operations, has_racks};
+use crate::work::Work;
+
+pub(super) const REPAIR_TIME: TimeArg = TimeArg(Duration::from_hours(1));
+
+/// The maximum number of failures that a replay is expected to draw.
+const FAILURES_MAX: u64 = 100_000_000;
+
+fn services(history: &History) -> impl Iterator<Item = JobId> {
+    (0..history.cell.jobs.len()).map(JobId::from_index).filter(|&job| history.is_service(job))
+}
+
+impl RunConfig {
+    pub(super) fn operations(&self) -> Operations {
+        let Self { racks, spread_services, taint_gpu_nodes, whole_gpus, .. } = *self;
+        Operations { racks, spread_services, taint_gpu_nodes, whole_gpus }
+    }
+
+    pub(super) fn outages(&self) -> Option<Outages> {
+        self.machine_mtbf.or(self.rack_mtbf)?;
+        Some(Outages {
+            machine_mtbf_us: self.machine_mtbf.map(TimeArg::micros),
+            rack_mtbf_us: self.rack_mtbf.map(TimeArg::micros),
+            repair_us: self.repair_time.unwrap_or(REPAIR_TIME).micros(),
+        })
+    }
+
+    /// Whether an option about services or usage needs the whole trace in memory, with each of its machines.
+    pub(super) fn has_service_options(&self) -> bool {
+        self.operations().changes_cell()
+            || self.outages().is_some()
+            || self.redeploy.is_some()
+            || self.usage.is_some()
+    }
+}
+
+impl Run {
+    pub(super) fn check_service_options(&self) -> anyhow::Result<()> {
+        for (option, time) in [("machine-mtbf", self.machine_mtbf), ("rack-mtbf", self.rack_mtbf)] {
+            ensure!(
+                time.is_none_or(|time| time.0 >= Duration::from_mins(1)),
+                "--{option} is at least 1m"
+            );
+        }
+        if let Some(TimeArg(time)) = self.repair_time {
+            ensure!(self.outages().is_some(), "--repair-time needs --machine-mtbf or --rack-mtbf");
+            ensure!(time <= Duration::from_hours(24 * 365), "--repair-time is at most 365d");
+        }
+        ensure!(
+            self.redeploy.is_none_or(|time| time.0 >= Duration::from_mins(10)),
+            "--redeploy is at least 10m"
+        );
+        Ok(())
+    }
+
+    pub(super) fn check_services(&self, work: &Work) -> anyhow::Result<()> {
+        let history = &work.recording;
+        self.operations().check(&history.cell)?;
+        ensure!(
+            self.rack_mtbf.is_none() || self.racks.is_some() || has_racks(&history.cell),
+            "--rack-mtbf needs racks: add --racks N, or a column `rack` to the table of machines"
+        );
+
+        let (begin_us, end_us) = work.window_until_us(self.until.map(TimeArg::micros));
+        for mtbf in self.machine_mtbf.into_iter().chain(self.rack_mtbf) {
+            let per_machine = end_us.saturating_sub(begin_us) / mtbf.micros();
+            ensure!(
+                per_machine.saturating_mul(history.cell.machines.len() as u64) <= FAILURES_MAX,
+                "--machine-mtbf or --rack-mtbf {mtbf} makes more than {FAILURES_MAX} failures"
+            );
+        }
+
+        if self.redeploy.is_some() {
+            let is_elastic =
+                history.log.profiles.values().any(|profile| profile.task_counts.is_some());
+            ensure!(
+                traces::traits(&self.trace).is_job_table
+                    && history.dependencies.is_empty()
+                    && !is_elastic
+                    && self.speeds.is_empty(),
+                "--redeploy needs a job table without dependencies, elastic jobs and --speeds"
+            );
+        }
+        Ok(())
+    }
+
+    /// Gives the workload its deployments, and the cell its operators' configuration.
+    pub(super) fn operate(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
+        let history = &mut work.recording;
+        if self.operations().changes_cell() {
+            let services: Vec<JobId> = services(history).collect();
+            if self.spread_services
+                && services.iter().all(|&job| history.cell.job(job).tasks.len() < 2)
+            {
+                work.warnings.push(if history.gangs && !services.is_empty() {
+                    "--spread-services has no effect beside gangs, where each replica is a job of its own".to_owned()
+                } else {
+                    "--spread-services has no effect, because no service has several tasks".to_owned()
+                });
+            }
+            self.operations().apply(&mut history.cell, &services);
+            work.rack_count = self.racks;
+        }
+        for options in policies
+            .iter()
+            .filter(|options| self.spread_services && !options.policy.abilities().spreads)
+        {
+            work.warnings.push(format!(
+                "{} has no term for spreading, so --spread-services does not change its score",
+                options.name()
+            ));
+        }
+
+        if let Some(mean) = self.redeploy {
+            redeploy(history, mean.micros(), policies[0].seed)
+                .map_err(anyhow::Error::msg)
+                .context("--redeploy")?;
+        }
+        Ok(())
+    }
+
+    /// Returns a caveat if a Kubernetes policy places the replicas of services without its default spreading.
+    pub(crate) fn spreading_caveat(
+        &self,
+        history: &History,
+        options: &Options,
+    ) -> Option<&'static str> {
+        let is_unspread = |job| {
+            let job: &cell::Job = history.cell.job(job);
+            job.tasks.len() > 1 && job.spread.is_empty() && !job.different_machines
+        };
+        (options.policy.abilities().reads_pods && services(history).any(is_unspread)).then_some(
+            "The tasks of a trace are bare pods, which Kubernetes does not spread; --spread-services treats each service as a Deployment.",
+        )
+    }
+}

@@ -1,0 +1,144 @@
+//! `--usage`, `--right-size` and the limits on harm in a search.
+
+use anyhow::{Context, ensure};
+use replay::internal::{HarmLimits, right_size, tasks_without_usage};
+use replay::steady::Steady;
+use terminal::counted;
+use traces::ReadOptions;
+use traces::history::HistoryOptions;
+use traces::internal::{read_usage, size_with_usage};
+
+use super::Run;
+use crate::work::Work;
+
+/// The value of `--usage` that stands for the trace's own table.
+const OWN_TABLE: &str = "trace";
+
+/// The largest trace, in bytes on disk, whose own usage is read although no option asks for it.
+const UNASKED_BYTES_MAX: u64 = 16 << 20;
+
+impl Run {
+    pub(super) fn usage_file(&self) -> Option<&str> {
+        self.usage.as_deref().filter(|&usage| usage != OWN_TABLE)
+    }
+
+    pub(super) fn harm_limits(&self) -> HarmLimits {
+        HarmLimits {
+            cpu_unserved: self.max_cpu_unserved.map(|share| share.billionths),
+            memory_shortage: self.max_memory_shortage.map(|share| share.billionths),
+        }
+    }
+
+    /// Returns an option that cannot work without measured usage, if the run has one.
+    pub(super) fn option_that_needs_usage(&self) -> Option<&'static str> {
+        let options = [
+            self.right_size.and(Some("--right-size")),
+            self.max_cpu_unserved
+                .filter(|_| self.reclaim.is_none())
+                .and(Some("--max-cpu-unserved")),
+            self.max_memory_shortage
+                .filter(|_| self.reclaim.is_none())
+                .and(Some("--max-memory-shortage")),
+            self.usage.as_ref().and(Some("--usage trace")),
+        ];
+        options.into_iter().flatten().next()
+    }
+
+    /// Adds the table of `--usage` to a workload that was just read.
+    pub(super) fn add_usage(&self, mut work: Work) -> anyhow::Result<Work> {
+        if let Some(path) = self.usage_file() {
+            read_usage(path, &mut work.recording, ReadOptions { lenient: self.lenient })
+                .context("--usage")?;
+        } else if work.recording.usage.is_none() && !self.history_options().reads_usage {
+            self.add_unasked_usage(&mut work);
+        }
+        Ok(work)
+    }
+
+    pub(super) fn warn_of_missing_usage(&self, work: &mut Work) {
+        let history = &work.recording;
+        let is_modelled = self.reclaim.is_some() || self.autoscaling().is_some();
+        let usage = history.usage.as_ref().or(work.scenario.usage_for_metrics.as_ref());
+        if let Some(usage) = usage.filter(|usage| usage.has_curves() || !is_modelled)
+            && let tasks @ [first, ..] = &*tasks_without_usage(history, usage)
+        {
+            work.warnings.push(format!(
+                "no usage is known at the arrival of {}, first {}; until a row says otherwise, such a task uses its whole request",
+                counted(tasks.len(), "task"),
+                history.cell.task_name(*first)
+            ));
+        }
+    }
+
+    /// Reads the own usage of a small trace for the metrics alone. It changes no decision and not the trace's hash, and a
+    /// damaged table is no error, because earlier versions did not read it.
+    fn add_unasked_usage(&self, work: &mut Work) {
+        let Some(size) = size_with_usage(&self.trace) else { return };
+        if size > UNASKED_BYTES_MAX {
+            return work.warnings.push(
+                "the trace's usage is large and was not read: --usage trace adds its metrics"
+                    .to_owned(),
+            );
+        }
+        let options = HistoryOptions { reads_usage: true, ..self.history_options() };
+        match traces::history(&self.trace, ReadOptions { lenient: self.lenient }, options) {
+            Ok(history) => {
+                work.scenario.usage_for_metrics = history.usage;
+                work.usage_sha256 = history.sha256;
+            }
+            Err(error) => work.warnings.push(format!("the metrics of usage are missing: {error}")),
+        }
+    }
+
+    pub(super) fn check_usage_options(&self) -> anyhow::Result<()> {
+        ensure!(
+            self.harm_limits() == HarmLimits::default()
+                || self.fewest_machines.is_some() && !self.drain && !self.cpu_contention,
+            "--max-cpu-unserved and --max-memory-shortage need --fewest-machines, without --drain and --cpu-contention"
+        );
+        ensure!(
+            self.right_size.is_none() || self.speeds.is_empty(),
+            "--right-size changes the sizes of jobs, for which --speeds has its rows"
+        );
+        ensure!(
+            self.right_size.is_none() || self.autoscaling().is_none(),
+            "--right-size does not go with --auto-limits or --scale, which size jobs from their submitted limits"
+        );
+        ensure!(
+            self.usage.is_none() || !self.trace.starts_with(Steady::PREFIX),
+            "--usage: the jobs of a steady cell are drawn at random, so no table can name them"
+        );
+        Ok(())
+    }
+
+    pub(super) fn check_usage(&self, work: &Work) -> anyhow::Result<()> {
+        if let Some(option) = self.option_that_needs_usage() {
+            ensure!(
+                work.recording.usage.is_some(),
+                "{option} needs usage, and the trace has none: add --usage FILE"
+            );
+        }
+        ensure!(
+            self.right_size.is_none() || !work.is_generated(),
+            "--right-size: the jobs of a synthetic trace have no past"
+        );
+        ensure!(
+            self.usage.is_none() && self.right_size.is_none()
+                || self.offered_load.is_empty()
+                || !work.is_job_log(),
+            "--offered-load changes the clock of a job log, which the usage follows"
+        );
+        Ok(())
+    }
+
+    pub(super) fn right_size(&self, work: &mut Work) {
+        let Some(rule) = self.right_size else { return };
+        let unchanged_count = right_size(&mut work.recording, rule.0);
+        if unchanged_count > 0 {
+            work.warnings.push(format!(
+                "--right-size leaves {} as submitted, for lack of usage before their arrival",
+                counted(unchanged_count, "task")
+            ));
+        }
+    }
+}
