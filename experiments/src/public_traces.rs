@@ -64,6 +64,8 @@ pub(crate) struct PublicTrace {
     pub licence: &'static str,
     pub page: &'static str,
     pub files: &'static [File],
+    /// For an extract, what `scripts/extract-usage.py` makes it from. Its format reads the folder of its files.
+    pub extracted_from: Option<&'static str>,
 }
 
 pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
@@ -72,6 +74,7 @@ pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
         about: "instances of Alibaba's recommendation services (Yang et al., NSDI '25)",
         licence: "for research and study",
         page: "https://github.com/alibaba/clusterdata/tree/master/cluster-trace-gpu-v2025",
+        extracted_from: None,
         files: &[File {
             names: &["disaggregated_DLRM_trace.csv"],
             published: Some(Published {
@@ -86,6 +89,7 @@ pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
         about: "nodes and pods of an Alibaba cluster with shared GPUs (Weng et al., ATC '23)",
         licence: "for research and study",
         page: "https://github.com/alibaba/clusterdata/tree/master/cluster-trace-gpu-v2023",
+        extracted_from: None,
         files: &[
             File {
                 names: &["openb_node_list_gpu_node.csv"],
@@ -110,13 +114,37 @@ pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
         about: "VMs of an Azure region (Cortez et al., SOSP '17)",
         licence: "CC BY 4.0",
         page: "https://github.com/Azure/AzurePublicDataset/blob/master/AzurePublicDatasetV1.md",
+        extracted_from: None,
         files: &[File { names: &["vmtable.csv", "vms.csv"], published: None }],
+    },
+    PublicTrace {
+        name: "bitbrains-rnd",
+        about: "an extract of two weeks of Bitbrains' VMs, GWA-T-12 (Shen et al., CCGrid '15)",
+        licence: "the terms of the Grid Workloads Archive; credit Bitbrains IT Services",
+        page: "https://github.com/JessieRayeBauer/Time-Series-Forecasting-/tree/0901a0da3024507c7732c782621e590077abca64",
+        extracted_from: Some("rnd/2013-8"),
+        files: &[
+            File { names: &["tasks.csv", "tasks.parquet"], published: None },
+            File { names: &["fragments.csv", "fragments.parquet"], published: None },
+        ],
+    },
+    PublicTrace {
+        name: "google-2011-services",
+        about: "an extract of ten days of Google's long-running jobs (Hieu et al., IEEE Transactions on Services Computing)",
+        licence: "CC BY 4.0 for Google's data; the repository states none",
+        page: "https://github.com/HiPro-IT/CPU-and-Memory-resource-usage-from-Google-Cluster-Data/tree/327b8ce301d43fd09e0a6b63279edca0728d1af8",
+        extracted_from: Some("GCD_VMs.tar.gz"),
+        files: &[
+            File { names: &["jobs.csv"], published: None },
+            File { names: &["usage.csv"], published: None },
+        ],
     },
     PublicTrace {
         name: "helios-venus",
         about: "jobs of SenseTime's GPU cluster Venus (Hu et al., SC '21)",
         licence: "CC BY 4.0",
         page: "https://github.com/S-Lab-System-Group/HeliosData",
+        extracted_from: None,
         files: &[File { names: &["cluster_log.csv", "jobs.csv"], published: None }],
     },
     PublicTrace {
@@ -124,6 +152,7 @@ pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
         about: "VMs of Huawei Cloud (Sheng et al., IJCAI '22)",
         licence: "Creative Commons, not for commercial use",
         page: "https://github.com/huaweicloud/VM-placement-dataset",
+        extracted_from: None,
         files: &[File {
             names: &["Huawei-East-1-lt.csv"],
             published: Some(Published {
@@ -164,16 +193,33 @@ impl PublicTrace {
             found.map(|it| it.display().to_string()).ok_or_else(|| {
                 let how = match file.published {
                     Some(_) => format!("`experiments traces --download {}` gets it", self.name),
-                    None => format!("it is at {}", self.page),
+                    None => self.extraction().unwrap_or_else(|| format!("it is at {}", self.page)),
                 };
                 format!("the data folder has no {}/{}; {how}", self.name, file.names[0])
             })
         };
-        Ok(self.files.iter().map(path).collect::<Result<Vec<_>, _>>()?.join(","))
+        let paths = self.files.iter().map(path).collect::<Result<Vec<_>, _>>()?;
+        Ok(if self.extracted_from.is_some() {
+            folder.join(self.name).display().to_string()
+        } else {
+            paths.join(",")
+        })
+    }
+
+    /// Says how to make the trace, if it is an extract.
+    pub(crate) fn extraction(&self) -> Option<String> {
+        let Self { name, page, .. } = self;
+        let source = self.extracted_from?;
+        Some(format!(
+            "get {source} from {page}, and run `scripts/extract-usage.py {name} {source}`"
+        ))
     }
 
     /// Downloads its files from `origin`, and returns their paths. A file that is there stays.
     pub(crate) fn download(&self, origin: &str, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        if let Some(how) = self.extraction() {
+            anyhow::bail!("{} is an extract: {how}", self.name);
+        }
         let one = |file: &File| {
             let path = folder.join(self.name).join(file.names[0]);
             let Published { address, sha256: wanted, size } =

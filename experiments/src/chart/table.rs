@@ -43,6 +43,12 @@ pub struct Table {
     pub rows: Vec<Vec<String>>,
     /// What is printed below, such as the meaning of intervals.
     pub note: String,
+    /// For each of the first rows, the columns in which it has the best value.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) winners: Vec<Vec<usize>>,
+    /// The names of the rows and columns that are about the user's own policies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) highlighted: Vec<String>,
 }
 
 impl Table {
@@ -59,12 +65,31 @@ impl Table {
     /// Formats the table for a terminal.
     #[must_use]
     pub fn text(&self) -> String {
-        let printable = |row: &Vec<String>| -> Vec<String> {
-            row.iter().map(|cell| cell.replace(char::is_control, " ")).collect()
+        let printable = |cell: &String, is_winner: bool| {
+            let mark = if self.highlighted.contains(cell) {
+                "▶ "
+            } else if is_winner {
+                "★ "
+            } else {
+                ""
+            };
+            format!("{mark}{}", cell.replace(char::is_control, " "))
         };
-        let mut shown = terminal::table(printable(&self.columns));
-        shown.add_rows(self.rows.iter().map(printable));
+        let mut shown = terminal::table(self.columns.iter().map(|head| printable(head, false)));
+        shown.add_rows(self.formatted_rows(printable));
         shown.to_string()
+    }
+
+    /// Formats each cell, given whether it is a winner.
+    fn formatted_rows(
+        &self,
+        format: impl Fn(&String, bool) -> String,
+    ) -> impl Iterator<Item = Vec<String>> {
+        self.rows.iter().enumerate().map(move |(row, cells)| {
+            let is_winner =
+                |column| self.winners.get(row).is_some_and(|columns| columns.contains(&column));
+            cells.iter().enumerate().map(|(column, cell)| format(cell, is_winner(column))).collect()
+        })
     }
 
     fn heads(&self) -> impl Iterator<Item = Vec<String>> {
@@ -105,9 +130,20 @@ impl Table {
                 _ => format!("\\begin{{tabular}}[b]{{@{{}}{side}@{{}}}}{text}\\end{{tabular}}"),
             }
         });
+        let underlined = |cell: &String, latex: String| {
+            if self.highlighted.contains(cell) { format!("\\underline{{{latex}}}") } else { latex }
+        };
+        let head = head.zip(&self.columns).map(|(latex, column)| underlined(column, latex));
         let row = |cells: Vec<String>| format!("{} \\\\\n", cells.join(" & "));
-        let body =
-            self.rows.iter().map(|cells| row(cells.iter().map(|cell| escape(cell)).collect()));
+        let body = self
+            .formatted_rows(|cell, is_winner| {
+                if is_winner {
+                    format!("\\textbf{{{}}}", escape(cell))
+                } else {
+                    underlined(cell, escape(cell))
+                }
+            })
+            .map(row);
         let note_em = self.width(size).clamp(NOTE_MIN, room) / SIZES[2].em;
         let note = lines(&self.note, |line| width_em(line) <= note_em).into_iter().map(|line| {
             let (count, line) = (self.columns.len(), escape(&line));
@@ -203,6 +239,7 @@ fn escape(text: &str) -> String {
             '·' => "$\\cdot$".to_owned(),
             '≤' => "$\\leq$".to_owned(),
             '≥' => "$\\geq$".to_owned(),
+            '≈' => "$\\approx$".to_owned(),
             '÷' => "$\\div$".to_owned(),
             '×' => "$\\times$".to_owned(),
             _ if character.is_control() => " ".to_owned(),

@@ -34,9 +34,12 @@ pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
 }
 
 fn described(trace: &PublicTrace, is_there: bool) -> String {
-    let PublicTrace { name, about, licence, page, files } = trace;
+    let PublicTrace { name, about, licence, page, files, extracted_from } = trace;
     let state = if is_there { "there" } else { "missing or damaged" };
     let mut text = format!("{name} ({state}): {about}\n  licence  {licence}\n  page     {page}\n");
+    if let Some(source) = extracted_from {
+        return format!("{text}  convert  scripts/extract-usage.py {name} {source}\n\n");
+    }
     for file in *files {
         text += &match &file.published {
             Some(it) => format!("  address  {ORIGIN}/{}\n  sha256   {}\n", it.address, it.sha256),

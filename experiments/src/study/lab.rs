@@ -175,6 +175,7 @@ impl<'h> Lab<'h> {
             Some((&own.language, &own.packages, own.policies.get(setup.policy())?))
         });
         let mut options = setup.fingerprint().map_err(Refusal::Options)?;
+        options += input.usage_sha256();
         if !self.follows_records {
             options += &setup.scheduler_fingerprint().map_err(Refusal::Options)?;
         }

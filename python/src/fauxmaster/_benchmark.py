@@ -18,10 +18,16 @@ from ._policy import Policy, PolicyLike
 from ._progress import Bar
 from ._study import Study, _of, _plain
 
+RIVALS = ("shape-fit", "borg-hybrid", "best-fit", "kube-default")
+RIVALS_IN_VERSION_2 = ("shape-fit", "borg-hybrid", "kube-1.34", "kube-1.34-most-allocated", "random-fit")
+
 
 @dataclass(frozen=True, repr=False)
 class Scorecard:
-    """The result of a benchmark. Distances are shares: 0.02 is 2 % more machines."""
+    """The result of a benchmark. Distances are shares: 0.02 is 2 % more machines.
+
+    In version 2, `worst`, `mean` and `over_bound` are about capacity at the first tolerance.
+    """
 
     policy: str
     """Name of the policy that `worst`, `mean` and `over_bound` are about."""
@@ -47,6 +53,16 @@ class Scorecard:
         """`summary.csv`: the headline of each policy."""
         return self.study._table("summary.csv")
 
+    @cached_property
+    def safety(self) -> pa.Table:
+        """`safety.csv` of version 2: `case`, `policy`, `seed`, and each measure of harm."""
+        return self.study._table("safety.csv")
+
+    @cached_property
+    def safe_capacity(self) -> pa.Table:
+        """`safe-capacity.csv` of version 2: the `machines` and the `factor` of each case, policy and seed."""
+        return self.study._table("safe-capacity.csv")
+
     @property
     def worst(self) -> float:
         """The distance from the best score in the policy's worst case."""
@@ -66,9 +82,11 @@ class Scorecard:
         for name, why in self.study.failures.items():
             raise ValueError(f"{name} has failed: {why}")
         for row in self.policies.to_pylist():
-            if row["policy"] == self.policy:
+            if row["policy"] == self.policy and row.get("question", "capacity") == "capacity":
+                if row[column] is None:
+                    raise ValueError(f"there is no {column}, because every case has a censored result")
                 return float(row[column])
-        raise ValueError(f"{self.policy} took part in no case other than a control")
+        raise ValueError(f"{self.policy} took part in no case about capacity other than a control")
 
     def _repr_html_(self) -> str:
         """Show the tables below the cell of a notebook."""
@@ -81,7 +99,7 @@ class Scorecard:
 def benchmark(
     policy: PolicyLike = "shape-fit",
     *,
-    against: Sequence[PolicyLike] = ("shape-fit", "borg-hybrid", "best-fit", "kube-default"),
+    against: Sequence[PolicyLike] = RIVALS,
     out: str | os.PathLike[str] = "out/benchmark",
     cases: Sequence[str] = (),
     quick: bool = False,
@@ -94,12 +112,15 @@ def benchmark(
 
     >>> fm.benchmark(mine, quick=True).worst  # doctest: +SKIP
 
+    `suite="v2"` also measures the harm of tight packing, by default against the five policies of that suite.
     It is a `study` in the folder `out`, so a second call repeats only the runs of a changed function.
     The other parameters are the options of `experiments benchmark`, such as `suite`, `data` and `on`.
     """
     for name, value in [("against", against), ("cases", cases), ("sbatch", sbatch)]:
         if isinstance(value, str):
             raise TypeError(f"{name} is a list, such as [{value!r}]")
+    if against is RIVALS and options.get("suite") == "v2":
+        against = RIVALS_IN_VERSION_2
     functions: dict[str, Policy] = {}
     names = list(dict.fromkeys(_plain([policy, *against], functions)))
     host = Host.of(list(functions.values()))

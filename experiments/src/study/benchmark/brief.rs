@@ -4,7 +4,7 @@ use super::Benchmark;
 use crate::chart::table::Table;
 use crate::number::counted;
 
-const LEGEND: &str = "\
+pub(super) const LEGEND: &str = "\
     Each row shows how many more machines a score needs than the best score: in its worst case, and on average.\n\
     The bound is a lower bound for any score. A score loses a case if it is over 1 % and one machine behind.\n";
 
@@ -12,13 +12,14 @@ const LEGEND: &str = "\
 pub(super) fn text(
     benchmark: &Benchmark,
     scope: &str,
+    legend: &str,
     ranking: &Table,
     caveats: impl Iterator<Item = String>,
 ) -> String {
     let line = |sentence: &str| format!("{}\n", sentence.replace(char::is_control, " "));
     let mut text = line(scope);
     if !ranking.rows.is_empty() {
-        text += LEGEND;
+        text += legend;
         text += &format!("\n{}\n\n", ranking.text());
     }
     text.extend(caveats.chain(skipped_cases(benchmark)).map(|sentence| line(&sentence)));

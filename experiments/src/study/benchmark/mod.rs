@@ -4,10 +4,15 @@
 //! the policies as its factor, so all that studies can do holds here too.
 //!
 //! - `suite`: the file, and the studies that it stands for.
+//! - `runs`: the runs of all studies as one list.
 //! - `scorecard`: the runs as distances from the best. `tables`: what is shown of them.
+//! - `method`: the three questions of a suite with paired statistics. `paired`: the report of such a suite.
 //! - `brief`: the short result for a terminal.
 
 mod brief;
+mod method;
+mod paired;
+mod runs;
 mod scorecard;
 mod suite;
 mod tables;
@@ -22,10 +27,14 @@ use fauxmaster::metrics::distinct;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use self::method::{Method, Role};
 use self::suite::Suite;
-pub(super) use self::tables::{TEMPLATE, add_files};
 use super::file::{Map, Run, hint};
+use super::plan::Planned;
+use super::report::Files;
+use super::results::{Records, Results};
 use super::{Host, Status, StudyArgs};
+use crate::output::{Output, RESULTS_CSV};
 use crate::public_traces::DataArgs;
 
 /// What a benchmark compares.
@@ -38,7 +47,7 @@ pub struct BenchmarkArgs {
     /// Run only these cases
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub cases: Vec<String>,
-    /// Number of samples of each workload [default: that of the suite; with --quick, 2]
+    /// Number of samples of each workload [default: that of the suite; with --quick, 2, or 3 in v2]
     #[arg(long, value_name = "N")]
     pub seeds: Option<NonZeroU16>,
     /// Leave out the whole schedulers, which add a queue order and migration to each score
@@ -47,7 +56,7 @@ pub struct BenchmarkArgs {
     /// Print only the ranking of the scores, failures and skipped cases; the page has the other tables
     #[arg(long)]
     pub brief: bool,
-    /// A suite of your own [default: the one that comes with the program]
+    /// The suite: v1, which counts machines; v2, which also counts harm; or a file of your own [default: v1]
     #[arg(long, value_name = "FILE")]
     pub suite: Option<PathBuf>,
     /// Where the public traces are.
@@ -56,6 +65,11 @@ pub struct BenchmarkArgs {
 }
 
 const QUICK_SEED_COUNT: u16 = 2;
+
+/// The confidence interval of two samples is too wide to show any difference.
+const PAIRED_QUICK_SEED_COUNT: u16 = 3;
+
+pub(super) const TEMPLATE: &str = include_str!("../../../templates/benchmark.html");
 
 /// What a plan says about its studies if they are a benchmark.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -67,11 +81,20 @@ pub(crate) struct Benchmark {
     text: String,
     is_quick: bool,
     seed_count: u16,
-    /// The plan has a study for each of these and each seed, in this order.
+    /// The plan has the [parts](Benchmark::parts) of each of these, in this order.
     cases: Vec<Case>,
     /// Cases that lack a file, each with the reason.
     skipped: Vec<(String, String)>,
     entrants: Vec<Entrant>,
+    /// `None` for a suite without paired statistics.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    method: Option<Method>,
+    /// Whether the scorecard of such a suite has columns of harm, because a case asks for usage.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    reports_harm: bool,
+    /// The entrants that are the user's own, which tables highlight.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    highlighted: Vec<String>,
     /// How this process prints the result. No file depends on it.
     #[serde(skip)]
     printing: Printing,
@@ -93,6 +116,8 @@ struct Case {
     is_control: bool,
     /// Whether the seed draws the workload, beside machines and ties.
     is_sampled: bool,
+    #[serde(default, skip_serializing_if = "Role::is_plain")]
+    role: Role,
 }
 
 /// A policy, alone or with stages.
@@ -114,8 +139,41 @@ impl Entrant {
 impl Benchmark {
     /// Whether a plan with so many studies can be this benchmark.
     pub(super) fn has_studies(&self, count: usize) -> bool {
-        self.cases.len() * usize::from(self.seed_count) == count
+        self.cases.iter().map(|case| self.parts(case).len()).sum::<usize>() == count
     }
+}
+
+/// Adds all files of a benchmark.
+pub(super) fn add_files(
+    files: &mut Files,
+    benchmark: &Benchmark,
+    studies: &[Planned],
+    records: &Records,
+) {
+    for study in studies {
+        files.outputs.push(Output::fixed(
+            format!("{}{RESULTS_CSV}", study.prefix),
+            Results::new(study, records).csv(),
+        ));
+    }
+    match &benchmark.method {
+        Some(method) => paired::add_files(files, benchmark, method, studies, records),
+        None => tables::add_files(files, benchmark, studies, records),
+    }
+}
+
+/// Returns the entrants with a custom policy or, if there is none, those whose policy is not one of the suite's.
+fn own_entrants(entrants: &[Entrant], suite: &Suite, host: &dyn Host) -> Vec<String> {
+    let hosted = host.own_policies();
+    let is_custom = |entrant: &Entrant| {
+        hosted.as_ref().is_some_and(|own| own.policies.contains_key(&entrant.policy))
+            || scheduler::Policy::by_name(&entrant.policy).is_ok_and(|policy| policy.is_own())
+    };
+    let has_custom = entrants.iter().any(is_custom);
+    let is_own = |entrant: &&Entrant| {
+        if has_custom { is_custom(entrant) } else { !suite.policies.contains(&entrant.policy) }
+    };
+    entrants.iter().filter(is_own).map(|entrant| entrant.name.clone()).collect()
 }
 
 /// Whether a policy decides more than the machine of a task.
@@ -173,7 +231,10 @@ pub fn benchmark(
     if let Some(name) = wanted.cases.iter().find(|name| known().all(|it| it != *name)) {
         anyhow::bail!("--cases: the suite has no case `{name}`; {}", hint(name, known()));
     }
-    let usual_count = if args.quick { QUICK_SEED_COUNT } else { suite.seeds.get() };
+    let method = suite.method(args.quick);
+    let entrants = entrants(&suite, wanted, host)?;
+    let quick_count = if method.is_some() { PAIRED_QUICK_SEED_COUNT } else { QUICK_SEED_COUNT };
+    let usual_count = if args.quick { quick_count } else { suite.seeds.get() };
     let mut plan = Benchmark {
         title: suite.title.clone(),
         version: suite.version,
@@ -183,7 +244,10 @@ pub fn benchmark(
         seed_count: wanted.seeds.map_or(usual_count, NonZeroU16::get),
         cases: Vec::new(),
         skipped: Vec::new(),
-        entrants: entrants(&suite, wanted, host)?,
+        highlighted: own_entrants(&entrants, &suite, host),
+        entrants,
+        method,
+        reports_harm: false,
         printing: Printing { is_brief: wanted.brief, ..Printing::default() },
     };
     let mut sources = Vec::new();
@@ -206,8 +270,14 @@ pub fn benchmark(
             name: name.clone(),
             about: written.about.clone(),
             run: written.run,
+            role: if plan.method.is_some() {
+                written.role(&options, args.quick)
+            } else {
+                Role::default()
+            },
             is_control: written.control,
             is_sampled: options.contains_key("load")
+                || options.contains_key("redeploy")
                 || options.values().any(|it| it.to_string().contains("${seed}")),
         };
         let level = |it: &Entrant| {
@@ -217,11 +287,9 @@ pub fn benchmark(
         };
         let levels: Map =
             plan.entrants.iter().filter(|it| it.takes_part(&case)).map(level).collect();
-        for seed in 1..=plan.seed_count {
-            sources.push((
-                format!("cases/{name}-{seed}/"),
-                suite.study(&case, &options, &levels, seed)?,
-            ));
+        plan.reports_harm |= suite::asks_for_usage(&options);
+        for part in plan.parts(&case) {
+            sources.push((plan.folder(&case, part), suite.study(&case, &options, &levels, part)?));
         }
         plan.cases.push(case);
     }

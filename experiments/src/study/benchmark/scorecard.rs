@@ -1,7 +1,7 @@
 //! The runs of a benchmark as distances from the best.
 
 use super::{Benchmark, Case, Entrant};
-use crate::study::file::Error;
+use crate::study::file::{Error, Run};
 use crate::study::plan::Planned;
 use crate::study::results::{Records, Results, Sample};
 
@@ -15,6 +15,8 @@ pub(super) const METRICS: [&str; 7] = [
     "migrations",
     "large_task_wait_s",
 ];
+
+pub(super) const HARM_METRICS: [&str; 2] = ["cpu_unserved", "memory_shortage_share"];
 
 /// A policy ties with another if it needs at most this share more machines, or one more.
 const TIE: f64 = 0.01;
@@ -33,6 +35,8 @@ pub(super) struct Found {
     pub preemptions: Option<f64>,
     pub moves: Option<f64>,
     pub decision_s: Option<f64>,
+    pub cpu_unserved: Option<f64>,
+    pub memory_shortage_share: Option<f64>,
 }
 
 /// An entrant in a case.
@@ -87,9 +91,19 @@ impl Entry<'_> {
     }
 
     pub(super) fn is_behind(&self, other: &Self) -> bool {
-        // Means of whole numbers have rounding errors.
-        self.machines() - other.machines() > (TIE * other.machines()).max(1.0) + 1e-9
+        exceeds_tie(self.machines(), other.machines())
     }
+
+    /// Whether only the allowance of one machine keeps this entry from being behind another.
+    pub(super) fn ties_by_one_machine(&self, other: &Self) -> bool {
+        self.over(other) > TIE && !self.is_behind(other)
+    }
+}
+
+/// Whether a mean number of machines is too far above the best one for a tie.
+pub(super) fn exceeds_tie(machines: f64, best: f64) -> bool {
+    // Means of whole numbers have rounding errors.
+    machines - best > (TIE * best).max(1.0) + 1e-9
 }
 
 impl<'a> Row<'a> {
@@ -138,15 +152,18 @@ pub(super) fn rows<'a>(
 }
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a number of machines")]
-fn found(results: &Results<'_>, configuration: usize) -> Option<Found> {
+pub(super) fn found(results: &Results<'_>, configuration: usize) -> Option<Found> {
     results.study.requests.get(configuration)?;
     let [machines, rest @ .., large_wait_s] =
         METRICS.map(|it| results.values(configuration, it, None)[0]);
     let [bound, spread, waiting, preemptions, moves] = rest.map(|it| Some(it?.0));
     let ((machines, is_censored), decision_s) =
         (machines?, results.records(configuration).next()?.header().decision_s);
+    let [cpu_unserved, memory_shortage_share] =
+        HARM_METRICS.map(|key| Some(results.values(configuration, key, None)[0]?.0));
     // A compaction goes on where the search of a replay ends.
-    let most = replay::fewest::most_for(bound? as usize) as f64;
+    let is_replay = results.study.study.run == Run::Replay;
+    let most = if is_replay { machines } else { replay::fewest::most_for(bound? as usize) as f64 };
     let (machines, is_censored) = (machines.min(most), is_censored || machines > most);
     Some(Found {
         machines,
@@ -158,5 +175,7 @@ fn found(results: &Results<'_>, configuration: usize) -> Option<Found> {
         preemptions,
         moves,
         decision_s,
+        cpu_unserved,
+        memory_shortage_share,
     })
 }

@@ -3,6 +3,7 @@
 use std::num::NonZeroU16;
 use std::path::Path;
 
+use fauxmaster::metrics::distinct;
 use fauxmaster::replay::ShareArg;
 use jobfile::Lines;
 use serde::de::{DeserializeOwned, Error};
@@ -10,18 +11,28 @@ use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
 use super::Case;
-use super::scorecard::METRICS;
+use super::method::{Method, Part, Question, Role};
+use super::paired::SAFETY_MEASURES;
+use super::scorecard::{HARM_METRICS, METRICS};
 use crate::public_traces::{PUBLIC_TRACES, PublicTrace};
-use crate::study::file::{Map, Mistake, Run, Source, error_in, hint, parse};
+use crate::study::file::{Map, Mistake, Run, Source, error_in, hint, mistake, parse};
 
-const BUILT_IN: &str = include_str!("../../../suite.yaml");
+pub(super) const VERSION_1: &str = include_str!("../../../suite.yaml");
+const VERSION_2: &str = include_str!("../../../suite-v2.yaml");
+
+/// The defaults of a suite with paired statistics.
+const HARM_MAX: &str = "0.1%";
+const TUNING_SEED_COUNT: NonZeroU16 = NonZeroU16::new(3).unwrap();
+
+/// The maximum number of a suite's tolerances, and of a case's factors.
+const VARIANTS_MAX: usize = 100;
 
 /// Options that the benchmark sets for every case.
 const FIXED: [&str; 6] =
     ["policy", "queue", "trials", "fewest-machines", "pending-share", "pending-allowance"];
 
 /// Options that change the scheduler, and neither the workload nor the measure.
-const OF_SCHEDULERS: [&str; 8] = [
+const OF_SCHEDULERS: [&str; 9] = [
     "queue",
     "migrate",
     "migration-budget",
@@ -30,10 +41,11 @@ const OF_SCHEDULERS: [&str; 8] = [
     "schedulers",
     "sample",
     "spread",
+    "spread-services",
 ];
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Suite {
     pub title: String,
     pub version: u32,
@@ -42,6 +54,17 @@ pub(super) struct Suite {
     pub share: String,
     pub seeds: NonZeroU16,
     pub policies: Vec<String>,
+    statistics: Option<Statistics>,
+    /// The shares at which capacity is measured, instead of `share` alone.
+    #[serde(default)]
+    tolerances: Vec<Share>,
+    /// The limits of safe capacity.
+    max_cpu_unserved: Option<Share>,
+    max_memory_shortage: Option<Share>,
+    tuning_seeds: Option<NonZeroU16>,
+    /// Options of every case that does not set them itself.
+    #[serde(default)]
+    options: Map,
     /// Options of a replay that make a whole scheduler of each score.
     #[serde(default, deserialize_with = "in_order")]
     pub schedulers: Vec<(String, Map)>,
@@ -53,9 +76,19 @@ pub(super) struct Suite {
     origin: Option<(String, Lines)>,
 }
 
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Statistics {
+    Paired,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(transparent)]
+struct Share(#[serde(deserialize_with = "share")] String);
+
 /// A case as the file has it.
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Written {
     #[serde(default)]
     pub about: String,
@@ -67,6 +100,13 @@ pub(super) struct Written {
     options: Map,
     /// What `--quick` replaces. Without it, the case is left out then.
     pub quick: Option<Map>,
+    #[serde(default)]
+    question: Question,
+    source: Option<String>,
+    setting: Option<String>,
+    #[serde(default)]
+    factors: Vec<f64>,
+    quick_factors: Option<Vec<f64>>,
 }
 
 const fn replay() -> Run {
@@ -119,7 +159,93 @@ fn filled(options: &Map, name: &str, text: &str) -> Map {
         .collect()
 }
 
+/// Whether a case has an option that is about usage.
+pub(super) fn asks_for_usage(options: &Map) -> bool {
+    let names =
+        ["usage", "right-size", "cpu-contention", "max-cpu-unserved", "max-memory-shortage"];
+    names
+        .iter()
+        .filter_map(|&name| options.get(name))
+        .any(|value| !matches!(value, Value::Null | Value::Bool(false)))
+}
+
+/// Returns the trace that a workload is drawn from; `None` if the workload is synthetic.
+fn source_of(trace: &str) -> Option<&str> {
+    match trace.split_once(':') {
+        Some(("part" | "scaled", rest)) => source_of(rest.split_once(':')?.1),
+        Some(("generated" | "synthetic" | "steady", _)) => None,
+        _ if trace.starts_with("google-2011") => Some("google-2011"),
+        _ => Some(trace),
+    }
+}
+
 impl Written {
+    pub(super) fn role(&self, options: &Map, is_quick: bool) -> Role {
+        let trace = options.get("trace").or(options.get("manifests")).and_then(Value::as_str);
+        let source = self.source.as_deref().or(source_of(trace.unwrap_or("google-2011")));
+        Role {
+            question: self.question,
+            source: source.filter(|&source| source != "synthetic").map(str::to_owned),
+            setting: self.setting.clone().unwrap_or_default(),
+            factors: self
+                .quick_factors
+                .as_ref()
+                .filter(|_| is_quick)
+                .unwrap_or(&self.factors)
+                .clone(),
+        }
+    }
+
+    /// Checks the fields that are about the case's question. The mistake's field is relative to the case.
+    fn check_question(&self, is_paired: bool) -> Result<(), Mistake> {
+        let is_capacity = self.question == Question::Capacity;
+        let paired_fields = [("question", !is_capacity), ("source", self.source.is_some())];
+        check_paired(is_paired, &paired_fields)?;
+        if !is_capacity && (self.run != Run::Replay || self.control) {
+            return mistake("question", "this question is about a replay that is no control");
+        }
+        if self.setting.is_some() && self.question != Question::Safety {
+            return mistake("setting", "this is for `question: safety`");
+        }
+
+        let uses_factor = |options: &Map| filled(options, "factor", "") != *options;
+        if self.question != Question::SafeCapacity {
+            let has_factors = !self.factors.is_empty()
+                || self.quick_factors.is_some()
+                || self.quick.iter().chain([&self.options]).any(uses_factor);
+            return if has_factors {
+                mistake("factors", "factors and `${factor}` are for `question: safe-capacity`")
+            } else {
+                Ok(())
+            };
+        }
+        if let Some(limit) = self.options.keys().find(|name| name.starts_with("max")) {
+            return mistake(
+                format!("options.{limit}"),
+                "the limits of safe capacity are fields of the suite",
+            );
+        }
+        if !uses_factor(&self.options) {
+            return mistake(
+                "options",
+                "an option has to use `${factor}`, as in `right-size: \"peak,cpu=${factor}\"`",
+            );
+        }
+        let are_valid = |factors: &Vec<f64>| {
+            (1..=VARIANTS_MAX).contains(&factors.len())
+                && factors[0] > 0.0
+                && factors.is_sorted_by(|a, b| a < b)
+        };
+        if !self.quick_factors.iter().chain([&self.factors]).all(are_valid) {
+            let field = if are_valid(&self.factors) { "quick-factors" } else { "factors" };
+            return mistake(
+                field,
+                format!("expected 1 to {VARIANTS_MAX} ascending numbers above 0"),
+            );
+        }
+        Ok(())
+    }
+
     /// Returns the options with the paths of public traces in a data folder, or what is missing there.
     pub(super) fn options_in(&self, folder: &Path, is_quick: bool) -> Result<Map, String> {
         let replaced = self.quick.iter().filter(|_| is_quick).flatten();
@@ -139,18 +265,71 @@ impl Written {
     }
 }
 
+/// Refuses the first of these fields that is given, unless the suite has paired statistics.
+fn check_paired(is_paired: bool, fields: &[(&str, bool)]) -> Result<(), Mistake> {
+    match fields.iter().find(|(_, is_given)| *is_given && !is_paired) {
+        Some((field, _)) => mistake(*field, "this needs `statistics: paired` in the suite"),
+        None => Ok(()),
+    }
+}
+
 impl Suite {
-    /// Reads a file, or else the suite that comes with the program.
+    /// Reads a file, or a suite that comes with the program. A file named `v1` or `v2` comes first.
     pub(super) fn read(path: Option<&Path>) -> anyhow::Result<Self> {
-        let built_in = || Ok(("suite.yaml".to_owned(), BUILT_IN.to_owned()));
-        let (file, text) =
-            path.map_or_else(built_in, jobfile::read_text).map_err(anyhow::Error::msg)?;
-        let (suite, lines): (Self, _) =
+        let is_version = |name: &str| path.is_some_and(|path| path == name && !path.is_file());
+        let (file, text) = match path.filter(|_| !is_version("v1")) {
+            None => ("suite.yaml".to_owned(), VERSION_1.to_owned()),
+            Some(_) if is_version("v2") => ("suite-v2.yaml".to_owned(), VERSION_2.to_owned()),
+            Some(path) => jobfile::read_text(path).map_err(anyhow::Error::msg)?,
+        };
+        let (mut suite, lines): (Self, _) =
             parse(Some(&file), &text, "a suite, which begins like `title: My cases`")?;
-        match suite.mistake() {
+        for (_, case) in &mut suite.cases {
+            let own = std::mem::replace(&mut case.options, suite.options.clone());
+            case.options.extend(own);
+        }
+        match suite.check_method().err().or_else(|| suite.mistake()) {
             Some(mistake) => Err(error_in(Some(&file), &lines, mistake)),
             None => Ok(Self { text, origin: Some((file, lines)), ..suite }),
         }
+    }
+
+    /// Returns the method of a suite with paired statistics. The quick version chooses factors on one seed.
+    pub(super) fn method(&self, is_quick: bool) -> Option<Method> {
+        let Statistics::Paired = self.statistics?;
+        let limit =
+            |share: &Option<Share>| share.as_ref().map_or(HARM_MAX, |share| &share.0).to_owned();
+        let tolerances = distinct(self.tolerances.iter().map(|share| share.0.clone()));
+        Some(Method {
+            tolerances: if tolerances.is_empty() { vec![self.share.clone()] } else { tolerances },
+            max_cpu_unserved: limit(&self.max_cpu_unserved),
+            max_memory_shortage: limit(&self.max_memory_shortage),
+            tuning_seed_count: if is_quick {
+                NonZeroU16::MIN
+            } else {
+                self.tuning_seeds.unwrap_or(TUNING_SEED_COUNT)
+            },
+        })
+    }
+
+    fn check_method(&self) -> Result<(), Mistake> {
+        let is_paired = self.statistics.is_some();
+        let paired_fields = [
+            ("tolerances", !self.tolerances.is_empty()),
+            ("max-cpu-unserved", self.max_cpu_unserved.is_some()),
+            ("max-memory-shortage", self.max_memory_shortage.is_some()),
+            ("tuning-seeds", self.tuning_seeds.is_some()),
+        ];
+        check_paired(is_paired, &paired_fields)?;
+        if self.tolerances.len() > VARIANTS_MAX {
+            return mistake("tolerances", format!("expected at most {VARIANTS_MAX}"));
+        }
+        self.cases.iter().try_for_each(|(name, case)| {
+            case.check_question(is_paired).map_err(|wrong| Mistake {
+                field: format!("cases.{name}.{}", wrong.field),
+                ..wrong
+            })
+        })
     }
 
     fn mistake(&self) -> Option<Mistake> {
@@ -164,7 +343,7 @@ impl Suite {
             let problem = format!("a scheduler sets only {}", OF_SCHEDULERS.join(", "));
             return Some(Mistake { field: format!("schedulers.{name}.{option}"), problem });
         }
-        let names = || PUBLIC_TRACES.iter().map(|it| it.name).chain(["seed"]);
+        let names = || PUBLIC_TRACES.iter().map(|it| it.name).chain(["seed", "factor"]);
         self.cases.iter().find_map(|(name, case)| {
             let wrong = |field: &str, problem: &str| {
                 Some(Mistake { field: format!("cases.{name}{field}"), problem: problem.to_owned() })
@@ -206,19 +385,32 @@ impl Suite {
         case: &Case,
         options: &Map,
         levels: &Map,
-        seed: u16,
+        Part { tolerance, factor, seed }: Part<'_>,
     ) -> anyhow::Result<Source> {
-        let (mut all, metrics) = match case.run {
+        let (mut all, mut metrics) = match case.run {
+            _ if case.role.question == Question::Safety => (
+                json!({ "start": "empty" }),
+                SAFETY_MEASURES.iter().map(|measure| measure.key).collect(),
+            ),
             Run::Replay => {
-                (json!({ "fewest-machines": self.share, "start": "empty" }), &METRICS[..])
+                (json!({ "fewest-machines": tolerance, "start": "empty" }), METRICS.to_vec())
             }
             Run::Compact | Run::Pack => (
-                json!({ "pending-share": self.share, "keep-constraints": true, "trials": 1 }),
-                &METRICS[..3],
+                json!({ "pending-share": tolerance, "keep-constraints": true, "trials": 1 }),
+                METRICS[..3].to_vec(),
             ),
         };
+        if case.run == Run::Replay && (self.statistics.is_some() || asks_for_usage(options)) {
+            metrics = distinct(metrics.into_iter().chain(HARM_METRICS));
+        }
+        let mut options = options.clone();
+        if let Some((factor, method)) = factor.zip(self.method(false)) {
+            options = filled(&options, "factor", &factor.to_string());
+            all["max-cpu-unserved"] = method.max_cpu_unserved.into();
+            all["max-memory-shortage"] = method.max_memory_shortage.into();
+        }
         (all["queue"], all["accounting"]) = ("fifo".into(), "limits".into());
-        filled(options, "seed", &seed.to_string())
+        filled(&options, "seed", &seed.to_string())
             .into_iter()
             .for_each(|(name, value)| all[name] = value);
         let study = json!({

@@ -5,20 +5,25 @@ use replay::metrics::Unit;
 use serde_json::{Value, json};
 
 use super::scorecard::{Entry, Found, Row, mean, rows};
-use super::{Benchmark, Entrant, brief};
+use super::{Benchmark, Entrant, brief, runs};
 use crate::chart::table::{Table, oracles_are};
 use crate::chart::{Axis, Chart, Mark, Panel, Series};
 use crate::number::{counted, decimal, signed_percent, significant};
-use crate::output::{Output, RESULTS_CSV};
+use crate::output::Output;
 use crate::study::file::Run;
 use crate::study::plan::Planned;
 use crate::study::report::Files;
 use crate::study::results::{Records, Results, fields};
 
-pub(in crate::study) const TEMPLATE: &str = include_str!("../../../templates/benchmark.html");
+const ABOUT_VERSION_2: &str = "Version 1 counts only what packing gains. `--suite v2` also counts its harm, and configures \
+    Kubernetes and Borg as their operators would.";
 
 /// Makes a CSV file. Each row has texts, and then numbers.
-fn csv(name: &str, head: &str, rows: impl Iterator<Item = (String, Vec<Option<f64>>)>) -> Output {
+pub(super) fn csv(
+    name: &str,
+    head: &str,
+    rows: impl Iterator<Item = (String, Vec<Option<f64>>)>,
+) -> Output {
     let line = |(texts, numbers): (String, Vec<Option<f64>>)| {
         let numbers: Vec<String> =
             numbers.into_iter().map(|it| it.map(significant).unwrap_or_default()).collect();
@@ -30,11 +35,11 @@ fn csv(name: &str, head: &str, rows: impl Iterator<Item = (String, Vec<Option<f6
     )
 }
 
-const fn kind(entrant: &Entrant) -> &'static str {
+pub(super) const fn kind(entrant: &Entrant) -> &'static str {
     if entrant.is_score { "score" } else { "scheduler" }
 }
 
-fn flag(is_so: bool) -> Option<f64> {
+pub(super) fn flag(is_so: bool) -> Option<f64> {
     Some(u8::from(is_so).into())
 }
 
@@ -86,7 +91,7 @@ fn headline<'r>(rows: &'r [Row<'_>], entrant: &'r Entrant) -> Option<Headline<'r
     })
 }
 
-fn at_least(is_censored: bool) -> &'static str {
+pub(super) fn at_least(is_censored: bool) -> &'static str {
     if is_censored { "≥\u{a0}" } else { "" }
 }
 
@@ -260,6 +265,68 @@ fn scope(benchmark: &Benchmark, case_count: usize, left_out: &[&str]) -> String 
     )
 }
 
+/// The columns of [`search_values`].
+pub(super) const SEARCH_COLUMNS: &str =
+    "machines,bound,censored,demand_waiting,large_task_wait_s,preemptions,moves,spread";
+pub(super) const HARM_COLUMNS: &str = ",cpu_unserved,memory_shortage_share";
+
+/// Returns the numbers of a search for the fewest machines.
+pub(super) fn search_values(found: &Found, with_harm: bool) -> Vec<Option<f64>> {
+    let mut values = vec![
+        Some(found.machines),
+        Some(found.bound),
+        flag(found.is_censored),
+        found.waiting,
+        found.large_wait_s.map(|wait| wait.0),
+        found.preemptions,
+        found.moves,
+        found.spread,
+    ];
+    if with_harm {
+        values.extend([found.cpu_unserved, found.memory_shortage_share]);
+    }
+    values
+}
+
+/// Warns of the cases in which a tie of one machine hides a difference of more than 1 %.
+fn small_cells(rows: &[Row<'_>]) -> Option<String> {
+    let hidden = |row: &Row<'_>| {
+        let best = row.best_except(None).filter(|_| !row.case.is_control)?;
+        let tied = row.entries.iter().filter(|entry| entry.ties_by_one_machine(best));
+        let worst = tied.max_by(|a, b| a.machines().total_cmp(&b.machines()))?;
+        Some(format!(
+            "{} in {} ({})",
+            worst.entrant.name,
+            row.case.name,
+            signed_percent(worst.over(best), 1)
+        ))
+    };
+    let cases: Vec<String> = rows.iter().filter_map(hidden).collect();
+    (!cases.is_empty()).then(|| format!(
+        "The cell is too small to tell a tie from a loss for {}. With `statistics: paired`, a suite uses confidence intervals.", cases.join(", ")))
+}
+
+/// Returns a table for the page, with the winners in bold and the user's policies highlighted.
+fn marked(table: &Table, winners: Vec<Vec<usize>>, benchmark: &Benchmark) -> Value {
+    json!(Table { winners, highlighted: benchmark.highlighted.clone(), ..table.clone() })
+}
+
+/// Returns the columns of the best scores in each row of the table of cases.
+fn winners_of_cases(rows: &[Row<'_>]) -> Vec<Vec<usize>> {
+    let winners = |row: &Row<'_>| {
+        let best = row.best_except(None)?.machines();
+        let scores = row.entries.iter().filter(|entry| entry.entrant.is_score);
+        Some(
+            (2..)
+                .zip(scores)
+                .filter(|(_, entry)| entry.machines() == best)
+                .map(|(column, _)| column)
+                .collect(),
+        )
+    };
+    rows.iter().filter_map(winners).collect()
+}
+
 /// Makes a CSV file with a row for each run.
 fn of_runs(
     name: &str,
@@ -310,31 +377,21 @@ fn distances(rows: &[Row<'_>]) -> Output {
     )
 }
 
-/// Adds all files of a benchmark.
-pub(in crate::study) fn add_files(
+/// Adds the files of a suite without paired statistics.
+pub(super) fn add_files(
     files: &mut Files,
     benchmark: &Benchmark,
     studies: &[Planned],
     records: &Records,
 ) {
-    let of_study = |it: &Planned| {
-        Output::fixed(format!("{}{RESULTS_CSV}", it.prefix), Results::new(it, records).csv())
-    };
-    files.outputs.extend(studies.iter().map(of_study));
     let (mut rows, entrants) = (rows(benchmark, studies, records), &benchmark.entrants);
-    let head = "machines,bound,censored,demand_waiting,large_task_wait_s,preemptions,moves,spread";
-    files.outputs.push(of_runs("scorecard.csv", head, &rows, |it| {
-        vec![
-            Some(it.machines),
-            Some(it.bound),
-            flag(it.is_censored),
-            it.waiting,
-            it.large_wait_s.map(|wait| wait.0),
-            it.preemptions,
-            it.moves,
-            it.spread,
-        ]
-    }));
+    let harm_columns = if benchmark.reports_harm { HARM_COLUMNS } else { "" };
+    files.outputs.push(of_runs(
+        "scorecard.csv",
+        &format!("{SEARCH_COLUMNS}{harm_columns}"),
+        &rows,
+        |found| search_values(found, benchmark.reports_harm),
+    ));
     files.timings.push(Output {
         deterministic: false,
         ..of_runs("timings.csv", "decision_s", &rows, |it| vec![it.decision_s])
@@ -391,7 +448,13 @@ pub(in crate::study) fn add_files(
                 .outputs
                 .push(Table { note: format!("{} {scope}", printed.note), ..printed }.latex(name));
             files.text += &format!("{}\n{}\n\n", shown.text(), shown.note);
-            tables.insert(name.to_owned(), json!(shown));
+            let winners = match name {
+                "cases" => winners_of_cases(&rows),
+                // The table is sorted by the worst case.
+                "scorecard" => vec![vec![2]],
+                _ => Vec::new(),
+            };
+            tables.insert(name.to_owned(), marked(shown, winners, benchmark));
         }
     };
     add("cases", &of_cases(&rows, entrants, true), None);
@@ -401,7 +464,9 @@ pub(in crate::study) fn add_files(
     add("costs", &of_replay_costs(&COSTS, &rows, entrants), Some(without_cpu));
     let mut findings = findings(benchmark, &rows, &headlines);
     let flaws = flawed.iter().map(|(name, why)| format!("LEFT OUT {name}: {why}."));
-    let caveats = oracles.into_iter().chain(flaws);
+    let pointer = (benchmark.text == super::suite::VERSION_1).then(|| ABOUT_VERSION_2.to_owned());
+    let caveats = oracles.into_iter().chain(flaws).chain(small_cells(&rows)).chain(pointer);
+    findings.extend(runs::deciding_tasks(&runs::all(benchmark, studies, records)));
     findings.extend(caveats.clone());
     let fails = |it: &&Row<'_>| {
         it.best_except(None).is_some_and(|best| it.entries.iter().any(|own| own.is_behind(best)))
@@ -420,7 +485,13 @@ pub(in crate::study) fn add_files(
             .iter()
             .map(|name| format!("The control {name} FAILS: the scores should tie."));
         let caveats = legend.into_iter().chain(controls).chain(caveats);
-        files.text = brief::text(benchmark, &brief_scope, &of_headlines(&headlines, true), caveats);
+        files.text = brief::text(
+            benchmark,
+            &brief_scope,
+            brief::LEGEND,
+            &of_headlines(&headlines, true),
+            caveats,
+        );
     }
     let case = |row: &Row<'_>| {
         let costs = of_costs(&COSTS, row.entries.iter().map(|it| (&*it.entrant.name, vec![it])));

@@ -1,0 +1,116 @@
+//! The questions that a benchmark asks, and the studies that answer each.
+
+use std::num::NonZeroU16;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Benchmark, Case};
+
+/// The first seed on which a factor of overcommitment is chosen. It is above every seed that can be reported.
+pub(super) const FIRST_TUNING_SEED: u32 = 100_001;
+
+/// What a case measures.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Question {
+    /// The fewest machines within a tolerance for waiting.
+    #[default]
+    Capacity,
+    /// The harm on a given cell.
+    Safety,
+    /// The fewest machines within limits on waiting and harm, at the best factor of overcommitment.
+    SafeCapacity,
+}
+
+impl Question {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Capacity => "capacity",
+            Self::Safety => "safety",
+            Self::SafeCapacity => "safe-capacity",
+        }
+    }
+}
+
+/// The method of a suite with `statistics: paired`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Method {
+    /// The shares of the demand that may wait in the cases about capacity.
+    pub tolerances: Vec<String>,
+    pub max_cpu_unserved: String,
+    pub max_memory_shortage: String,
+    pub tuning_seed_count: NonZeroU16,
+}
+
+/// What such a suite says about a case.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Role {
+    pub question: Question,
+    /// The trace that the case is drawn from; `None` for a synthetic workload.
+    pub source: Option<String>,
+    /// Safety cases with the same setting are averaged together.
+    pub setting: String,
+    /// The values of `${factor}` in a case about safe capacity.
+    pub factors: Vec<f64>,
+}
+
+impl Role {
+    pub(super) fn is_plain(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// One study of a case, with a run for each entrant.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Part<'b> {
+    pub tolerance: &'b str,
+    pub factor: Option<f64>,
+    pub seed: u32,
+}
+
+impl Part<'_> {
+    pub(super) const fn is_for_tuning(&self) -> bool {
+        self.seed >= FIRST_TUNING_SEED
+    }
+}
+
+impl Benchmark {
+    /// Returns the tolerances at which a case is run.
+    pub(super) fn tolerances(&self, case: &Case) -> &[String] {
+        match &self.method {
+            Some(method) if case.role.question == Question::Capacity && !case.is_control => {
+                &method.tolerances
+            }
+            _ => std::slice::from_ref(&self.share),
+        }
+    }
+
+    /// Returns the studies of a case, in the order of the plan.
+    pub(super) fn parts(&self, case: &Case) -> Vec<Part<'_>> {
+        let mut seeds: Vec<u32> = (1..=self.seed_count.into()).collect();
+        let mut factors = vec![None];
+        if let (Some(method), Question::SafeCapacity) = (&self.method, case.role.question) {
+            seeds.extend((FIRST_TUNING_SEED..).take(method.tuning_seed_count.get().into()));
+            factors = case.role.factors.iter().copied().map(Some).collect();
+        }
+
+        let mut parts = Vec::new();
+        for tolerance in self.tolerances(case) {
+            for &factor in &factors {
+                parts.extend(seeds.iter().map(|&seed| Part { tolerance, factor, seed }));
+            }
+        }
+        parts
+    }
+
+    /// Returns the folder of a study's files.
+    pub(super) fn folder(&self, case: &Case, part: Part<'_>) -> String {
+        let variant = match part.factor {
+            _ if self.method.is_none() => String::new(),
+            Some(factor) => format!("/factor-{factor}-seed"),
+            None if case.role.question == Question::Safety => "/seed".to_owned(),
+            None => format!("/tolerance-{}-seed", part.tolerance.trim_end_matches('%')),
+        };
+        format!("cases/{}{variant}-{}/", case.name, part.seed)
+    }
+}

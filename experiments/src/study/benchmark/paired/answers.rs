@@ -1,0 +1,194 @@
+//! Turns the runs of each case into contests, by the case's question.
+
+use replay::metrics::Unit;
+
+use super::contest::{Contest, Field, Observation, Samples, Standing};
+use crate::study::benchmark::method::Question;
+use crate::study::benchmark::runs::Outcome;
+use crate::study::benchmark::scorecard::mean;
+use crate::study::benchmark::{Benchmark, Case};
+
+/// A column of `safety.csv`.
+pub(in crate::study::benchmark) struct Measure {
+    pub key: &'static str,
+    pub(super) label: &'static str,
+    pub(super) unit: Unit,
+    /// Whether less is better. Empty machines are neither good nor bad by themselves.
+    pub(super) is_harm: bool,
+}
+
+const fn harm(key: &'static str, label: &'static str, unit: Unit) -> Measure {
+    Measure { key, label, unit, is_harm: true }
+}
+
+pub(in crate::study::benchmark) const SAFETY_MEASURES: [Measure; 8] = [
+    harm("cpu_unserved", "CPU unserved", Unit::Share),
+    harm("memory_shortage_share", "memory shortages", Unit::Share),
+    harm("machine_exposure", "service on one machine", Unit::Share),
+    harm("rack_exposure", "service in one rack", Unit::Share),
+    harm("recovery_s", "mean recovery", Unit::Seconds),
+    harm("recovery_max_s", "longest recovery", Unit::Seconds),
+    harm("cpu_waiting", "CPU waiting", Unit::Share),
+    Measure { key: "empty_machines", label: "empty machines", unit: Unit::Share, is_harm: false },
+];
+
+pub(super) const MACHINES: &str = "machines";
+
+/// The run that counts for an entrant in one sample of a case about safe capacity.
+pub(super) struct Chosen<'b> {
+    pub outcome: &'b Outcome<'b>,
+    /// The best factor on the tuning seeds. The run has another one if no number of machines was safe at this factor.
+    pub tuned_factor: f64,
+}
+
+#[derive(Default)]
+pub(super) struct Answers<'b> {
+    pub contests: Vec<Contest<'b>>,
+    pub chosen: Vec<Chosen<'b>>,
+    /// The cases with missing runs, which have no contests.
+    pub incomplete: Vec<&'b Case>,
+}
+
+impl<'b> Answers<'b> {
+    pub(super) fn of(benchmark: &'b Benchmark, outcomes: &'b [Outcome<'b>]) -> Self {
+        let mut answers = Self::default();
+        for outcomes in outcomes.chunk_by(|a, b| std::ptr::eq(a.case, b.case)) {
+            let case = outcomes[0].case;
+            match case.role.question {
+                _ if outcomes.iter().any(|outcome| outcome.record.is_none()) => {
+                    answers.incomplete.push(case)
+                }
+                Question::Capacity => {
+                    for outcomes in outcomes.chunk_by(|a, b| a.part.tolerance == b.part.tolerance) {
+                        answers.add(benchmark, MACHINES, outcomes.iter().collect());
+                    }
+                }
+                Question::Safety => {
+                    for measure in &SAFETY_MEASURES {
+                        answers.add(benchmark, measure.key, outcomes.iter().collect());
+                    }
+                }
+                Question::SafeCapacity => {
+                    let mut chosen = Vec::new();
+                    for entrant in &benchmark.entrants {
+                        let own: Vec<_> = outcomes
+                            .iter()
+                            .filter(|outcome| outcome.entrant.name == entrant.name)
+                            .collect();
+                        chosen.extend(choose(&own, &case.role.factors, benchmark.seed_count));
+                    }
+                    answers.add(
+                        benchmark,
+                        MACHINES,
+                        chosen.iter().map(|chosen| chosen.outcome).collect(),
+                    );
+                    answers.chosen.extend(chosen);
+                }
+            }
+        }
+
+        // The means at all tolerances cover the same cases, so that they can be compared.
+        for contests in answers
+            .contests
+            .chunk_by_mut(|a, b| std::ptr::eq(a.case, b.case) && a.measure == b.measure)
+        {
+            let is_censored = contests.iter().any(|contest| contest.field.has_censored_values());
+            for contest in contests {
+                contest.is_left_out = is_censored;
+            }
+        }
+        answers
+    }
+
+    /// Adds the contest of the seeds in which all entrants have the measure. A seed without failures has no recovery.
+    fn add(
+        &mut self,
+        benchmark: &'b Benchmark,
+        measure: &'static str,
+        mut outcomes: Vec<&'b Outcome<'b>>,
+    ) {
+        let lacking = outcomes.iter().filter(|outcome| observe(outcome, measure).is_none());
+        let lacking_seeds: Vec<u32> = lacking.map(|outcome| outcome.part.seed).collect();
+        outcomes.retain(|outcome| !lacking_seeds.contains(&outcome.part.seed));
+        let Some(&Outcome { case, part, .. }) = outcomes.first().copied() else { return };
+
+        let mut standings = Vec::new();
+        for entrant in benchmark.entrants.iter().filter(|entrant| entrant.takes_part(case)) {
+            let own = outcomes.iter().filter(|outcome| outcome.entrant.name == entrant.name);
+            standings.push(Standing {
+                entrant,
+                samples: Samples(own.filter_map(|outcome| observe(outcome, measure)).collect()),
+            });
+        }
+        let bound = mean(outcomes.iter().filter_map(|outcome| Some(outcome.found?.bound)));
+        self.contests.push(Contest {
+            case,
+            measure,
+            tolerance: if measure == MACHINES { part.tolerance } else { "" },
+            bound: bound.filter(|_| case.role.question == Question::Capacity),
+            field: Field(standings),
+            is_left_out: false,
+        });
+    }
+
+    /// Returns the contests of a question that have a property, without the controls.
+    pub(super) fn select(
+        &self,
+        question: Question,
+        is_wanted: impl Fn(&Contest<'_>) -> bool,
+    ) -> Vec<&Contest<'b>> {
+        let of_question = self
+            .contests
+            .iter()
+            .filter(|contest| contest.case.role.question == question && !contest.case.is_control);
+        of_question.filter(|contest| is_wanted(contest)).collect()
+    }
+}
+
+pub(super) fn observe(outcome: &Outcome<'_>, measure: &str) -> Option<Observation> {
+    if measure == MACHINES {
+        return outcome
+            .found
+            .map(|found| Observation { value: found.machines, is_censored: found.is_censored });
+    }
+    let record = outcome.record?;
+    let (value, is_censored) =
+        record.values().nth(record.names().split(' ').position(|name| name == measure)?)?;
+    Some(Observation { value: value.parse().ok()?, is_censored })
+}
+
+/// Chooses one entrant's run for each reported seed.
+///
+/// The tuning seeds rank the factors: by the number of unsafe results, then by the machines, and then the larger factor
+/// first. A reported seed takes the first factor at which some number of machines is safe.
+fn choose<'b>(outcomes: &[&'b Outcome<'b>], factors: &[f64], seed_count: u16) -> Vec<Chosen<'b>> {
+    let with_factor = |factor: f64| {
+        outcomes.iter().copied().filter(move |outcome| outcome.part.factor == Some(factor))
+    };
+    let safe_machines = |outcome: &Outcome<'_>| {
+        outcome.found.filter(|found| !found.is_censored).map(|found| found.machines)
+    };
+    let tuning = |factor| {
+        with_factor(factor).filter(|outcome| outcome.part.is_for_tuning()).map(safe_machines)
+    };
+    let unsafe_count = |factor| tuning(factor).filter(Option::is_none).count();
+    let machines = |factor| tuning(factor).flatten().sum::<f64>();
+
+    let mut ranking: Vec<f64> = factors.iter().rev().copied().collect();
+    ranking.sort_by(|&a, &b| {
+        unsafe_count(a).cmp(&unsafe_count(b)).then(machines(a).total_cmp(&machines(b)))
+    });
+    let of_seed = |seed: u32| {
+        let ranked = || {
+            ranking
+                .iter()
+                .flat_map(|&factor| with_factor(factor))
+                .filter(|outcome| outcome.part.seed == seed)
+        };
+        let outcome = ranked()
+            .find(|outcome| safe_machines(outcome).is_some())
+            .or_else(|| ranked().next())?;
+        Some(Chosen { outcome, tuned_factor: ranking[0] })
+    };
+    (1..=seed_count.into()).filter_map(of_seed).collect()
+}

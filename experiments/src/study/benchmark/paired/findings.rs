@@ -1,0 +1,153 @@
+//! The sentences that qualify the tables.
+
+use fauxmaster::metrics::distinct;
+
+use super::answers::{Answers, Chosen, MACHINES};
+use super::contest::Contest;
+use super::summary::trace_count;
+use crate::chart::table::oracles_are;
+use crate::number::counted;
+use crate::study::benchmark::Benchmark;
+use crate::study::benchmark::method::Question;
+use crate::study::benchmark::runs::Outcome;
+use crate::study::benchmark::scorecard::exceeds_tie;
+
+/// Says what was run, for a table or a figure that stands alone.
+pub(super) fn scope(benchmark: &Benchmark, answers: &Answers<'_>) -> String {
+    let contests = || answers.contests.iter().filter(|contest| !contest.case.is_control);
+    let synthetic = contests().filter(|contest| contest.case.role.source.is_none());
+    format!(
+        "{}, version {}{}: {} and {}, with {}.",
+        benchmark.title,
+        benchmark.version,
+        if benchmark.is_quick { ", QUICK" } else { "" },
+        counted(trace_count(contests()), "independent trace"),
+        counted(distinct(synthetic.map(|contest| &contest.case.name)).len(), "synthetic case"),
+        counted(benchmark.seed_count, "sample"),
+    )
+}
+
+/// Returns the controls in which the scores do not tie.
+pub(super) fn failed_controls(answers: &Answers<'_>) -> Vec<String> {
+    let fails = |Contest { case, field, .. }: &&Contest<'_>| {
+        let best = field.best().map_or(0.0, |best| best.center().value);
+        case.is_control
+            && field
+                .0
+                .iter()
+                .any(|standing| standing.samples.mean().is_none_or(|mean| exceeds_tie(mean, best)))
+    };
+    answers.contests.iter().filter(fails).map(|contest| contest.case.name.clone()).collect()
+}
+
+/// Makes a sentence that ends in a list, unless the list is empty.
+fn listing(beginning: &str, items: impl Iterator<Item = String>) -> Option<String> {
+    let items = distinct(items);
+    (!items.is_empty()).then(|| format!("{beginning}: {}.", items.join(", ")))
+}
+
+fn entrants_warned_of(outcomes: &[Outcome<'_>], text: &str) -> Vec<String> {
+    let warned = outcomes
+        .iter()
+        .filter(|outcome| outcome.warnings.iter().any(|warning| warning.contains(text)));
+    distinct(warned.map(|outcome| outcome.entrant.name.clone()))
+}
+
+/// Returns the caveats without which even the brief result would mislead.
+pub(super) fn caveats(
+    benchmark: &Benchmark,
+    outcomes: &[Outcome<'_>],
+    answers: &Answers<'_>,
+) -> Vec<String> {
+    let censored = answers
+        .contests
+        .iter()
+        .filter(|contest| contest.measure == MACHINES && contest.field.has_censored_values());
+    let censored = censored.map(|Contest { case, tolerance, field, .. }| {
+        let standings = field.0.iter().filter(|standing| standing.samples.censored_count() > 0);
+        let names: Vec<&str> = standings.map(|standing| &*standing.entrant.name).collect();
+        format!("{} ({} at {tolerance})", case.name, names.join(" and "))
+    });
+    let oracles = entrants_warned_of(outcomes, " is an oracle");
+    let whole_schedulers = benchmark.entrants.iter().filter(|entrant| !entrant.is_score);
+    let sentences = [
+        listing(
+            "LEFT OUT, because runs are missing",
+            answers.incomplete.iter().map(|case| case.name.clone()),
+        ),
+        listing(
+            "A control FAILS, because its scores do not tie",
+            failed_controls(answers).into_iter(),
+        ),
+        listing(
+            "The means leave out the cases with a censored search, which flatters the policies that it hit",
+            censored,
+        ),
+        listing(
+            "Whole schedulers, whose means cover only the replays",
+            whole_schedulers.map(|entrant| entrant.name.clone()),
+        ),
+        (!oracles.is_empty()).then(|| oracles_are(&oracles.join(", "))),
+        (benchmark.seed_count < 2).then(|| {
+            "One sample is too few for a confidence interval, so nothing is won or lost.".to_owned()
+        }),
+    ];
+    sentences.into_iter().flatten().collect()
+}
+
+/// Returns the other findings.
+pub(super) fn details(
+    benchmark: &Benchmark,
+    outcomes: &[Outcome<'_>],
+    answers: &Answers<'_>,
+) -> Vec<String> {
+    let name = |chosen: &Chosen<'_>| {
+        format!("{} in {}", chosen.outcome.entrant.name, chosen.outcome.case.name)
+    };
+    let at_edge = answers.chosen.iter().filter(|chosen| {
+        let factors = &chosen.outcome.case.role.factors;
+        [factors.first(), factors.last()].contains(&Some(&chosen.tuned_factor))
+    });
+    let replaced = answers
+        .chosen
+        .iter()
+        .filter(|chosen| chosen.outcome.part.factor != Some(chosen.tuned_factor));
+    let replaced =
+        replaced.map(|chosen| format!("{} (sample {})", name(chosen), chosen.outcome.part.seed));
+    let unsampled = benchmark.cases.iter().filter(|case| !case.is_sampled);
+    let failed = failed_controls(answers);
+    let passed = answers
+        .contests
+        .iter()
+        .filter(|contest| contest.case.is_control && !failed.contains(&contest.case.name));
+    let without_usage = outcomes.iter().filter(|outcome| {
+        outcome.case.role.question == Question::Safety
+            && outcome.record.is_some_and(|record| record.number("cpu_unserved").is_none())
+    });
+
+    let sentences = [
+        listing(
+            "The chosen factor is the first or the last of its list, so a longer list may help",
+            at_edge.map(name),
+        ),
+        listing(
+            "No number of machines was safe at the chosen factor, so the next best on the tuning seeds was taken",
+            replaced,
+        ),
+        listing(
+            "These policies have no built-in term for spreading, and pay no machines for it",
+            entrants_warned_of(outcomes, "has no term for spreading").into_iter(),
+        ),
+        listing(
+            "These cases have no usage, so they measure no shortage",
+            without_usage.map(|outcome| outcome.case.name.clone()),
+        ),
+        listing(
+            "In these cases the seed draws only machines and ties, not the workload",
+            unsampled.map(|case| case.name.clone()),
+        ),
+        listing("All tie in the controls", passed.map(|contest| contest.case.name.clone())),
+    ];
+    let skipped = benchmark.skipped.iter().map(|(name, why)| format!("SKIPPED {name}: {why}."));
+    sentences.into_iter().flatten().chain(skipped).collect()
+}

@@ -1,0 +1,229 @@
+//! The tables for people.
+
+use fauxmaster::metrics::amount;
+use replay::metrics::Unit;
+
+use super::answers::{Answers, Measure, SAFETY_MEASURES};
+use super::contest::{Field, Verdict};
+use super::summary::{Ranking, Summary, trace_count};
+use crate::chart::table::Table;
+use crate::number::{decimal, percent, signed_percent};
+use crate::study::benchmark::method::Question;
+use crate::study::benchmark::tables::at_least;
+use crate::study::benchmark::{Benchmark, Case, Entrant};
+
+const ABOUT_TIES: &str = "≈: not significantly different from the best.";
+
+struct Cell {
+    text: String,
+    is_winner: bool,
+}
+
+impl Cell {
+    fn plain(text: impl ToString) -> Self {
+        Self { text: text.to_string(), is_winner: false }
+    }
+
+    fn absent() -> Self {
+        Self::plain("–")
+    }
+
+    /// Shows an entrant's mean and, if the field `is_ranked`, how it compares with the best.
+    fn of(
+        field: &Field<'_>,
+        entrant: &Entrant,
+        is_ranked: bool,
+        format: impl Fn(f64) -> String,
+    ) -> Self {
+        let Some(samples) = field.samples_of(entrant) else { return Self::absent() };
+        let center = samples.center();
+        let text = format(center.value);
+        if let count @ 1.. = samples.censored_count() {
+            return Self::plain(format!(
+                "{}{text} ({count} censored)",
+                at_least(center.is_censored)
+            ));
+        }
+
+        let are_all_equal =
+            field.0.iter().all(|standing| standing.samples.mean() == samples.mean());
+        let Some(best) = field.best().filter(|_| is_ranked && !are_all_equal) else {
+            return Self::plain(text);
+        };
+        let is_winner = samples.mean() <= best.mean();
+        let is_tie = !is_winner && samples.0.len() > 1 && samples.against(best) == Verdict::Tie;
+        Self { text: if is_tie { format!("≈\u{a0}{text}") } else { text }, is_winner }
+    }
+
+    fn of_distance(ranking: &Ranking<'_>, entrant: &Entrant) -> Self {
+        Self::of(&ranking.distances, entrant, true, |share| signed_percent(share, 1))
+    }
+
+    fn of_measure(field: &Field<'_>, entrant: &Entrant, measure: &Measure) -> Self {
+        Self::of(field, entrant, measure.is_harm, |value| {
+            if measure.unit == Unit::Share {
+                percent(value, if value < 0.05 { 2 } else { 1 })
+            } else {
+                amount(value, measure.unit)
+            }
+        })
+    }
+}
+
+fn table(
+    benchmark: &Benchmark,
+    columns: Vec<String>,
+    rows: impl Iterator<Item = Vec<Cell>>,
+    note: String,
+) -> Table {
+    let mut table =
+        Table { note, highlighted: benchmark.highlighted.clone(), ..Table::new(1, columns) };
+    for cells in rows {
+        table.winners.push((0..cells.len()).filter(|&column| cells[column].is_winner).collect());
+        table.rows.push(cells.into_iter().map(|cell| cell.text).collect());
+    }
+    table
+}
+
+/// Makes the table that has a column or two for each question.
+pub(super) fn of_summary(benchmark: &Benchmark, summary: &Summary<'_>) -> Table {
+    let mut columns = vec!["policy".to_owned()];
+    columns.extend(
+        summary
+            .rankings_of(Question::Capacity)
+            .map(|ranking| format!("capacity at {}", ranking.tolerance)),
+    );
+    columns.extend(summary.main_harms().map(|harm| match harm.setting {
+        "" => harm.measure.label.to_owned(),
+        setting => format!("{}, {setting}", harm.measure.label),
+    }));
+    columns.extend(summary.rankings_of(Question::SafeCapacity).map(|_| "safe capacity".to_owned()));
+
+    let row = |entrant: &Entrant| {
+        let distances = |question| {
+            summary.rankings_of(question).map(|ranking| Cell::of_distance(ranking, entrant))
+        };
+        let mut cells = vec![Cell::plain(&entrant.name)];
+        cells.extend(distances(Question::Capacity));
+        cells.extend(
+            summary.main_harms().map(|harm| Cell::of_measure(&harm.field, entrant, harm.measure)),
+        );
+        cells.extend(distances(Question::SafeCapacity));
+        Some(cells).filter(|cells| cells.len() > 1)
+    };
+    let note = format!(
+        "Capacities are machines over each case's best score. Each trace has the same weight, and the synthetic cases \
+         together count as one trace. {ABOUT_TIES}"
+    );
+    table(benchmark, columns, benchmark.entrants.iter().filter_map(row), note)
+}
+
+/// Makes the table of wins and losses.
+pub(super) fn of_ranking(benchmark: &Benchmark, ranking: &Ranking<'_>) -> Table {
+    let trace_count = trace_count(ranking.contests.iter().copied());
+    let synthetic_count =
+        ranking.contests.iter().filter(|contest| contest.case.role.source.is_none()).count();
+    let row = |entrant: &Entrant| {
+        let tally = ranking.tally(entrant)?;
+        let interval = ranking.distances.samples_of(entrant).and_then(|samples| samples.interval());
+        Some(vec![
+            Cell::plain(&entrant.name),
+            Cell::of_distance(ranking, entrant),
+            interval.map_or_else(Cell::absent, |interval| {
+                Cell::plain(format!(
+                    "{} to {}",
+                    decimal(100.0 * interval.low, 1),
+                    decimal(100.0 * interval.high, 1)
+                ))
+            }),
+            Cell::plain(format!(
+                "{}{}",
+                at_least(tally.worst.is_censored),
+                signed_percent(tally.worst.value, 1)
+            )),
+            Cell::plain(tally.worst_case),
+            Cell::plain(format!("{} of {trace_count}", tally.won_trace_count)),
+            Cell::plain(format!("{} of {trace_count}", tally.lost_trace_count)),
+            Cell::plain(format!("{} of {synthetic_count}", tally.lost_synthetic_count)),
+        ])
+    };
+    let columns = [
+        "policy",
+        "mean",
+        "95 % interval",
+        "worst",
+        "worst case",
+        "traces won",
+        "traces lost",
+        "synthetic lost",
+    ];
+    let note = format!(
+        "Machines over each case's best score, if {} of the demand may wait. A policy loses a trace if it is significantly \
+         behind the best in one of its cases; otherwise it wins the trace if it is significantly ahead of all others in one.",
+        ranking.tolerance
+    );
+    table(
+        benchmark,
+        columns.map(String::from).into(),
+        benchmark.entrants.iter().filter_map(row),
+        note,
+    )
+}
+
+/// Makes the table of the machines in each case.
+pub(super) fn of_machines(
+    benchmark: &Benchmark,
+    ranking: &Ranking<'_>,
+    answers: &Answers<'_>,
+) -> Table {
+    let has_bounds = ranking.question == Question::Capacity;
+    let mut columns = vec!["case".to_owned()];
+    columns.extend(has_bounds.then(|| "bound".to_owned()));
+    columns.extend(benchmark.entrants.iter().map(|entrant| entrant.name.clone()));
+
+    let rows = ranking.contests.iter().map(|contest| {
+        let mut cells = vec![Cell::plain(&contest.case.name)];
+        cells.extend(contest.bound.map(|bound| Cell::plain(decimal(bound, 1))));
+        for entrant in &benchmark.entrants {
+            let mut cell = Cell::of(&contest.field, entrant, true, |machines| decimal(machines, 1));
+            let chosen = answers.chosen.iter().find(|chosen| {
+                chosen.outcome.case.name == contest.case.name
+                    && chosen.outcome.entrant.name == entrant.name
+            });
+            cell.text.extend(chosen.map(|chosen| format!(" at {}", chosen.tuned_factor)));
+            cells.push(cell);
+        }
+        cells
+    });
+    let factors = if has_bounds { "" } else { ", at the factor that the tuning seeds chose" };
+    let note = format!(
+        "Mean of the fewest machines if {} of the demand may wait{factors}. Where a search is censored, the value is the median. {ABOUT_TIES}",
+        ranking.tolerance
+    );
+    table(benchmark, columns, rows, note)
+}
+
+/// Makes the table of one case about safety.
+pub(super) fn of_safety(benchmark: &Benchmark, case: &Case, answers: &Answers<'_>) -> Table {
+    let contests = answers.select(Question::Safety, |contest| contest.case.name == case.name);
+    let measures = || {
+        SAFETY_MEASURES
+            .iter()
+            .filter(|measure| contests.iter().any(|contest| contest.measure == measure.key))
+    };
+    let columns = ["policy"].into_iter().chain(measures().map(|measure| measure.label));
+    let row = |entrant: &Entrant| {
+        let cells = contests
+            .iter()
+            .zip(measures())
+            .map(|(contest, measure)| Cell::of_measure(&contest.field, entrant, measure));
+        [Cell::plain(&entrant.name)].into_iter().chain(cells).collect()
+    };
+    let rows = benchmark.entrants.iter().filter(|_| !contests.is_empty()).map(row);
+    table(
+        benchmark,
+        columns.map(String::from).collect(),
+        rows,
+        format!("Means over the samples of {}. {ABOUT_TIES}", case.name),
+    )
+}
