@@ -186,3 +186,20 @@ fn neither_a_hang_nor_a_kill_leaves_a_process_or_a_key_behind() {
         assert!(!Path::new(config).parent().unwrap().exists());
     }
 }
+
+#[test]
+fn the_binary_spreads_a_service_that_arrives_late() {
+    let Some(binary) = kube_scheduler() else { return };
+    // Without spreading, all replicas prefer the large machine.
+    let site = crate::tables::Site::new(
+        "jobs:@/jobs.csv --cluster 1:cpu=128,ram=512Gi --cluster 3:cpu=8,ram=32Gi",
+    );
+    site.write(
+        "jobs.csv",
+        ["id,submit,duration,tasks,cpu,ram_gib,service", "a,0,5,1,1,4,a", "b,10,100,4,1,4,b"],
+    );
+    for policy in [&format!("kube-binary:{binary}"), "kube-1.34"] {
+        let report = site.replay(&format!("--policy {policy} --spread-services --racks 4"));
+        assert_eq!(report["metrics"]["machine_exposure"]["value"], 0.25, "{policy}");
+    }
+}

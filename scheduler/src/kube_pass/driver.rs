@@ -34,7 +34,12 @@ impl<'c> Driver<'c> {
         let mut world = World::new(model, snapshot, options.seed, options.speed);
         // Labels of nodes, owners and volumes follow from these templates, and are sent at the start.
         for (id, job, task) in cell.tasks() {
-            if cell.kube.is_some() || !job.constraints.is_empty() || !task.avoid.is_empty() {
+            let has_owner = model.has_default_spreading && !job.spread.is_empty();
+            if cell.kube.is_some()
+                || has_owner
+                || !job.constraints.is_empty()
+                || !task.avoid.is_empty()
+            {
                 world.template(id);
             }
         }
