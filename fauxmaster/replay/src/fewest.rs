@@ -68,7 +68,9 @@ pub const DECIDING_TASK: &str = "one task decides the result";
 /// Returns that warning, for a task without which so many machines would be within the tolerance.
 #[must_use]
 pub fn deciding_task_warning(task: &str, machine_count: usize) -> String {
-    format!("{DECIDING_TASK}: {machine_count} machines would be enough if {task} did not count")
+    format!(
+        "{DECIDING_TASK}: even on {machine_count} machines, the tolerance is exceeded only because of {task}"
+    )
 }
 
 /// Returns the number of machines on which a search looks for a deciding task: a tenth fewer than its result, and at least

@@ -1,6 +1,7 @@
-//! Deploys long-running jobs again at random times, so that the policy places their tasks more than once.
+//! Deploys services again at random times, so that the policy places their tasks more than once.
 //!
-//! A deployment kills the running tasks of a job and submits copies, which have the same usage and the rest of the work.
+//! A deployment kills the tasks of a service and submits copies, which have the same usage and the rest of the service's
+//! lifetime. A service does not make up for the time that it has waited. Other jobs do, so they are left alone.
 
 use std::ops::Range;
 
@@ -19,7 +20,7 @@ const STREAM: u64 = 43;
 /// The maximum number of tasks that deployments may add.
 const COPIES_MAX: u64 = 10_000_000;
 
-/// Deploys each job of a job table again after exponential times with this mean.
+/// Deploys each service of a job table again after exponential times with this mean.
 ///
 /// # Errors
 /// If that would make too many tasks.
@@ -45,6 +46,9 @@ pub fn redeploy(history: &mut History, mean_us: u64, seed: u64) -> Result<(), St
     // Jobs that `--load` has copied have used up some ids.
     let stride = history.lives.iter().map(|life| life.key.job / JOB_IDS + 1).max().unwrap_or(1);
     for job in (0..history.cell.jobs.len()).map(JobId::from_index) {
+        if !history.is_service(job) {
+            continue;
+        }
         let first = history.number(TaskId { job, position: 0 }) as usize;
         let numbers = first..first + history.cell.job(job).tasks.len();
         let mut replicas: Vec<Replica> = numbers

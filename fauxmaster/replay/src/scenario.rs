@@ -186,6 +186,9 @@ pub struct Scenario {
     /// Whether a task may use more CPU than it requests, as it may if its request was right-sized.
     #[doc(hidden)]
     pub allows_bursts: bool,
+    /// Whether the usage that no table has is modelled even without reclamation.
+    #[doc(hidden)]
+    pub models_usage: bool,
 }
 
 impl Scenario {

@@ -180,6 +180,10 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             for policy in scheduler::policies() {
                 say(NAME, &format!("{:<24}{}", policy.name(), policy.about()));
             }
+            say(
+                NAME,
+                "kube-1.34-most-allocated kube-scheduler 1.34 with MostAllocated, in which GPUs count too",
+            );
             Ok(ExitCode::SUCCESS)
         }
         Command::KubeCheck(args) => run_kube_check(&args),

@@ -174,6 +174,12 @@ impl<'a> Outputs<'a> {
         match (&mut self.export, export) {
             (Some(export), _) if is_new => export.go_on(history),
             (None, Some(folder)) => {
+                if history.usage.as_ref().is_some_and(|usage| usage.has_curves()) {
+                    super::complain(
+                        super::NAME,
+                        &anyhow::anyhow!("warning: an export has no usage"),
+                    );
+                }
                 let made =
                     ReplayExport::create(folder, history, &super::export_options(*hash_names));
                 let export = self.export.insert(made.with_context(in_folder(Some(folder)))?);

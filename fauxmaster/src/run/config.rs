@@ -132,7 +132,8 @@ pub struct RunConfig {
     #[arg(long, value_name = "BAND:cpu=C,ram=R")]
     pub band_ratio: Vec<BandRatioArg>,
     /// A table of usage over time with the columns id (or service), time, cpu and ram: what one task uses from that time
-    /// until the next row. `trace` reads the trace's own table, however large it is.
+    /// until the next row. `trace` reads the trace's own table, however large it is. `model` adds the model of
+    /// --reclaim where the trace has no usage.
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<String>,
@@ -292,7 +293,7 @@ pub struct RunConfig {
     #[arg(long, value_name = "SHARE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_memory_shortage: Option<ShareArg>,
-    /// Deploy each running job of a job table again after random times with this mean, such as 48h: its tasks are killed,
+    /// Deploy each service of a job table again after random times with this mean, such as 48h: its tasks are killed,
     /// and copies of them are submitted.
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]

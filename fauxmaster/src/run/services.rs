@@ -124,6 +124,9 @@ impl Run {
         }
 
         if let Some(mean) = self.redeploy {
+            if services(history).next().is_none() {
+                work.warnings.push("--redeploy has no effect, because the trace has no service: add a column `service`".to_owned());
+            }
             redeploy(history, mean.micros(), policies[0].seed)
                 .map_err(anyhow::Error::msg)
                 .context("--redeploy")?;

@@ -90,9 +90,10 @@ impl Run {
     }
 
     pub(super) fn contention_warning(&self, work: &Work) -> Option<&'static str> {
-        let is_modelled = self.reclaim.is_some() || self.autoscaling().is_some();
+        let is_modelled = self.models_usage() || self.autoscaling().is_some();
         match work.recording.usage {
             _ if !self.cpu_contention || self.right_size.is_some() => None,
+            Some(ref usage) if usage.has_curves() => None,
             _ if self.accounting_name() == AccountingName::Limits && !is_modelled => Some(
                 "by limits no policy overcommits a machine, so --cpu-contention needs --usage-ratio or --reclaim to show",
             ),

@@ -14,12 +14,19 @@ use crate::work::Work;
 /// The value of `--usage` that stands for the trace's own table.
 const OWN_TABLE: &str = "trace";
 
+/// The value of `--usage` that completes the trace's usage with the model of `--reclaim`.
+pub(super) const MODEL: &str = "model";
+
 /// The largest trace, in bytes on disk, whose own usage is read although no option asks for it.
 const UNASKED_BYTES_MAX: u64 = 16 << 20;
 
 impl Run {
     pub(super) fn usage_file(&self) -> Option<&str> {
-        self.usage.as_deref().filter(|&usage| usage != OWN_TABLE)
+        self.usage.as_deref().filter(|&usage| usage != OWN_TABLE && usage != MODEL)
+    }
+
+    pub(super) fn models_usage(&self) -> bool {
+        self.reclaim.is_some() || self.usage.as_deref() == Some(MODEL)
     }
 
     pub(super) fn harm_limits(&self) -> HarmLimits {
@@ -33,13 +40,11 @@ impl Run {
     pub(super) fn option_that_needs_usage(&self) -> Option<&'static str> {
         let options = [
             self.right_size.and(Some("--right-size")),
-            self.max_cpu_unserved
-                .filter(|_| self.reclaim.is_none())
-                .and(Some("--max-cpu-unserved")),
+            self.max_cpu_unserved.filter(|_| !self.models_usage()).and(Some("--max-cpu-unserved")),
             self.max_memory_shortage
-                .filter(|_| self.reclaim.is_none())
+                .filter(|_| !self.models_usage())
                 .and(Some("--max-memory-shortage")),
-            self.usage.as_ref().and(Some("--usage trace")),
+            self.usage.as_ref().filter(|&usage| usage != MODEL).and(Some("--usage trace")),
         ];
         options.into_iter().flatten().next()
     }
@@ -57,7 +62,7 @@ impl Run {
 
     pub(super) fn warn_of_missing_usage(&self, work: &mut Work) {
         let history = &work.recording;
-        let is_modelled = self.reclaim.is_some() || self.autoscaling().is_some();
+        let is_modelled = self.models_usage() || self.autoscaling().is_some();
         let usage = history.usage.as_ref().or(work.scenario.usage_for_metrics.as_ref());
         if let Some(usage) = usage.filter(|usage| usage.has_curves() || !is_modelled)
             && let tasks @ [first, ..] = &*tasks_without_usage(history, usage)
@@ -103,6 +108,11 @@ impl Run {
         ensure!(
             self.right_size.is_none() || self.autoscaling().is_none(),
             "--right-size does not go with --auto-limits or --scale, which size jobs from their submitted limits"
+        );
+        ensure!(
+            self.usage.as_deref() != Some(MODEL)
+                || self.right_size.is_none() && self.autoscaling().is_none(),
+            "--usage model is a share of each request, which --right-size, --auto-limits and --scale change"
         );
         ensure!(
             self.usage.is_none() || !self.trace.starts_with(Steady::PREFIX),

@@ -65,7 +65,7 @@ impl Run {
             follows_parents: self.children == ChildrenName::Follow,
             reads_usage: self.usage_file().is_none()
                 && (self.cpu_contention
-                    || self.reclaim.is_some()
+                    || self.models_usage()
                     || self.autoscaling().is_some()
                     || self.option_that_needs_usage().is_some()),
         }

@@ -103,7 +103,7 @@ fn whole_gpus_take_the_advantage_of_sharing_from_borg() {
 
 #[test]
 fn deployments_replace_all_replicas_at_their_rate_and_keep_the_work() {
-    let site = site("1:cpu=2", "id,submit,duration,tasks web,0,400d,2");
+    let site = site("1:cpu=2", "id,submit,duration,tasks,service web,0,400d,2,web");
     let report = site.replay("--redeploy 1d --check-invariants --sample-every 50d --tasks out.csv");
     let tasks = site.rows("out.csv");
     assert!((700..900).contains(&tasks.len()), "{}", tasks.len());
@@ -187,7 +187,7 @@ fn a_search_names_the_task_that_decides_it_or_that_fits_nowhere() {
                 .run(&format!("{search} --policy {policy} --trace"));
             let said = String::from_utf8(output.stderr).unwrap();
             assert_eq!(
-                said.contains("would be enough if whale/"),
+                said.contains("only because of whale/"),
                 is_named,
                 "{search} {whale} {policy}: {said}"
             );
@@ -195,4 +195,10 @@ fn a_search_names_the_task_that_decides_it_or_that_fits_nowhere() {
     }
     let said = site("9:cpu=8", &jobs("1,1,1")).refusal("replay --fewest-machines");
     assert!(said.contains("no machine has a GPU, which whale/0 needs"), "{said}");
+}
+
+#[test]
+fn deployments_leave_batch_jobs_all_their_work() {
+    let site = site("1:cpu=4", "id,submit,duration,cpu a,0,10h,4 b,0,10h,4");
+    assert_eq!(site.replay("--redeploy 2h --drain")["end_s"], 20.0 * 3600.0);
 }

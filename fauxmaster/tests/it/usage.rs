@@ -83,7 +83,7 @@ fn a_wrong_table_is_refused_with_its_line_and_field() {
         ("id,time,cpu a,0,1", "usage.csv:1: field `ram`"),
         ("time,cpu,ram 0,1,1Gi", "needs `id` or `service`"),
         ("id,time,cpu,ram a,0,-1,1Gi", "usage.csv:2: field `cpu`"),
-        ("id,time,cpu,ram a,0,,1Gi", "usage.csv:2: field `cpu`: is empty"),
+        ("id,time,cpu,ram a,0,,1Gi", "usage.csv:2: field `cpu`: has no value"),
         ("id,time,cpu,ram a,0,1,4", "ram_gib"),
         ("id,time,cpu,ram a,2025-03-01,1,1Gi", "the trace has no dates"),
         ("id,time,cpu,ram a,5,1,1Gi a,5,2,1Gi", "usage.csv:3: field `time`"),
@@ -243,4 +243,23 @@ fn the_prototype_finds_the_same_harm() {
         // The prototype forgives a tenth of a percent of a machine's memory.
         assert_near(metric(&report, "memory_shortage_share"), share("oom"), 0.03);
     }
+}
+
+#[test]
+fn usage_above_the_request_contends_for_cpu() {
+    let report = burst().replay(&format!("{USAGE} --policy best-fit --cpu-contention --drain"));
+    assert!(report["end_s"].as_f64().unwrap() > 1600.0, "{}", report["end_s"]);
+}
+
+#[test]
+fn the_model_gives_usage_under_any_accounting() {
+    let rows: String = (0..40).map(|id| format!(" {id},0,3000,2,4")).collect();
+    let site = site(&format!("id,submit,duration,cpu,ram_gib{rows}"), "");
+    let shortages = |options: &str| {
+        let report =
+            site.replay(&format!("--usage model --policy kube-1.34 --check-invariants {options}"));
+        metric(&report, "memory_shortage_share").as_f64().unwrap()
+    };
+    assert!(shortages("") < 1e-9);
+    assert!(shortages("--accounting right-sized --usage-ratio cpu=0.05,ram=0.05") > 0.8);
 }

@@ -100,7 +100,7 @@ fn read_step(
 ) -> Result<UsageStep, TraceError> {
     let amount =
         |field, maximum| match mapping.amount(records, field).map_err(without_columns_advice)? {
-            None => Err(mapping.error(records, field, "is empty")),
+            None => Err(mapping.error(records, field, "has no value")),
             Some(amount) if amount > maximum => Err(mapping.error(records, field, "is too large")),
             Some(amount) => Ok(amount),
         };
@@ -177,7 +177,7 @@ impl<'h> Subjects<'h> {
         let field = if mapping.has(ID) { ID } else { SERVICE };
         let name = id
             .or_else(|| mapping.name(records, SERVICE))
-            .ok_or_else(|| mapping.error(records, field, "is empty"))?;
+            .ok_or_else(|| mapping.error(records, field, "has no value"))?;
 
         let service_row = self.service_rows.get_mut(&*name).filter(|_| is_by_id);
         match service_row.or_else(|| self.jobs.get_mut(&*name)) {

@@ -19,6 +19,7 @@ mod reclamation;
 mod speeds;
 #[cfg(test)]
 mod testing;
+mod usage_model;
 
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +35,7 @@ type Make = fn(&Kernel<'_, '_>, Option<&Saved>) -> Option<Box<dyn Controller>>;
 pub(crate) const CONTROLLERS: &[Make] = &[
     outages::make,
     reclamation::make,
+    usage_model::make,
     speeds::make,
     hook_timer::make,
     migration::make,

@@ -152,6 +152,11 @@ impl<'a> Setup<'a> {
         .into()
     }
 
+    /// Whether a model supplies the usage that no table has.
+    pub(crate) const fn models_usage(&self) -> bool {
+        self.options.reclaim.is_some() || self.scenario.models_usage
+    }
+
     /// Returns the measured usage, if the replay has any.
     pub(crate) fn measured_usage(&self) -> Option<&Arc<Usage>> {
         self.history.usage.as_ref().or(self.scenario.usage_for_metrics.as_ref())
@@ -161,8 +166,8 @@ impl<'a> Setup<'a> {
     /// own table with a model, so these two measure the machines themselves.
     pub(crate) fn metered_usage(&self) -> Option<&Arc<Usage>> {
         let usage = self.measured_usage()?;
-        let is_left_to_controller = self.options.autoscaling.is_some()
-            || self.options.reclaim.is_some() && !usage.has_curves();
+        let is_left_to_controller =
+            self.options.autoscaling.is_some() || self.models_usage() && !usage.has_curves();
         (self.knows_machines && !self.options.is_unlimited && !is_left_to_controller)
             .then_some(usage)
     }

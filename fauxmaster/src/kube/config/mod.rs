@@ -23,7 +23,7 @@ use std::fs;
 use std::path::Path;
 
 use scheduler::Policy;
-use scheduler::kube::fit::{ResourceWeight, Strategy};
+use scheduler::kube::fit::{self, ResourceWeight};
 use scheduler::kube::profile::Backoff;
 use scheduler::kube::{Profile, Release};
 use serde_saphyr::UserMessageFormatter;
@@ -129,7 +129,7 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
 fn bin_packing_policy(name: &str) -> Option<Policy> {
     let version = name.strip_prefix("kube-")?.strip_suffix("-most-allocated")?;
     let release = Release::parse(version).filter(|release| release.is_modelled())?;
-    let mut profile = Profile { strategy: Strategy::MostAllocated, ..Profile::v1_36() };
+    let mut profile = Profile { strategy: fit::Strategy::MostAllocated, ..Profile::v1_36() };
     profile.fit_resources.push(ResourceWeight { name: "nvidia.com/gpu".to_owned(), weight: 3 });
     Some(Policy::kubernetes(name.to_owned(), profile).of_release(release))
 }

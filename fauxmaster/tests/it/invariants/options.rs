@@ -102,7 +102,7 @@ fn samples(name: &str, kind: &str) -> &'static str {
         ("offered-load", _) => "0.7 1.1",
         ("speeds", _) => "@/speeds.csv",
         ("spot-series", _) => "@/spot.csv",
-        ("usage", _) => "@/usage.csv",
+        ("usage", _) => "@/usage.csv @/usage.csv model",
         ("right-size", _) => "p90 peak,cpu=0.5,ram=0.8",
         ("machine-mtbf" | "rack-mtbf", _) => "40m 3h",
         ("repair-time", _) => "0s 2m 30h",

@@ -128,7 +128,7 @@ impl Tables {
                 self.attempts.iter().map(|attempt| attempt.lost_work * attempt.requested_cpu);
             check("lost_work_core_hours", lost.sum::<f64>() / 3600.0)?;
         }
-        if run.usage.is_some()
+        if run.usage.as_ref().is_some_and(|usage| usage != "model")
             && run.autoscaling().is_none()
             && report.metrics.value("cpu_unserved").is_some()
         {

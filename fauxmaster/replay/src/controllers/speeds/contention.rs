@@ -18,7 +18,7 @@ pub(super) fn follows_usage(setup: &Setup<'_>) -> bool {
 
 /// Whether tasks without measured usage have that of the model, and not their limits.
 fn models_usage(setup: &Setup<'_>) -> bool {
-    setup.options.reclaim.is_some() || setup.options.autoscaling.is_some()
+    setup.models_usage() || setup.options.autoscaling.is_some()
 }
 
 /// The contention in one instant.
@@ -81,5 +81,8 @@ fn demand_milli_cpu(number: TaskNumber, kernel: &Kernel<'_, '_>) -> u64 {
 
 /// Caps an amount at a limit, where 0 means no limit.
 fn capped(milli_cpu: u64, limit: u64, setup: &Setup<'_>) -> u64 {
-    if limit == 0 || setup.scenario.allows_bursts { milli_cpu } else { milli_cpu.min(limit) }
+    let has_curves = setup.history.usage.as_ref().is_some_and(|usage| usage.has_curves());
+    let may_burst =
+        setup.scenario.allows_bursts || has_curves && setup.options.autoscaling.is_none();
+    if limit == 0 || may_burst { milli_cpu } else { milli_cpu.min(limit) }
 }

@@ -72,7 +72,7 @@ fn source_of_metrics<'k>(kernel: &'k Kernel<'_, '_>) -> Source<'k> {
         has_timer: kernel.session.timing().is_some(),
         has_speeds: setup.speed_classes.is_some(),
         has_autoscaler: kernel.machines.has_market(),
-        measures_harm: setup.options.reclaim.is_some()
+        measures_harm: setup.models_usage()
             || setup.measured_usage().is_some() && setup.knows_machines,
         is_pool: kernel.books.pool.is_some(),
     }
