@@ -58,13 +58,13 @@ demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a r
 # This shares most of its build with `make test`, and leaves out Parquet, kube-binary and mimalloc.
 FIRST_RESULT := --config .cargo/first-result.toml --locked -p experiments --no-default-features --features pdf
 benchmark: EXPERIMENTS = cargo run $(if $(IS_TUNED),--release --locked -p experiments,$(FIRST_RESULT)) --
-benchmark: setup ## rank four policies by the machines that they need, on small workloads: out/benchmark/index.html
-	@$(EXPERIMENTS) benchmark --quick --scores-only --brief --out out/benchmark
+benchmark: setup ## compare five policies by machines and by harm, on small workloads: out/benchmark/index.html
+	@$(EXPERIMENTS) benchmark --suite v2 --quick --brief --out out/benchmark
 
 .PHONY: benchmark-full
 benchmark-full: setup ## the benchmark at full size, with all tables: out/benchmark-full/index.html
 	$(BUILD)
-	$(EXPERIMENTS) benchmark --out out/benchmark-full
+	$(EXPERIMENTS) benchmark --suite v2 --out out/benchmark-full
 
 .PHONY: comparison
 comparison: setup ## the same as the demo on the whole cell: out/comparison/index.html

@@ -1,6 +1,12 @@
 # Version 2 of the cases of `experiments benchmark`; docs/benchmark.md describes the fields.
 # After its release, a change to a case raises the version: only scorecards of one version can be compared.
-title: Capacity and safety
+title: Placement scores without reclamation
+about: >-
+  All policies get the same requests and a FIFO queue, so Borg's reclamation, which saves more than its score, is off.
+  borg-hybrid is our reconstruction of an unpublished score. kube-1.34 is the default profile, with LeastAllocated.
+  Services are spread over machines and ten racks, which Kubernetes sees as zones, and GPU nodes are tainted.
+  The stress test overcommits production services by a fixed ratio, which Borg does not permit.
+  No descheduler, autoscaler or eviction reacts to a shortage.
 version: 2
 statistics: paired
 share: 0.2%
@@ -108,22 +114,7 @@ cases:
     run: compact
     options: { trace: "part:400,seed=${seed}:openb:${alibaba-openb-2023}" }
 
-  # Safety. The requests fill 70 % of the cell. Failures are far more frequent than real ones, so that each sample has some.
-  daily-fixed-ratio:
-    about: Generated services with daily usage, charged 27 % of their CPU and half of their memory.
-    question: safety
-    setting: fixed ratio
-    options:
-      trace: "generated:daily,seed=${seed}"
-      until: 5d
-      accounting: right-sized
-      usage-ratio: cpu=0.27,ram=0.5
-      redeploy: 48h
-      offered-load: 0.7
-      machine-mtbf: 30d
-      rack-mtbf: 20d
-      pass-every: 0s
-    quick: {}
+  # Safety. The offered load sets the size of the cell. Failures are far more frequent than real ones, so that each sample has some.
   daily-right-sized:
     about: Generated services with daily usage, with requests of 1.15 times the 90th percentile of past CPU usage and the peak of memory.
     question: safety
@@ -138,13 +129,13 @@ cases:
       rack-mtbf: 20d
       pass-every: 0s
     quick: {}
-  google-fixed-ratio:
-    about: Nine days of Google's long-running jobs, charged 27 % of their CPU and half of their memory.
+  daily-fixed-ratio:
+    about: Generated services with daily usage, charged 27 % of their CPU and half of their memory.
     question: safety
-    setting: fixed ratio
+    setting: stress test
     options:
-      trace: "google-2011-services:${google-2011-services},seed=${seed}"
-      until: 10d
+      trace: "generated:daily,seed=${seed}"
+      until: 5d
       accounting: right-sized
       usage-ratio: cpu=0.27,ram=0.5
       redeploy: 48h
@@ -152,6 +143,7 @@ cases:
       machine-mtbf: 30d
       rack-mtbf: 20d
       pass-every: 0s
+    quick: {}
   google-right-sized:
     about: Nine days of Google's long-running jobs, with requests of 1.15 times the 90th percentile of past CPU usage and the peak of memory.
     question: safety
@@ -165,16 +157,15 @@ cases:
       machine-mtbf: 30d
       rack-mtbf: 20d
       pass-every: 0s
-  bitbrains-fixed-ratio:
-    about: 13 days of Bitbrains' VMs, charged one core for four virtual ones.
+  google-fixed-ratio:
+    about: Nine days of Google's long-running jobs, charged 27 % of their CPU and half of their memory.
     question: safety
-    setting: fixed ratio
-    source: bitbrains-rnd
+    setting: stress test
     options:
-      trace: "bitbrains:${bitbrains-rnd},seed=${seed}"
-      until: 14d
+      trace: "google-2011-services:${google-2011-services},seed=${seed}"
+      until: 10d
       accounting: right-sized
-      usage-ratio: cpu=0.25,ram=1
+      usage-ratio: cpu=0.27,ram=0.5
       redeploy: 48h
       offered-load: 0.7
       machine-mtbf: 30d
@@ -190,6 +181,22 @@ cases:
       until: 14d
       right-size: p90
       redeploy: 48h
+      # At 0.6 and above, the largest VMs wait under kube-1.34 for longer than the suite tolerates.
+      offered-load: 0.5
+      machine-mtbf: 30d
+      rack-mtbf: 20d
+      pass-every: 0s
+  bitbrains-fixed-ratio:
+    about: 13 days of Bitbrains' VMs, charged one core for four virtual ones.
+    question: safety
+    setting: stress test
+    source: bitbrains-rnd
+    options:
+      trace: "bitbrains:${bitbrains-rnd},seed=${seed}"
+      until: 14d
+      accounting: right-sized
+      usage-ratio: cpu=0.25,ram=1
+      redeploy: 48h
       offered-load: 0.7
       machine-mtbf: 30d
       rack-mtbf: 20d
@@ -199,12 +206,12 @@ cases:
   daily-safe:
     about: Generated services with daily usage, whose CPU requests are a factor times their past peak.
     question: safe-capacity
-    factors: [0.5, 0.6, 0.65, 0.7, 0.75, 0.8, 0.85, 0.9, 1]
+    factors: [0.6, 0.7, 0.75, 0.8, 0.85, 0.9, 0.95, 1, 1.15]
     options:
       trace: "generated:daily,seed=${seed}"
       right-size: peak,cpu=${factor}
       redeploy: 48h
-    quick-factors: [0.5, 0.6, 0.7, 0.8, 0.9, 1]
+    quick-factors: [0.6, 0.7, 0.8, 0.9, 1, 1.15]
     quick: { trace: "generated:daily,seed=${seed},scale=0.7", until: 2d }
   google-safe:
     about: Google's long-running jobs, whose CPU requests are a factor times the 90th percentile of their past usage.

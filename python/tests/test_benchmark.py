@@ -56,3 +56,10 @@ def test_a_compaction_takes_a_share_of_each_resource():
         "part:30:google-2011-t0", "shape-fit", trials=1, pending_share="1%", keep_constraints=True
     )
     assert "1% of each resource" in compaction.summary() and compaction.report["jobs_softened"] == 0
+
+
+def test_version_2_also_measures_the_harm_of_a_function(tmp_path):
+    card = fm.benchmark(emptiest, suite="v2", cases=["gpu", "daily-fixed-ratio"], out=tmp_path, **SMALL)
+    spreading, packing = card.safety["cpu_unserved"].to_pylist()
+    assert spreading < packing and card.worst > 0
+    assert "▶ emptiest" in card.summary() and "▶ best-fit" not in card.summary()

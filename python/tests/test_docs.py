@@ -14,7 +14,7 @@ from support import ROOT, LocalCell, chromium, installed, program
 import fauxmaster as fm
 
 # What makes the commands of the pages small, in addition to --quick.
-SMALLER = {"experiments benchmark": "--cases vm --seeds 1", "experiments run": ""}
+SMALLER = {"experiments benchmark": "--cases vm,daily-right-sized --seeds 1", "experiments run": ""}
 # The build and installation of the tests take their place, and `LocalCell` that of `make cell`.
 DONE_BEFORE = ("make test", "make cell", "python3 -m venv", "MATURIN_PEP517_ARGS=", "export PATH")
 
@@ -78,7 +78,7 @@ def test_the_commands_of_the_readme_run(shell, tmp_path):
     assert len(first_result) <= 15 and first_result[-1].endswith("out/benchmark/index.html")
     assert "balanced" in said["python mine.py"]
     assert "hello from hello/0" in said["borgcfg logs hello/0"]
-    assert "shape-fit" in (tmp_path / "out/benchmark/ranking.svg").read_text()
+    assert "shape-fit" in (tmp_path / "out/benchmark/trade-off.svg").read_text()
     assert "easy" in (tmp_path / "out/history/index.html").read_text()
 
 

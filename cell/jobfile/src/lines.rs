@@ -39,6 +39,13 @@ impl Lines {
         let line = paths.find_map(|path| lines.get(&format!("{}{path}", self.prefix)));
         line.map_or(self.first, |line| line_offset + line)
     }
+
+    /// Whether the document has this field.
+    #[must_use]
+    pub fn has(&self, field: &str) -> bool {
+        let Fields { text, lines, .. } = &*self.fields;
+        lines.get_or_init(|| lines_by_path(text)).contains_key(&format!("{}{field}", self.prefix))
+    }
 }
 
 /// Fields of a document, which its entries share.

@@ -239,6 +239,7 @@ fn escape(text: &str) -> String {
             '·' => "$\\cdot$".to_owned(),
             '≤' => "$\\leq$".to_owned(),
             '≥' => "$\\geq$".to_owned(),
+            '†' => "\\dag{}".to_owned(),
             '≈' => "$\\approx$".to_owned(),
             '÷' => "$\\div$".to_owned(),
             '×' => "$\\times$".to_owned(),

@@ -410,7 +410,12 @@ impl Source {
 
     pub(super) fn error(&self, Mistake { field, problem }: Mistake) -> anyhow::Error {
         let field = match &self.within {
-            Some(within) if field.starts_with("options") => format!("{within}.{field}"),
+            Some(within) if field.starts_with("options") => {
+                let own = format!("{within}.{field}");
+                // A case inherits the options of its suite.
+                let is_inherited = self.lines.has(&field) && !self.lines.has(&own);
+                if is_inherited { field } else { own }
+            }
             Some(within) => within.clone(),
             None => field,
         };

@@ -24,7 +24,7 @@ cases:
 
 const RUN: &str = "benchmark --suite study.yaml --data data";
 
-fn numbers(rows: &[Row], wanted: &[(&str, &str)], column: &str) -> Vec<f64> {
+pub(crate) fn numbers(rows: &[Row], wanted: &[(&str, &str)], column: &str) -> Vec<f64> {
     let rows =
         rows.iter().filter(|row| wanted.iter().all(|(column, value)| row[*column] == *value));
     rows.map(|row| row[column].parse().unwrap()).collect()

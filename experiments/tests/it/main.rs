@@ -5,6 +5,7 @@ mod commit;
 mod fidelity;
 mod figures;
 mod front_ends;
+mod paired_benchmark;
 mod papers;
 mod presets;
 mod program;

@@ -84,7 +84,7 @@ class Scorecard:
         for row in self.policies.to_pylist():
             if row["policy"] == self.policy and row.get("question", "capacity") == "capacity":
                 if row[column] is None:
-                    raise ValueError(f"there is no {column}, because every case has a censored result")
+                    raise ValueError(f"there is no {column}, because the median of a case is censored")
                 return float(row[column])
         raise ValueError(f"{self.policy} took part in no case about capacity other than a control")
 

@@ -35,6 +35,8 @@ impl Question {
 /// The method of a suite with `statistics: paired`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Method {
+    /// What the page says about the configuration.
+    pub about: String,
     /// The shares of the demand that may wait in the cases about capacity.
     pub tolerances: Vec<String>,
     pub max_cpu_unserved: String,

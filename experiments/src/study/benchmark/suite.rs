@@ -55,6 +55,7 @@ pub(super) struct Suite {
     pub seeds: NonZeroU16,
     pub policies: Vec<String>,
     statistics: Option<Statistics>,
+    about: Option<String>,
     /// The shares at which capacity is measured, instead of `share` alone.
     #[serde(default)]
     tolerances: Vec<Share>,
@@ -280,7 +281,8 @@ impl Suite {
         let (file, text) = match path.filter(|_| !is_version("v1")) {
             None => ("suite.yaml".to_owned(), VERSION_1.to_owned()),
             Some(_) if is_version("v2") => ("suite-v2.yaml".to_owned(), VERSION_2.to_owned()),
-            Some(path) => jobfile::read_text(path).map_err(anyhow::Error::msg)?,
+            Some(path) => jobfile::read_text(path)
+                .map_err(|problem| anyhow::anyhow!("{problem}; --suite is v1, v2 or a file"))?,
         };
         let (mut suite, lines): (Self, _) =
             parse(Some(&file), &text, "a suite, which begins like `title: My cases`")?;
@@ -301,6 +303,7 @@ impl Suite {
             |share: &Option<Share>| share.as_ref().map_or(HARM_MAX, |share| &share.0).to_owned();
         let tolerances = distinct(self.tolerances.iter().map(|share| share.0.clone()));
         Some(Method {
+            about: self.about.clone().unwrap_or_default(),
             tolerances: if tolerances.is_empty() { vec![self.share.clone()] } else { tolerances },
             max_cpu_unserved: limit(&self.max_cpu_unserved),
             max_memory_shortage: limit(&self.max_memory_shortage),
@@ -318,6 +321,7 @@ impl Suite {
             ("tolerances", !self.tolerances.is_empty()),
             ("max-cpu-unserved", self.max_cpu_unserved.is_some()),
             ("max-memory-shortage", self.max_memory_shortage.is_some()),
+            ("about", self.about.is_some()),
             ("tuning-seeds", self.tuning_seeds.is_some()),
         ];
         check_paired(is_paired, &paired_fields)?;

@@ -5,8 +5,7 @@ use replay::metrics::Unit;
 use super::contest::{Contest, Field, Observation, Samples, Standing};
 use crate::study::benchmark::method::Question;
 use crate::study::benchmark::runs::Outcome;
-use crate::study::benchmark::scorecard::mean;
-use crate::study::benchmark::{Benchmark, Case};
+use crate::study::benchmark::{Benchmark, Case, Entrant};
 
 /// A column of `safety.csv`.
 pub(in crate::study::benchmark) struct Measure {
@@ -34,17 +33,11 @@ pub(in crate::study::benchmark) const SAFETY_MEASURES: [Measure; 8] = [
 
 pub(super) const MACHINES: &str = "machines";
 
-/// The run that counts for an entrant in one sample of a case about safe capacity.
-pub(super) struct Chosen<'b> {
-    pub outcome: &'b Outcome<'b>,
-    /// The best factor on the tuning seeds. The run has another one if no number of machines was safe at this factor.
-    pub tuned_factor: f64,
-}
-
 #[derive(Default)]
 pub(super) struct Answers<'b> {
     pub contests: Vec<Contest<'b>>,
-    pub chosen: Vec<Chosen<'b>>,
+    /// The runs that count in the cases about safe capacity.
+    pub chosen: Vec<&'b Outcome<'b>>,
     /// The cases with missing runs, which have no contests.
     pub incomplete: Vec<&'b Case>,
 }
@@ -75,26 +68,24 @@ impl<'b> Answers<'b> {
                             .iter()
                             .filter(|outcome| outcome.entrant.name == entrant.name)
                             .collect();
-                        chosen.extend(choose(&own, &case.role.factors, benchmark.seed_count));
+                        chosen.extend(choose(&own, &case.role.factors));
                     }
-                    answers.add(
-                        benchmark,
-                        MACHINES,
-                        chosen.iter().map(|chosen| chosen.outcome).collect(),
-                    );
+                    answers.add(benchmark, MACHINES, chosen.clone());
                     answers.chosen.extend(chosen);
                 }
             }
         }
 
-        // The means at all tolerances cover the same cases, so that they can be compared.
-        for contests in answers
-            .contests
-            .chunk_by_mut(|a, b| std::ptr::eq(a.case, b.case) && a.measure == b.measure)
-        {
-            let is_censored = contests.iter().any(|contest| contest.field.has_censored_values());
-            for contest in contests {
-                contest.is_left_out = is_censored;
+        // The means at all tolerances cover the same cases. A user's policy removes no case from the means of its rivals.
+        for contests in answers.contests.chunk_by_mut(|a, b| std::ptr::eq(a.case, b.case)) {
+            let mut standings = contests.iter().flat_map(|contest| &contest.field.0);
+            let is_censored = standings.any(|standing| {
+                standing.center.is_censored
+                    && !benchmark.highlighted.contains(&standing.entrant.name)
+            });
+            for contest in contests.iter_mut().filter(|contest| contest.measure == MACHINES) {
+                contest.is_left_out = contest.field.best().is_none()
+                    || is_censored && contest.case.role.question == Question::Capacity;
             }
         }
         answers
@@ -115,20 +106,41 @@ impl<'b> Answers<'b> {
         let mut standings = Vec::new();
         for entrant in benchmark.entrants.iter().filter(|entrant| entrant.takes_part(case)) {
             let own = outcomes.iter().filter(|outcome| outcome.entrant.name == entrant.name);
-            standings.push(Standing {
-                entrant,
-                samples: Samples(own.filter_map(|outcome| observe(outcome, measure)).collect()),
-            });
+            let samples = Samples(own.filter_map(|outcome| observe(outcome, measure)).collect());
+            standings.push(Standing::in_case(entrant, samples));
         }
-        let bound = mean(outcomes.iter().filter_map(|outcome| Some(outcome.found?.bound)));
+        let by_seed = outcomes.chunk_by(|a, b| a.part.seed == b.part.seed);
+        let bounds = by_seed.filter_map(|outcomes| Some(outcomes[0].found?.bound));
         self.contests.push(Contest {
             case,
             measure,
             tolerance: if measure == MACHINES { part.tolerance } else { "" },
-            bound: bound.filter(|_| case.role.question == Question::Capacity),
+            bounds: Samples::exact(bounds.filter(|_| case.role.question == Question::Capacity)),
             field: Field(standings),
             is_left_out: false,
         });
+    }
+
+    /// Returns the safety cases in which more of an entrant's CPU waits than the suite tolerates. A task that waits causes no
+    /// shortage, so the other measures flatter the entrant there.
+    pub(super) fn cases_with_waiting(
+        &self,
+        benchmark: &Benchmark,
+        entrant: &Entrant,
+    ) -> Vec<&'b Case> {
+        let tolerated = benchmark
+            .share
+            .trim_end_matches('%')
+            .parse()
+            .map_or(0.0, |percent: f64| percent / 100.0);
+        let contests = self.select(Question::Safety, |contest| {
+            contest.measure == "cpu_waiting"
+                && contest
+                    .field
+                    .standing_of(entrant)
+                    .is_some_and(|standing| standing.center.value > tolerated)
+        });
+        contests.iter().map(|contest| contest.case).collect()
     }
 
     /// Returns the contests of a question that have a property, without the controls.
@@ -157,11 +169,10 @@ pub(super) fn observe(outcome: &Outcome<'_>, measure: &str) -> Option<Observatio
     Some(Observation { value: value.parse().ok()?, is_censored })
 }
 
-/// Chooses one entrant's run for each reported seed.
+/// Returns one entrant's runs on the reported seeds, at the factor that is best on the tuning seeds.
 ///
-/// The tuning seeds rank the factors: by the number of unsafe results, then by the machines, and then the larger factor
-/// first. A reported seed takes the first factor at which some number of machines is safe.
-fn choose<'b>(outcomes: &[&'b Outcome<'b>], factors: &[f64], seed_count: u16) -> Vec<Chosen<'b>> {
+/// The best factor has the fewest unsafe results, and then the fewest machines. Among equals, the largest is the safest.
+fn choose<'b>(outcomes: &[&'b Outcome<'b>], factors: &[f64]) -> Vec<&'b Outcome<'b>> {
     let with_factor = |factor: f64| {
         outcomes.iter().copied().filter(move |outcome| outcome.part.factor == Some(factor))
     };
@@ -174,21 +185,8 @@ fn choose<'b>(outcomes: &[&'b Outcome<'b>], factors: &[f64], seed_count: u16) ->
     let unsafe_count = |factor| tuning(factor).filter(Option::is_none).count();
     let machines = |factor| tuning(factor).flatten().sum::<f64>();
 
-    let mut ranking: Vec<f64> = factors.iter().rev().copied().collect();
-    ranking.sort_by(|&a, &b| {
+    let best = factors.iter().rev().copied().min_by(|&a, &b| {
         unsafe_count(a).cmp(&unsafe_count(b)).then(machines(a).total_cmp(&machines(b)))
     });
-    let of_seed = |seed: u32| {
-        let ranked = || {
-            ranking
-                .iter()
-                .flat_map(|&factor| with_factor(factor))
-                .filter(|outcome| outcome.part.seed == seed)
-        };
-        let outcome = ranked()
-            .find(|outcome| safe_machines(outcome).is_some())
-            .or_else(|| ranked().next())?;
-        Some(Chosen { outcome, tuned_factor: ranking[0] })
-    };
-    (1..=seed_count.into()).filter_map(of_seed).collect()
+    best.into_iter().flat_map(with_factor).filter(|outcome| !outcome.part.is_for_tuning()).collect()
 }

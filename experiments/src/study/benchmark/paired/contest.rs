@@ -13,6 +13,12 @@ pub(super) struct Observation {
     pub is_censored: bool,
 }
 
+impl Observation {
+    pub(super) fn exact(self) -> Option<f64> {
+        (!self.is_censored).then_some(self.value)
+    }
+}
+
 /// The observations of an entrant, by seed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Samples(pub Vec<Observation>);
@@ -36,14 +42,13 @@ impl Verdict {
     }
 }
 
-/// A 95 % confidence interval.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Interval {
     pub low: f64,
     pub high: f64,
 }
 
-/// The fewest samples in which one entrant has to be behind another, if censoring leaves no interval.
+/// The fewest samples in which one entrant can be behind another by the sign test.
 const SIGN_SAMPLES_MIN: usize = 5;
 
 impl Samples {
@@ -64,21 +69,31 @@ impl Samples {
         mean(self.values()).filter(|_| self.censored_count() == 0)
     }
 
-    /// Returns the mean or, if a value is censored, the lower median. The median is exact if all censored values are above it.
+    /// Returns the mean or, if a value is censored, the median.
     pub(super) fn center(&self) -> Observation {
-        if let Some(value) = self.mean() {
-            return Observation { value, is_censored: false };
-        }
+        self.mean().map_or_else(|| self.median(), |value| Observation { value, is_censored: false })
+    }
+
+    pub(super) fn median(&self) -> Observation {
+        self.quartile(2)
+    }
+
+    /// Returns the first, second or third quartile, interpolated linearly. It is exact if all censored values are above it.
+    pub(super) fn quartile(&self, number: usize) -> Observation {
         let mut sorted = self.0.clone();
         sorted.sort_by(|a, b| a.value.total_cmp(&b.value).then(a.is_censored.cmp(&b.is_censored)));
-        let middle = (sorted.len() - 1) / 2;
+        let quarters = (sorted.len() - 1) * number;
+        let below = sorted[quarters / 4].value;
+        let above = sorted[quarters.div_ceil(4)].value;
         Observation {
-            value: sorted[middle].value,
-            is_censored: sorted[..=middle].iter().any(|observation| observation.is_censored),
+            value: below + (above - below) * (quarters % 4) as f64 / 4.0,
+            is_censored: sorted[..=quarters.div_ceil(4)]
+                .iter()
+                .any(|observation| observation.is_censored),
         }
     }
 
-    /// Returns Student's interval of the mean, unless a value is censored or there is only one.
+    /// Returns Student's 95 % interval of the mean, unless a value is censored or there is only one.
     pub(super) fn interval(&self) -> Option<Interval> {
         self.mean()?;
         let [low, high] =
@@ -95,19 +110,22 @@ impl Samples {
         Self(self.0.iter().zip(&other.0).map(difference).collect())
     }
 
-    /// Whether the interval of the differences is above 0. With censored values the sign test decides instead: the value has
-    /// to be certainly higher in each of at least five samples, which has a chance of at most 1 in 32.
+    /// Counts the samples in which the value is certainly higher than the other one.
+    pub(super) fn higher_count(&self, other: &Self) -> usize {
+        let pairs = self.0.iter().zip(&other.0);
+        pairs.filter(|(own, other)| own.value > other.value && !other.is_censored).count()
+    }
+
+    /// Whether the interval of the differences is above 0.
+    ///
+    /// An outlier widens that interval, and a censored value removes it. So an entrant is also behind if it is higher in each
+    /// of at least five samples, which has a chance of at most 1 in 32, or if it alone is censored in every sample.
     fn is_behind(&self, other: &Self) -> bool {
-        let is_always_higher = || {
-            self.0
-                .iter()
-                .zip(&other.0)
-                .all(|(own, other)| own.value > other.value && !other.is_censored)
-        };
-        match self.minus(other, 1.0).interval() {
-            Some(interval) => interval.low > 0.0,
-            None => self.0.len() >= SIGN_SAMPLES_MIN && is_always_higher(),
-        }
+        let count = self.0.len();
+        let has_enough_signs =
+            count >= SIGN_SAMPLES_MIN || count > 1 && self.censored_count() == count;
+        self.minus(other, 1.0).interval().is_some_and(|interval| interval.low > 0.0)
+            || has_enough_signs && self.higher_count(other) == count
     }
 
     pub(super) fn against(&self, other: &Self) -> Verdict {
@@ -124,17 +142,51 @@ impl Samples {
 pub(super) struct Standing<'b> {
     pub entrant: &'b Entrant,
     pub samples: Samples,
+    /// The value that tables show, and that ranks the entrants.
+    pub center: Observation,
+    pub is_summary: bool,
+    /// In a summary of several cases, the means of their first and third quartiles, unless one is censored.
+    pub quartiles: Option<Interval>,
+}
+
+impl<'b> Standing<'b> {
+    pub(super) fn in_case(entrant: &'b Entrant, samples: Samples) -> Self {
+        Self { entrant, center: samples.center(), samples, is_summary: false, quartiles: None }
+    }
+
+    /// Summarizes several contests by the mean of their medians, so that no single sample decides the summary.
+    pub(super) fn over_traces(
+        entrant: &'b Entrant,
+        contests: &[&Contest<'_>],
+        samples_of: impl Fn(&Contest<'_>) -> Option<Samples>,
+    ) -> Option<Self> {
+        let quartile = |number| {
+            mean_over_traces(contests, |contest| Some(samples_of(contest)?.quartile(number)))
+        };
+        let of_seed = |seed: usize| {
+            mean_over_traces(contests, |contest| samples_of(contest)?.0.get(seed).copied())
+        };
+        let low = quartile(1)?.value;
+        Some(Self {
+            entrant,
+            samples: Samples((0..).map_while(of_seed).collect()),
+            center: quartile(2)?,
+            is_summary: true,
+            quartiles: quartile(3)?.exact().map(|high| Interval { low, high }),
+        })
+    }
 }
 
 /// All entrants in one measure.
 pub(super) struct Field<'b>(pub Vec<Standing<'b>>);
 
 impl Field<'_> {
+    pub(super) fn standing_of(&self, entrant: &Entrant) -> Option<&Standing<'_>> {
+        self.0.iter().find(|standing| standing.entrant.name == entrant.name)
+    }
+
     pub(super) fn samples_of(&self, entrant: &Entrant) -> Option<&Samples> {
-        self.0
-            .iter()
-            .find(|standing| standing.entrant.name == entrant.name)
-            .map(|standing| &standing.samples)
+        self.standing_of(entrant).map(|standing| &standing.samples)
     }
 
     fn scores_except(&self, policy: Option<&str>) -> impl Iterator<Item = &Standing<'_>> {
@@ -143,19 +195,15 @@ impl Field<'_> {
         })
     }
 
-    /// Returns the score with the lowest mean, apart from that of a policy.
+    /// Returns the score with the lowest center, apart from that of a policy. A score with a censored sample is never the best.
     pub(super) fn best_except(&self, policy: Option<&str>) -> Option<&Standing<'_>> {
         let uncensored =
-            self.scores_except(policy).filter(|standing| standing.samples.mean().is_some());
-        uncensored.min_by(|a, b| a.samples.center().value.total_cmp(&b.samples.center().value))
+            self.scores_except(policy).filter(|standing| standing.samples.censored_count() == 0);
+        uncensored.min_by(|a, b| a.center.value.total_cmp(&b.center.value))
     }
 
     pub(super) fn best(&self) -> Option<&Samples> {
         self.best_except(None).map(|standing| &standing.samples)
-    }
-
-    pub(super) fn has_censored_values(&self) -> bool {
-        self.0.iter().any(|standing| standing.samples.censored_count() > 0)
     }
 
     /// An entrant loses if it is behind the best score, and wins if it is ahead of all other scores.
@@ -179,10 +227,10 @@ pub(super) struct Contest<'b> {
     pub measure: &'static str,
     /// The tolerance of a search; empty for a measure of safety.
     pub tolerance: &'b str,
-    /// The mean lower bound in a case about capacity.
-    pub bound: Option<f64>,
+    /// The lower bounds in a case about capacity; empty in other cases.
+    pub bounds: Samples,
     pub field: Field<'b>,
-    /// Whether means over cases leave this one out, because it has a censored value at some tolerance.
+    /// Whether means over cases leave this one out, because of censored results.
     pub is_left_out: bool,
 }
 
@@ -194,23 +242,20 @@ impl Contest<'_> {
     }
 }
 
-/// Averages the samples of several contests, seed by seed. Each trace has the same weight, however many cases it has, and
-/// all synthetic cases together have the weight of one trace.
-pub(super) fn over_traces(
+/// Averages a value over contests. Each trace has the same weight, however many cases it has, and all synthetic cases
+/// together have the weight of one trace. A censored result serves only the sign test, and is never shown.
+fn mean_over_traces(
     contests: &[&Contest<'_>],
-    samples_of: impl Fn(&Contest<'_>) -> Option<Samples>,
-) -> Option<Samples> {
-    let mut by_source = std::collections::BTreeMap::<_, Vec<Samples>>::new();
+    value_of: impl Fn(&Contest<'_>) -> Option<Observation>,
+) -> Option<Observation> {
+    let mut by_source = std::collections::BTreeMap::<_, Samples>::new();
     for contest in contests.iter().filter(|contest| !contest.is_left_out) {
-        by_source.entry(&contest.case.role.source).or_default().extend(samples_of(contest));
+        by_source.entry(&contest.case.role.source).or_default().0.extend(value_of(contest));
     }
-    let average = |all: &Vec<Samples>| {
-        let seeds = 0..all.first()?.0.len();
-        Some(Samples::exact(seeds.filter_map(|seed| {
-            mean(all.iter().filter_map(|samples| Some(samples.0.get(seed)?.value)))
-        })))
-    };
-    average(&by_source.values().filter_map(average).collect())
+    Some(Observation {
+        value: mean(by_source.values().filter_map(|cases| mean(cases.values())))?,
+        is_censored: by_source.values().any(|cases| cases.censored_count() > 0),
+    })
 }
 
 #[cfg(test)]
@@ -233,6 +278,7 @@ mod tests {
         assert_eq!(samples(&[101, 202, 301, 401, 502]).against(&best), Verdict::Loss);
         assert_eq!(best.against(&samples(&[101, 202, 301, 401, 502])), Verdict::Win);
         assert_eq!(samples(&[100, 199, 300, 400, 900]).against(&best), Verdict::Tie);
+        assert_eq!(samples(&[120, 230, 330, 440, 2000]).against(&best), Verdict::Loss);
         assert_eq!(samples(&[9]).against(&samples(&[1])), Verdict::Tie);
     }
 
@@ -245,6 +291,9 @@ mod tests {
             samples(&[-900, 682, -950]).center(),
             Observation { value: 900.0, is_censored: true }
         );
+        assert_eq!([1, 3].map(|number| once.quartile(number).exact()), [Some(670.0), Some(690.0)]);
+        assert_eq!(samples(&[10, 20]).median().exact(), Some(15.0));
+        assert_eq!(samples(&[-60; 3]).against(&samples(&[15; 3])), Verdict::Loss);
         assert_eq!(once.against(&samples(&[600; 5])), Verdict::Loss);
         assert_eq!(once.against(&samples(&[665; 5])), Verdict::Tie);
         assert_eq!(once.against(&samples(&[3000; 5])), Verdict::Tie);

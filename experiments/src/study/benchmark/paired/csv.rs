@@ -34,9 +34,8 @@ pub(super) fn of_runs(outcomes: &[Outcome<'_>], answers: &Answers<'_>) -> [Outpu
     let factors = of_question(Question::SafeCapacity).filter_map(|outcome| {
         search(outcome, &[outcome.part.factor, flag(outcome.part.is_for_tuning())])
     });
-    let chosen = answers.chosen.iter().filter_map(|chosen| {
-        search(chosen.outcome, &[chosen.outcome.part.factor, Some(chosen.tuned_factor)])
-    });
+    let chosen =
+        answers.chosen.iter().filter_map(|outcome| search(outcome, &[outcome.part.factor]));
     let safety = of_question(Question::Safety).map(|outcome| {
         let observations = SAFETY_MEASURES.map(|measure| observe(outcome, measure.key));
         let is_censored = observations.iter().flatten().any(|observation| observation.is_censored);
@@ -53,7 +52,7 @@ pub(super) fn of_runs(outcomes: &[Outcome<'_>], answers: &Answers<'_>) -> [Outpu
     [
         csv("scorecard.csv", &head(""), capacity),
         csv("safety.csv", &format!("case,policy,seed,{measures},recovery_censored"), safety),
-        csv("safe-capacity.csv", &head("factor,tuned_factor,"), chosen),
+        csv("safe-capacity.csv", &head("factor,"), chosen),
         csv("factors.csv", &head("factor,tuning,"), factors),
     ]
 }
@@ -84,7 +83,7 @@ pub(super) fn of_cases(answers: &Answers<'_>) -> Output {
     for contest @ Contest { case, field, .. } in
         answers.contests.iter().filter(|contest| contest.measure == MACHINES)
     {
-        for Standing { entrant, samples } in &field.0 {
+        for Standing { entrant, samples, .. } in &field.0 {
             let rival = field.best_except(Some(&entrant.policy));
             let texts = [
                 &*case.name,
@@ -98,7 +97,8 @@ pub(super) fn of_cases(answers: &Answers<'_>) -> Output {
             let over_best = contest.distances(entrant).and_then(|distances| distances.mean());
             let over_rival =
                 rival.map(|rival| samples.minus(&rival.samples, rival.samples.center().value));
-            let mut numbers = vec![flag(case.is_control), samples.mean(), contest.bound, over_best];
+            let mut numbers =
+                vec![flag(case.is_control), samples.mean(), contest.bounds.mean(), over_best];
             numbers.extend(estimate(over_rival.as_ref()));
             numbers.push(flag(samples.censored_count() > 0));
             rows.push((fields(texts), numbers));
@@ -128,13 +128,16 @@ pub(super) fn of_pairs(answers: &Answers<'_>) -> Output {
                     &rival.entrant.name,
                     verdict,
                 ];
-                rows.push((fields(texts), estimate(Some(&own.samples.minus(&rival.samples, 1.0)))));
+                let mut numbers = estimate(Some(&own.samples.minus(&rival.samples, 1.0)));
+                let counts = [own.samples.0.len(), own.samples.higher_count(&rival.samples)];
+                numbers.extend(counts.map(|count| Some(count as f64)));
+                rows.push((fields(texts), numbers));
             }
         }
     }
     csv(
         "pairs.csv",
-        "case,tolerance,measure,policy,rival,verdict,difference,low,high",
+        "case,tolerance,measure,policy,rival,verdict,difference,low,high,samples,samples_higher",
         rows.into_iter(),
     )
 }
@@ -152,7 +155,7 @@ pub(super) fn of_summary(benchmark: &Benchmark, summary: &Summary<'_>) -> Output
                 tally.worst_case,
             ];
             let mut numbers = vec![Some(tally.worst.value), flag(tally.worst.is_censored)];
-            numbers.extend(estimate(ranking.distances.samples_of(entrant)));
+            numbers.extend(with_quartiles(ranking.distances.standing_of(entrant)));
             numbers.push(tally.over_bound);
             let counts = [
                 trace_count(ranking.contests.iter().copied()),
@@ -169,7 +172,28 @@ pub(super) fn of_summary(benchmark: &Benchmark, summary: &Summary<'_>) -> Output
             rows.push((fields(texts), numbers));
         }
     }
-    let head = "policy,kind,question,tolerance,worst_case,worst,censored,mean,low,high,over_bound,\
+    let head = "policy,kind,question,tolerance,worst_case,worst,censored,mean,first_quartile,third_quartile,over_bound,\
                 traces,traces_won,traces_lost,synthetic_lost,suite_version,quick,seeds";
     csv("summary.csv", head, rows.into_iter())
+}
+
+pub(super) fn of_safety_summary(summary: &Summary<'_>) -> Output {
+    let rows = summary.harms.iter().flat_map(|harm| {
+        harm.field.0.iter().map(|standing| {
+            (
+                fields([&*standing.entrant.name, harm.setting, harm.measure.key]),
+                with_quartiles(Some(standing)),
+            )
+        })
+    });
+    csv("safety-summary.csv", "policy,setting,measure,mean,first_quartile,third_quartile", rows)
+}
+
+fn with_quartiles(standing: Option<&Standing<'_>>) -> Vec<Option<f64>> {
+    let quartiles = standing.and_then(|standing| standing.quartiles);
+    vec![
+        standing.and_then(|standing| standing.center.exact()),
+        quartiles.map(|quartiles| quartiles.low),
+        quartiles.map(|quartiles| quartiles.high),
+    ]
 }

@@ -2,7 +2,7 @@
 
 use fauxmaster::metrics::distinct;
 
-use super::answers::{Answers, Chosen, MACHINES};
+use super::answers::{Answers, MACHINES};
 use super::contest::Contest;
 use super::summary::trace_count;
 use crate::chart::table::oracles_are;
@@ -59,14 +59,15 @@ pub(super) fn caveats(
     outcomes: &[Outcome<'_>],
     answers: &Answers<'_>,
 ) -> Vec<String> {
-    let censored = answers
-        .contests
-        .iter()
-        .filter(|contest| contest.measure == MACHINES && contest.field.has_censored_values());
-    let censored = censored.map(|Contest { case, tolerance, field, .. }| {
-        let standings = field.0.iter().filter(|standing| standing.samples.censored_count() > 0);
-        let names: Vec<&str> = standings.map(|standing| &*standing.entrant.name).collect();
-        format!("{} ({} at {tolerance})", case.name, names.join(" and "))
+    let searches = || answers.contests.iter().filter(|contest| contest.measure == MACHINES);
+    let left_out = searches().filter(|contest| contest.is_left_out);
+    let censored = searches().flat_map(|contest| {
+        let standings = contest.field.0.iter().filter(|standing| standing.center.is_censored);
+        standings.map(|standing| format!("{} in {}", standing.entrant.name, contest.case.name))
+    });
+    let waiting = benchmark.entrants.iter().flat_map(|entrant| {
+        let cases = answers.cases_with_waiting(benchmark, entrant);
+        cases.into_iter().map(|case| format!("{} in {}", entrant.name, case.name))
     });
     let oracles = entrants_warned_of(outcomes, " is an oracle");
     let whole_schedulers = benchmark.entrants.iter().filter(|entrant| !entrant.is_score);
@@ -79,9 +80,14 @@ pub(super) fn caveats(
             "A control FAILS, because its scores do not tie",
             failed_controls(answers).into_iter(),
         ),
+        listing("The median is censored, because the search gave up", censored),
         listing(
-            "The means leave out the cases with a censored search, which flatters the policies that it hit",
-            censored,
+            "Left out of the means, which flatters the censored policies",
+            left_out.map(|contest| contest.case.name.clone()),
+        ),
+        listing(
+            &format!("† More than {} of the CPU waits, which hides shortages", benchmark.share),
+            waiting,
         ),
         listing(
             "Whole schedulers, whose means cover only the replays",
@@ -101,19 +107,12 @@ pub(super) fn details(
     outcomes: &[Outcome<'_>],
     answers: &Answers<'_>,
 ) -> Vec<String> {
-    let name = |chosen: &Chosen<'_>| {
-        format!("{} in {}", chosen.outcome.entrant.name, chosen.outcome.case.name)
-    };
-    let at_edge = answers.chosen.iter().filter(|chosen| {
-        let factors = &chosen.outcome.case.role.factors;
-        [factors.first(), factors.last()].contains(&Some(&chosen.tuned_factor))
+    let name =
+        |outcome: &&Outcome<'_>| format!("{} in {}", outcome.entrant.name, outcome.case.name);
+    let at_edge = answers.chosen.iter().filter(|outcome| {
+        let factors = &outcome.case.role.factors;
+        [factors.first(), factors.last()].contains(&outcome.part.factor.as_ref())
     });
-    let replaced = answers
-        .chosen
-        .iter()
-        .filter(|chosen| chosen.outcome.part.factor != Some(chosen.tuned_factor));
-    let replaced =
-        replaced.map(|chosen| format!("{} (sample {})", name(chosen), chosen.outcome.part.seed));
     let unsampled = benchmark.cases.iter().filter(|case| !case.is_sampled);
     let failed = failed_controls(answers);
     let passed = answers
@@ -129,10 +128,6 @@ pub(super) fn details(
         listing(
             "The chosen factor is the first or the last of its list, so a longer list may help",
             at_edge.map(name),
-        ),
-        listing(
-            "No number of machines was safe at the chosen factor, so the next best on the tuning seeds was taken",
-            replaced,
         ),
         listing(
             "These policies have no built-in term for spreading, and pay no machines for it",

@@ -89,8 +89,20 @@ fn exhibits(benchmark: &Benchmark, answers: &Answers<'_>, summary: &Summary<'_>)
         None,
         "scorecard".to_owned(),
         "Summary".to_owned(),
-        tables::of_summary(benchmark, summary),
+        tables::of_summary(benchmark, summary, answers),
     ));
+    for (number, harms) in (1..).zip(summary.harms.chunk_by(|a, b| a.setting == b.setting)) {
+        let heading = match harms[0].setting {
+            "" => "Summary of safety".to_owned(),
+            setting => format!("Summary of safety: {setting}"),
+        };
+        all.push(exhibit(
+            None,
+            format!("setting-{number}"),
+            heading,
+            tables::of_setting(benchmark, harms, answers),
+        ));
+    }
     all.retain(|exhibit| !exhibit.table.rows.is_empty());
     all
 }
@@ -117,6 +129,7 @@ pub(super) fn add_files(
     files.outputs.extend([
         csv::of_cases(&answers),
         csv::of_pairs(&answers),
+        csv::of_safety_summary(&summary),
         csv::of_summary(benchmark, &summary),
         Output::fixed("suite.yaml".to_owned(), benchmark.text.clone().into_bytes()),
     ]);
@@ -138,7 +151,7 @@ pub(super) fn add_files(
             benchmark,
             &scope,
             LEGEND,
-            &tables::of_summary(benchmark, &summary),
+            &tables::of_summary(benchmark, &summary, &answers),
             caveats.into_iter(),
         );
     } else {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fauxmaster::metrics::distinct;
 
 use super::answers::{Answers, Measure, SAFETY_MEASURES};
-use super::contest::{Contest, Field, Observation, Samples, Standing, Verdict, over_traces};
+use super::contest::{Contest, Field, Interval, Observation, Samples, Standing, Verdict};
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::study::benchmark::method::{Method, Question};
 use crate::study::benchmark::{Benchmark, Entrant};
@@ -54,7 +54,7 @@ pub(super) fn trace_count<'c>(contests: impl IntoIterator<Item = &'c Contest<'c>
 impl<'b> Ranking<'b> {
     pub(super) fn tally(&self, entrant: &Entrant) -> Option<Tally<'b>> {
         let distance =
-            |contest: &&'b Contest<'b>| Some((contest.case, contest.distances(entrant)?.center()));
+            |contest: &&'b Contest<'b>| Some((contest.case, contest.distances(entrant)?.median()));
         let (case, worst) = self
             .contests
             .iter()
@@ -66,16 +66,16 @@ impl<'b> Ranking<'b> {
                 .copied()
                 .filter(move |contest| contest.field.verdict(entrant) == Some(verdict))
         };
-        let over_bound = over_traces(&self.contests, |contest| {
-            let ratio = contest.field.samples_of(entrant)?.mean()? / contest.bound?;
-            Some(Samples::exact([ratio - 1.0].into_iter()))
+        let over_bound = Standing::over_traces(entrant, &self.contests, |contest| {
+            let machines = contest.field.samples_of(entrant)?;
+            Some(machines.minus(&contest.bounds, contest.bounds.mean()?))
         });
 
         let lost_trace_count = trace_count(with(Verdict::Loss));
         Some(Tally {
             worst_case: if worst.value == 0.0 { "" } else { &case.name },
             worst,
-            over_bound: over_bound.and_then(|samples| samples.mean()),
+            over_bound: over_bound.and_then(|standing| standing.center.exact()),
             won_trace_count: trace_count(with(Verdict::Win).chain(with(Verdict::Loss)))
                 - lost_trace_count,
             lost_trace_count,
@@ -88,15 +88,12 @@ impl<'b> Ranking<'b> {
 
 fn field_of<'b>(
     benchmark: &'b Benchmark,
-    samples_of: impl Fn(&Entrant) -> Option<Samples>,
+    contests: &[&Contest<'_>],
+    samples_of: impl Fn(&Contest<'_>, &Entrant) -> Option<Samples>,
 ) -> Field<'b> {
-    Field(
-        benchmark
-            .entrants
-            .iter()
-            .filter_map(|entrant| Some(Standing { entrant, samples: samples_of(entrant)? }))
-            .collect(),
-    )
+    let standing =
+        |entrant| Standing::over_traces(entrant, contests, |contest| samples_of(contest, entrant));
+    Field(benchmark.entrants.iter().filter_map(standing).collect())
 }
 
 impl<'b> Summary<'b> {
@@ -107,9 +104,8 @@ impl<'b> Summary<'b> {
     ) -> Self {
         let ranking = |question, tolerance: &'b String| {
             let contests = answers.select(question, |contest| contest.tolerance == tolerance);
-            let distances = field_of(benchmark, |entrant| {
-                over_traces(&contests, |contest| contest.distances(entrant))
-            });
+            let distances =
+                field_of(benchmark, &contests, |contest, entrant| contest.distances(entrant));
             (!contests.is_empty()).then_some(Ranking { question, tolerance, contests, distances })
         };
         let of_capacity =
@@ -123,8 +119,8 @@ impl<'b> Summary<'b> {
                 let contests = answers.select(Question::Safety, |contest| {
                     contest.measure == measure.key && contest.case.role.setting == setting
                 });
-                let field = field_of(benchmark, |entrant| {
-                    over_traces(&contests, |contest| contest.field.samples_of(entrant).cloned())
+                let field = field_of(benchmark, &contests, |contest, entrant| {
+                    contest.field.samples_of(entrant).cloned()
                 });
                 harms.extend((!field.0.is_empty()).then_some(Harm { setting, measure, field }));
             }
@@ -141,48 +137,41 @@ impl<'b> Summary<'b> {
         self.harms.chunk_by(|a, b| a.setting == b.setting).map(|harms| &harms[0])
     }
 
-    /// Draws a panel for each setting and tolerance, with a point for each entrant.
+    /// Draws a panel for each setting, with a point for each entrant. Capacity is that of the first tolerance.
     pub(super) fn trade_off(&self, scope: &str) -> Option<Chart> {
+        let ranking =
+            self.rankings_of(Question::Capacity).find(|ranking| !ranking.distances.0.is_empty())?;
         let mut panels = Vec::new();
         for (group, harm) in self.main_harms().enumerate() {
-            for ranking in self
-                .rankings_of(Question::Capacity)
-                .filter(|ranking| !ranking.distances.0.is_empty())
-            {
-                let series = harm.field.0.iter().filter_map(|Standing { entrant, samples }| {
-                    let datum = point(ranking.distances.samples_of(entrant)?, samples)?;
-                    Some(Series::new(&entrant.name, Mark::Points, [datum]))
-                });
-                let title = format!(
-                    "{}{}{} may wait",
-                    harm.setting,
-                    if harm.setting.is_empty() { "" } else { ", " },
-                    ranking.tolerance
-                );
-                let x = Axis::linear("Capacity: machines over the best (%)");
-                let y = Axis {
-                    group,
-                    range: [Some(0.0), None],
-                    ..Axis::linear(format!("Safety: {} (%)", harm.measure.label))
-                };
-                panels.push(Panel::new(title, x, y, series));
-            }
+            let series = harm.field.0.iter().filter_map(|standing| {
+                let datum = point(ranking.distances.standing_of(standing.entrant)?, standing)?;
+                Some(Series::new(&standing.entrant.name, Mark::Points, [datum]))
+            });
+            let x = Axis::linear(format!(
+                "Machines over the best (%), if {} of the demand may wait",
+                ranking.tolerance
+            ));
+            let y = Axis {
+                group,
+                range: [Some(0.0), None],
+                ..Axis::linear(format!("{} (%)", harm.measure.label))
+            };
+            panels.push(Panel::new(harm.setting, x, y, series));
         }
         let note = format!(
-            "Lower left is better. Capacity and safety are measured in different cases. \
-             Whiskers are 95 % confidence intervals over the samples. {scope}"
+            "Lower left is better. The two axes are measured in different cases. \
+             Points are medians and whiskers are quartiles, averaged over traces. {scope}"
         );
         (!panels.is_empty()).then(|| Chart { note, ..Chart::new("Machines against harm", panels) })
     }
 }
 
 /// Makes a point in percent.
-fn point(distances: &Samples, harm: &Samples) -> Option<Datum> {
+fn point(distance: &Standing<'_>, harm: &Standing<'_>) -> Option<Datum> {
+    let whiskers = |Interval { low, high }| [100.0 * low, 100.0 * high];
     Some(Datum {
-        x_error: distances.interval().map(|interval| [100.0 * interval.low, 100.0 * interval.high]),
-        y_error: harm
-            .interval()
-            .map(|interval| [100.0 * interval.low.max(0.0), 100.0 * interval.high]),
-        ..Datum::at(100.0 * distances.mean()?, 100.0 * harm.mean()?)
+        x_error: distance.quartiles.map(whiskers),
+        y_error: harm.quartiles.map(whiskers),
+        ..Datum::at(100.0 * distance.center.exact()?, 100.0 * harm.center.exact()?)
     })
 }

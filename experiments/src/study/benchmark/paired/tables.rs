@@ -4,14 +4,16 @@ use fauxmaster::metrics::amount;
 use replay::metrics::Unit;
 
 use super::answers::{Answers, Measure, SAFETY_MEASURES};
-use super::contest::{Field, Verdict};
-use super::summary::{Ranking, Summary, trace_count};
+use super::contest::{Field, Standing, Verdict};
+use super::summary::{Harm, Ranking, Summary, trace_count};
 use crate::chart::table::Table;
 use crate::number::{decimal, percent, signed_percent};
 use crate::study::benchmark::method::Question;
 use crate::study::benchmark::tables::at_least;
 use crate::study::benchmark::{Benchmark, Case, Entrant};
 
+const ABOUT_MEANS: &str = "Each value is the mean of the cases' medians. Each trace has the same weight, and the \
+    synthetic cases together count as one trace.";
 const ABOUT_TIES: &str = "≈: not significantly different from the best.";
 
 struct Cell {
@@ -28,15 +30,19 @@ impl Cell {
         Self::plain("–")
     }
 
-    /// Shows an entrant's mean and, if the field `is_ranked`, how it compares with the best.
+    /// Shows an entrant's center and, if the field `is_ranked`, how it compares with the best.
     fn of(
         field: &Field<'_>,
         entrant: &Entrant,
         is_ranked: bool,
         format: impl Fn(f64) -> String,
     ) -> Self {
-        let Some(samples) = field.samples_of(entrant) else { return Self::absent() };
-        let center = samples.center();
+        let Some(Standing { samples, center, is_summary, .. }) = field.standing_of(entrant) else {
+            return Self::absent();
+        };
+        if center.is_censored && *is_summary {
+            return Self::plain("censored");
+        }
         let text = format(center.value);
         if let count @ 1.. = samples.censored_count() {
             return Self::plain(format!(
@@ -45,14 +51,25 @@ impl Cell {
             ));
         }
 
-        let are_all_equal =
-            field.0.iter().all(|standing| standing.samples.mean() == samples.mean());
-        let Some(best) = field.best().filter(|_| is_ranked && !are_all_equal) else {
-            return Self::plain(text);
-        };
-        let is_winner = samples.mean() <= best.mean();
-        let is_tie = !is_winner && samples.0.len() > 1 && samples.against(best) == Verdict::Tie;
+        // A difference that is too small to be printed gets no mark.
+        let looks_equal = |other: &Standing<'_>| format(other.center.value) == text;
+        let best =
+            field.best_except(None).filter(|_| is_ranked && !field.0.iter().all(looks_equal));
+        let Some(best) = best else { return Self::plain(text) };
+        let is_winner = center.value <= best.center.value || looks_equal(best);
+        let is_tie =
+            !is_winner && samples.0.len() > 1 && samples.against(&best.samples) == Verdict::Tie;
         Self { text: if is_tie { format!("≈\u{a0}{text}") } else { text }, is_winner }
+    }
+
+    /// Shows the summary of a measure. An entrant cannot win it by leaving tasks waiting.
+    fn of_harm(harm: &Harm<'_>, entrant: &Entrant, cases_with_waiting: &[&Case]) -> Self {
+        let waits = cases_with_waiting.iter().any(|case| case.role.setting == harm.setting);
+        Self::of_measure(&harm.field, entrant, harm.measure).with_dagger_if(waits)
+    }
+
+    fn with_dagger_if(self, waits: bool) -> Self {
+        if waits { Self::plain(format!("{}\u{a0}†", self.text)) } else { self }
     }
 
     fn of_distance(ranking: &Ranking<'_>, entrant: &Entrant) -> Self {
@@ -86,7 +103,11 @@ fn table(
 }
 
 /// Makes the table that has a column or two for each question.
-pub(super) fn of_summary(benchmark: &Benchmark, summary: &Summary<'_>) -> Table {
+pub(super) fn of_summary(
+    benchmark: &Benchmark,
+    summary: &Summary<'_>,
+    answers: &Answers<'_>,
+) -> Table {
     let mut columns = vec!["policy".to_owned()];
     columns.extend(
         summary
@@ -105,16 +126,14 @@ pub(super) fn of_summary(benchmark: &Benchmark, summary: &Summary<'_>) -> Table 
         };
         let mut cells = vec![Cell::plain(&entrant.name)];
         cells.extend(distances(Question::Capacity));
-        cells.extend(
-            summary.main_harms().map(|harm| Cell::of_measure(&harm.field, entrant, harm.measure)),
-        );
+        cells.extend(summary.main_harms().map(|harm| {
+            Cell::of_harm(harm, entrant, &answers.cases_with_waiting(benchmark, entrant))
+        }));
         cells.extend(distances(Question::SafeCapacity));
         Some(cells).filter(|cells| cells.len() > 1)
     };
-    let note = format!(
-        "Capacities are machines over each case's best score. Each trace has the same weight, and the synthetic cases \
-         together count as one trace. {ABOUT_TIES}"
-    );
+    let note =
+        format!("Capacities are machines over each case's best score. {ABOUT_MEANS} {ABOUT_TIES}");
     table(benchmark, columns, benchmark.entrants.iter().filter_map(row), note)
 }
 
@@ -125,7 +144,8 @@ pub(super) fn of_ranking(benchmark: &Benchmark, ranking: &Ranking<'_>) -> Table 
         ranking.contests.iter().filter(|contest| contest.case.role.source.is_none()).count();
     let row = |entrant: &Entrant| {
         let tally = ranking.tally(entrant)?;
-        let interval = ranking.distances.samples_of(entrant).and_then(|samples| samples.interval());
+        let interval =
+            ranking.distances.standing_of(entrant).and_then(|standing| standing.quartiles);
         Some(vec![
             Cell::plain(&entrant.name),
             Cell::of_distance(ranking, entrant),
@@ -150,7 +170,7 @@ pub(super) fn of_ranking(benchmark: &Benchmark, ranking: &Ranking<'_>) -> Table 
     let columns = [
         "policy",
         "mean",
-        "95 % interval",
+        "quartiles",
         "worst",
         "worst case",
         "traces won",
@@ -183,14 +203,15 @@ pub(super) fn of_machines(
 
     let rows = ranking.contests.iter().map(|contest| {
         let mut cells = vec![Cell::plain(&contest.case.name)];
-        cells.extend(contest.bound.map(|bound| Cell::plain(decimal(bound, 1))));
+        cells.extend(contest.bounds.mean().map(|bound| Cell::plain(decimal(bound, 1))));
         for entrant in &benchmark.entrants {
             let mut cell = Cell::of(&contest.field, entrant, true, |machines| decimal(machines, 1));
             let chosen = answers.chosen.iter().find(|chosen| {
-                chosen.outcome.case.name == contest.case.name
-                    && chosen.outcome.entrant.name == entrant.name
+                chosen.case.name == contest.case.name && chosen.entrant.name == entrant.name
             });
-            cell.text.extend(chosen.map(|chosen| format!(" at {}", chosen.tuned_factor)));
+            cell.text.extend(
+                chosen.and_then(|chosen| chosen.part.factor).map(|factor| format!(" at {factor}")),
+            );
             cells.push(cell);
         }
         cells
@@ -213,10 +234,13 @@ pub(super) fn of_safety(benchmark: &Benchmark, case: &Case, answers: &Answers<'_
     };
     let columns = ["policy"].into_iter().chain(measures().map(|measure| measure.label));
     let row = |entrant: &Entrant| {
-        let cells = contests
+        let waits = answers
+            .cases_with_waiting(benchmark, entrant)
             .iter()
-            .zip(measures())
-            .map(|(contest, measure)| Cell::of_measure(&contest.field, entrant, measure));
+            .any(|other| other.name == case.name);
+        let cells = contests.iter().zip(measures()).map(|(contest, measure)| {
+            Cell::of_measure(&contest.field, entrant, measure).with_dagger_if(waits)
+        });
         [Cell::plain(&entrant.name)].into_iter().chain(cells).collect()
     };
     let rows = benchmark.entrants.iter().filter(|_| !contests.is_empty()).map(row);
@@ -226,4 +250,20 @@ pub(super) fn of_safety(benchmark: &Benchmark, case: &Case, answers: &Answers<'_
         rows,
         format!("Means over the samples of {}. {ABOUT_TIES}", case.name),
     )
+}
+
+/// Makes the table of all measures of one setting, over all traces.
+pub(super) fn of_setting(
+    benchmark: &Benchmark,
+    harms: &[Harm<'_>],
+    answers: &Answers<'_>,
+) -> Table {
+    let columns = ["policy"].into_iter().chain(harms.iter().map(|harm| harm.measure.label));
+    let row = |entrant: &Entrant| {
+        let cases_with_waiting = answers.cases_with_waiting(benchmark, entrant);
+        let cells = harms.iter().map(|harm| Cell::of_harm(harm, entrant, &cases_with_waiting));
+        [Cell::plain(&entrant.name)].into_iter().chain(cells).collect()
+    };
+    let note = format!("{ABOUT_MEANS} {ABOUT_TIES}");
+    table(benchmark, columns.map(String::from).collect(), benchmark.entrants.iter().map(row), note)
 }

@@ -1,0 +1,76 @@
+"""Usage tables in Python, and the script that makes the two extracts with usage."""
+
+import gzip
+import io
+import subprocess
+import sys
+import tarfile
+
+import pyarrow as pa
+import pytest
+from support import ROOT
+
+import fauxmaster as fm
+
+
+def extract(name, source, data):
+    command = [sys.executable, ROOT / "scripts/extract-usage.py", name, source, "--data", data]
+    return subprocess.run(command, capture_output=True, text=True)
+
+
+def metric(replay, key):
+    return replay.report["metrics"][key]["value"]
+
+
+def lines_of(path):
+    return gzip.decompress(path.read_bytes()).decode().splitlines()
+
+
+def write_vm(path, windows, percent="75"):
+    lines = [f"{1_375_999_200 + 300 * window};\t4;\t1e4;\t0;\t{percent};\t2097152" for window in windows]
+    path.parent.mkdir(exist_ok=True)
+    path.write_text("\n".join(["Timestamp [ms];\tCPU cores", *lines]))
+
+
+def test_usage_can_be_a_table():
+    jobs = pa.table({"id": ["web"], "submit": [0], "duration": [600], "tasks": [2], "cpu": [1]})
+    usage = pa.table({"id": ["web"], "time": [0], "cpu": [3], "ram_gib": [0]})
+    replay = fm.replay(jobs, "best-fit", usage=usage, cluster="2:cpu=4,ram=8Gi")
+    assert metric(replay, "cpu_unserved") == pytest.approx(2 / 6)
+
+
+def test_the_extract_of_bitbrains_fills_gaps_and_can_be_replayed(tmp_path):
+    write_vm(tmp_path / "source/1.csv", range(4032))
+    write_vm(tmp_path / "source/2.csv", [*range(100), *range(200, 4032)])
+    write_vm(tmp_path / "source/3.csv", range(100))
+    assert "kept 2 of 3 VMs" in extract("bitbrains-rnd", tmp_path / "source", tmp_path).stdout
+    assert lines_of(tmp_path / "bitbrains-rnd/fragments.csv.gz").count("2,300000,3000") == 4032
+    assert "is not empty" in extract("bitbrains-rnd", tmp_path / "source", tmp_path).stderr
+
+    trace = f"bitbrains:{tmp_path / 'bitbrains-rnd'}"
+    overcommitted = {"accounting": "right-sized", "usage_ratio": "cpu=0.5,ram=1"}
+    replay = fm.replay(trace, "best-fit", cluster="2:cpu=4,ram=8Gi", **overcommitted)
+    assert metric(replay, "cpu_unserved") == pytest.approx(2 / 6, abs=1e-3)
+
+
+def test_a_bad_source_names_its_line_and_leaves_no_extract(tmp_path):
+    write_vm(tmp_path / "source/1.csv", range(3), percent="much")
+    done = extract("bitbrains-rnd", tmp_path / "source", tmp_path)
+    assert done.returncode == 1 and "1.csv:2: field 5: 'much'" in done.stderr
+    assert "is damaged" in extract("google-2011-services", tmp_path / "source/1.csv", tmp_path).stderr
+    assert [path.name for path in tmp_path.iterdir()] == ["source"]
+
+
+def test_the_extract_of_google_takes_its_requests_from_the_bundled_trace(tmp_path):
+    day = b"0.5 0.25\n" * 288
+    with tarfile.open(tmp_path / "source.tar.gz", "w:gz") as tar:
+        for name in ["vm_3418309_1", "vm_3418309_2", "vm_3418314_2"]:
+            member = tarfile.TarInfo(f"GCD_VMs/{name}")
+            member.size = len(day)
+            tar.addfile(member, io.BytesIO(day))
+
+    assert "kept 1 of 2 jobs" in extract("google-2011-services", tmp_path / "source.tar.gz", tmp_path).stdout
+    folder = tmp_path / "google-2011-services"
+    assert lines_of(folder / "jobs.csv.gz")[1] == "3418309,2,0.125,0.07446"
+    assert lines_of(folder / "usage.csv.gz")[4] == "3418309,2,memory" + ",25" * 288
+    assert metric(fm.replay(f"google-2011-services:{folder}", "best-fit", racks=1), "machine_exposure") == 1
