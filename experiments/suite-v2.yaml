@@ -2,7 +2,7 @@
 # After its release, a change to a case raises the version: only scorecards of one version can be compared.
 title: Placement scores without reclamation
 about: >-
-  All policies get the same requests and a FIFO queue, so Borg's reclamation, which saves more than its score, is off.
+  All policies get the same requests and a FIFO queue, so Borg's reclamation is off; docs/comparison.md measures it.
   borg-hybrid is our reconstruction of an unpublished score. kube-1.34 is the default profile, with LeastAllocated.
   Services are spread over machines and ten racks, which Kubernetes sees as zones, and GPU nodes are tainted.
   The stress test overcommits production services by a fixed ratio, which Borg does not permit.

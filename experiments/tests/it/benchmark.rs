@@ -94,7 +94,7 @@ fn a_brief_result_has_one_table_one_line_about_skipped_cases_and_the_page() {
     let (said, notes) = site.ends(0, &format!("{RUN} --brief --out out"));
     assert_eq!(notes, "");
     assert_eq!(said.matches("shape-fit").count(), 1, "{said}");
-    let ending = "\n\nSkipped 1 case without a usable trace (see `experiments traces`): real.\n\
+    let ending = "\nSkipped 1 case without a usable trace (see `experiments traces`): real.\n\
         16 runs, 0 of them done before; the page: out/index.html\n";
     assert!(said.ends_with(ending), "{said}");
 

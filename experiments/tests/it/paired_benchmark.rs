@@ -101,7 +101,7 @@ fn capacity_and_safety_are_reported_apart_and_verify() {
     );
 
     let figure = site.read("out/trade-off.svg");
-    assert!(figure.contains("machines over the best") && figure.contains("CPU unserved"));
+    assert!(figure.contains("Machines over the best") && figure.contains("CPU unserved"));
     let table = site.read("out/safety-busy.tex");
     assert!(table.contains("\\underline{kube-1.34} & \\textbf{0.00"), "{table}");
     assert!(!table.contains("\\underline{best-fit}"), "{table}");
@@ -218,7 +218,7 @@ fn version_2_answers_every_question_without_a_download() {
 
     let said =
         site.run("benchmark --quick --seeds 1 --scores-only --cases gpu --data none --out old");
-    assert!(said.contains("version 1") && said.contains("`--suite v2`"), "{said}");
+    assert!(said.contains("Version 1") && said.contains("`--suite v2`"), "{said}");
 }
 
 #[test]

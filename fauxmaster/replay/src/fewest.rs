@@ -49,6 +49,7 @@ pub struct Probe {
 
 /// The harm that a search accepts, in billionths. `None` accepts any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct HarmLimits {
     /// The maximum of the metric `cpu_unserved`.
     pub cpu_unserved: Option<u32>,
@@ -63,10 +64,12 @@ fn allowance(billionths: Option<u32>, amount: u128) -> u128 {
 }
 
 /// The beginning of the warning that one task decides the result of a search.
+#[doc(hidden)]
 pub const DECIDING_TASK: &str = "one task decides the result";
 
 /// Returns that warning, for a task without which so many machines would be within the tolerance.
 #[must_use]
+#[doc(hidden)]
 pub fn deciding_task_warning(task: &str, machine_count: usize) -> String {
     format!(
         "{DECIDING_TASK}: even on {machine_count} machines, the tolerance is exceeded only because of {task}"
@@ -76,6 +79,7 @@ pub fn deciding_task_warning(task: &str, machine_count: usize) -> String {
 /// Returns the number of machines on which a search looks for a deciding task: a tenth fewer than its result, and at least
 /// two fewer. Returns `None` if the result is closer than that to the bound.
 #[must_use]
+#[doc(hidden)]
 pub fn clearly_fewer(machine_count: usize, lower_bound: usize) -> Option<usize> {
     let count = machine_count.min(most_for(lower_bound));
     count.checked_sub(count.div_ceil(10).max(2)).filter(|&fewer| fewer >= lower_bound)

@@ -24,9 +24,8 @@ use crate::study::plan::Planned;
 use crate::study::report::Files;
 use crate::study::results::Records;
 
-const LEGEND: &str = "\
-    Capacity is how many more machines a policy needs than the best, if that share of the demand may wait.\n\
-    Safe capacity also limits the harm. ★ marks the best, and ≈ what is not significantly different from it.\n";
+const LEGEND: &str = "Capacity is how many more machines a policy needs than the best. \
+    ★ marks the best, and ≈ what is not significantly different from it.\n";
 
 /// A table on the page.
 #[derive(Serialize)]
