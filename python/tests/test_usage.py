@@ -74,3 +74,11 @@ def test_the_extract_of_google_takes_its_requests_from_the_bundled_trace(tmp_pat
     assert lines_of(folder / "jobs.csv.gz")[1] == "3418309,2,0.125,0.07446"
     assert lines_of(folder / "usage.csv.gz")[4] == "3418309,2,memory" + ",25" * 288
     assert metric(fm.replay(f"google-2011-services:{folder}", "best-fit", racks=1), "machine_exposure") == 1
+
+
+def test_the_example_of_the_manual_has_its_printed_result():
+    folder = ROOT / "examples/table"
+    options = {"usage": str(folder / "usage.csv"), "cluster": "2:cpu=4,ram=8Gi"}
+    replay = fm.replay(str(folder / "service.csv"), "best-fit", **options)
+    line = f"cpu_unserved,value,all,all,{metric(replay, 'cpu_unserved')},false"
+    assert line in (ROOT / "docs/usage.md").read_text("utf-8")
