@@ -16,8 +16,10 @@ vary:
     Borg by limits: { policy: borg-hybrid, accounting: limits }
     Borg with reclamation: { policy: borg-hybrid, reclaim: medium }
     Kubernetes with Guaranteed pods: { policy: kube-1.34, accounting: limits }
+    Kubernetes with Guaranteed pods and MostAllocated: { policy: kube-1.34-most-allocated, accounting: limits }
     # The ratios of usage to limits in Google's sample, times the margin of 1.15.
-    Kubernetes with Burstable pods: { policy: kube-1.34, accounting: right-sized, usage-ratio: "cpu=0.31,ram=0.91" }
+    Kubernetes with Burstable CPU: { policy: kube-1.34, accounting: right-sized, usage-ratio: "cpu=0.31,ram=1" }
+    Kubernetes with Burstable CPU and memory: { policy: kube-1.34, accounting: right-sized, usage-ratio: "cpu=0.31,ram=0.91" }
   fewest-machines: [0.2%, 2%]
 seeds: 5
 metrics:
