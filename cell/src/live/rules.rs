@@ -46,13 +46,16 @@
 //! - The operator can limit times, priorities, preemption and shares of GPUs, and let services queue.
 //! - Jobs may have the fields of [`ExtendedRun`](crate::spec::ExtendedRun).
 //!
+//! Version 5:
+//! - The policy may be `shape-fit-2` or `load-aware`.
+//!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart
 
 use super::State;
 
 /// The newest version of the rules that this program knows.
-pub const RULES_NEWEST: u32 = 4;
+pub const RULES_NEWEST: u32 = 5;
 
 impl State {
     /// Returns the version of the rules by which the next entry is applied.
