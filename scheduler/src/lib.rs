@@ -85,6 +85,7 @@ pub mod internal {
     pub use crate::session::{Improve, Saved, SavedSearch};
     pub use crate::stage::{Renamed, TaskNumber};
     pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};
+    pub use crate::state::services::{HISTORY_HOURS, HOUR_S, Services, UsageHistory, Used};
 }
 
 /// Earlier names, kept for programs that use them.

@@ -256,6 +256,15 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     check_within("--at", time_us, &history).map_err(wrong)?;
     let mut examiner = Examiner::of(history.doctor.clone());
     examiner.tell("--at", format!("the tasks that run at {} if nobody waits", hours(time_us)));
+    let is_lost_service = |(index, job): (usize, &cell::Job)| {
+        job.tasks.len() > 1
+            && !job.priority.band().is_prod()
+            && history.is_service(cell::JobId::from_index(index))
+    };
+    if history.cell.jobs.iter().enumerate().any(is_lost_service) {
+        let note = "a packing counts only production jobs as services: to spread the others, give them priority 200";
+        examiner.tell("--at", note.to_owned());
+    }
     let cell = history.moment(time_us);
     if cell.jobs.is_empty() || cell.machines.is_empty() {
         return Err(wrong(format!("nothing runs at {}; try --at peak", hours(time_us))));
@@ -671,6 +680,7 @@ pub mod internal {
     pub use crate::google_2011::write::{SavedTables, cut};
     pub use crate::streamed::{Followed, follow_until};
     pub use crate::usage::curves::{UsagePeriod, UsageStep, usage_periods};
+    pub use crate::usage::job_peaks::JobPeaks;
     pub use crate::usage::size_with_usage;
     pub use crate::usage::table::read_usage;
 }

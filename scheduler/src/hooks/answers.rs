@@ -75,9 +75,23 @@ impl Judge for Scorer {
     }
 
     fn score(&self, task: Wanted<'_>, rows: &[u32], scene: Scene<'_>) -> Result<Vec<f64>, Stopped> {
+        self.rescore(task, rows, &[], scene)
+    }
+
+    fn reads_base(&self) -> bool {
+        self.0.reads_base
+    }
+
+    fn rescore(
+        &self,
+        task: Wanted<'_>,
+        rows: &[u32],
+        base: &[f64],
+        scene: Scene<'_>,
+    ) -> Result<Vec<f64>, Stopped> {
         let (hook, snapshot) = (self.0.score.as_ref().ok_or(Stopped)?, scene.snapshot);
         let rows: Vec<usize> = rows.iter().map(|&row| row as usize).collect();
-        let scores = hook(&self.0.state, &View::of(snapshot), task.id, &rows);
+        let scores = hook(&self.0.state, &View::of(snapshot), task.id, &rows, base);
         self.0.check("score", scores.iter().copied(), FINITE, (rows.len(), "machine"), |at| {
             let machine = snapshot.cell.machine(snapshot.slot(rows[at]).machine);
             format!("{} (task {})", machine.name, snapshot.cell.task_name(task.id))

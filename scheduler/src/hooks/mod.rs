@@ -22,6 +22,8 @@ use crate::state::view::View;
 type OfTasks<T> = Arc<dyn Fn(&State, &View<'_>, &[TaskId]) -> Vec<T> + Send + Sync>;
 type OfCell<T> = Arc<dyn Fn(&State, &View<'_>) -> Vec<T> + Send + Sync>;
 type ForTask<T> = Arc<dyn Fn(&State, &View<'_>, TaskId, &[T]) -> Vec<f64> + Send + Sync>;
+type OfMachines =
+    Arc<dyn Fn(&State, &View<'_>, TaskId, &[usize], &[f64]) -> Vec<f64> + Send + Sync>;
 type OfQueue = Arc<dyn Fn(&State, &mut Round<'_, '_, '_>, &[Queued]) + Send + Sync>;
 type OfEvents = Arc<dyn Fn(&State, &View<'_>, &[Event]) + Send + Sync>;
 
@@ -32,7 +34,9 @@ pub struct Hooks {
     order: Option<OfTasks<f64>>,
     admit: Option<OfTasks<f64>>,
     schedule: Option<OfQueue>,
-    score: Option<ForTask<usize>>,
+    score: Option<OfMachines>,
+    /// Whether `score` gets the base policy's scores.
+    reads_base: bool,
     judge: Option<Arc<dyn Judge>>,
     victims: Option<ForTask<TaskId>>,
     reserve: Option<OfTasks<[f64; 2]>>,
@@ -107,8 +111,38 @@ impl Hooks {
         self,
         hook: impl Fn(&View<'_>, TaskId, &[usize]) -> Vec<f64> + Send + Sync + 'static,
     ) -> Self {
-        Self { score: Some(Arc::new(move |_, cell, task, rows| hook(cell, task, rows))), ..self }
-            .here("score")
+        Self {
+            score: Some(Arc::new(move |_, cell, task, rows, _| hook(cell, task, rows))),
+            reads_base: false,
+            ..self
+        }
+        .here("score")
+    }
+
+    /// Does the same as [`Hooks::score`], and also gets the base policy's score of each row.
+    ///
+    /// ```
+    /// use scheduler::Policy;
+    /// use scheduler::own::Hooks;
+    ///
+    /// // shape-fit-2, plus a cost for each task that a machine already has.
+    /// let hooks = Hooks::default().rescore(|cell, _task, rows, base| {
+    ///     let task_counts = rows.iter().map(|&row| cell.snapshot.tasks_on(row).len() as f64);
+    ///     base.iter().zip(task_counts).map(|(score, count)| score - 0.1 * count).collect()
+    /// });
+    /// let policy = Policy::by_name("shape-fit-2")?.with_hooks("uncrowded", hooks)?;
+    /// assert!(policy.is_own());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    #[track_caller]
+    pub fn rescore(
+        self,
+        hook: impl Fn(&View<'_>, TaskId, &[usize], &[f64]) -> Vec<f64> + Send + Sync + 'static,
+    ) -> Self {
+        let score: OfMachines =
+            Arc::new(move |_, cell, task, rows, base| hook(cell, task, rows, base));
+        Self { score: Some(score), reads_base: true, ..self }.here("score")
     }
 
     /// Gives each possible victim of a preemptor a cost: at least 0, or infinity to spare it. On each machine the
@@ -337,6 +371,7 @@ impl Hooks {
             admit: self.admit.clone(),
             schedule: self.schedule.clone(),
             score: self.score.clone(),
+            reads_base: self.reads_base,
             judge: self.judge.clone(),
             victims: self.victims.clone(),
             reserve: self.reserve.clone(),

@@ -157,8 +157,26 @@ impl<S: 'static> Stateful<S> {
         hook: impl Fn(&mut S, &View<'_>, TaskId, &[usize]) -> Vec<f64> + Send + Sync + 'static,
     ) -> Self {
         let hooks = Hooks {
-            score: Some(Arc::new(move |it, cell, task, rows| {
+            reads_base: false,
+            score: Some(Arc::new(move |it, cell, task, rows, _| {
                 it.with(|it| hook(it, cell, task, rows))
+            })),
+            ..self.0
+        };
+        Self(hooks.here("score"), PhantomData)
+    }
+
+    /// Does the same as [`Hooks::rescore`].
+    #[must_use]
+    #[track_caller]
+    pub fn rescore(
+        self,
+        hook: impl Fn(&mut S, &View<'_>, TaskId, &[usize], &[f64]) -> Vec<f64> + Send + Sync + 'static,
+    ) -> Self {
+        let hooks = Hooks {
+            reads_base: true,
+            score: Some(Arc::new(move |state, cell, task, rows, base| {
+                state.with(|state| hook(state, cell, task, rows, base))
             })),
             ..self.0
         };

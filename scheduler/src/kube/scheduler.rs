@@ -50,9 +50,14 @@ pub(crate) trait Extender {
         false
     }
 
-    /// Chooses among all feasible nodes. `draw` is a random number for ties.
-    fn choose(&mut self, _cluster: &Cluster, nodes: &[NodeIndex], _draw: u64) -> NodeIndex {
-        nodes[0]
+    /// Chooses among all feasible nodes, each with the total of the plugins' scores. `draw` is a random number for ties.
+    fn choose(
+        &mut self,
+        _cluster: &Cluster,
+        totals: Vec<(NodeIndex, i64)>,
+        _draw: u64,
+    ) -> NodeIndex {
+        totals[0].0
     }
 
     /// Whether [`Extender::narrow`] is to be asked.
@@ -385,9 +390,9 @@ impl Scheduler {
             if extender.scores() {
                 let view =
                     View { profile: &self.profile, cluster: &self.cluster, rows: &self.rows };
-                let nodes: Vec<NodeIndex> = cache.totals(&view).iter().map(|it| it.0).collect();
+
                 let draw = mix(mix(self.seed ^ TIES) ^ self.attempt_count);
-                node = extender.choose(&self.cluster, &nodes, draw);
+                node = extender.choose(&self.cluster, cache.totals(&view), draw);
             }
             self.cluster.bind(pod, node);
             return Outcome::Bound(node);

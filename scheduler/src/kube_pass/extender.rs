@@ -51,11 +51,17 @@ impl Extender for Attempt<'_> {
         self.stages.judge.is_some()
     }
 
-    fn choose(&mut self, cluster: &Cluster, nodes: &[NodeIndex], draw: u64) -> NodeIndex {
+    fn choose(
+        &mut self,
+        cluster: &Cluster,
+        mut totals: Vec<(NodeIndex, i64)>,
+        draw: u64,
+    ) -> NodeIndex {
         let (snapshot, id) = (self.snapshot, self.task);
         let (judge, machines) = self.stages.judge.as_mut().expect("it scores");
-        let mut nodes = nodes.to_vec();
-        nodes.sort_unstable_by_key(|&node| cluster.source(node));
+        totals.sort_unstable_by_key(|&(node, _)| cluster.source(node));
+        let (nodes, base): (Vec<NodeIndex>, Vec<f64>) =
+            totals.into_iter().map(|(node, total)| (node, total as f64)).unzip();
         let mut rows = Vec::with_capacity(nodes.len());
         for row in nodes.iter().map(|&node| cluster.source(node)) {
             let host = &snapshot.hosts[row];
@@ -65,7 +71,12 @@ impl Extender for Attempt<'_> {
         let ask = Ask::of(&Demand { prod_limit: None, ..snapshot.demand(id) });
         let task = Wanted { id, job: snapshot.cell.job(id.job), task: snapshot.cell.task(id), ask };
         let fitting = Fitting { task_count: 1, rows: &|_| rows.clone() };
-        let scores = judge.score(task, &rows, Scene { machines, snapshot, fitting });
+        let scene = Scene { machines, snapshot, fitting };
+        let scores = if judge.reads_base() {
+            judge.rescore(task, &rows, &base, scene)
+        } else {
+            judge.score(task, &rows, scene)
+        };
         let scored = scores.expect("hooks end a run by a panic").into_iter().zip(nodes);
         let tie = |node: NodeIndex| mix(draw ^ node as u64);
         let best =

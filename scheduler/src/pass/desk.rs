@@ -9,7 +9,7 @@ use super::ranking::Ranking;
 use crate::pass::Pass;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::score_cache::Fresh;
-use crate::pass::score_table::Best;
+use crate::pass::score_table::{Best, score_of};
 use crate::score::HostView;
 use crate::score::columns::Machines;
 use crate::score::judge::{Asked, Fitting, Judge, Scene, Stopped, Wanted};
@@ -146,7 +146,17 @@ fn ask(
         snapshot: &pass.snapshot,
         fitting: Fitting { task_count: 1, rows: &|_| rows.to_vec() },
     };
-    let scores = judge.score(wanted(pass, class, task), rows, scene)?;
+    let wanted = wanted(pass, class, task);
+    let scores = if judge.reads_base() {
+        let by_keys = || rows.iter().map(|&row| score_of(pass.key(class, row as usize))).collect();
+        let base = match &pass.base_judge {
+            Some(base) => base.score(wanted, rows, scene)?,
+            None => pass.scores_by_shapes(class, task, rows).unwrap_or_else(by_keys),
+        };
+        judge.rescore(wanted, rows, &base, scene)?
+    } else {
+        judge.score(wanted, rows, scene)?
+    };
     let is_usable = scores.len() == rows.len() && scores.iter().all(|score| !score.is_nan());
     if is_usable { Ok(scores) } else { Err(Stopped) }
 }

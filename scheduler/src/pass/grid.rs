@@ -5,8 +5,8 @@
 /// Number of levels up to the mean machine's capacity. They are finer where little is free. Our choice.
 const LEVEL_COUNT: f64 = 14.0;
 
-/// The levels of free CPU and RAM, and the number of whole GPUs that are free.
-type Levels = [u8; 3];
+/// The levels of free CPU and RAM, the number of whole GPUs that are free, and 1 for machines that are kept apart.
+type Levels = [u8; 4];
 
 #[derive(Debug)]
 pub(super) struct Grid {
@@ -23,14 +23,14 @@ impl Grid {
     }
 
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "saturates")]
-    fn levels_of(&self, (amounts, gpu_count): ([f64; 2], u8)) -> Levels {
+    fn levels_of(&self, (amounts, gpu_count): ([f64; 2], u8), is_apart: bool) -> Levels {
         let level = |at: usize| ((amounts[at] * self.per_unit[at]).sqrt() * LEVEL_COUNT) as u8;
-        [level(0), level(1), gpu_count]
+        [level(0), level(1), gpu_count, is_apart.into()]
     }
 
-    /// Notes the free CPU, RAM and whole GPUs of a machine; `None` if it is closed.
-    pub(super) fn set(&mut self, row: usize, free: Option<([f64; 2], u8)>) {
-        let new = free.map(|it| self.levels_of(it));
+    /// Notes the free CPU, RAM and whole GPUs of a machine; `None` if it is closed. Machines that are apart have bins of their own.
+    pub(super) fn set(&mut self, row: usize, free: Option<([f64; 2], u8)>, is_apart: bool) {
+        let new = free.map(|it| self.levels_of(it, is_apart));
         let old = std::mem::replace(&mut self.levels[row], new);
         if old == new {
             return;
@@ -54,9 +54,13 @@ impl Grid {
         }
     }
 
+    pub(super) fn bin_count(&self) -> usize {
+        self.bins.len()
+    }
+
     /// Iterates over the bins in which a machine may have so much free.
     pub(super) fn at_least(&self, free: ([f64; 2], u8)) -> impl Iterator<Item = &[u32]> {
-        let least = self.levels_of(free);
+        let least = self.levels_of(free, false);
         let from = self.bins.partition_point(|it| it.0[0] < least[0]);
         let bins = self.bins[from..].iter();
         bins.filter(move |it| it.0[1] >= least[1] && it.0[2] >= least[2]).map(|it| &it.1[..])

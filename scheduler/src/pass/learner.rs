@@ -9,12 +9,14 @@ use cell::TaskId;
 
 use super::grid::Grid;
 use super::rows::Room;
+use crate::score::shape_fit::safety::{Parts, QUEUE_SLACK, RECENT_WEIGHT};
 use crate::score::shape_fit::{
     Counter, Devices, Lanes, Machine, Market, Point, Quote, SHAPE_COUNT, Scale, Typical,
 };
 use crate::score::{HostView, inverse};
 use crate::stage::SavedLearner;
-use crate::state::arrivals::{Arrivals, Shape};
+use crate::state::arrivals::{Arrivals, Recent, Shape, is_wide};
+use crate::state::rule_summary::machine_limit;
 use crate::state::snapshot::{DISK_UNSTATED, Demand, Hosts, Snapshot};
 
 /// Most machines that are all scored. Our choice: a larger cell gains little from it.
@@ -34,7 +36,12 @@ fn parts(amount: f64) -> i64 {
 
 #[derive(Debug)]
 pub(super) struct Learner {
+    /// The parts of `shape-fit-2`; `None` under `shape-fit`.
+    parts: Option<Parts>,
     scale: Scale,
+    /// The latest arrivals, and the size of those that are nearest to each typical shape. `shape-fit` keeps none.
+    recent: Recent,
+    recent_sizes: [i64; SHAPE_COUNT],
     arrivals: Arrivals,
     typical: Typical,
     /// Arrivals until the typical shapes are chosen anew.
@@ -48,6 +55,10 @@ pub(super) struct Learner {
     slots: [i64; SHAPE_COUNT],
     /// Free CPU, RAM and GPUs of the open machines, less those of the waiting tasks.
     room: [i64; 3],
+    /// The CPU, RAM and GPUs of the open machines that are empty.
+    empty_room: [i64; 3],
+    /// The CPU, RAM and GPUs of all open machines.
+    capacity: [i64; 3],
     waiting: BTreeSet<TaskId>,
     waiting_shapes: BTreeMap<Shape, i64>,
     /// The size of the waiting tasks that are nearest to each typical shape.
@@ -58,7 +69,7 @@ pub(super) struct Learner {
 const SUMMED: [usize; 3] = [0, 1, 3];
 
 impl Learner {
-    pub(super) fn new(snapshot: &Snapshot<'_>) -> Self {
+    pub(super) fn new(snapshot: &Snapshot<'_>, parts: Option<Parts>) -> Self {
         let (scale, count) = (Scale::of(snapshot), snapshot.machine_count());
         let kept = snapshot.arrivals.as_deref().cloned();
         Self {
@@ -74,6 +85,11 @@ impl Learner {
             machines: Vec::with_capacity(count),
             slots: [0; SHAPE_COUNT],
             room: [0; 3],
+            empty_room: [0; 3],
+            parts,
+            capacity: [0; 3],
+            recent: parts.map(|_| Recent::clone(&snapshot.recent)).unwrap_or_default(),
+            recent_sizes: [0; SHAPE_COUNT],
             waiting: BTreeSet::new(),
             waiting_shapes: BTreeMap::new(),
             wanted: [0; SHAPE_COUNT],
@@ -83,6 +99,7 @@ impl Learner {
     /// Replaces a machine, or adds the next one.
     pub(super) fn set_machine(&mut self, row: usize, room: Room, hosts: &Hosts) {
         let host = &hosts[row];
+        let was_open = self.rooms.get(row).is_some_and(|room| !room.free_cpu.is_nan());
         if row == self.rooms.len() {
             self.rooms.push(room);
             self.machines.push(Machine::default());
@@ -95,43 +112,85 @@ impl Learner {
         let disk = if host.capacity.disk == DISK_UNSTATED { f64::MAX } else { disk };
         let free = [cpu, ram, disk, gpu, room.prod_free_cpu, room.prod_free_ram];
         let is_open = !room.free_cpu.is_nan();
+        if is_open != was_open {
+            for (sum, at) in self.capacity.iter_mut().zip(SUMMED) {
+                *sum +=
+                    if is_open { 1 } else { -1 } * parts(capacity[at] * self.scale.per_unit[at]);
+            }
+        }
         self.rooms[row] = room;
         self.machines[row] = match is_open {
             true => Machine {
                 free,
                 per_unit: capacity.map(|it| inverse(it * resource_count)),
                 devices,
+                is_empty: host.tasks.is_empty(),
                 slots: self.counter.slots(|at| free[at], &devices),
             },
             false => Machine::default(),
         };
         self.count_machine(row, 1);
         if let Some(grid) = &mut self.grid {
-            grid.set(row, is_open.then_some(([cpu, ram], devices.whole_count)));
+            let is_apart = self.parts.is_some() && host.tasks.is_empty();
+            grid.set(row, is_open.then_some(([cpu, ram], devices.whole_count)), is_apart);
         }
     }
 
     fn count_machine(&mut self, row: usize, sign: i64) {
-        let Machine { free, slots, .. } = &self.machines[row];
+        let Machine { free, slots, is_empty, .. } = &self.machines[row];
         (0..SHAPE_COUNT).for_each(|at| self.slots[at] += sign * parts(slots[at].into()));
-        for (sum, at) in self.room.iter_mut().zip(SUMMED) {
-            *sum += sign * parts(free[at].max(0.0) * self.scale.per_unit[at]);
+        for (position, at) in SUMMED.into_iter().enumerate() {
+            let change = sign * parts(free[at].max(0.0) * self.scale.per_unit[at]);
+            self.room[position] += change;
+            self.empty_room[position] += change * i64::from(*is_empty);
         }
+    }
+
+    fn shape_of(&self, snapshot: &Snapshot<'_>, task: TaskId) -> Option<Shape> {
+        let mut shape = Shape::of(snapshot.cell, snapshot, task)?;
+        if self.parts.is_some() && snapshot.cluster.is_some() && is_wide(snapshot, task, 1) {
+            shape.per_machine = machine_limit(snapshot.cell, task.job).filter(|&limit| limit == 1);
+        }
+        Some(shape)
     }
 
     /// Notes the arrival of a task.
     pub(super) fn learn(&mut self, snapshot: &Snapshot<'_>, task: TaskId) {
-        let Some(shape) = Shape::of(snapshot.cell, snapshot, task) else { return };
+        let Some(shape) = self.shape_of(snapshot, task) else { return };
+        if self.parts.is_some() {
+            let forgotten = self.recent.add(shape, self.machines.len());
+            if forgotten != Some(shape) {
+                self.count_recent(&shape, 1);
+                if let Some(forgotten) = forgotten {
+                    self.count_recent(&forgotten, -1);
+                }
+            }
+        }
         let is_news = self.arrivals.add(shape)
             && (self.points.len() < SHAPE_COUNT
                 || self.scale.point(&shape).size > self.points[0].size);
         self.refit_in = if is_news { 0 } else { self.refit_in.saturating_sub(1) };
     }
 
+    fn count_recent(&mut self, shape: &Shape, count: i64) {
+        if !self.points.is_empty() && self.scale.can_help(shape) {
+            want(&mut self.recent_sizes, &self.points, self.scale.point(shape), count);
+        }
+    }
+
+    fn recount_recent(&mut self) {
+        self.recent_sizes = [0; SHAPE_COUNT];
+        let recent = std::mem::take(&mut self.recent);
+        for shape in recent.iter() {
+            self.count_recent(shape, 1);
+        }
+        self.recent = recent;
+    }
+
     /// Notes that a task is in the queue, or that it is not.
     pub(super) fn set_waiting(&mut self, snapshot: &Snapshot<'_>, task: TaskId, waits: bool) {
         let is_change = if waits { self.waiting.insert(task) } else { self.waiting.remove(&task) };
-        let shape = is_change.then(|| Shape::of(snapshot.cell, snapshot, task)).flatten();
+        let shape = is_change.then(|| self.shape_of(snapshot, task)).flatten();
         let Some(shape) = shape.filter(|it| self.scale.can_help(it)) else { return };
         let sign = if waits { 1 } else { -1 };
         let count = self.waiting_shapes.entry(shape).or_default();
@@ -160,7 +219,9 @@ impl Learner {
             return;
         }
         self.points = shapes.iter().map(|it| self.scale.point(it)).collect();
-        self.counter = Counter::of(&shapes);
+        self.counter =
+            if self.parts.is_some() { Counter::with_depth(&shapes) } else { Counter::of(&shapes) };
+        self.recount_recent();
         for row in 0..self.machines.len() {
             self.count_machine(row, -1);
             let Machine { free, devices, slots, .. } = &mut self.machines[row];
@@ -176,9 +237,13 @@ impl Learner {
     }
 
     fn markets(&self) -> impl Iterator<Item = Market> + Clone {
-        self.points.iter().enumerate().map(|(at, point)| Market {
+        let recent_sum: i64 = self.recent_sizes.iter().sum();
+        let recent_weight = if recent_sum > 0 { RECENT_WEIGHT } else { 0.0 };
+        let per_recent_part = recent_weight * inverse(recent_sum as f64);
+        self.points.iter().enumerate().map(move |(at, point)| Market {
             size: point.size,
-            share: self.typical.share(at),
+            share: per_recent_part * self.recent_sizes[at] as f64
+                + (1.0 - recent_weight) * self.typical.share(at),
             waiting: self.wanted[at] as f64 / PARTS,
             slots: self.slots[at].max(0) as f64 / PARTS,
         })
@@ -189,7 +254,42 @@ impl Learner {
         let shape = Shape::of_demand(demand);
         let stated = self.room.into_iter().zip(SUMMED).filter(|it| self.scale.per_unit[it.1] > 0.0);
         let room = stated.map(|it| it.0).min().unwrap_or(0) as f64 / PARTS;
-        Quote::new((shape.amounts, demand.gpu, self.scale.point(&shape).size), self.markets(), room)
+        let mut quote = Quote::new(
+            (shape.amounts, demand.gpu, self.scale.point(&shape).size),
+            self.markets(),
+            room,
+        );
+        let Some(parts) = self.parts else { return quote };
+        if !parts.room {
+            quote.per_slot = Lanes::default();
+        }
+        if parts.load {
+            quote.fit_weight = 0.0;
+        }
+        if parts.empty
+            && let Some(spare_share) = self.spare_share(&shape)
+        {
+            quote.consolidate(spare_share, self.typical.has_wide_jobs());
+        }
+        quote
+    }
+
+    /// Returns the share of the cell that the queue leaves free, of the scarcest resource that a shape needs. Returns `None` if
+    /// the queue is going to need empty machines in any case.
+    fn spare_share(&self, shape: &Shape) -> Option<f32> {
+        let slack = QUEUE_SLACK * self.wanted.iter().sum::<i64>() as f64;
+        let mut share = 1.0;
+        for position in (0..SUMMED.len()).filter(|&position| shape.amounts[SUMMED[position]] > 0) {
+            // A single task that fits a machine in use needs no slack.
+            if self.waiting.len() > 1
+                && ((self.room[position] - self.empty_room[position]) as f64) < slack
+            {
+                return None;
+            }
+            share =
+                f32::min(share, self.room[position] as f32 / self.capacity[position].max(1) as f32);
+        }
+        Some(share)
     }
 
     /// Iterates over the typical shapes, each with the slots that the cell has for it.
@@ -205,12 +305,21 @@ impl Learner {
 
     pub(super) fn save(&self) -> SavedLearner {
         let (arrivals, refit_in) = (self.arrivals.clone(), self.refit_in);
-        SavedLearner { arrivals, typical: self.typical.0.clone(), refit_in }
+        SavedLearner {
+            arrivals,
+            typical: self.typical.0.clone(),
+            refit_in,
+            recent: self.recent.clone(),
+        }
     }
 
     pub(super) fn restore(&mut self, saved: SavedLearner) {
         (self.arrivals, self.refit_in) = (saved.arrivals, saved.refit_in);
         self.set_typical(Typical(saved.typical));
+        if self.parts.is_some() {
+            self.recent = saved.recent;
+            self.recount_recent();
+        }
     }
 }
 

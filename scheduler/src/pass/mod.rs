@@ -19,6 +19,7 @@
 //! 5. Placing the task changes one row, which is appended to a journal of changes.
 //!
 //! `shape-fit` keeps no tables either, because its prices change with every placement: see `shapes`, `learner` and `grid`.
+//! `shape-fit-2` and `load-aware` choose in `safe_search`, by the terms of `safety`, which reads `replicas`, `peaks` and `loads`.
 //!
 //! Preemption:
 //!
@@ -51,12 +52,17 @@ mod evictable;
 mod grid;
 mod judged;
 mod learner;
+mod loads;
 mod offers;
 mod ordered;
+mod peaks;
 mod preempt;
 mod preemption;
 mod ranking;
+mod replicas;
 mod rows;
+mod safe_search;
+mod safety;
 mod score_blocks;
 mod score_bounds;
 mod score_cache;
@@ -68,6 +74,7 @@ mod standing;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use cell::{JobId, Priority, TaskId};
 
@@ -76,6 +83,7 @@ use self::desk::Desk;
 use self::equivalence::{Class, ClassIndex, Classes};
 use self::learner::Learner;
 use self::rows::Needs;
+use self::safety::Safety;
 use self::score_blocks::Blocks;
 use self::score_cache::{ClassTable, Fresh, ScoreCache, Scores};
 use self::score_table::{Best, Key, ScoreTable, key};
@@ -85,7 +93,8 @@ use self::standing::Standing;
 use crate::peers::shuffle::Limit;
 use crate::random::mix;
 use crate::score::best_fit::BestFit;
-use crate::score::judge::Asked;
+use crate::score::judge::{Asked, Judge};
+use crate::score::shape_fit::safety::Parts;
 use crate::score::terms::Weights;
 use crate::score::{HostView, RowScore};
 use crate::stage::{Assignment, Picky, Place, Queue, Settings};
@@ -116,6 +125,8 @@ pub(crate) struct Setup<'a, 'c> {
     pub examine: Examine,
     /// Whether the plan of a judge may evict tasks.
     pub judge_preempts: bool,
+    /// A judge that chooses in place of the score, and reads that score.
+    pub rescorer: Option<Arc<dyn Judge>>,
 }
 
 impl<'a, 'c: 'a> Setup<'a, 'c> {
@@ -125,9 +136,9 @@ impl<'a, 'c: 'a> Setup<'a, 'c> {
     }
 
     /// Begins a pass of `shape-fit`. Among allocs, best fit decides.
-    pub(crate) fn by_shapes(self) -> Box<dyn Place<'c> + 'a> {
+    pub(crate) fn by_shapes(self, parts: Option<Parts>) -> Box<dyn Place<'c> + 'a> {
         let (scorer, traits) = scorer::of(BestFit);
-        self.begin((scorer, Traits { learns: true, has_upper: false, ..traits }))
+        self.begin((scorer, Traits { learns: true, parts, has_upper: false, ..traits }))
     }
 
     #[inline(never)]
@@ -140,6 +151,8 @@ impl<'a, 'c: 'a> Setup<'a, 'c> {
 pub(crate) struct Pass<'a, 'c> {
     scorer: Box<dyn Scorer>,
     traits: Traits,
+    /// The judge whose scores the judge of `traits` reads, if the base policy is a judge too.
+    base_judge: Option<Arc<dyn Judge>>,
     pub(crate) snapshot: Snapshot<'c>,
     options: Settings<'a>,
     examine: Examine,
@@ -193,6 +206,7 @@ pub(crate) struct Pass<'a, 'c> {
     /// The only rows on which the present task may find a place, if the backlog knows them.
     pub(crate) candidates: Option<Vec<usize>>,
     learner: Option<Box<Learner>>,
+    safety: Option<Box<Safety>>,
     /// The task whose place is to be explained, with the explanation.
     explained: Option<(TaskId, Vec<String>)>,
 }
@@ -209,8 +223,9 @@ pub(crate) struct Decisions {
 }
 
 impl<'a, 'c> Pass<'a, 'c> {
-    fn new((scorer, traits): (Box<dyn Scorer>, Traits), setup: Setup<'a, 'c>) -> Self {
-        let Setup { snapshot, options, weights, examine, judge_preempts } = setup;
+    fn new((scorer, mut traits): (Box<dyn Scorer>, Traits), setup: Setup<'a, 'c>) -> Self {
+        let Setup { snapshot, options, weights, examine, judge_preempts, rescorer } = setup;
+        let base_judge = rescorer.and_then(|rescorer| traits.judge.replace(rescorer));
         let is_exact = examine == Examine::All && options.speed.index;
         let by_blocks = is_exact && traits.has_upper;
         let mut pass = Self {
@@ -240,11 +255,13 @@ impl<'a, 'c> Pass<'a, 'c> {
             freed: Freed::default(),
             has_local_rules: false,
             candidates: None,
-            learner: traits.learns.then(|| Box::new(Learner::new(&snapshot))),
+            learner: traits.learns.then(|| Box::new(Learner::new(&snapshot, traits.parts))),
+            safety: traits.parts.map(|parts| Box::new(Safety::new(&snapshot, parts))),
             explained: None,
             inverse_weights: 1.0 / weights.sum(),
             scorer,
             traits,
+            base_judge,
             snapshot,
             options,
             examine,
@@ -391,11 +408,12 @@ impl<'a, 'c> Pass<'a, 'c> {
                 return best;
             }
         }
-        if self.traits.learns {
-            return self.choose_by_shapes(class, task);
-        }
+        self.prepare_shapes(task);
         if let Some(judge) = self.traits.judge.clone() {
             return desk::choose(self, &*judge, class, task);
+        }
+        if self.traits.learns {
+            return self.choose_by_shapes(class, task);
         }
         if let Examine::Shuffled(limit) = self.examine {
             return shuffle::choose(self, class, task, limit);
@@ -629,6 +647,9 @@ impl<'a, 'c> Pass<'a, 'c> {
     fn placed(&mut self, task: TaskId, row: usize) {
         self.learn_waiting(task, false);
         self.install(task, row);
+        if let Some(safety) = &mut self.safety {
+            safety.count(&self.snapshot, task, row, 1);
+        }
         if let Some(ledger) = &mut self.evictions {
             ledger.add(self.snapshot.cell, task, self.snapshot.hosts.machine_row(row));
         }
@@ -654,6 +675,9 @@ impl<'a, 'c> Pass<'a, 'c> {
         let removed = self.snapshot.remove(task);
         self.news_count += 1;
         self.freed.push(machine_row);
+        if let Some(safety) = &mut self.safety {
+            safety.count(&self.snapshot, task, row, -1);
+        }
         let cell = self.snapshot.cell;
         for &gone in &removed {
             if let Some(ledger) = &mut self.evictions {
@@ -737,6 +761,9 @@ impl<'a, 'c> Pass<'a, 'c> {
         if let Some(ledger) = &mut self.evictions {
             ledger.changed(row);
             ledger.changed(machine_row);
+        }
+        if let Some(safety) = &mut self.safety {
+            safety.changed(machine_row);
         }
     }
 

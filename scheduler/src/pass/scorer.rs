@@ -11,6 +11,7 @@ use super::score_blocks::BlockFacts;
 use super::score_bounds::{self, Layout, ScoreBounds};
 use super::score_table::{Best, Key, ScoreTable, key};
 use crate::score::judge::Judge;
+use crate::score::shape_fit::safety::Parts;
 use crate::score::terms::{Mixing, Weights};
 use crate::score::{Ask, HostView, RowScore};
 
@@ -24,6 +25,8 @@ pub(crate) struct Traits {
     pub has_upper: bool,
     /// Whether `shape-fit` chooses among machines in its place.
     pub learns: bool,
+    /// The parts of `shape-fit-2` that it has.
+    pub parts: Option<Parts>,
     pub judge: Option<Arc<dyn Judge>>,
 }
 
@@ -82,6 +85,7 @@ pub(super) fn of<S: RowScore + 'static>(score: S) -> (Box<dyn Scorer>, Traits) {
         tells_remainders_apart: S::FOR_REMAINDERS.is_some(),
         has_upper: S::HAS_UPPER,
         learns: false,
+        parts: None,
         judge: score.judge().filter(|_| S::IS_JUDGED),
     };
     let (rows, promised, classes) = Default::default();

@@ -6,8 +6,10 @@
 use cell::{Constraint, TaskId};
 
 use super::equivalence::ClassIndex;
+use super::grid::Grid;
 use super::learner::Learner;
-use super::score_table::{Best, Key, key};
+use super::safe_search::SafeSearch;
+use super::score_table::{Best, Key, key, score_of};
 use super::{Examine, Pass};
 use crate::score::shape_fit::Quote;
 use crate::state::amounts::UNITS;
@@ -15,19 +17,19 @@ use crate::state::arrivals::Shape;
 use crate::state::snapshot::exact;
 
 /// Our choices: so many machines of a bin are tried to find one that fits, and of so many best bins so many are scored.
-const TRY_COUNT: usize = 4;
-const BEST_BIN_COUNT: usize = 4;
-const SAMPLE_SIZE: usize = 16;
+pub(super) const TRY_COUNT: usize = 4;
+pub(super) const BEST_BIN_COUNT: usize = 4;
+pub(super) const SAMPLE_SIZE: usize = 16;
 
 /// Most shapes that an explanation names.
 const NAMED_MAX: usize = 3;
 
 /// One decision.
-struct Search<'s, 'a, 'c> {
-    pass: &'s Pass<'a, 'c>,
-    learner: &'s Learner,
-    class: ClassIndex,
-    quote: Quote,
+pub(super) struct Search<'s, 'a, 'c> {
+    pub pass: &'s Pass<'a, 'c>,
+    pub learner: &'s Learner,
+    pub class: ClassIndex,
+    pub quote: Quote,
     has_rules: bool,
     has_preferences: bool,
 }
@@ -49,13 +51,22 @@ impl<'s, 'a, 'c> Search<'s, 'a, 'c> {
         }
     }
 
+    #[inline(always)]
+    pub(super) fn has_room(&self, row: usize) -> bool {
+        let disk = self.pass.class(self.class).ask.disk;
+        self.pass.needs[self.class].are_met_by(&self.learner.rooms[row])
+            && (disk == 0.0 || self.learner.machines[row].free[2] >= disk)
+    }
+
+    #[inline(always)]
+    pub(super) fn obeys_rules(&self, row: usize) -> bool {
+        !self.has_rules || self.pass.obeys_rules(self.pass.class(self.class), row)
+    }
+
     /// Returns the cost of a machine on which the task may be placed.
     #[inline(always)]
-    fn cost(&self, row: usize) -> Option<f32> {
-        let (pass, class) = (self.pass, self.pass.class(self.class));
-        let fits = pass.needs[self.class].are_met_by(&self.learner.rooms[row])
-            && (class.ask.disk == 0.0 || self.learner.machines[row].free[2] >= class.ask.disk)
-            && (!self.has_rules || pass.obeys_rules(class, row));
+    pub(super) fn cost(&self, row: usize) -> Option<f32> {
+        let fits = self.has_room(row) && self.obeys_rules(row);
         if fits { self.learner.cost(&self.quote, row).map(|it| it.0) } else { None }
     }
 
@@ -71,12 +82,16 @@ impl<'s, 'a, 'c> Search<'s, 'a, 'c> {
         })
     }
 
+    /// Iterates over the bins in which a machine may have room for the task.
+    pub(super) fn bins(&self, grid: &'s Grid) -> impl Iterator<Item = &'s [u32]> + use<'s> {
+        let demand = &self.pass.class(self.class).demand;
+        let whole_count = u8::try_from(demand.gpu.total().0 / 1000).unwrap_or(u8::MAX);
+        grid.at_least(([demand.charge.cpu, demand.charge.ram].map(exact), whole_count))
+    }
+
     fn best(&self) -> Option<Best> {
         let (count, draw) = (self.pass.snapshot.machine_count(), self.pass.draw());
-        let from_start = |count: usize| {
-            let start = usize::try_from(((draw >> 32) * count as u64) >> 32).unwrap_or(0);
-            (start..count).chain(0..start)
-        };
+        let from_start = |count| from_random_start(count, draw);
         let rank = |it: &Best| (it.key, std::cmp::Reverse(it.row));
         if let Examine::Relaxed { enough } = self.pass.examine {
             return self.scored(from_start(count)).take(enough).max_by_key(rank);
@@ -84,10 +99,7 @@ impl<'s, 'a, 'c> Search<'s, 'a, 'c> {
         let Some(grid) = self.learner.grid.as_ref().filter(|_| !self.has_preferences) else {
             return self.scored(0..count).max_by_key(rank);
         };
-        let demand = &self.pass.class(self.class).demand;
-        let whole_count = u8::try_from(demand.gpu.total().0 / 1000).unwrap_or(u8::MAX);
-        let bins =
-            || grid.at_least(([demand.charge.cpu, demand.charge.ram].map(exact), whole_count));
+        let bins = || self.bins(grid);
         let sample =
             |bin: &'s [u32], size| from_start(bin.len()).take(size).map(|at| bin[at] as usize);
         let mut best: [(Key, &[u32]); BEST_BIN_COUNT] = [(0, &[]); BEST_BIN_COUNT];
@@ -105,9 +117,9 @@ impl<'s, 'a, 'c> Search<'s, 'a, 'c> {
 
     /// Says in sentences why a machine was chosen.
     fn explain(&self, row: usize) -> Vec<String> {
-        let (snapshot, machines) = (&self.pass.snapshot, 0..self.pass.snapshot.machine_count());
-        let name = |row| &snapshot.cell.machine(snapshot.slot(row).machine).name;
-        let Some((cost, _, after)) = self.learner.cost(&self.quote, row) else { return Vec::new() };
+        let machines = 0..self.pass.snapshot.machine_count();
+        let name = |row| self.name(row);
+        let Some((cost, ..)) = self.learner.cost(&self.quote, row) else { return Vec::new() };
         let mut others: Vec<(f32, usize)> =
             machines.filter(|&it| it != row).filter_map(|it| Some((self.cost(it)?, it))).collect();
         others.sort_by(|a, b| a.0.total_cmp(&b.0));
@@ -130,33 +142,45 @@ impl<'s, 'a, 'c> Search<'s, 'a, 'c> {
                 false => "it scores only a sample of the machines".to_owned(),
             });
         }
-        let mut explain = |row: usize, after: &[f32], verb: &str| {
-            let before = &self.learner.machines[row].slots;
-            let loss = |(at, (shape, slots)): (usize, _)| {
-                let lost: f32 = before[at] - after[at];
-                (lost * self.quote.per_slot[at], lost, shape, slots)
-            };
-            let mut losses: Vec<(f32, f32, Shape, f64)> =
-                self.learner.typical().enumerate().map(loss).collect();
-            losses.sort_by(|a, b| b.0.total_cmp(&a.0));
-            let named = losses.into_iter().take(NAMED_MAX).filter(|it| it.0 >= 0.0005);
-            lines.extend(named.map(|(cost, lost, shape, slots)| {
-                format!(
-                    "on {} it {verb} {lost:.2} of the cell's {slots:.1} slots for tasks of {}, which costs {cost:.3}",
-                    name(row),
-                    in_words(&shape)
-                )
-            }));
-        };
-        explain(row, &after, "takes");
-        let worst = others.last().filter(|it| it.0 > cost);
-        if let Some((row, (.., after))) =
-            worst.and_then(|it| Some((it.1, self.learner.cost(&self.quote, it.1)?)))
-        {
-            explain(row, &after, "would take");
+        lines.extend(self.lost_slots(row, "takes"));
+        if let Some(&(_, worst)) = others.last().filter(|it| it.0 > cost) {
+            lines.extend(self.lost_slots(worst, "would take"));
         }
         lines
     }
+
+    /// Names the shapes whose slots cost most on a machine, in one sentence each.
+    pub(super) fn lost_slots(&self, row: usize, verb: &str) -> Vec<String> {
+        let Some((.., after)) = self.learner.cost(&self.quote, row) else { return Vec::new() };
+        let before = &self.learner.machines[row].slots;
+        let loss = |(at, (shape, slots)): (usize, _)| {
+            let lost: f32 = before[at] - after[at];
+            (lost * self.quote.per_slot[at], lost, shape, slots)
+        };
+        let mut losses: Vec<(f32, f32, Shape, f64)> =
+            self.learner.typical().enumerate().map(loss).collect();
+        losses.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let named = losses.into_iter().take(NAMED_MAX).filter(|it| it.0 >= 0.0005);
+        let sentences = named.map(|(cost, lost, shape, slots)| {
+            format!(
+                "on {} it {verb} {lost:.2} of the cell's {slots:.1} slots for tasks of {}, which costs {cost:.3}",
+                self.name(row),
+                in_words(&shape)
+            )
+        });
+        sentences.collect()
+    }
+
+    pub(super) fn name(&self, row: usize) -> &str {
+        &self.pass.snapshot.cell.machine(self.pass.snapshot.slot(row).machine).name
+    }
+}
+
+/// Iterates over the numbers below `count` in a circle.
+#[inline(always)]
+pub(super) fn from_random_start(count: usize, draw: u64) -> impl Iterator<Item = usize> {
+    let start = usize::try_from(((draw >> 32) * count as u64) >> 32).unwrap_or(0);
+    (start..count).chain(0..start)
 }
 
 fn in_words(shape: &Shape) -> String {
@@ -171,14 +195,43 @@ fn in_words(shape: &Shape) -> String {
 }
 
 impl Pass<'_, '_> {
+    /// Brings what the policy has learned up to date, before it decides about a task.
+    pub(super) fn prepare_shapes(&mut self, task: TaskId) {
+        if let Some(learner) = &mut self.learner {
+            learner.refit();
+        }
+        if let Some(safety) = &mut self.safety {
+            safety.prepare(&self.snapshot, task);
+        }
+    }
+
     pub(super) fn choose_by_shapes(&mut self, class: ClassIndex, task: TaskId) -> Option<Best> {
-        self.learner.as_mut()?.refit();
         let search = Search::new(self, self.learner.as_ref()?, class);
-        let best = search.best()?;
+        let safe_search = SafeSearch::new(&search, task);
+        let best = safe_search.as_ref().map_or_else(|| search.best(), SafeSearch::best)?;
         if self.explained.as_ref().is_some_and(|it| it.0 == task) {
-            self.explained = Some((task, search.explain(best.row)));
+            let lines = match safe_search {
+                Some(search) => search.explain(best.row),
+                None => search.explain(best.row),
+            };
+            self.explained = Some((task, lines));
         }
         Some(best)
+    }
+
+    /// Returns the policy's scores of machines on which a task fits; `None` if the policy does not learn.
+    pub(super) fn scores_by_shapes(
+        &self,
+        class: ClassIndex,
+        task: TaskId,
+        rows: &[u32],
+    ) -> Option<Vec<f64>> {
+        let search = Search::new(self, self.learner.as_ref()?, class);
+        let rows = rows.iter().map(|&row| row as usize);
+        Some(match SafeSearch::new(&search, task) {
+            Some(search) => rows.filter_map(|row| search.score(row)).collect(),
+            None => search.scored(rows).map(|scored| score_of(scored.key)).collect(),
+        })
     }
 
     /// Returns the device on which a share of a GPU costs least; `None` if there is nothing to choose.

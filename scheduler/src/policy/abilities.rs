@@ -30,12 +30,16 @@ pub struct Abilities {
     pub has_own_sampling: bool,
     /// It prefers to spread a job that asks for it.
     pub spreads: bool,
+    /// It spreads the replicas of a service that does not ask for it.
+    pub spreads_services: bool,
     /// It reads pods and nodes where a cell has them, and not their translation into jobs and machines.
     pub reads_pods: bool,
     /// It is subject to all three speed-ups of Borg §3.4, and does not sample yet.
     pub has_speed_ups: bool,
     /// It learns from the tasks that have arrived, and can say why it chose a machine.
     pub learns: bool,
+    /// It reads which jobs are services and what they have used, if the owner of the cell tells it.
+    pub reads_services: bool,
     /// Its system.
     pub system: System,
 }
@@ -53,8 +57,11 @@ impl Policy {
         };
         let is_kube = system == System::Kubernetes;
         let learns = matches!(&self.base, Base::Own(own) if own.learns());
+        let parts = if let Base::Own(own) = &self.base { own.parts() } else { None };
         Abilities {
             learns,
+            reads_services: parts.is_some() || self.hooks.is_some(),
+            spreads_services: parts.is_some_and(|parts| parts.spread),
             reclaims: !is_kube,
             plans: !is_kube,
             has_own_queue: is_kube,

@@ -12,6 +12,7 @@ use crate::peers::fgd::Descent;
 use crate::peers::nomad::Fit;
 use crate::peers::shuffle::Limit;
 use crate::score::alphaevolve::AlphaEvolve;
+use crate::score::shape_fit::safety::Parts;
 use crate::score::terms::Weights;
 use crate::stage::QueueOrder;
 
@@ -55,7 +56,7 @@ fn built_in() -> Vec<Policy> {
         ..Policy::kubernetes(format!("kube-{release}"), default()).of_release(release)
     }));
     let about = "learns the shapes of tasks, and keeps the room that is scarce";
-    let shape_fit = borg("shape-fit", about, Base::Own(Own::shape_fit()));
+    let shape_fit = borg("shape-fit", about, Base::Own(Own::shape_fit(None)));
     all.extend([
         Policy { weights: Weights { mixing: 0.0, ..Weights::BORG }, ..shape_fit },
         borg(
@@ -63,9 +64,42 @@ fn built_in() -> Vec<Policy> {
             "the term that AlphaEvolve found for Borg's score: keep the shape of the free room",
             Base::Own(Own::of(AlphaEvolve)),
         ),
+        of_parts(
+            "shape-fit-2",
+            "shape-fit that also spreads replicas, separates peaks of usage and frees machines",
+            Parts::ALL,
+        ),
+        of_parts(
+            "load-aware",
+            "the least used machine, in the style of Koordinator; spreads replicas",
+            Parts::LOAD_AWARE,
+        ),
     ]);
     all
 }
+
+fn of_parts(name: &'static str, about: &'static str, parts: Parts) -> Policy {
+    // The weights count only among allocs.
+    let spread = if parts.spread { Weights::BORG.spread } else { 0.0 };
+    Policy {
+        weights: Weights { mixing: 0.0, spread, ..Weights::BORG },
+        ..Policy::new(Cow::Borrowed(name), about, Base::Own(Own::shape_fit(Some(parts))))
+    }
+}
+
+/// `shape-fit-2` without one of its parts. These policies are found by name, but are in no list, so no live cell takes them.
+pub(super) static ABLATIONS: LazyLock<[Policy; 4]> = LazyLock::new(|| {
+    let about = "shape-fit-2 without one of its four parts";
+    [
+        of_parts("shape-fit-2-no-room", about, Parts { room: false, ..Parts::ALL }),
+        of_parts("shape-fit-2-no-spread", about, Parts { spread: false, ..Parts::ALL }),
+        of_parts("shape-fit-2-no-peaks", about, Parts { peaks: false, ..Parts::ALL }),
+        of_parts("shape-fit-2-no-empty", about, Parts { empty: false, ..Parts::ALL }),
+    ]
+});
+
+/// Names that became built in after version 0.4. A program may already have a policy of such a name, which then takes its place.
+const NEWER_NAMES: [&str; 2] = ["shape-fit-2", "load-aware"];
 
 /// Returns the policies of other systems and papers. Their queue is first-in-first-out inside a priority.
 fn peers() -> Vec<Policy> {
@@ -118,14 +152,17 @@ fn peers() -> Vec<Policy> {
 
 /// Whether a built-in policy has this score.
 pub(super) fn has_score(base: &Base) -> bool {
-    BUILT_IN.iter().any(|it| it.base == *base)
+    BUILT_IN.iter().chain(&*ABLATIONS).any(|it| it.base == *base)
 }
 
 /// Returns all policies: the built-in ones, and those that [`add_policy`] made known.
 #[must_use]
 pub fn policies() -> Vec<Policy> {
     let own = OWN.read().unwrap_or_else(PoisonError::into_inner);
-    BUILT_IN.iter().chain(&*own).cloned().collect()
+    let kept = BUILT_IN
+        .iter()
+        .filter(|built_in| own.iter().all(|policy| policy.name() != built_in.name()));
+    kept.chain(&*own).cloned().collect()
 }
 
 /// Policies from outside that are known by their names. A program adds them before it does anything
@@ -143,7 +180,9 @@ pub struct NameTaken(String);
 /// # Errors
 /// If a built-in policy has the name.
 pub fn add_policy(policy: Policy) -> Result<(), NameTaken> {
-    if BUILT_IN.iter().any(|known| known.name() == policy.name()) {
+    if !NEWER_NAMES.contains(&policy.name())
+        && BUILT_IN.iter().any(|known| known.name() == policy.name())
+    {
         return Err(NameTaken(policy.name().to_owned()));
     }
     let mut own = OWN.write().unwrap_or_else(PoisonError::into_inner);

@@ -198,7 +198,11 @@ impl Policy {
         let known = || all.iter().map(Self::name).collect::<Vec<_>>().join(", ");
         let unknown =
             || UnknownPolicy::because(format!("unknown policy {name:?}; known are {}", known()));
-        all.iter().find(|policy| policy.name() == name).cloned().ok_or_else(unknown)
+        all.iter()
+            .chain(&*list::ABLATIONS)
+            .find(|policy| policy.name() == name)
+            .cloned()
+            .ok_or_else(unknown)
     }
 
     /// Returns the name.

@@ -23,6 +23,7 @@ use crate::peers::{
 };
 use crate::queue::Schedule;
 use crate::score::judge::Judged;
+use crate::score::shape_fit::safety::Parts;
 use crate::score::{RowScore, best_fit, e_pvm, hybrid};
 use crate::speed::Speed;
 use crate::stage::{
@@ -139,9 +140,12 @@ impl Policy {
         options: Settings<'a>,
     ) -> Box<dyn Place<'c> + 'a> {
         let (weights, examine, judge_preempts) = (self.weights, self.examine, self.hooks.is_some());
-        let pass = Setup { snapshot, options, weights, examine, judge_preempts };
         let judge = self.hooks.as_ref().and_then(Hooks::judge);
-        if let Some(judge) = judge.clone().filter(|_| !matches!(self.base, Base::Kube(_))) {
+        let rescorer = judge.clone().filter(|judge| judge.reads_base());
+        let pass = Setup { snapshot, options, weights, examine, judge_preempts, rescorer };
+        if let Some(judge) =
+            judge.clone().filter(|judge| !judge.reads_base() && !matches!(self.base, Base::Kube(_)))
+        {
             return pass.scored_by(Judged(judge));
         }
         match self.base {
@@ -214,12 +218,16 @@ impl Own {
         Self(Arc::new(score))
     }
 
-    pub(super) fn shape_fit() -> Self {
-        Self(Arc::new(ShapeFit))
+    pub(super) fn shape_fit(parts: Option<Parts>) -> Self {
+        Self(Arc::new(ShapeFit(parts)))
     }
 
     pub(super) fn learns(&self) -> bool {
         self.0.learns()
+    }
+
+    pub(super) fn parts(&self) -> Option<Parts> {
+        self.0.parts()
     }
 }
 
@@ -229,17 +237,26 @@ trait Begin: Send + Sync {
     fn learns(&self) -> bool {
         false
     }
+
+    fn parts(&self) -> Option<Parts> {
+        None
+    }
 }
 
-struct ShapeFit;
+/// `shape-fit`, or with parts `shape-fit-2`.
+struct ShapeFit(Option<Parts>);
 
 impl Begin for ShapeFit {
     fn begin<'a, 'c: 'a>(&self, pass: Setup<'a, 'c>) -> Box<dyn Place<'c> + 'a> {
-        pass.by_shapes()
+        pass.by_shapes(self.0)
     }
 
     fn learns(&self) -> bool {
         true
+    }
+
+    fn parts(&self) -> Option<Parts> {
+        self.0
     }
 }
 

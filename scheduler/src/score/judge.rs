@@ -106,6 +106,24 @@ pub trait Judge: Send + Sync {
     fn reads_time(&self) -> bool {
         false
     }
+
+    /// Whether [`Judge::rescore`] is called instead of [`Judge::score`]. This is unstable.
+    #[doc(hidden)]
+    fn reads_base(&self) -> bool {
+        false
+    }
+
+    /// Scores machines, given the base policy's score of each. This is unstable.
+    #[doc(hidden)]
+    fn rescore(
+        &self,
+        task: Wanted<'_>,
+        rows: &[u32],
+        _base: &[f64],
+        scene: Scene<'_>,
+    ) -> Result<Vec<f64>, Stopped> {
+        self.score(task, rows, scene)
+    }
 }
 
 /// A score that leaves the choice to a judge.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::kube::queue::SavedPod;
 use crate::kube::{NodeIndex, PodIndex};
-use crate::state::arrivals::{Arrivals, Shape};
+use crate::state::arrivals::{Arrivals, Recent, Shape};
 
 /// Gives a saved task its id in the cell of the new session; `None` if it has ended, and that cell lacks it.
 pub type Renamed<'r> = &'r dyn Fn(TaskId) -> Option<TaskId>;
@@ -48,6 +48,8 @@ pub(crate) struct SavedLearner {
     pub arrivals: Arrivals,
     pub typical: Vec<(Shape, u64)>,
     pub refit_in: u64,
+    #[serde(default, skip_serializing_if = "Recent::is_empty")]
+    pub recent: Recent,
 }
 
 /// What only the model of kube-scheduler has.

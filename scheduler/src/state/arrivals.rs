@@ -2,7 +2,7 @@
 //!
 //! Similar shapes share a bin, so the memory is bounded whatever arrives. Counts are integers, and are saved exactly.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use cell::{Cell, DomainKind, TaskId};
 use serde::{Deserialize, Serialize};
@@ -30,17 +30,22 @@ pub(crate) struct Shape {
     pub per_machine: Option<u32>,
 }
 
+/// Whether a job with this limit per machine needs so many machines for its tasks up to this one that it may run short of them.
+pub(crate) fn is_wide(hosts: &Occupancy, task: TaskId, limit: u32) -> bool {
+    // The position counts the tasks before this one. The size of the job would count those that are yet to arrive.
+    u64::from(task.position) * WIDE_ONE_IN >= u64::from(limit) * hosts.machine_count as u64
+}
+
 impl Shape {
     /// Returns the shape of a task; `None` if it runs in an alloc, and so takes nothing of a machine.
     pub(crate) fn of(cell: &Cell, hosts: &Occupancy, task: TaskId) -> Option<Self> {
         let job = Some(cell.job(task.job)).filter(|it| it.alloc_set.is_none())?;
         let of_machines = job.spread.iter().filter(|it| it.domain == DomainKind::Machine);
         let limits = of_machines.filter_map(|it| it.max_per_domain);
-        // The position counts the tasks before this one. The size of the job would count those that are yet to arrive.
-        let is_wide = |most: &u32| {
-            u64::from(task.position) * WIDE_ONE_IN >= u64::from(*most) * hosts.machine_count as u64
-        };
-        let per_machine = limits.chain(job.different_machines.then_some(1)).min().filter(is_wide);
+        let per_machine = limits
+            .chain(job.different_machines.then_some(1))
+            .min()
+            .filter(|&limit| is_wide(hosts, task, limit));
         Some(Self { per_machine, ..Self::of_demand(&Demand::of(cell, hosts.accounting, task)) })
     }
 
@@ -121,6 +126,31 @@ impl From<Vec<Bin>> for Arrivals {
 impl From<Arrivals> for Vec<Bin> {
     fn from(arrivals: Arrivals) -> Self {
         arrivals.bins.into_values().collect()
+    }
+}
+
+/// The latest arrivals, oldest first, by which `shape-fit-2` follows a mix that changes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Recent(VecDeque<Shape>);
+
+impl Recent {
+    const PER_MACHINE: usize = 3;
+    const COUNT_MIN: usize = 64;
+    const COUNT_MAX: usize = 4096;
+
+    /// Adds an arrival, and returns the one that is forgotten for it.
+    pub(crate) fn add(&mut self, shape: Shape, machine_count: usize) -> Option<Shape> {
+        self.0.push_back(shape);
+        let count = (Self::PER_MACHINE * machine_count).clamp(Self::COUNT_MIN, Self::COUNT_MAX);
+        if self.0.len() > count { self.0.pop_front() } else { None }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Shape> {
+        self.0.iter()
     }
 }
 

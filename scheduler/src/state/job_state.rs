@@ -40,6 +40,16 @@ impl Domains {
         of_kind.get_or_init(|| DomainsOfKind::new(snapshot.cell, &snapshot.hosts, kind))
     }
 
+    /// Returns the domain of each row, and the number of domains.
+    pub(crate) fn of_rows(
+        &self,
+        snapshot: &Snapshot<'_>,
+        kind: DomainKind,
+    ) -> (&[Option<usize>], usize) {
+        let of_kind = self.get(snapshot, kind);
+        (&of_kind.of_row, of_kind.rows.len())
+    }
+
     /// Adds the row of an alloc to the domains of its machine.
     pub(crate) fn push_alloc(&mut self, row: usize, machine_row: usize) {
         for of_kind in [&mut self.rack, &mut self.power, &mut self.machine] {

@@ -11,6 +11,7 @@
 //! - `job_state`: the hosts that a job's own placements forbid (different machines, spread).
 //! - `cluster_rules`: Kubernetes' filters as hard rules of the other policies.
 //! - `rule_summary`: what bounds and searches need to know of the rules beforehand.
+//! - `arrivals`, `services`: the shapes of past tasks, and the services with their past usage, for policies that learn.
 //! - `view`: the snapshot with its past, as hooks see it.
 
 pub(crate) mod accounting;
@@ -25,5 +26,6 @@ pub(crate) mod job_state;
 pub(crate) mod occupancy;
 mod ports;
 pub(crate) mod rule_summary;
+pub(crate) mod services;
 pub(crate) mod snapshot;
 pub mod view;

@@ -18,13 +18,14 @@ use cell::{Bytes, Cell, CowVec, GPU_DEVICE, JobId, JobKind, MilliCpu, TaskId};
 
 use crate::state::accounting::Accounting;
 use crate::state::amounts::{Amounts, DISK_UNSTATED, exact};
-use crate::state::arrivals::{Arrivals, Shape};
+use crate::state::arrivals::{Arrivals, Recent, Shape};
 use crate::state::cluster_rules::ClusterRules;
 use crate::state::gpus::Gpus;
 use crate::state::host::{Demand, HostInfo};
 use crate::state::hosts::Hosts;
 use crate::state::job_state::Domains;
 use crate::state::ports::Ports;
+use crate::state::services::{Services, UsageHistory};
 use crate::state::snapshot::{Placement, Slot};
 
 /// Hosts with their free resources and their tasks.
@@ -55,6 +56,10 @@ pub struct Occupancy {
     pub(crate) is_recorded: bool,
     /// The tasks that the owner has told of. Without them, a policy that learns begins with the placed ones.
     pub(crate) arrivals: Option<Arc<Arrivals>>,
+    pub(crate) recent: Arc<Recent>,
+    /// The services, if the owner has named them.
+    pub(crate) services: Option<Arc<Services>>,
+    usage_history: Option<Arc<dyn UsageHistory>>,
 }
 
 /// The placed tasks of a job.
@@ -112,6 +117,9 @@ impl Occupancy {
             cluster: None,
             is_recorded: false,
             arrivals: None,
+            recent: Arc::default(),
+            services: None,
+            usage_history: None,
         }
     }
 
@@ -119,6 +127,8 @@ impl Occupancy {
     #[doc(hidden)]
     pub fn set_learning(&mut self, cell: &Cell, learns: bool) {
         self.arrivals = learns.then(|| Arc::new(Arrivals::of_placed(cell, self)));
+        self.recent = Arc::default();
+        self.services = None;
     }
 
     /// Whether there is such a memory. This is unstable.
@@ -134,6 +144,7 @@ impl Occupancy {
         let shape = self.is_learning().then(|| Shape::of(cell, self, task)).flatten();
         if let Some((arrivals, shape)) = self.arrivals.as_mut().zip(shape) {
             Arc::make_mut(arrivals).add(shape);
+            Arc::make_mut(&mut self.recent).add(shape, self.machine_count);
         }
     }
 
@@ -141,6 +152,24 @@ impl Occupancy {
     #[doc(hidden)]
     pub fn learn_from(&mut self, earlier: &Self) {
         self.arrivals.clone_from(&earlier.arrivals);
+        self.recent.clone_from(&earlier.recent);
+        self.services.clone_from(&earlier.services);
+    }
+
+    /// Names the services of the cell, for the passes that begin from now on. This is unstable.
+    #[doc(hidden)]
+    pub fn set_services(&mut self, services: Arc<Services>) {
+        self.services = Some(services);
+    }
+
+    /// Lets the passes that begin from now on read the past usage of jobs. This is unstable.
+    #[doc(hidden)]
+    pub fn set_usage_history(&mut self, history: Option<Arc<dyn UsageHistory>>) {
+        self.usage_history = history;
+    }
+
+    pub(crate) fn usage_history(&self) -> Option<&Arc<dyn UsageHistory>> {
+        self.usage_history.as_ref()
     }
 
     pub(crate) fn push_host(

@@ -25,6 +25,7 @@ pub use crate::state::gpus::{GpuTally, Gpus};
 pub(crate) use crate::state::host::{Demand, HostInfo};
 pub(crate) use crate::state::hosts::Hosts;
 use crate::state::occupancy::Occupancy;
+use crate::state::services::{Services, UsageHistory};
 use crate::state::view::Timeline;
 
 /// A machine of a snapshot. Cell compaction also packs onto copies of a cell's machines.
@@ -195,6 +196,18 @@ impl<'c> Snapshot<'c> {
     /// Lets hooks see the past of the cell.
     pub fn set_timeline(&mut self, timeline: Arc<RwLock<Timeline>>) {
         self.timeline = Some(timeline);
+    }
+
+    /// Names the services of the cell, for the passes that begin from now on. This is unstable.
+    #[doc(hidden)]
+    pub fn set_services(&mut self, services: Arc<Services>) {
+        self.occupancy.set_services(services);
+    }
+
+    /// Lets the passes that begin from now on read the past usage of jobs. This is unstable.
+    #[doc(hidden)]
+    pub fn set_usage_history(&mut self, history: Option<Arc<dyn UsageHistory>>) {
+        self.occupancy.set_usage_history(history);
     }
 
     /// Returns the occupancy, to be kept while the cell changes. Copies nothing.

@@ -10,6 +10,7 @@ use cell::cost::{Series, Terms};
 use cell::{Job, JobId, TaskId};
 
 use super::amounts::UNITS;
+use super::services::{HISTORY_HOURS, HOUR_S};
 use crate::state::snapshot::Snapshot;
 
 /// Length of a window of usage in seconds.
@@ -334,6 +335,17 @@ impl<'a> View<'a> {
             ..self.now() as u64 / WINDOW_S;
         let usage = self.timeline.as_ref().and_then(|it| it.usage.as_ref());
         windows.rev().map_while(move |window| Some(in_units(usage?(past.key, submitted, window))))
+    }
+
+    /// Iterates over the past 168 hours, beginning with the present one. Each item is the peak CPU and RAM that a task of this
+    /// task's service or job reached, also in earlier deployments; `None` if nothing was measured in that hour.
+    pub fn hourly_peaks(&self, task: TaskId) -> impl Iterator<Item = Option<[f64; 2]>> {
+        (0..HISTORY_HOURS as u64).map(move |age| {
+            let history = self.snapshot.usage_history()?;
+            let hour = (history.measured_until_s() / HOUR_S).checked_sub(age)?;
+            let peak = history.peak(history.series_of(self.snapshot.cell, task.job)?, hour)?;
+            Some([f64::from(peak.milli_cpu) / UNITS[0], f64::from(peak.bytes) / UNITS[1]])
+        })
     }
 }
 

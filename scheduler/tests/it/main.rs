@@ -19,6 +19,7 @@ mod preemption;
 mod properties;
 mod queue;
 mod regressions;
+mod rescore;
 mod scores;
 mod terms;
 mod why;

@@ -4,6 +4,7 @@
 //! columns only the times, the task, the CPU rate and the canonical memory usage are read.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
@@ -216,6 +217,21 @@ impl Usage {
             .is_some_and(|tasks| tasks.binary_search_by_key(&task, |(task, _)| *task).is_ok());
         let first = usize::from(!self.has_curves() && !is_in_first_window);
         self.curve(task).get(first).map_or(u64::MAX, |step| step.time_us)
+    }
+
+    /// Iterates over the windows that begin within a span of time, each with the measurements of a job's tasks.
+    pub(crate) fn windows_of_job(
+        &self,
+        job: u64,
+        span_us: &Range<TimeUs>,
+    ) -> impl Iterator<Item = impl Iterator<Item = UsageStep>> {
+        let windows =
+            self.windows.range(span_us.start.div_ceil(WINDOW_US)..span_us.end.div_ceil(WINDOW_US));
+        windows.map(move |(window, tasks)| {
+            let first = tasks.partition_point(|(task, _)| task.job < job);
+            let own = tasks[first..].iter().take_while(move |(task, _)| task.job == job);
+            own.map(move |&(_, used)| step(window * WINDOW_US, used))
+        })
     }
 
     /// Makes curves that agree with [`Usage::of`]: outside its windows a task uses its mean.

@@ -90,6 +90,23 @@ impl Curves {
         }
     }
 
+    /// Returns the numbers of the curves of a job's tasks, by the time at which the curves begin.
+    pub(crate) fn of_job(&self, job: u64) -> Vec<usize> {
+        let first = self.assignments.partition_point(|assignment| assignment.tasks.first.job < job);
+        let own = self.assignments[first..]
+            .iter()
+            .take_while(|assignment| assignment.tasks.first.job == job);
+        let mut numbers: Vec<usize> = own.map(|assignment| assignment.curve).collect();
+        numbers.retain(|&number| !self.curves[number].is_empty());
+        numbers.sort_unstable_by_key(|&number| (self.curves[number][0].time_us, number));
+        numbers.dedup();
+        numbers
+    }
+
+    pub(crate) fn numbered(&self, number: usize) -> &[UsageStep] {
+        &self.curves[number]
+    }
+
     /// Whether curves from a stored file are as a reader makes them.
     pub(crate) fn is_sound(&self) -> bool {
         let is_in_range = |step: &UsageStep| {

@@ -15,7 +15,7 @@ use super::relations::{Dependencies, Families};
 use super::tasks::Tasks;
 use super::timeline::HookTimeline;
 use super::work::WorkCounter;
-use super::{Kernel, Record, Setup, session};
+use super::{Kernel, Record, Setup, services, session};
 use crate::metrics::event::TaskEvent;
 use crate::metrics::packing::LargeTask;
 use crate::scenario::Start;
@@ -75,6 +75,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
         let timeline = setup.hooks.map(|_| {
             HookTimeline::new(&setup, std::mem::take(&mut record.finished), &mut snapshot)
         });
+        let past_usage = services::show(&setup, &mut snapshot);
         record.is_oracle |= setup.hooks.is_some_and(|hooks| hooks.noise().is_some());
         let counter_count = if setup.speed_classes.is_some() { history.lives.len() } else { 0 };
 
@@ -93,6 +94,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             session: session::begin(&setup, snapshot, pass_options),
             resized: Vec::new(),
             timeline,
+            past_usage,
             notices: VecDeque::new(),
             watchdog: Watchdog::new(history),
             books: Books::new(&setup, watch, record.large_task),

@@ -26,6 +26,7 @@ pub(crate) mod machines;
 mod pause;
 mod relations;
 pub(crate) mod saved;
+mod services;
 mod session;
 mod setup;
 pub(crate) mod tasks;
@@ -35,6 +36,7 @@ pub(crate) mod view;
 pub(crate) mod work;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use cell::{JobId, MachineId, TaskId};
 use scheduler::own::view::FinishedJob;
@@ -49,6 +51,7 @@ use self::books::job_log::Jobs;
 use self::handover::Handover;
 use self::machines::Machines;
 use self::relations::{Dependencies, Families};
+use self::services::PastUsage;
 pub(crate) use self::setup::Setup;
 use self::tasks::Tasks;
 use self::timeline::HookTimeline;
@@ -87,6 +90,7 @@ pub(crate) struct Kernel<'a, 'w> {
     resized: Vec<TaskNumber>,
     /// `None` if the policy has no hooks.
     timeline: Option<HookTimeline>,
+    past_usage: Option<Arc<PastUsage>>,
 
     /// The notices that the controllers have not heard yet.
     notices: VecDeque<Notice>,
@@ -214,6 +218,14 @@ impl Kernel<'_, '_> {
         self.advance(first.time_us);
     }
 
+    fn set_clock(&mut self, now_us: u64) {
+        self.now_us = now_us;
+        self.session.advance(self.now_ms());
+        if let Some(usage) = &self.past_usage {
+            usage.set_time(now_us);
+        }
+    }
+
     /// Lets time pass in which nothing happens.
     pub(crate) fn advance(&mut self, to_us: u64) {
         if to_us > self.now_us {
@@ -221,8 +233,7 @@ impl Kernel<'_, '_> {
             self.watchdog.clock_moved();
             self.moved_now.clear();
         }
-        self.now_us = to_us;
-        self.session.advance(self.now_ms());
+        self.set_clock(to_us);
         if let Some(timeline) = &self.timeline {
             timeline.set_time(to_us);
         }

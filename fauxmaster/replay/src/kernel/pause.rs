@@ -80,9 +80,8 @@ impl<'a, 'w> Kernel<'a, 'w> {
         let mut kernel =
             Self::assemble(setup, snapshot, pass_options, watch, saved.machines, saved.record);
         kernel.has_begun = true;
-        kernel.now_us = now_us;
         kernel.record.usage_read_us = now_us;
-        kernel.session.advance(kernel.now_ms());
+        kernel.set_clock(now_us);
         kernel.decision_count =
             history.decisions.partition_point(|decision| decision.time_us <= now_us);
 

@@ -20,10 +20,12 @@
 //! for all shapes while nothing waits, since a rare shape may come at any time; in a long queue, which shows what is needed,
 //! it favours the common ones. Before any task has arrived the score orders machines as best fit does.
 //! Prices depend on the whole cell, so this is no [`RowScore`](super::RowScore).
+//! `shape-fit-2` changes these prices a little and adds terms to the cost, which the file `safety.rs` describes.
 //!
 //! Source: it extends fragmentation gradient descent (Weng et al., ATC '23) from whether a shape fits to how many fit,
 //! and how scarce that room is. `docs/benchmark.md` says how the constants were chosen.
 
+pub(crate) mod safety;
 mod typical;
 
 use cell::{GPU_DEVICE_COUNT_MAX, GpuRequest};
@@ -130,6 +132,7 @@ pub(crate) struct Machine {
     pub per_unit: [f64; 4],
     pub devices: Devices,
     pub slots: Lanes,
+    pub is_empty: bool,
 }
 
 /// Counts the slots of the typical shapes.
@@ -140,6 +143,8 @@ pub(crate) struct Counter {
     per_unit: Vec<(usize, Lanes)>,
     /// If some shape needs GPUs: the slots on a whole device, and on a thousandth of a shared one.
     per_device: Option<[Lanes; 2]>,
+    /// How quickly further slots of one machine lose their value, for the shapes of wide anti-affine jobs.
+    saturation: Option<Lanes>,
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "slots need less precision than amounts")]
@@ -161,12 +166,26 @@ impl Counter {
         };
         Self {
             most: lanes(&|it| least(it.per_machine.map_or(SLOTS_MAX, |it| it as f32), SLOTS_MAX)),
+            saturation: None,
             per_unit: (0..6).filter(|it| *it != GPU && is_needed(it)).map(per_unit).collect(),
             per_device: is_needed(&GPU).then(|| {
                 let on_whole = per_device(|milli| floor(1000.0 / milli), |count| 1.0 / count);
                 [on_whole, per_device(|milli| 1.0 / milli, |_| 0.0)]
             }),
         }
+    }
+
+    /// Makes the counter of `shape-fit-2`. Slots beyond a job's limit per machine still count, because the next job needs them.
+    pub(crate) fn with_depth(shapes: &[Shape]) -> Self {
+        let mut counter = Self::of(shapes);
+        for (lane, shape) in shapes.iter().enumerate() {
+            if let Some(limit) = shape.per_machine {
+                counter.most[lane] = SLOTS_MAX;
+                counter.saturation.get_or_insert_default()[lane] =
+                    1.0 / (safety::WIDE_DEPTH * limit.max(1) as f32);
+            }
+        }
+        counter
     }
 
     #[inline(always)]
@@ -189,6 +208,11 @@ impl Counter {
             let (part, square) = (*it - whole, (*it - whole) * (*it - whole));
             *it = whole + FRACTION_WEIGHT * part + FOURTH_POWER_WEIGHT * square * square;
         }
+        if let Some(saturation) = &self.saturation {
+            for (slots, rate) in fits.iter_mut().zip(saturation) {
+                *slots /= 1.0 + *slots * rate;
+            }
+        }
         fits
     }
 }
@@ -210,6 +234,10 @@ pub(crate) struct Quote {
     gpu: GpuRequest,
     /// What each lost slot adds to the cost.
     pub per_slot: Lanes,
+    /// The weight of the mean free fraction.
+    pub fit_weight: f32,
+    /// The cost of taking an empty machine into use.
+    pub empty_cost: f32,
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "costs need less precision than amounts")]
@@ -232,7 +260,13 @@ impl Quote {
         }
         let factor = super::inverse(sum * size.max(SIZE_MIN));
         let per_slot = prices.map(|it| (it * factor) as f32);
-        Self { amounts: amounts.map(|it| it as f64), gpu, per_slot }
+        Self {
+            amounts: amounts.map(|it| it as f64),
+            gpu,
+            per_slot,
+            fit_weight: FIT_WEIGHT,
+            empty_cost: 0.0,
+        }
     }
 
     /// Returns the least cost on a machine, what the GPU devices for that have free, and the slots that are left. `None`
@@ -247,7 +281,7 @@ impl Quote {
                 sums[at % 4] += self.per_slot[at] * (machine.slots[at] - slots[at]);
             }
             let lost = (sums[0] + sums[2]) + (sums[1] + sums[3]);
-            ((lost + FIT_WEIGHT * left as f32).max(0.0), free, slots)
+            ((lost + self.fit_weight * left as f32).max(0.0), free, slots)
         };
         if self.gpu.count == 0 {
             return Some(with(0, &machine.devices));

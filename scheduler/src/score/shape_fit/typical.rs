@@ -127,6 +127,11 @@ impl Typical {
         self.0.iter().map(|it| it.0).collect()
     }
 
+    /// Whether a shape has a limit per machine.
+    pub(crate) fn has_wide_jobs(&self) -> bool {
+        self.0.iter().any(|(shape, _)| shape.per_machine.is_some())
+    }
+
     pub(crate) fn share(&self, at: usize) -> f64 {
         self.0[at].1 as f64 / PARTS
     }

@@ -3,11 +3,12 @@
 //! CPU, RAM and disk are left to the accounting. The rest is checked by the plugins' own predicates, on counts
 //! that a snapshot keeps current and that are cheap to clone. Tests compare the result with [`crate::kube::framework`].
 
+pub(crate) mod soft;
 mod tallies;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use cell::kube::{HOSTNAME, Node, Objects, Taint};
 use cell::{Cell, TaskId};
@@ -94,6 +95,8 @@ struct Fixed {
     /// By job and position.
     templates: Vec<Vec<TemplateIndex>>,
     tallies: Tallies,
+    /// Made when a policy first reads them.
+    soft_rules: OnceLock<soft::Rules>,
 }
 
 impl ClusterRules {
@@ -130,7 +133,13 @@ impl ClusterRules {
         Self {
             counts: tallies.empty(),
             nominated,
-            fixed: Arc::new(Fixed { cluster, node_of_row, templates, tallies }),
+            fixed: Arc::new(Fixed {
+                cluster,
+                node_of_row,
+                templates,
+                tallies,
+                soft_rules: OnceLock::new(),
+            }),
         }
     }
 

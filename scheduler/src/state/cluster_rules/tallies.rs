@@ -81,13 +81,17 @@ pub(super) struct Tallies {
 }
 
 impl Tallies {
-    pub(super) fn of(cluster: &mut Cluster) -> Self {
-        let (count, profile) = (cluster.templates.len(), Profile::v1_36());
-        let mut tallies = Self {
-            counted_in: vec![Vec::new(); count],
-            checks: vec![Vec::new(); count],
+    pub(super) fn new(template_count: usize) -> Self {
+        Self {
+            counted_in: vec![Vec::new(); template_count],
+            checks: vec![Vec::new(); template_count],
             ..Self::default()
-        };
+        }
+    }
+
+    pub(super) fn of(cluster: &mut Cluster) -> Self {
+        let profile = Profile::v1_36();
+        let mut tallies = Self::new(cluster.templates.len());
         // The pods of a StatefulSet differ in their labels, but share the tallies of their rules.
         let mut by_rules: BTreeMap<Pod, Vec<TemplateIndex>> = BTreeMap::new();
         for (index, Template { pod, .. }) in cluster.templates.iter().enumerate() {
@@ -126,7 +130,12 @@ impl Tallies {
         self.all.iter().map(of).collect()
     }
 
-    fn add(&mut self, cluster: &mut Cluster, key: &str, counted: &[TemplateIndex]) -> usize {
+    pub(super) fn add(
+        &mut self,
+        cluster: &mut Cluster,
+        key: &str,
+        counted: &[TemplateIndex],
+    ) -> usize {
         let topology = self
             .topologies
             .entry(key.to_owned())
@@ -195,7 +204,7 @@ impl Tallies {
 }
 
 /// Returns the templates that a rule with this selector counts.
-fn selected(
+pub(super) fn selected(
     cluster: &mut Cluster,
     selector: Option<&Selector>,
     counts: impl Fn(&Cluster, &Template) -> bool,

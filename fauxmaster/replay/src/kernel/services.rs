@@ -1,0 +1,160 @@
+//! The services of a replay and their past usage, as a policy sees them.
+//!
+//! The usage stands for a monitoring system: it has all that the trace measured before the present five-minute window.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use cell::{Cell, JobId, TaskId};
+use scheduler::Snapshot;
+use scheduler::internal::{HOUR_S, Services, UsageHistory, Used};
+use traces::events::{TaskKey, Usage};
+use traces::history::History;
+use traces::internal::JobPeaks;
+
+use super::Setup;
+use crate::tally::CpuAndMemory;
+use crate::usage::{self, WINDOW_US};
+use crate::what_if::original_job;
+
+const HOUR_US: u64 = HOUR_S * 1_000_000;
+
+/// Names the services in a snapshot if the policy may read them. Returns the past usage, whose clock the kernel has to set.
+pub(super) fn show(setup: &Setup<'_>, snapshot: &mut Snapshot<'_>) -> Option<Arc<PastUsage>> {
+    if !setup.has_policy() || !setup.options.policy.abilities().reads_services {
+        return None;
+    }
+
+    let history = setup.history;
+    let mut services = Services::default();
+    let mut first_jobs = BTreeMap::new();
+    for task in first_tasks(history).filter(|task| history.is_service(task.job)) {
+        let first = first_jobs.entry(setup.life(history.number(task)).key.job).or_insert(task.job);
+        services.add(task.job, *first);
+    }
+
+    let usage = PastUsage::new(setup).map(Arc::new);
+    snapshot.set_usage_history(usage.clone().map(|usage| usage as _));
+    snapshot.set_services(Arc::new(services));
+    usage
+}
+
+/// Iterates over the first task of each job.
+fn first_tasks(history: &History) -> impl Iterator<Item = TaskId> {
+    let jobs = (0..history.cell.jobs.len()).map(JobId::from_index);
+    jobs.filter(|&job| !history.cell.job(job).tasks.is_empty())
+        .map(|job| TaskId { job, position: 0 })
+}
+
+#[derive(Debug)]
+pub(super) struct PastUsage {
+    measured: Option<Arc<Usage>>,
+    seed: u64,
+    series_of_job: Vec<Option<usize>>,
+    series: Vec<Series>,
+    /// The end of the last complete window.
+    until_us: AtomicU64,
+}
+
+#[derive(Debug)]
+struct Series {
+    measured: Option<JobPeaks>,
+    modelled: Option<ModelledTask>,
+}
+
+/// The task that stands for a job whose usage comes from the model. It has no past before its arrival.
+#[derive(Debug)]
+struct ModelledTask {
+    key: TaskKey,
+    limit: CpuAndMemory,
+    arrival_us: u64,
+}
+
+impl PastUsage {
+    fn new(setup: &Setup<'_>) -> Option<Self> {
+        let history = setup.history;
+        let measured = setup.measured_usage().cloned();
+        let is_modelled =
+            setup.models_usage() && !measured.as_ref().is_some_and(|usage| usage.has_curves());
+        if measured.is_none() && !is_modelled {
+            return None;
+        }
+
+        let lifetimes_us = is_modelled.then(|| history.unhindered_us());
+        let mut series_of_job = vec![None; history.cell.jobs.len()];
+        let mut series = Vec::new();
+        let mut numbers = BTreeMap::new();
+        for task in first_tasks(history) {
+            let number = history.number(task);
+            let key = setup.life(number).key;
+            // The model draws another usage for each copy of a job.
+            let id = if is_modelled { key.job } else { original_job(key.job) };
+            series_of_job[task.job.index()] = Some(*numbers.entry(id).or_insert_with(|| {
+                series.push(Series {
+                    measured: measured.as_ref().map(|usage| JobPeaks::new(usage, original_job(id))),
+                    modelled: lifetimes_us.as_ref().map(|lifetimes_us| ModelledTask {
+                        key,
+                        limit: setup.submitted_limit(task),
+                        arrival_us: lifetimes_us[number as usize].0,
+                    }),
+                });
+                series.len() - 1
+            }));
+        }
+
+        let usage =
+            Self { measured, seed: setup.options.seed, series_of_job, series, until_us: 0.into() };
+        usage.set_time(history.begin_us);
+        Some(usage)
+    }
+
+    pub(super) fn set_time(&self, now_us: u64) {
+        self.until_us.store(now_us - now_us % WINDOW_US, Ordering::Relaxed);
+    }
+
+    fn until_us(&self) -> u64 {
+        self.until_us.load(Ordering::Relaxed)
+    }
+
+    fn peak_within(&self, series: usize, span_us: Range<u64>) -> Option<Used> {
+        if span_us.is_empty() {
+            return None;
+        }
+        let Series { measured, modelled } = &self.series[series];
+        let used = |[milli_cpu, bytes]: [u64; 2]| Used {
+            milli_cpu: milli_cpu as f32,
+            bytes: bytes as f32,
+        };
+        if let Some((peaks, usage)) = measured.as_ref().zip(self.measured.as_ref())
+            && let Some(peak) = peaks.within(usage, &span_us)
+        {
+            return Some(used([peak.milli_cpu, peak.bytes]));
+        }
+
+        let ModelledTask { key, limit, arrival_us } = *modelled.as_ref()?;
+        let windows = span_us.start.max(arrival_us) / WINDOW_US..span_us.end / WINDOW_US;
+        windows
+            .map(|window| used(usage::of(self.seed, key, limit.into(), window * WINDOW_US)))
+            .reduce(Used::max)
+    }
+}
+
+impl UsageHistory for PastUsage {
+    fn measured_until_s(&self) -> u64 {
+        self.until_us() / 1_000_000
+    }
+
+    fn series_of(&self, _: &Cell, job: JobId) -> Option<usize> {
+        self.series_of_job[job.index()]
+    }
+
+    fn peak(&self, series: usize, hour: u64) -> Option<Used> {
+        self.peak_within(series, hour * HOUR_US..((hour + 1) * HOUR_US).min(self.until_us()))
+    }
+
+    fn latest(&self, series: usize) -> Option<Used> {
+        self.peak_within(series, self.until_us().saturating_sub(WINDOW_US)..self.until_us())
+    }
+}

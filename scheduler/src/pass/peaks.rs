@@ -1,0 +1,246 @@
+//! The past week of each service, and what each machine would have carried in that week with the tasks that it has now.
+//!
+//! All of this is a cache of the owner's [`UsageHistory`]. It follows from the time and the placements alone, so a pause
+//! changes no decision, and anything may be dropped.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cell::TaskId;
+
+use crate::score::shape_fit::safety::{Load, OTHER_HOUR_DOUBT, UNUSED_LIMIT_DOUBT};
+use crate::state::services::{HISTORY_HOURS, HOUR_S, UsageHistory, Used};
+use crate::state::snapshot::Snapshot;
+
+const DAY_HOURS: usize = 24;
+
+/// The maximum number of series in the cache, which then takes about 32 MB.
+const SERIES_MAX: usize = 16_384;
+
+/// Marks an hour in which nothing was measured.
+const UNKNOWN: f32 = -1.0;
+
+/// The hourly peaks of one series. Position `n` is the hour `n` hours ago.
+#[derive(Debug)]
+struct Series {
+    /// The hour at position 0, which is not complete.
+    hour: u64,
+    milli_cpu: [f32; HISTORY_HOURS],
+    bytes: [f32; HISTORY_HOURS],
+    /// The peaks with the unknown hours filled in; `None` if all are unknown.
+    load: Option<Load>,
+    peak_milli_cpu: f32,
+    expires_s: u64,
+}
+
+impl Series {
+    const NEW: Self = Self {
+        hour: 0,
+        milli_cpu: [UNKNOWN; HISTORY_HOURS],
+        bytes: [UNKNOWN; HISTORY_HOURS],
+        load: None,
+        peak_milli_cpu: 0.0,
+        expires_s: 0,
+    };
+
+    fn refresh(&mut self, history: &dyn UsageHistory, number: usize, now_s: u64) {
+        let hour = now_s / HOUR_S;
+        let shift = usize::try_from(hour - self.hour).unwrap_or(usize::MAX).min(HISTORY_HOURS - 1);
+        self.hour = hour;
+        self.milli_cpu.copy_within(..HISTORY_HOURS - shift, shift);
+        self.bytes.copy_within(..HISTORY_HOURS - shift, shift);
+        for age in 1..=shift {
+            self.set(age, history.peak(number, hour - age as u64));
+        }
+
+        // The present hour adds little to a whole day. To leave it out saves eleven of twelve refreshes in a replay.
+        let has_whole_day = !self.milli_cpu[1..=DAY_HOURS].contains(&UNKNOWN);
+        if has_whole_day {
+            self.set(0, Some(Used { milli_cpu: self.milli_cpu[1], bytes: self.bytes[1] }));
+            self.expires_s = (hour + 1) * HOUR_S;
+        } else {
+            self.set(0, history.peak(number, hour));
+            self.expires_s = now_s + 1;
+        }
+        self.load = self.filled(if has_whole_day { DAY_HOURS } else { HISTORY_HOURS });
+    }
+
+    fn set(&mut self, age: usize, peak: Option<Used>) {
+        self.milli_cpu[age] = peak.map_or(UNKNOWN, |peak| peak.milli_cpu);
+        self.bytes[age] = peak.map_or(UNKNOWN, |peak| peak.bytes);
+    }
+
+    /// Gives each unknown hour the peak of the same time on another day, or else the mean of the known peaks. The memory is the
+    /// maximum of so many hours.
+    fn filled(&mut self, memory_hours: usize) -> Option<Load> {
+        let bytes =
+            self.bytes[..memory_hours].iter().fold(UNKNOWN, |a, &b| if b > a { b } else { a });
+        if bytes == UNKNOWN {
+            return None;
+        }
+
+        let mut milli_cpu = self.milli_cpu;
+        if milli_cpu[..DAY_HOURS].contains(&UNKNOWN) {
+            let known = || self.milli_cpu.iter().filter(|&&peak| peak != UNKNOWN);
+            let mean = known().sum::<f32>() / known().count() as f32;
+            for (age, peak) in milli_cpu[..DAY_HOURS].iter_mut().enumerate() {
+                let mut same_time = self.milli_cpu[age..].iter().step_by(DAY_HOURS);
+                *peak = same_time.find(|&&peak| peak != UNKNOWN).copied().unwrap_or(mean);
+            }
+        }
+        for age in DAY_HOURS..HISTORY_HOURS {
+            let next_day = milli_cpu[age - DAY_HOURS];
+            milli_cpu[age] = if milli_cpu[age] == UNKNOWN { next_day } else { milli_cpu[age] };
+        }
+        let mut load = Load { milli_cpu, bytes };
+        self.peak_milli_cpu = load.peak_milli_cpu();
+        for hour in &mut load.milli_cpu {
+            *hour += OTHER_HOUR_DOUBT * (self.peak_milli_cpu - *hour);
+        }
+        Some(load)
+    }
+}
+
+/// The load of some tasks together.
+#[derive(Clone, Debug)]
+pub(super) struct Sum {
+    pub load: Load,
+    /// The maximum of the hourly CPU.
+    pub peak_milli_cpu: f32,
+    expires_s: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Peaks {
+    history: Arc<dyn UsageHistory>,
+    now_s: u64,
+    series: BTreeMap<usize, Box<Series>>,
+    /// By row, for the machines that have been candidates.
+    machines: Vec<Option<Box<Sum>>>,
+}
+
+impl Peaks {
+    pub(super) fn new(snapshot: &Snapshot<'_>) -> Option<Self> {
+        Some(Self {
+            history: Arc::clone(snapshot.usage_history()?),
+            now_s: 0,
+            series: BTreeMap::new(),
+            machines: vec![None; snapshot.machine_count()],
+        })
+    }
+
+    pub(super) fn changed(&mut self, machine_row: usize) {
+        if let Some(sum) = &mut self.machines[machine_row] {
+            sum.expires_s = 0;
+        }
+    }
+
+    /// Begins a decision, and returns the load of its task.
+    pub(super) fn begin(&mut self, snapshot: &Snapshot<'_>, task: TaskId) -> Sum {
+        self.now_s = self.history.measured_until_s();
+        self.sum(snapshot, &[task])
+    }
+
+    #[inline]
+    pub(super) fn of_machine(&mut self, snapshot: &Snapshot<'_>, row: usize) -> &Sum {
+        if self.machines[row].as_ref().is_none_or(|sum| sum.expires_s <= self.now_s) {
+            self.machines[row] = Some(Box::new(self.sum(snapshot, snapshot.tasks_on(row))));
+        }
+        self.machines[row].as_ref().expect("the sum was just made")
+    }
+
+    fn sum(&mut self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Sum {
+        let mut load = Load::NONE;
+        let mut expires_s = u64::MAX;
+        let mut constant_milli_cpu = 0.0;
+        for &task in tasks {
+            let series =
+                self.history.series_of(snapshot.cell, task.job).map(|number| self.series(number));
+            expires_s = expires_s.min(series.map_or(u64::MAX, |series| series.expires_s));
+            if let Some(Series { load: Some(own), peak_milli_cpu, .. }) = series {
+                load.add(own);
+                constant_milli_cpu += UNUSED_LIMIT_DOUBT
+                    * (snapshot.cell.task(task).limit.cpu.0 as f32 - peak_milli_cpu).max(0.0);
+            } else {
+                let [milli_cpu, bytes, ..] = snapshot.charged(task);
+                constant_milli_cpu += milli_cpu as f32;
+                load.bytes += bytes as f32;
+            }
+        }
+
+        for sum in &mut load.milli_cpu {
+            *sum += constant_milli_cpu;
+        }
+        Sum { peak_milli_cpu: load.peak_milli_cpu(), load, expires_s }
+    }
+
+    fn series(&mut self, number: usize) -> &Series {
+        if self.series.len() >= SERIES_MAX && !self.series.contains_key(&number) {
+            self.series.pop_first();
+        }
+        let series = self.series.entry(number).or_insert_with(|| Box::new(Series::NEW));
+        if series.expires_s <= self.now_s {
+            series.refresh(&*self.history, number, self.now_s);
+        }
+        series
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cell::{Cell, JobId};
+
+    use super::*;
+
+    /// Every series was measured in the hours from 200 to 229, and used as many milli-cores as the hour's number.
+    #[derive(Debug)]
+    struct ThirtyHours;
+
+    impl UsageHistory for ThirtyHours {
+        fn measured_until_s(&self) -> u64 {
+            0
+        }
+
+        fn series_of(&self, _: &Cell, job: JobId) -> Option<usize> {
+            Some(job.index())
+        }
+
+        fn peak(&self, _: usize, hour: u64) -> Option<Used> {
+            (200..230).contains(&hour).then_some(Used { milli_cpu: hour as f32, bytes: 1.0 })
+        }
+
+        fn latest(&self, _: usize) -> Option<Used> {
+            None
+        }
+    }
+
+    #[test]
+    fn a_series_that_was_kept_equals_a_new_one_and_ends_after_a_week() {
+        let mut kept = Series::NEW;
+        for hour in [3, 200, 201, 210, 226, 227, 230, 231, 300, 396, 397, 900] {
+            let mut new = Series::NEW;
+            new.refresh(&ThirtyHours, 0, hour * HOUR_S);
+            kept.refresh(&ThirtyHours, 0, hour * HOUR_S);
+            assert_eq!(new.load.is_some(), (200..397).contains(&hour), "{hour}");
+            assert_eq!(
+                kept.load.as_ref().map(|load| load.milli_cpu),
+                new.load.map(|load| load.milli_cpu),
+                "{hour}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_cache_is_bounded() {
+        let mut peaks = Peaks {
+            history: Arc::new(ThirtyHours),
+            now_s: 0,
+            series: BTreeMap::new(),
+            machines: Vec::new(),
+        };
+        for number in 0..SERIES_MAX + 100 {
+            peaks.series(number);
+        }
+        assert_eq!(peaks.series.len(), SERIES_MAX);
+    }
+}

@@ -1,0 +1,173 @@
+//! `shape-fit-2`: the price of room that `shape-fit` computes, plus the costs that make a placement safe to run.
+//!
+//! ```text
+//! room        as in shape-fit, with two changes:
+//!             nine tenths of a shape's share are its share of the latest arrivals, three for each machine;
+//!             x slots of a wide job with at most k tasks per machine count as x / (1 + x / 2.5 k)
+//! spread      (32 × replicas on the machine + 8 × replicas in its rack) × (0.06 + 1 / (placed replicas + 1))
+//!             + 100 for each soft rule that the machine breaks + 0.4 × share of the packages that it lacks
+//! peaks       1000 × growth of the sum over the past 168 hours of max(0, machine's peak CPU / capacity - 1)²
+//!             / the same sum of the task's peak CPU / capacity; likewise for the past day's peak of memory
+//! empty       2 if the machine is empty, + up to 0.5 × its mean free fraction if the cell has room to spare;
+//!             a twentieth of that once a wide job has arrived; 0 while the queue needs empty machines in any case
+//! score       -(room + spread + peaks + empty)
+//! ```
+//!
+//! A job is *wide* if its limit per machine makes it need more than a quarter of the machines.
+//! A task typically takes room that costs 1, which is the unit of the other weights.
+//! An hourly peak is moved 15 % of the way to the week's peak, because a burst may come at another hour, and 2 % of the
+//! limit that has never been used is added. A task without a past counts as using its charge.
+//! So peaks cost nothing on a machine that can serve the limits, unless tasks have exceeded their limits.
+//!
+//! The baseline `load-aware` has the same term for spreading, and [`load_cost`] instead of the other three.
+
+use std::ops::Range;
+
+use super::Quote;
+use crate::state::services::{HISTORY_HOURS, Used};
+
+pub(crate) const RECENT_WEIGHT: f64 = 0.9;
+pub(crate) const WIDE_DEPTH: f32 = 2.5;
+
+const SAME_MACHINE: f32 = 32.0;
+const SAME_DOMAIN: f32 = 8.0;
+const CROWDING_FLOOR: f32 = 0.06;
+pub(crate) const BROKEN_PREFERENCE: f32 = 100.0;
+pub(crate) const MISSING_PACKAGES: f32 = 0.4;
+
+const OVERLOAD: f32 = 1000.0;
+pub(crate) const OTHER_HOUR_DOUBT: f32 = 0.15;
+pub(crate) const UNUSED_LIMIT_DOUBT: f32 = 0.02;
+
+const EMPTY_MACHINE: f32 = 2.0;
+const SPARE_FIT_WEIGHT: f32 = 0.5;
+/// The free share of the cell over which that weight rises from 0 to its full value.
+const SPARE_SHARES: Range<f32> = 0.1..0.3;
+/// The machines in use suffice for the queue if they have this share of it more than it needs.
+pub(crate) const QUEUE_SLACK: f64 = 0.1;
+/// Once a wide job has arrived, an empty machine has to cost less than the last slots of a machine in use.
+const STRENGTH_WITH_WIDE_JOBS: f32 = 0.05;
+
+/// The parts of the policy, which an ablation switches off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Parts {
+    pub room: bool,
+    pub spread: bool,
+    pub peaks: bool,
+    pub empty: bool,
+    /// Whether the present load counts instead of the free room, as under `load-aware`.
+    pub load: bool,
+}
+
+impl Parts {
+    pub(crate) const ALL: Self =
+        Self { room: true, spread: true, peaks: true, empty: true, load: false };
+    pub(crate) const LOAD_AWARE: Self =
+        Self { room: false, spread: true, peaks: false, empty: false, load: true };
+}
+
+/// The other replicas of a task's service, as seen from one machine.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Crowding {
+    pub on_machine: f32,
+    /// The sum over the machine's rack and power domain, or its zone.
+    pub in_domains: f32,
+    pub in_cell: f32,
+}
+
+impl Crowding {
+    #[inline(always)]
+    pub(crate) fn cost(self) -> f32 {
+        (SAME_MACHINE * self.on_machine + SAME_DOMAIN * self.in_domains)
+            * (CROWDING_FLOOR + 1.0 / (self.in_cell + 1.0))
+    }
+}
+
+/// What a task or a machine is expected to use.
+#[derive(Clone, Debug)]
+pub(crate) struct Load {
+    /// The peak in each hour of the past week, the latest first.
+    pub milli_cpu: [f32; HISTORY_HOURS],
+    pub bytes: f32,
+}
+
+/// Sums and maxima over the hours run in so many lanes, so that they compile to vector instructions.
+const LANE_COUNT: usize = 8;
+
+#[inline(always)]
+fn larger(a: f32, b: f32) -> f32 {
+    if a > b { a } else { b }
+}
+
+#[inline(always)]
+fn overload(share: f32) -> f32 {
+    let excess = larger(share - 1.0, 0.0);
+    excess * excess
+}
+
+impl Load {
+    pub(crate) const NONE: Self = Self { milli_cpu: [0.0; HISTORY_HOURS], bytes: 0.0 };
+
+    #[inline]
+    pub(crate) fn add(&mut self, other: &Self) {
+        for (sum, peak) in self.milli_cpu.iter_mut().zip(&other.milli_cpu) {
+            *sum += peak;
+        }
+        self.bytes += other.bytes;
+    }
+
+    pub(crate) fn peak_milli_cpu(&self) -> f32 {
+        let mut peaks = [0.0; LANE_COUNT];
+        for hours in self.milli_cpu.as_chunks::<LANE_COUNT>().0 {
+            for (peak, &hour) in peaks.iter_mut().zip(hours) {
+                *peak = larger(*peak, hour);
+            }
+        }
+        peaks.into_iter().fold(0.0, larger)
+    }
+
+    /// Returns the cost of the CPU that this task adds to a machine.
+    pub(crate) fn cpu_cost_on(&self, machine: &Self, capacity: f32) -> f32 {
+        let per_unit = 1.0 / capacity;
+        let mut growth = [0.0; LANE_COUNT];
+        let mut volume = [0.0; LANE_COUNT];
+        let chunks = self.milli_cpu.as_chunks::<LANE_COUNT>().0.iter();
+        for (own, others) in chunks.zip(machine.milli_cpu.as_chunks::<LANE_COUNT>().0) {
+            for lane in 0..LANE_COUNT {
+                growth[lane] += overload((others[lane] + own[lane]) * per_unit)
+                    - overload(others[lane] * per_unit);
+                volume[lane] += own[lane];
+            }
+        }
+        OVERLOAD * growth.iter().sum::<f32>()
+            / larger(volume.iter().sum::<f32>() * per_unit, f32::EPSILON)
+    }
+
+    /// Returns the cost of the memory that this task adds to a machine.
+    pub(crate) fn memory_cost_on(&self, machine: &Self, capacity: f32) -> f32 {
+        let growth =
+            overload((machine.bytes + self.bytes) / capacity) - overload(machine.bytes / capacity);
+        OVERLOAD * growth / larger(self.bytes / capacity, f32::EPSILON)
+    }
+}
+
+impl Quote {
+    /// Makes a task prefer the machines that are in use, and the fuller ones among them.
+    pub(crate) fn consolidate(&mut self, spare_share: f32, has_wide_jobs: bool) {
+        let strength = if has_wide_jobs { STRENGTH_WITH_WIDE_JOBS } else { 1.0 };
+        let spare = (spare_share - SPARE_SHARES.start) / (SPARE_SHARES.end - SPARE_SHARES.start);
+        self.empty_cost = strength * EMPTY_MACHINE;
+        self.fit_weight += strength * SPARE_FIT_WEIGHT * spare.clamp(0.0, 1.0);
+    }
+}
+
+/// Returns the cost of a machine under `load-aware`: the mean share of its CPU and memory that is in use with the task.
+///
+/// Source: Koordinator's `LoadAwareScheduling` with its default weights. Its filter rejects a node above 65 % of its CPU or
+/// 95 % of its memory. Here such a node is only the last choice, so that no task waits for the filter.
+pub(crate) fn load_cost(used: Used, capacity: Used) -> f32 {
+    let share = |used: f32, capacity: f32| if capacity > 0.0 { used / capacity } else { 0.0 };
+    let cpu = share(used.milli_cpu, capacity.milli_cpu);
+    let memory = share(used.bytes, capacity.bytes);
+    (cpu + memory) / 2.0 + f32::from(cpu > 0.65) + f32::from(memory > 0.95)
+}

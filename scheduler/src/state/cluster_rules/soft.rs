@@ -1,0 +1,224 @@
+//! The soft rules of a Kubernetes cluster, for a policy that does not run kube-scheduler's scores.
+//!
+//! These are preferred node affinity, `PreferNoSchedule` taints, preferred pod affinity and anti-affinity in both directions,
+//! `ScheduleAnyway` spread constraints, and the default spreading of a controller's pods over nodes and zones.
+
+use std::collections::BTreeMap;
+
+use cell::TaskId;
+use cell::kube::{Affinity, HOSTNAME, NodeAffinity, Pod, TaintEffect};
+
+use super::ClusterRules;
+use super::tallies::{Counts, Tallies, selected};
+use crate::kube::cluster::{Cluster, TemplateIndex};
+use crate::kube::inter_pod_affinity::selects;
+use crate::kube::topology_spread::{self, Constraints};
+use crate::kube::{Profile, node_affinity, taint_toleration};
+use crate::state::snapshot::Snapshot;
+
+/// A soft rule about the pods in a node's domain.
+#[derive(Clone, Copy, Debug)]
+struct Rule {
+    tally: usize,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Kind {
+    DefaultSpread { is_by_node: bool },
+    Spread,
+    Near { weight: i64 },
+    Far { weight: i64 },
+}
+
+/// The soft rules of all templates.
+#[derive(Debug)]
+pub(super) struct Rules {
+    tallies: Tallies,
+    of_template: Vec<Vec<Rule>>,
+    has_soft_taints: bool,
+}
+
+impl Rules {
+    fn of(mut cluster: Cluster) -> Self {
+        let profile = Profile::v1_36();
+        let mut taints = (0..cluster.node_count()).flat_map(|node| &cluster.node(node).taints);
+        let mut rules = Self {
+            tallies: Tallies::new(cluster.templates.len()),
+            of_template: vec![Vec::new(); cluster.templates.len()],
+            has_soft_taints: taints.any(|taint| taint.effect == TaintEffect::PreferNoSchedule),
+        };
+
+        // The pods of a StatefulSet differ in their labels, but share the tallies of their rules.
+        let mut owners_by_rules: BTreeMap<Pod, Vec<TemplateIndex>> = BTreeMap::new();
+        for (index, template) in cluster.templates.iter().enumerate() {
+            let preferred = |affinity: &Affinity| Affinity {
+                required: Vec::new(),
+                preferred: affinity.preferred.clone(),
+            };
+            let soft_part = Pod {
+                namespace: template.pod.namespace.clone(),
+                spread: Constraints::of(&profile, &template.pod).soft,
+                affinity: preferred(&template.pod.affinity),
+                anti_affinity: preferred(&template.pod.anti_affinity),
+                ..Pod::default()
+            };
+            owners_by_rules.entry(soft_part).or_default().push(index);
+        }
+        for (pod, owners) in &owners_by_rules {
+            rules.add_spread(&mut cluster, pod, owners);
+            rules.add_affinity(&mut cluster, pod, &pod.affinity, owners, |weight| Kind::Near {
+                weight,
+            });
+            rules.add_affinity(&mut cluster, pod, &pod.anti_affinity, owners, |weight| Kind::Far {
+                weight,
+            });
+        }
+        rules
+    }
+
+    fn add_spread(&mut self, cluster: &mut Cluster, pod: &Pod, owners: &[TemplateIndex]) {
+        for constraint in &pod.spread {
+            let counted = selected(cluster, constraint.selector.as_ref(), |_, other| {
+                topology_spread::counts(constraint, &pod.namespace, other)
+            });
+            let tally = self.tallies.add(cluster, &constraint.topology_key, &counted);
+            for &owner in owners {
+                let kind = if cluster.templates[owner].pod.spread.is_empty() {
+                    Kind::DefaultSpread { is_by_node: constraint.topology_key == HOSTNAME }
+                } else {
+                    Kind::Spread
+                };
+                self.of_template[owner].push(Rule { tally, kind });
+            }
+        }
+    }
+
+    fn add_affinity(
+        &mut self,
+        cluster: &mut Cluster,
+        pod: &Pod,
+        affinity: &Affinity,
+        owners: &[TemplateIndex],
+        kind: fn(i64) -> Kind,
+    ) {
+        for preference in &affinity.preferred {
+            let term = &preference.term;
+            let others = selected(cluster, term.selector.as_ref(), |cluster, other| {
+                selects(term, pod, &other.pod, &cluster.namespaces)
+            });
+            for (counted, scored) in [(&others[..], owners), (owners, &others[..])] {
+                let tally = self.tallies.add(cluster, &term.topology_key, counted);
+                for &template in scored {
+                    self.of_template[template].push(Rule { tally, kind: kind(preference.weight) });
+                }
+            }
+        }
+    }
+}
+
+/// How well a node suits the soft rules of a pod.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Verdict {
+    /// The stated rules that the node breaks. The heaviest term of each kind counts 1, and 1 per pod if it keeps pods apart.
+    pub broken: f32,
+    /// The pods that default spreading counts on the node, in its zone, and in the cluster.
+    pub on_node: i64,
+    pub in_zone: i64,
+    pub in_cluster: i64,
+}
+
+/// The counts of pods on which the soft rules depend.
+#[derive(Debug)]
+pub(crate) struct SoftCounts(Vec<Counts>);
+
+impl ClusterRules {
+    fn soft_rules(&self) -> &Rules {
+        self.fixed.soft_rules.get_or_init(|| Rules::of(self.fixed.cluster.clone()))
+    }
+
+    /// Whether a soft rule other than default spreading may apply to a pod.
+    pub(crate) fn has_stated_preferences(&self, task: TaskId) -> bool {
+        let template = self.template(task);
+        let rules = self.soft_rules();
+        rules.has_soft_taints
+            || !self.fixed.cluster.templates[template].pod.node_affinity.preferred.is_empty()
+            || rules.of_template[template]
+                .iter()
+                .any(|rule| !matches!(rule.kind, Kind::DefaultSpread { .. }))
+    }
+}
+
+impl SoftCounts {
+    pub(crate) fn of(snapshot: &Snapshot<'_>) -> Option<Self> {
+        let cluster = snapshot.cluster.as_ref()?;
+        let mut counts = Self(cluster.soft_rules().tallies.empty());
+        for row in 0..snapshot.machine_count() {
+            for &task in snapshot.tasks_on(row) {
+                counts.count(cluster, task, row, 1);
+            }
+        }
+        Some(counts)
+    }
+
+    /// Counts a task that comes to a row (+1) or leaves it (-1).
+    pub(crate) fn count(&mut self, cluster: &ClusterRules, task: TaskId, row: usize, sign: i64) {
+        let tallies = &cluster.soft_rules().tallies;
+        for &tally in &tallies.counted_in[cluster.template(task)] {
+            if let Some(domain) = tallies.all[tally].counted_domain(cluster.fixed.node_of_row[row])
+            {
+                self.0[tally].add(domain, sign);
+            }
+        }
+    }
+
+    pub(crate) fn verdict(&self, cluster: &ClusterRules, task: TaskId, row: usize) -> Verdict {
+        let rules = cluster.soft_rules();
+        let template = cluster.template(task);
+        let node = cluster.fixed.node_of_row[row];
+
+        let mut verdict = Verdict::default();
+        let mut broken_weight = 0;
+        let mut heaviest = 1;
+        for &Rule { tally, kind } in &rules.of_template[template] {
+            let counts = &self.0[tally];
+            let in_domain =
+                rules.tallies.all[tally].topology.domain(node).map(|domain| counts.of(domain));
+            let count = in_domain.unwrap_or(0);
+            match kind {
+                Kind::DefaultSpread { is_by_node: true } => verdict.on_node = count,
+                Kind::DefaultSpread { is_by_node: false } => verdict.in_zone = count,
+                // As in Kubernetes, a node without the label is the last choice.
+                Kind::Spread => verdict.broken += in_domain.unwrap_or(counts.total + 1) as f32,
+                Kind::Near { weight } => {
+                    broken_weight += weight * i64::from(count == 0 && counts.total > 0)
+                }
+                Kind::Far { weight } => broken_weight += weight * count,
+            }
+            match kind {
+                Kind::DefaultSpread { .. } => {
+                    verdict.in_cluster = verdict.in_cluster.max(counts.total)
+                }
+                Kind::Near { weight } | Kind::Far { weight } => heaviest = heaviest.max(weight),
+                Kind::Spread => {}
+            }
+        }
+        verdict.broken += broken_weight as f32 / heaviest as f32;
+
+        let pod = &cluster.fixed.cluster.templates[template].pod;
+        let node = cluster.fixed.cluster.node(node);
+        let weights = pod.node_affinity.preferred.iter().map(|preference| preference.weight);
+        if let Some(heaviest) = weights.clone().max() {
+            let missed = weights.sum::<i64>()
+                - node_affinity::raw_score(&NodeAffinity::default(), pod, node);
+            verdict.broken += missed as f32 / heaviest.max(1) as f32;
+        }
+        if rules.has_soft_taints {
+            verdict.broken += TAINT_WEIGHT * taint_toleration::raw_score(pod, node) as f32;
+        }
+        verdict
+    }
+}
+
+/// The default profile weighs taints 3, and the other soft rules 2.
+const TAINT_WEIGHT: f32 = 1.5;
