@@ -42,6 +42,7 @@
 //! - `autoscale`: lets the number of tasks and their limits follow the load.
 //! - `schedule`: sets the next times of scheduled jobs.
 //! - `reclaim`: lowers reservations to what tasks use, so that the rest can be lent.
+//! - `usage_log`: the past usage of each job, for a policy that reads it.
 //! - `evictions`: the evictions of these rounds as a function of the state, for replays of a saved
 //!   cell.
 //!
@@ -84,6 +85,7 @@ mod schedule;
 mod single_replica;
 mod stats;
 mod trial;
+mod usage_log;
 mod wanted;
 
 use std::collections::BTreeMap;
@@ -268,6 +270,7 @@ struct Leader {
     asked: BTreeMap<request::Name, Vec<Token>>,
     contacts: Contacts,
     estimates: Estimates,
+    usage_log: usage_log::UsageLog,
     autoscale: Autoscale,
     trials: trial::Trials,
     outside: outside::Outside,
@@ -376,6 +379,7 @@ impl Core {
             asked: BTreeMap::new(),
             contacts: Contacts::new(now, self.state.cell().machines.len()),
             estimates: Estimates::default(),
+            usage_log: usage_log::UsageLog::default(),
             autoscale: Autoscale::default(),
             trials: trial::Trials::new(),
             outside: outside::Outside::default(),
@@ -393,9 +397,8 @@ impl Core {
     }
 
     fn tick(&mut self, now: Timestamp, out: &mut Vec<Output>) {
-        if self.leader.is_none() {
-            return;
-        }
+        let Some(leader) = &mut self.leader else { return };
+        leader.usage_log.tick(&self.state, now);
         self.propose_seen(now, out);
         self.plan(now, out);
         self.health_round(now, out);
@@ -533,6 +536,7 @@ impl Core {
             leader.seen.note(&self.state, observation);
         }
         leader.estimates.sample(&self.state, now, &usages);
+        leader.usage_log.sample(&self.state, machine, &usages);
         if is_urgent || leader.seen.new_count() >= OBSERVATION_COUNT_DUE {
             self.propose_seen(now, out);
         }

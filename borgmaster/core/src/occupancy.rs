@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use cell::live::{Change, Phase, State};
 use cell::{Host, JobId, JobKind, MachineId, TaskId};
+use scheduler::internal::Services;
 use scheduler::{Accounting, Occupancy, Policy, Slot, Snapshot};
 
 /// Number of machines for each row of an ended alloc that is tolerated. With more such rows the
@@ -106,6 +107,7 @@ impl LiveOccupancy {
             self.learned.clear();
         }
         if self.policy.1 && (std::mem::take(&mut self.has_arrivals) || is_switched) {
+            Arc::make_mut(occupancy).set_services(services(state));
             for (slot, job) in state.jobs() {
                 let known = self.learned.insert(slot, (job.uid, job.tasks.len()));
                 let known_count = known.filter(|it| it.0 == job.uid).map_or(0, |it| it.1);
@@ -127,7 +129,20 @@ impl LiveOccupancy {
 /// keep their rows there.
 pub(crate) fn present_occupancy(state: &State) -> Occupancy {
     let present = state.machines().filter(|(_, machine)| !machine.is_removed);
-    build(state, &present.map(|(id, _)| id).collect::<Vec<_>>())
+    let mut occupancy = build(state, &present.map(|(id, _)| id).collect::<Vec<_>>());
+    occupancy.set_services(services(state));
+    occupancy
+}
+
+/// Returns the production jobs that are not gangs.
+fn services(state: &State) -> Arc<Services> {
+    let mut services = Services::default();
+    for (slot, job) in state.jobs() {
+        if state.cell().job(slot).priority.band().is_prod() && !job.spec.run.gang {
+            services.add(slot, slot);
+        }
+    }
+    Arc::new(services)
 }
 
 /// Builds an occupancy with one row for each of these machines, which are in ascending order.

@@ -16,6 +16,7 @@ use cell::live::{
     Timestamp,
 };
 use cell::{Cell, Host, TaskId};
+use scheduler::internal::UsageHistory;
 use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
 
 use crate::backlog::{AGAIN_MS, Backlog};
@@ -89,6 +90,7 @@ pub struct PlanRequest {
     scheduler: u32,
     cell: Cell,
     occupancy: Arc<Occupancy>,
+    usage_history: Option<Arc<dyn UsageHistory>>,
     queue: Vec<TaskId>,
     pass: Pass,
     policy: Policy,
@@ -124,7 +126,8 @@ impl PlanRequest {
     #[must_use]
     pub fn run(self) -> PlanResult {
         let options = pass_options(self.policy, self.seed);
-        let occupancy = Arc::unwrap_or_clone(self.occupancy);
+        let mut occupancy = Arc::unwrap_or_clone(self.occupancy);
+        occupancy.set_usage_history(self.usage_history);
         let (mut migrations, mut reassignments) = (Vec::new(), Vec::new());
         let QueuePlan { planned, preempted, kept } = match self.pass {
             Pass::Tasks(pass) => QueuePlan {
@@ -429,6 +432,7 @@ impl Core {
             origin: Origin::of(state, planner.pass_count),
             occupancy: Arc::clone(planner.occupancy.get(state)),
             policy: self.policy(),
+            usage_history: self.usage_history(),
         })));
     }
 

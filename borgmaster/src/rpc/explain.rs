@@ -36,11 +36,26 @@ const COPY_COUNT_MAX: u32 = 100_000;
 const PLAN_TASK_COUNT_MAX: u64 = 1_000_000;
 
 impl Service {
-    /// Explains a task.
+    /// Explains a task. If the policy reads past usage, a follower names the leader, which alone knows that usage.
     pub(super) async fn explain(&self, query: WhyQuery, turn: &Turn) -> Result<Reply<Why>, Status> {
         let WhyQuery { task, consistency } = query;
+        let mut usage = None;
+        if consistency != Consistency::Stale {
+            let learned = self.ask(Consistency::Stale, |thread| {
+                let core = thread.replica.core();
+                match core.term().is_none() && core.policy().abilities().reads_services {
+                    true => Err(Answer::NotLeader { leader: thread.replica.node().leader() }),
+                    false => Ok(core.usage_history()),
+                }
+            });
+            usage = match learned.await? {
+                Ok(Ok(usage)) => usage,
+                Ok(Err(not_leader)) => return Ok(Err(self.unserved(not_leader).await?)),
+                Err(unserved) => return Ok(Err(unserved)),
+            };
+        }
         self.in_turn(turn, consistency, move |state, policy| {
-            ask::why_at(&state, now(), &task, policy, SEED)
+            ask::why_with_usage(&state, now(), &task, policy, SEED, usage)
         })
         .await
     }

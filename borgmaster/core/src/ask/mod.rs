@@ -17,7 +17,7 @@ use scheduler::{PassOptions, Policy, Snapshot, Speed};
 pub use fits::fits;
 pub use plan::{Files, plan};
 pub use queue::queue;
-pub use why::{why, why_at};
+pub use why::{why, why_at, why_with_usage};
 
 use crate::occupancy::present_occupancy;
 

@@ -3,6 +3,8 @@
 //! The answer has what the state knows (the task backs off, or its job waits for another), which
 //! reasons rule hosts out, and what a scheduling pass would do.
 
+use std::sync::Arc;
+
 use cell::live::view::{NextPass, PhaseKind, QueuedJob, TaskStatus, Why, describe_death};
 use cell::live::{
     AfterStop, DeathCause, JobEnd, JobRecord, Phase, QuotaWait, Rejected, State, Target, Timestamp,
@@ -10,10 +12,11 @@ use cell::live::{
 };
 use cell::{MachineId, TaskId};
 use scheduler::feasible::Infeasible;
+use scheduler::internal::UsageHistory;
 use scheduler::why::{explain, explain_choice, in_kubernetes_words};
 use scheduler::{Occupancy, Policy, Snapshot};
 
-use super::{count, pass_options, reasons, with_snapshot};
+use super::{count, pass_options, reasons};
 use crate::LivePass;
 use crate::job_queue::QueuePass;
 use crate::occupancy::present_occupancy;
@@ -36,6 +39,22 @@ pub fn why_at(
     task: &str,
     policy: &Policy,
     seed: u64,
+) -> Result<Why, Rejected> {
+    why_with_usage(state, now, task, policy, seed, None)
+}
+
+/// Does the same as [`why_at`] with the past usage that the leader knows. This is unstable.
+///
+/// # Errors
+/// If there is no such task.
+#[doc(hidden)]
+pub fn why_with_usage(
+    state: &State,
+    now: Timestamp,
+    task: &str,
+    policy: &Policy,
+    seed: u64,
+    usage: Option<Arc<dyn UsageHistory>>,
 ) -> Result<Why, Rejected> {
     let unknown = || Rejected::Unknown { kind: "task".to_owned(), name: task.to_owned() };
     let id = state.task_named(task).ok_or_else(unknown)?;
@@ -67,10 +86,10 @@ pub fn why_at(
     if why.phase == PhaseKind::Assigned {
         why.notes.extend(kept_off(state, now.max(state.now()), id, policy, seed));
     }
-    why.notes.extend(choice(state, id, policy, seed));
+    why.notes.extend(choice(state, id, policy, seed, usage.clone()));
     lines.extend(why.notes.iter().cloned());
     if why.phase == PhaseKind::Pending {
-        with_snapshot(state, |snapshot| ask_hosts(&mut why, state, snapshot, id, policy, seed));
+        ask_hosts(&mut why, state, &snapshot_with(state, usage), id, policy, seed);
         why.next_pass.take_if(|_| !may_start);
         lines.extend(describe_hosts(&why, state.job_at(id.job).alloc_set.is_some()));
         lines.extend(budgets_in_the_way(state, id).filter(|_| why.next_pass.is_none()));
@@ -82,25 +101,42 @@ pub fn why_at(
     Ok(why)
 }
 
+fn snapshot_with(state: &State, usage: Option<Arc<dyn UsageHistory>>) -> Snapshot<'_> {
+    let mut snapshot = Snapshot::resume(state.cell(), present_occupancy(state));
+    snapshot.set_usage_history(usage);
+    snapshot
+}
+
 /// Says how a policy that can tell would choose the task's machine now. The prices of the past are not kept.
-fn choice(state: &State, id: TaskId, policy: &Policy, seed: u64) -> Vec<String> {
+fn choice(
+    state: &State,
+    id: TaskId,
+    policy: &Policy,
+    seed: u64,
+    usage: Option<Arc<dyn UsageHistory>>,
+) -> Vec<String> {
     if !policy.abilities().learns
         || state.task_place(id).is_none()
         || state.cell().job(id.job).kind != cell::JobKind::Job
     {
         return Vec::new();
     }
-    let lines = with_snapshot(state, |snapshot| {
-        let mut without = snapshot.clone();
-        if without.placement(id).is_some() {
-            without.remove(id);
-        }
-        explain_choice(&without, &[id], &pass_options(policy, seed), id)
-    });
-    lines
+    let lacks_usage = usage.is_none() && policy.abilities().reads_services;
+    let mut without = snapshot_with(state, usage);
+    if without.placement(id).is_some() {
+        without.remove(id);
+    }
+    let mut lines: Vec<String> = explain_choice(&without, &[id], &pass_options(policy, seed), id)
         .into_iter()
-        .map(|it| format!("if it were placed now, among the tasks that run: {it}"))
-        .collect()
+        .map(|line| format!("if it were placed now, among the tasks that run: {line}"))
+        .collect();
+    if lacks_usage && !lines.is_empty() {
+        lines.push(
+            "these costs leave out past usage, which only the leader learns: `borgcfg why` asks it"
+                .to_owned(),
+        );
+    }
+    lines
 }
 
 /// Returns the facts that the state holds about a task, one sentence each.

@@ -29,7 +29,10 @@ fn behaviour(task: &WantedTask) -> Behaviour {
         },
         exit: if is("crash") { ExitCause::Failed { code: 1 } } else { ExitCause::Finished },
         is_healthy: !says("sick"),
-        usage: Usage { cpu_milli: task.limit.cpu.0 / share, ram_bytes: task.limit.ram.0 / share },
+        usage: Usage {
+            cpu_milli: if is("hungry") { 1900 } else { task.limit.cpu.0 / share },
+            ram_bytes: task.limit.ram.0 / share,
+        },
         on_sigterm: if is("stubborn") {
             OnSigterm::Ignores
         } else {
