@@ -15,7 +15,7 @@ max-cpu-unserved: 0.1%
 max-memory-shortage: 0.1%
 seeds: 5
 tuning-seeds: 3
-policies: [shape-fit, borg-hybrid, kube-1.34, kube-1.34-most-allocated, random-fit]
+policies: [shape-fit-2, borg-hybrid, kube-1.34, kube-1.34-most-allocated, random-fit]
 options: { spread-services: true, racks: 10, taint-gpu-nodes: true, whole-gpus: true }
 
 cases:

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Makes the two extracts with usage that version 2 of the benchmark reads.
+"""Makes the extracts with usage that the benchmark reads.
 
 `experiments traces` lists the sources. This script needs only Python's standard library.
 
     scripts/extract-usage.py google-2011-services GCD_VMs.tar.gz
     scripts/extract-usage.py bitbrains-rnd rnd/2013-8
+    scripts/extract-usage.py tianchi-services preliminary_dataB_20180726
 """
 
 import argparse
@@ -17,7 +18,7 @@ import re
 import statistics
 import sys
 import tarfile
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -33,6 +34,12 @@ BITBRAINS_BEGIN_S = 1_375_999_200
 BITBRAINS_WINDOWS = 14 * WINDOWS_PER_DAY
 # A VM that ran for a smaller share of those days is left out.
 BITBRAINS_RUNNING_MIN = 0.9
+
+# Every 30th application is kept, with at most 50 replicas. Its one recorded day is repeated.
+TIANCHI_EVERY = 30
+TIANCHI_REPLICAS_MAX = 50
+TIANCHI_DAYS = 5
+TIANCHI_POINTS_PER_DAY = 98
 
 
 class SourceError(Exception):
@@ -138,6 +145,46 @@ def bitbrains(folder: Path) -> dict[str, Table]:
     return {"tasks": tasks, "fragments": fragments}
 
 
+def tianchi_rows(folder: Path, table: str, count: int) -> dict[str, list[str]]:
+    """Return the first `count` fields of each row of one of the contest's tables, by file and line."""
+    paths = [path for path in folder.rglob(f"*{table}*.csv*") if not path.name.startswith(".")]
+    if len(paths) != 1:
+        raise SourceError(f"{folder}: expected one table {table}, found {len(paths)}")
+    data = paths[0].read_bytes()
+    text = (gzip.decompress(data) if paths[0].suffix == ".gz" else data).decode("utf-8-sig")
+
+    rows = {}
+    for number, row in enumerate(csv.reader(text.splitlines()), 1):
+        if 0 < len(row) < count:
+            raise SourceError(f"{paths[0]}:{number}: expected {count} fields, found {len(row)}")
+        if row:
+            rows[f"{paths[0]}:{number}"] = [field.strip() for field in row[:count]]
+    return rows
+
+
+def tianchi(folder: Path) -> dict[str, Table]:
+    """Write a job table and its usage. Each service requests its peaks, and starts on the second day."""
+    replicas = Counter(app for _, app in tianchi_rows(folder, "instance_deploy", 2).values())
+    apps = list(tianchi_rows(folder, "app_resources", 3).items())
+    day_s = WINDOWS_PER_DAY * WINDOW_S
+
+    jobs: Table = [("id", "service", "submit", "duration", "tasks", "cpu", "ram_gib", "priority")]
+    usage: Table = [("service", "time", "cpu", "ram_gib")]
+    for place, (app, *curves) in apps[::TIANCHI_EVERY]:
+        cores, gib = (numbers(place, curve.split("|"), TIANCHI_POINTS_PER_DAY) for curve in curves)
+        count = min(replicas[app], TIANCHI_REPLICAS_MAX)
+        if count == 0:
+            continue
+        request = (round(max(cores), 3), round(max(gib), 3))
+        jobs.append((f"{app}-replicas", app, day_s, (TIANCHI_DAYS - 1) * day_s, count, *request, 200))
+        for step in range(TIANCHI_DAYS * TIANCHI_POINTS_PER_DAY):
+            window = math.ceil(step * WINDOWS_PER_DAY / TIANCHI_POINTS_PER_DAY)
+            point = step % TIANCHI_POINTS_PER_DAY
+            usage.append((app, window * WINDOW_S, round(cores[point], 3), round(gib[point], 3)))
+    print(f"kept {len(jobs) - 1} of {len(apps)} applications, without their rules of anti-affinity")
+    return {"jobs": jobs, "usage": usage}
+
+
 def write(path: Path, table: Table) -> None:
     """Write a table whole or not at all. The same table always gives the same bytes."""
     text = io.StringIO()
@@ -157,7 +204,11 @@ def default_data_folder() -> Path:
 
 def main() -> None:
     """Convert one source."""
-    converters = {"google-2011-services": google_services, "bitbrains-rnd": bitbrains}
+    converters = {
+        "google-2011-services": google_services,
+        "bitbrains-rnd": bitbrains,
+        "tianchi-services": tianchi,
+    }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("name", choices=converters, help="the extract to make")
     parser.add_argument("source", type=Path, help="the downloaded file or folder")

@@ -25,6 +25,8 @@ pub(crate) struct Methods {
     base: String,
     /// Its `score` or `plan`.
     pub judge: Option<Py<PyAny>>,
+    /// Whether its `score` takes the base policy's scores.
+    pub reads_base: bool,
     /// Calls a method with a [`Lens`] and the ids of tasks, and returns a flat array.
     call: Py<PyAny>,
     /// Name, file and line of each method.
@@ -103,7 +105,7 @@ impl Methods {
         }
         let mut hooks = self.noise.into_iter().fold(Hooks::default(), Hooks::oracle);
         // Kubernetes' model keeps its filters, its queue and its preemption, and asks the function among feasible nodes.
-        let extends = !base.abilities().plans && self.judge.is_some();
+        let extends = self.reads_base || !base.abilities().plans && self.judge.is_some();
         if extends {
             let features = [Feature::Kubernetes, Feature::PlanHook];
             let plans = matches!(function.asked(), Asked::Queue(_));

@@ -35,6 +35,8 @@ pub(crate) struct Function {
     memo: Option<Memo>,
     /// Whether it is a method of a class, which also gets the cell.
     pub sees_cell: bool,
+    /// As [`Judge::reads_base`].
+    pub reads_base: bool,
     /// As [`Judge::reads_time`].
     pub reads_time: bool,
     /// Whether a replay calls the function, and not a packing or a live cell.
@@ -80,6 +82,7 @@ impl Function {
             meter,
             failure: Mutex::default(),
             sees_cell: false,
+            reads_base: false,
             reads_time: false,
             is_in_replay: false,
             refused: Mutex::default(),
@@ -140,6 +143,7 @@ impl Function {
         py: Python<'_>,
         task: Wanted<'_>,
         rows: &[u32],
+        base: &[f64],
         scene: Scene<'_>,
     ) -> PyResult<(Vec<f64>, bool)> {
         self.meter.asked(py, 1)?;
@@ -151,7 +155,7 @@ impl Function {
         Machines::lend(py, scene, rows, asker, |machines| {
             let is_class = matches!(self.asked, Asked::EachClass);
             let wanted = if is_class { wanted.for_class() } else { wanted };
-            let answer = self.call(py, wanted, machines, (&[task], scene))?;
+            let answer = self.call(py, wanted, machines, base, (&[task], scene))?;
             Ok((
                 self.numbers(&answer, machines.get(), rows.len())?,
                 machines.get().are_told_apart(),
@@ -164,13 +168,17 @@ impl Function {
         py: Python<'py>,
         wanted: impl IntoPyObject<'py>,
         machines: &Bound<'py, Machines>,
+        base: &[f64],
         (tasks, scene): (&[Wanted<'_>], Scene<'_>),
     ) -> PyResult<Bound<'py, PyAny>> {
         let function = self.function.bind(py);
         if self.sees_cell {
             let ids = crate::columns::ids(py, &tasks.iter().map(|it| it.id).collect::<Vec<_>>())?;
-            return Lens::lend(py, Source::Cell(scene.snapshot), |lens| {
-                function.call1((wanted, machines, lens, ids))
+            return Lens::lend(py, Source::Cell(scene.snapshot), |lens| match self.reads_base {
+                true => {
+                    function.call1((wanted, machines, lens, ids, PyArray1::from_slice(py, base)))
+                }
+                false => function.call1((wanted, machines, lens, ids)),
             });
         }
         match &self.clock {
@@ -250,7 +258,7 @@ impl Function {
         let queue = Queue::of(tasks, scene);
         let answered_count = tasks.len().min(self.batch);
         let answer = Machines::lend(py, scene, &rows, Asker::Queue, |machines| {
-            let answer = self.call(py, queue, machines, (tasks, scene))?;
+            let answer = self.call(py, queue, machines, &[], (tasks, scene))?;
             self.positions(&answer, answered_count)
         })?;
         let chosen = |(at, position): (usize, i64)| match usize::try_from(position) {
@@ -313,9 +321,23 @@ impl Judge for Function {
     }
 
     fn score(&self, task: Wanted<'_>, rows: &[u32], scene: Scene<'_>) -> Result<Vec<f64>, Stopped> {
+        self.rescore(task, rows, &[], scene)
+    }
+
+    fn reads_base(&self) -> bool {
+        self.reads_base
+    }
+
+    fn rescore(
+        &self,
+        task: Wanted<'_>,
+        rows: &[u32],
+        base: &[f64],
+        scene: Scene<'_>,
+    ) -> Result<Vec<f64>, Stopped> {
         let ask = |rows: &[u32]| {
             let answer = Python::attach(|py| {
-                self.ask(py, task, rows, scene).map_err(|error| {
+                self.ask(py, task, rows, base, scene).map_err(|error| {
                     let name = format!("{}/{}", task.job.name, task.task.index);
                     note(py, error, &format!("This happened when task {name} was to be placed."))
                 })

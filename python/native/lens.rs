@@ -149,6 +149,17 @@ impl Lens {
         })
     }
 
+    /// Returns the CPU and RAM of each past hour for each task, the latest hour first.
+    fn hourly_peaks(&self, py: Python<'_>, ids: PyReadonlyArray1<'_, i64>) -> PyResult<Py<PyAny>> {
+        self.read(|view| {
+            let peaks = tasks_of(view, &ids)?.into_iter().flat_map(|task| view.hourly_peaks(task));
+            crate::machines::array(
+                py,
+                peaks.flat_map(|peak| peak.unwrap_or([f64::NAN; 2])).collect(),
+            )
+        })
+    }
+
     /// Returns for each task, whose job has so many tasks, the speeds on these machines at a span.
     fn speeds(
         &self,

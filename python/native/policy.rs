@@ -65,6 +65,7 @@ impl Wish {
             Arc::clone(meter),
         );
         function.sees_cell = self.methods.is_some() && !self.by_class;
+        function.reads_base = self.methods.as_ref().is_some_and(|methods| methods.reads_base);
         function.reads_time = self.retries;
         function.is_in_replay = is_in_replay;
         Ok(Some(Arc::new(function)))

@@ -233,7 +233,8 @@ fn version_2_ranks_generated_and_real_usage_alike_and_repeats_its_published_rows
     for case in cases {
         let unserved =
             |policy| mean(&numbers(&safety, &[("case", case), ("policy", policy)], "cpu_unserved"));
-        for packing in ["shape-fit", "borg-hybrid", "kube-1.34-most-allocated"] {
+        assert!(unserved("shape-fit-2") < unserved("kube-1.34"), "{case}");
+        for packing in ["borg-hybrid", "kube-1.34-most-allocated"] {
             assert!(
                 unserved(packing) > unserved("kube-1.34").max(unserved("random-fit")),
                 "{packing} in {case}"

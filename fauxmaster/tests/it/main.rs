@@ -36,6 +36,7 @@ mod run_config;
 mod scenarios;
 mod schedulers;
 mod services;
+mod shape_fit_2;
 mod slurm;
 mod small;
 mod speeds;

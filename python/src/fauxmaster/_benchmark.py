@@ -19,7 +19,7 @@ from ._progress import Bar
 from ._study import Study, _of, _plain
 
 RIVALS = ("shape-fit", "borg-hybrid", "best-fit", "kube-default")
-RIVALS_IN_VERSION_2 = ("shape-fit", "borg-hybrid", "kube-1.34", "kube-1.34-most-allocated", "random-fit")
+RIVALS_IN_VERSION_2 = ("shape-fit-2", "borg-hybrid", "kube-1.34", "kube-1.34-most-allocated", "random-fit")
 
 
 @dataclass(frozen=True, repr=False)

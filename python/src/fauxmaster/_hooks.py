@@ -29,6 +29,7 @@ _PARAMETERS = {
     "provision": "cell",
     "on_events": "events, cell",
 }
+_SCORE_WITH_BASE = "task, machines, cell, base"
 
 
 class Policy:
@@ -38,6 +39,7 @@ class Policy:
     - `admit(waiting, cell)`: for each task that has never run, the time before which it is held back.
     - `schedule(queue, cell)`: starts jobs of a `BatchQueue`, as a queue discipline does.
     - `score(task, machines, cell)` or `plan(queue, machines, cell)`: as the functions of these kinds.
+    - `score(task, machines, cell, base)`: also gets the base policy's score of each machine, to add to.
     - `victims(task, running, cell)`: the cost of evicting each possible victim; infinity spares it.
     - `reserve(running, cell)`: `(cpu, ram)`, with a reservation for each task.
     - `peak(cell)`: `(cpu, ram)`, with a predicted peak for each machine.
@@ -101,6 +103,10 @@ class Bound:
             warnings.warn(f"{name}.resize is not called: it needs resize_cost", stacklevel=2)
             del self._methods["resize"]
         self.places = {hook: place_of(it, f"{name}.{hook}") for hook, it in self._methods.items()}
+        score = self._methods.get("score")
+        self.reads_base = (
+            not by_class and not _takes(score, _PARAMETERS["score"]) and _takes(score, _SCORE_WITH_BASE)
+        )
         self._check(policy, name, by_class)
         self.base = policy.base
         self.noise = float(policy.noise) if policy.oracle else None
@@ -127,7 +133,7 @@ class Bound:
                 warnings.warn(problem, stacklevel=2)
         for hook, method in self._methods.items():
             parameters = "task, machines" if by_class and hook == "score" else _PARAMETERS[hook]
-            if not _takes(method, parameters):
+            if not _takes(method, parameters) and not (hook == "score" and self.reads_base):
                 raise TypeError(f"{self.places[hook]} has to be a method of (self, {parameters})")
         if {"score", "plan"} <= self._methods.keys():
             raise TypeError(f"{name} has both score and plan, but only one can choose machines")
@@ -148,8 +154,10 @@ class Bound:
             if warning.startswith(beginnings):
                 warnings.warn(warning, stacklevel=4)
 
-    def _judge(self, wanted: Any, machines: _native.Machines, lens: _native.Lens, ids: np.ndarray) -> Any:
-        return self._choose(Joined(wanted, Tasks(lens, ids)), machines, CellView(lens))
+    def _judge(
+        self, wanted: Any, machines: _native.Machines, lens: _native.Lens, ids: np.ndarray, *base: np.ndarray
+    ) -> Any:
+        return self._choose(Joined(wanted, Tasks(lens, ids)), machines, CellView(lens), *base)
 
     def call(self, hook: str, lens: _native.Lens, ids: np.ndarray, *of_events: np.ndarray) -> np.ndarray:
         """Ask a method, and return its answer as a flat array."""

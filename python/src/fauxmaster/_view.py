@@ -12,6 +12,7 @@ from numpy.typing import ArrayLike
 from . import _native
 
 _WINDOW_SECONDS = 300
+_HISTORY_HOURS = 168
 
 
 class _Column:
@@ -115,6 +116,20 @@ class Tasks(_Table):
     def ram_usage(self, seconds: float) -> np.ndarray:
         """Return the same as `cpu_usage` for RAM."""
         return self._usage(True, seconds)
+
+    def cpu_peaks(self) -> np.ndarray:
+        """Return a row for each task, with its service's peak CPU per task in each of the past 168 hours.
+
+        The present hour is last, and hours without a measurement are NaN. Earlier deployments count too.
+        """
+        return self._peaks()[:, :, 0]
+
+    def ram_peaks(self) -> np.ndarray:
+        """Return the hourly peaks of RAM, in the layout of `cpu_peaks`."""
+        return self._peaks()[:, :, 1]
+
+    def _peaks(self) -> np.ndarray:
+        return self._lens.hourly_peaks(self._rows).reshape(len(self), _HISTORY_HOURS, 2)[:, ::-1]
 
     def _usage(self, of_ram: bool, seconds: float) -> np.ndarray:
         if not 0 < seconds <= 31 * 86_400:
