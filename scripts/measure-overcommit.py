@@ -13,6 +13,7 @@ import csv
 import json
 import os
 import random
+import signal
 import subprocess
 import sys
 import tempfile
@@ -92,7 +93,7 @@ def deploy(name: str, demand: float, cores: list[int]) -> None:
 def stop(name: str) -> None:
     """End a service, and wait until its room is free."""
     run("borgcfg", "kill", name)
-    while json.loads(run("borgcfg", "why", f"{name}/0", "--json"))["phase"] != "dead":
+    while json.loads(run("borgcfg", "why", f"{name}/0", "--json"))["phase"] != "killed":
         time.sleep(0.1)
 
 
@@ -171,6 +172,7 @@ def main() -> None:
     if not 2 <= args.machines <= len(cores) or args.seconds < 5:
         parser.error(f"--machines is from 2 to this computer's {len(cores)} cores, and --seconds at least 5")
 
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         folder.chmod(0o755)
@@ -179,6 +181,7 @@ def main() -> None:
             *("--masters", 1, "--borglets", args.machines, "--cpu", 1, "--ram", f"{MACHINE_MIB}MiB"),
         )
         try:
+            run("borgcfg", "quota", "set", "root", "production", "--ram", f"{MACHINE_MIB * args.machines}MiB")
             compare(folder, cores[-args.machines :], args.samples, args.seconds)
         finally:
             run("borgcfg", "dev", "down", "--folder", folder / "cell")

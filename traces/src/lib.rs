@@ -256,13 +256,12 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     check_within("--at", time_us, &history).map_err(wrong)?;
     let mut examiner = Examiner::of(history.doctor.clone());
     examiner.tell("--at", format!("the tasks that run at {} if nobody waits", hours(time_us)));
-    let is_lost_service = |(index, job): (usize, &cell::Job)| {
-        job.tasks.len() > 1
-            && !job.priority.band().is_prod()
-            && history.is_service(cell::JobId::from_index(index))
+    let is_misjudged = |(index, job): (usize, &cell::Job)| {
+        let is_service = history.is_service(cell::JobId::from_index(index));
+        job.tasks.len() > 1 && !job.tied_to_machines && job.priority.band().is_prod() != is_service
     };
-    if history.cell.jobs.iter().enumerate().any(is_lost_service) {
-        let note = "a packing counts only production jobs as services: to spread the others, give them priority 200";
+    if history.cell.jobs.iter().enumerate().any(is_misjudged) {
+        let note = "a packing takes the production jobs for its services, whatever `service` and `gang` say";
         examiner.tell("--at", note.to_owned());
     }
     let cell = history.moment(time_us);

@@ -51,7 +51,10 @@ fn services_are_spread_over_machines_and_racks_in_small_and_in_sampled_cells() {
             assert_eq!(metric(&site, &options, "machine_exposure"), 0.125, "{policy}");
             assert_eq!(metric(&site, &options, "rack_exposure"), 0.25, "{policy}");
         }
-        assert_eq!(metric(&site, "--policy shape-fit-2-no-spread", "machine_exposure"), 1.0);
+        assert_eq!(
+            metric(&site, "--racks 4 --policy shape-fit-2-no-spread", "machine_exposure"),
+            1.0
+        );
         assert_eq!(
             distinct(machines(&site, "pack --at peak --policy shape-fit-2 --placements", "web")),
             8
@@ -73,10 +76,11 @@ fn rows_of_a_service_are_spread_and_gangs_and_batch_jobs_are_not() {
 
 #[test]
 fn a_packing_says_that_it_does_not_know_the_services_of_lower_bands() {
-    let site = site("2:cpu=4", "id,submit,duration,cpu,service a,0,9,1,web b,0,9,1,web");
+    let site =
+        site("2:cpu=4", "id,submit,duration,cpu,service,priority a,0,9,1,web,100 b,0,9,1,web,100");
     let notes =
         String::from_utf8(site.run("pack --at peak --policy shape-fit-2 --trace").stderr).unwrap();
-    assert!(notes.contains("counts only production jobs as services"), "{notes}");
+    assert!(notes.contains("takes the production jobs for its services"), "{notes}");
 }
 
 /// Four services that each ask for 1 of 4 cores start on the second day. Two use 3 cores by day, and two by night.
@@ -148,17 +152,19 @@ fn load_aware_prefers_the_machine_that_uses_least_and_not_the_one_that_requests_
 }
 
 #[test]
-fn a_pause_changes_no_decision_that_depends_on_usage() {
-    let site = Site::new("generated:daily,scale=0.2");
-    for policy in ["shape-fit-2", "load-aware"] {
-        let replay = format!(
-            "replay --policy {policy} --until 40h --redeploy 6h --racks 3 --offered-load 0.8 \
-             --accounting right-sized --usage-ratio cpu=0.27,ram=0.5"
-        );
-        let paused =
-            format!("{replay} --checkpoint {policy}.saved --checkpoint-every 100m --tasks");
-        assert_eq!(machines(&site, &paused, ""), machines(&site, &format!("{replay} --tasks"), ""));
-    }
+fn small_tasks_take_no_empty_machines_to_save_the_slots_of_a_large_shape() {
+    let site = site(
+        "20:cpu=16",
+        "id,submit,duration,tasks,cpu,priority large,0,5,4,15,100 small,10,60,16,1,100",
+    );
+    assert_eq!(
+        distinct(machines(
+            &site,
+            "replay --accounting limits --policy shape-fit-2 --tasks",
+            "small"
+        )),
+        1
+    );
 }
 
 #[test]
@@ -175,9 +181,9 @@ fn it_needs_fewer_machines_than_shape_fit_when_the_mix_drifts() {
 
 #[test]
 fn every_machine_keeps_room_for_several_wide_jobs() {
-    // The small jobs leave 24 of 64 cores, and each of the three wide jobs needs one core of every machine.
-    let small = (0..40).map(|number| format!("small-{number},0,60,1,1,"));
-    let wide = (0..3).map(|number| format!("wide-{number},0,60,8,1,1"));
+    // The small jobs leave 32 of 64 cores, and each of the four wide jobs needs one core of every machine.
+    let small = (0..16).map(|number| format!("small-{number},0,60,1,2,"));
+    let wide = (0..4).map(|number| format!("wide-{number},0,60,8,1,1"));
     let jobs: Vec<String> = small.chain(wide).collect();
     let site =
         site("8:cpu=8", &format!("id,submit,duration,tasks,cpu,per-machine {}", jobs.join(" ")));
@@ -286,7 +292,7 @@ fn a_half_full_cluster_keeps_nodes_empty_and_stacks_no_service() {
 #[test]
 fn why_gives_each_term() {
     let site = site("2:cpu=8", "id,submit,duration,tasks,cpu,priority web,0,60,2,1,200");
-    let text = output(&site, "why web/1 --at peak --accounting limits --policy shape-fit-2");
+    let text = output(&site, "why --task web/1 --at peak --accounting limits --policy shape-fit-2");
     for part in [
         "spread 0.000 + preferences 0.000 + peaks 0.000 + empty 2.000",
         "spread 17.920 + preferences 0.000 + peaks 0.000 + empty 0.000; it has 1 of the service's 1 other replicas",

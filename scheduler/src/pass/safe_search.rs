@@ -72,7 +72,7 @@ impl<'s, 'a, 'c> SafeSearch<'s, 'a, 'c> {
             return None;
         }
         let (cost, ..) = self.room.learner.cost(&self.room.quote, row)?;
-        Some(self.terms.load(row).unwrap_or(cost))
+        Some(self.terms.load(row).unwrap_or(self.room.quote.softened(cost)))
     }
 
     #[inline(always)]

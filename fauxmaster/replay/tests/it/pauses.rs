@@ -94,6 +94,8 @@ fn setting() -> impl Strategy<Value = (Options, Scenario)> {
         "random-fit",
         "fgd",
         "shape-fit",
+        "shape-fit-2",
+        "load-aware",
         "kube-default",
         "kube-1.20",
     ]);
@@ -145,6 +147,20 @@ fn setting() -> impl Strategy<Value = (Options, Scenario)> {
             (options, scenario)
         },
     )
+}
+
+#[test]
+fn a_pause_changes_no_decision_that_depends_on_past_usage() {
+    let until = traces::history::HistoryOptions::default();
+    let mut history =
+        traces::history("generated:daily,scale=0.1", traces::ReadOptions::default(), until)
+            .unwrap();
+    replay::internal::redeploy(&mut history, 86_400 * SECOND, 1).unwrap();
+    let ratio = scheduler::UsageRatio { cpu_permille: 200, ram_permille: 500 };
+    for name in ["shape-fit-2", "load-aware"] {
+        let options = Options::new(Policy::by_name(name).unwrap(), Accounting::RightSized(ratio));
+        check(&history, &(options, Scenario::default()), 50_000 * SECOND);
+    }
 }
 
 proptest! {

@@ -238,6 +238,8 @@ pub(crate) struct Quote {
     pub fit_weight: f32,
     /// The cost of taking an empty machine into use.
     pub empty_cost: f32,
+    /// The share that is waived of a cost of room above that of an empty machine.
+    waived_share: f32,
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "costs need less precision than amounts")]
@@ -266,6 +268,7 @@ impl Quote {
             per_slot,
             fit_weight: FIT_WEIGHT,
             empty_cost: 0.0,
+            waived_share: 0.0,
         }
     }
 

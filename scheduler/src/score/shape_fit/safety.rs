@@ -8,8 +8,9 @@
 //!             + 100 for each soft rule that the machine breaks + 0.4 × share of the packages that it lacks
 //! peaks       1000 × growth of the sum over the past 168 hours of max(0, machine's peak CPU / capacity - 1)²
 //!             / the same sum of the task's peak CPU / capacity; likewise for the past day's peak of memory
-//! empty       2 if the machine is empty, + up to 0.5 × its mean free fraction if the cell has room to spare;
-//!             a twentieth of that once a wide job has arrived; 0 while the queue needs empty machines in any case
+//! empty       2 if the machine is empty; as the cell goes from 10 to 30 % free, `room` gains up to 0.5 × the mean
+//!             free fraction and is capped near 2;
+//!             a twentieth of all this once a wide job has arrived; 0 while the queue needs empty machines in any case
 //! score       -(room + spread + peaks + empty)
 //! ```
 //!
@@ -41,7 +42,8 @@ pub(crate) const UNUSED_LIMIT_DOUBT: f32 = 0.02;
 
 const EMPTY_MACHINE: f32 = 2.0;
 const SPARE_FIT_WEIGHT: f32 = 0.5;
-/// The free share of the cell over which that weight rises from 0 to its full value.
+const WAIVED_SHARE_MAX: f32 = 0.999;
+/// The free share of the cell over which these two rise from 0 to their full values.
 const SPARE_SHARES: Range<f32> = 0.1..0.3;
 /// The machines in use suffice for the queue if they have this share of it more than it needs.
 pub(crate) const QUEUE_SLACK: f64 = 0.1;
@@ -158,6 +160,14 @@ impl Quote {
         let spare = (spare_share - SPARE_SHARES.start) / (SPARE_SHARES.end - SPARE_SHARES.start);
         self.empty_cost = strength * EMPTY_MACHINE;
         self.fit_weight += strength * SPARE_FIT_WEIGHT * spare.clamp(0.0, 1.0);
+        self.waived_share = strength * WAIVED_SHARE_MAX * spare.clamp(0.0, 1.0);
+    }
+
+    /// Lowers a high cost of room. Prices only compare the shapes with each other, so even in a nearly empty cell each small task
+    /// would otherwise take an empty machine to save one slot of a large shape.
+    #[inline(always)]
+    pub(crate) fn softened(&self, cost: f32) -> f32 {
+        cost - self.waived_share * larger(cost - EMPTY_MACHINE, 0.0)
     }
 }
 
