@@ -16,6 +16,7 @@ vary:
     MostAllocated: { policy: "kube:examples/kube-scheduler/most-allocated.yaml" }
     Borg-style: { policy: borg-hybrid }
     shape-fit: { policy: shape-fit }
+    shape-fit-2: { policy: shape-fit-2 }
     random: { policy: random-fit }
 seeds: 10
 resample: true

@@ -15,7 +15,7 @@ DAILY = {
 
 
 def machines_of(policy):
-    return list(fm.replay("generated:daily,scale=0.2", policy, **DAILY).tasks.machine)
+    return fm.replay("generated:daily,scale=0.2", policy, **DAILY).tasks["machine"].to_pylist()
 
 
 @pytest.mark.parametrize("name", ["shape-fit-2", "best-fit"])

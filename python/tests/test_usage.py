@@ -1,4 +1,4 @@
-"""Usage tables in Python, and the script that makes the two extracts with usage."""
+"""Usage tables in Python, and the script that makes the extracts with usage."""
 
 import gzip
 import io
@@ -82,3 +82,13 @@ def test_the_example_of_the_manual_has_its_printed_result():
     replay = fm.replay(str(folder / "service.csv"), "best-fit", **options)
     line = f"cpu_unserved,value,all,all,{metric(replay, 'cpu_unserved')},false"
     assert line in (ROOT / "docs/usage.md").read_text("utf-8")
+
+
+def test_the_extract_of_tianchi_repeats_its_day_and_requests_the_peaks(tmp_path):
+    (tmp_path / "app_resources.csv").write_text(f"app_1,{'|'.join(['1'] * 97 + ['3'])},{'|'.join('8' * 98)}")
+    (tmp_path / "instance_deploy.csv").write_text("inst_1,app_1,\ninst_2,app_1,machine_1\n")
+    assert "kept 1 of 1 applications" in extract("tianchi-services", tmp_path, tmp_path).stdout
+
+    folder = tmp_path / "tianchi-services"
+    assert lines_of(folder / "jobs.csv.gz")[1] == "app_1-replicas,app_1,86400,345600,2,3.0,8.0,200"
+    assert lines_of(folder / "usage.csv.gz")[98:100] == ["app_1,85800,3.0,8.0", "app_1,86400,1.0,8.0"]

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use cell::live::{State, Timestamp};
-use cell::{Cell, Job, JobId, MachineId, UserId};
+use cell::{Cell, Job, JobId, MachineId, TaskId, UserId};
 use scheduler::internal::{HISTORY_HOURS, HOUR_S, UsageHistory, Used};
 use scheduler::own::view::WINDOW_S;
 
@@ -153,8 +153,8 @@ impl UsageHistory for History {
         self.now_s
     }
 
-    fn series_of(&self, cell: &Cell, job: JobId) -> Option<usize> {
-        self.position(cell.jobs.get(job.index())?)
+    fn series_of(&self, cell: &Cell, task: TaskId) -> Option<usize> {
+        self.position(cell.jobs.get(task.job.index())?)
     }
 
     fn peak(&self, series: usize, hour: u64) -> Option<Used> {

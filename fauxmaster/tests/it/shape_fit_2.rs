@@ -155,7 +155,7 @@ fn load_aware_prefers_the_machine_that_uses_least_and_not_the_one_that_requests_
 fn small_tasks_take_no_empty_machines_to_save_the_slots_of_a_large_shape() {
     let site = site(
         "20:cpu=16",
-        "id,submit,duration,tasks,cpu,priority large,0,5,4,15,100 small,10,60,16,1,100",
+        "id,submit,duration,tasks,cpu,priority large,0,5,4,15,100 small,10,60,12,1,100",
     );
     assert_eq!(
         distinct(machines(
@@ -185,8 +185,10 @@ fn every_machine_keeps_room_for_several_wide_jobs() {
     let small = (0..16).map(|number| format!("small-{number},0,60,1,2,"));
     let wide = (0..4).map(|number| format!("wide-{number},0,60,8,1,1"));
     let jobs: Vec<String> = small.chain(wide).collect();
-    let site =
-        site("8:cpu=8", &format!("id,submit,duration,tasks,cpu,per-machine {}", jobs.join(" ")));
+    let site = site(
+        "8:cpu=8",
+        &format!("id,submit,duration,tasks,cpu,max_per_machine {}", jobs.join(" ")),
+    );
     let pending = |policy| {
         let report = output(
             &site,
@@ -292,11 +294,70 @@ fn a_half_full_cluster_keeps_nodes_empty_and_stacks_no_service() {
 #[test]
 fn why_gives_each_term() {
     let site = site("2:cpu=8", "id,submit,duration,tasks,cpu,priority web,0,60,2,1,200");
-    let text = output(&site, "why --task web/1 --at peak --accounting limits --policy shape-fit-2");
+    let text = String::from_utf8(
+        site.run("why --task web/1 --at peak --accounting limits --policy shape-fit-2 --trace")
+            .stdout,
+    )
+    .unwrap();
     for part in [
         "spread 0.000 + preferences 0.000 + peaks 0.000 + empty 2.000",
         "spread 17.920 + preferences 0.000 + peaks 0.000 + empty 0.000; it has 1 of the service's 1 other replicas",
     ] {
         assert!(text.contains(part), "{text}");
     }
+}
+
+#[test]
+fn a_node_with_only_daemons_is_empty() {
+    let mut daemons = deployment("agent", 1, json!({ "cpu": "100m" }), json!({}));
+    daemons["kind"] = json!("DaemonSet");
+    daemons["spec"].as_object_mut().unwrap().remove("replicas");
+    let site = cluster(3, 0, vec![daemons, deployment("web", 1, json!({ "cpu": "1" }), json!({}))]);
+    let answer =
+        site.run("why --task Deployment/default/web/0 --queue fifo --policy shape-fit-2 --trace");
+    let text = String::from_utf8(answer.stdout).unwrap();
+    assert_eq!(text.matches("empty 2.000").count(), 3, "{text}");
+}
+
+#[test]
+fn a_constraint_for_zones_leaves_the_spreading_over_nodes_on() {
+    for action in ["ScheduleAnyway", "DoNotSchedule"] {
+        let selector = json!({ "matchLabels": { "app": "web" } });
+        let spread = json!({ "maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": action, "labelSelector": selector });
+        let web = deployment(
+            "web",
+            8,
+            json!({ "cpu": "1" }),
+            json!({ "topologySpreadConstraints": [spread] }),
+        );
+        assert_eq!(distinct(machines(&cluster(12, 0, vec![web]), PACK, "web")), 8, "{action}");
+    }
+}
+
+#[test]
+fn neither_a_small_rack_nor_an_alloc_attracts_replicas() {
+    let site = Site::new("cell:@/cell.yaml");
+    site.write("cell.yaml", [
+        "version: 1",
+        "machines: [{name: a, count: 24, cpu: 16, ram: 64Gi, rack: large}, {name: b, cpu: 16, ram: 64Gi, rack: small}]",
+        "alloc_sets: [{name: set, user: ann, priority: 200, count: 4, limit: {cpu: 4, ram: 4Gi}}]",
+        "jobs:",
+        "- {name: web, user: ann, priority: 200, count: 20, limit: {cpu: 1, ram: 1Gi}}",
+        "- {name: inner, user: ann, priority: 200, count: 4, limit: {cpu: 1, ram: 1Gi}, alloc_set: set}",
+    ]);
+    assert_eq!(["web", "inner"].map(|job| distinct(machines(&site, PACK, job))), [20, 4]);
+}
+
+#[test]
+fn a_row_has_its_own_past_or_that_of_rows_of_its_size_and_an_unknown_job_is_doubted() {
+    let options = "--usage usage.csv --accounting right-sized --usage-ratio cpu=0.25,ram=1 --policy shape-fit-2";
+    // The mean row of `db` uses under 3 cores, but a large one uses 10. The last row and `new` have no past.
+    let site = site(
+        "3:cpu=16,ram=64Gi",
+        "id,submit,duration,cpu,ram_gib,service large,0,900,12,1,db a,0,900,1,1,db b,0,900,1,1,db c,0,900,1,1,db \
+         new,1200,3600,12,1, last,1200,3600,12,1,db",
+    );
+    site.write("usage.csv", "id,time,cpu,ram_gib large,0,10,1 a,0,0.2,1 b,0,0.2,1 c,0,0.2,1 new,1200,7,1 last,1200,10,1".split(' '));
+    assert_eq!(metric(&site, options, "cpu_unserved"), 0.0);
+    assert!(metric(&site, &format!("{options}-no-peaks"), "cpu_unserved") > 0.0);
 }

@@ -17,7 +17,7 @@ use crate::score::{HostView, inverse};
 use crate::stage::SavedLearner;
 use crate::state::arrivals::{Arrivals, Recent, Shape, is_wide};
 use crate::state::rule_summary::machine_limit;
-use crate::state::snapshot::{DISK_UNSTATED, Demand, Hosts, Snapshot};
+use crate::state::snapshot::{DISK_UNSTATED, Demand, Snapshot};
 
 /// Most machines that are all scored. Our choice: a larger cell gains little from it.
 const SCAN_MAX: usize = 1024;
@@ -97,8 +97,12 @@ impl Learner {
     }
 
     /// Replaces a machine, or adds the next one.
-    pub(super) fn set_machine(&mut self, row: usize, room: Room, hosts: &Hosts) {
+    pub(super) fn set_machine(&mut self, row: usize, room: Room, snapshot: &Snapshot<'_>) {
+        let hosts = &snapshot.hosts;
         let host = &hosts[row];
+        // Daemons come and go with their machine.
+        let is_empty =
+            self.parts.is_some() && host.tasks.iter().all(|task| is_daemon(snapshot, *task));
         let was_open = self.rooms.get(row).is_some_and(|room| !room.free_cpu.is_nan());
         if row == self.rooms.len() {
             self.rooms.push(room);
@@ -124,15 +128,14 @@ impl Learner {
                 free,
                 per_unit: capacity.map(|it| inverse(it * resource_count)),
                 devices,
-                is_empty: host.tasks.is_empty(),
+                is_empty,
                 slots: self.counter.slots(|at| free[at], &devices),
             },
             false => Machine::default(),
         };
         self.count_machine(row, 1);
         if let Some(grid) = &mut self.grid {
-            let is_apart = self.parts.is_some() && host.tasks.is_empty();
-            grid.set(row, is_open.then_some(([cpu, ram], devices.whole_count)), is_apart);
+            grid.set(row, is_open.then_some(([cpu, ram], devices.whole_count)), is_empty);
         }
     }
 
@@ -147,6 +150,9 @@ impl Learner {
     }
 
     fn shape_of(&self, snapshot: &Snapshot<'_>, task: TaskId) -> Option<Shape> {
+        if self.parts.is_some() && is_daemon(snapshot, task) {
+            return None;
+        }
         let mut shape = Shape::of(snapshot.cell, snapshot, task)?;
         if self.parts.is_some() && snapshot.cluster.is_some() && is_wide(snapshot, task, 1) {
             shape.per_machine = machine_limit(snapshot.cell, task.job).filter(|&limit| limit == 1);
@@ -321,6 +327,10 @@ impl Learner {
             self.recount_recent();
         }
     }
+}
+
+fn is_daemon(snapshot: &Snapshot<'_>, task: TaskId) -> bool {
+    snapshot.cell.job(task.job).tied_to_machines
 }
 
 fn want(wanted: &mut [i64; SHAPE_COUNT], typical: &[Point], point: Point, count: i64) {

@@ -23,7 +23,7 @@ struct Reading {
 pub(super) fn of_task(snapshot: &Snapshot<'_>, task: TaskId) -> Used {
     let latest = snapshot
         .usage_history()
-        .and_then(|history| history.latest(history.series_of(snapshot.cell, task.job)?));
+        .and_then(|history| history.latest(history.series_of(snapshot.cell, task)?));
     latest.unwrap_or_else(|| {
         let [milli_cpu, bytes, ..] = snapshot.charged(task);
         Used {

@@ -397,7 +397,8 @@ impl<'a, 'c> Pass<'a, 'c> {
     /// Returns the best feasible host for a task, among those that the policy looks at.
     fn choose(&mut self, class: ClassIndex, task: TaskId) -> Option<Best> {
         self.follow_job(class, task);
-        if let Some(rows) = self.few_rows(class, task) {
+        if let Some(mut rows) = self.few_rows(class, task) {
+            self.keep_least_crowded(class, task, &mut rows);
             return self.best_of_few(class, &rows);
         }
         if let Some(rows) = &self.candidates {
@@ -648,7 +649,7 @@ impl<'a, 'c> Pass<'a, 'c> {
         self.learn_waiting(task, false);
         self.install(task, row);
         if let Some(safety) = &mut self.safety {
-            safety.count(&self.snapshot, task, row, 1);
+            safety.count(&self.snapshot, task, self.snapshot.hosts.machine_row(row), 1);
         }
         if let Some(ledger) = &mut self.evictions {
             ledger.add(self.snapshot.cell, task, self.snapshot.hosts.machine_row(row));
@@ -676,7 +677,9 @@ impl<'a, 'c> Pass<'a, 'c> {
         self.news_count += 1;
         self.freed.push(machine_row);
         if let Some(safety) = &mut self.safety {
-            safety.count(&self.snapshot, task, row, -1);
+            for &gone in &removed {
+                safety.count(&self.snapshot, gone, machine_row, -1);
+            }
         }
         let cell = self.snapshot.cell;
         for &gone in &removed {

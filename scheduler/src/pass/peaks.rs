@@ -8,14 +8,15 @@ use std::sync::Arc;
 
 use cell::TaskId;
 
-use crate::score::shape_fit::safety::{Load, OTHER_HOUR_DOUBT, UNUSED_LIMIT_DOUBT};
+use crate::score::shape_fit::safety::{Load, NO_PAST_DOUBT, OTHER_HOUR_DOUBT, UNUSED_LIMIT_DOUBT};
 use crate::state::services::{HISTORY_HOURS, HOUR_S, UsageHistory, Used};
 use crate::state::snapshot::Snapshot;
 
 const DAY_HOURS: usize = 24;
 
-/// The maximum number of series in the cache, which then takes about 32 MB.
+/// The maximum number of series in the cache, each of 2 kB: so many, plus so many per machine.
 const SERIES_MAX: usize = 16_384;
+const SERIES_PER_MACHINE_MAX: usize = 16;
 
 /// Marks an hour in which nothing was measured.
 const UNKNOWN: f32 = -1.0;
@@ -155,7 +156,7 @@ impl Peaks {
         let mut constant_milli_cpu = 0.0;
         for &task in tasks {
             let series =
-                self.history.series_of(snapshot.cell, task.job).map(|number| self.series(number));
+                self.history.series_of(snapshot.cell, task).map(|number| self.series(number));
             expires_s = expires_s.min(series.map_or(u64::MAX, |series| series.expires_s));
             if let Some(Series { load: Some(own), peak_milli_cpu, .. }) = series {
                 load.add(own);
@@ -163,8 +164,10 @@ impl Peaks {
                     * (snapshot.cell.task(task).limit.cpu.0 as f32 - peak_milli_cpu).max(0.0);
             } else {
                 let [milli_cpu, bytes, ..] = snapshot.charged(task);
-                constant_milli_cpu += milli_cpu as f32;
-                load.bytes += bytes as f32;
+                let limit = snapshot.cell.task(task).limit;
+                let guess = |charge: f32, limit: f32| charge + NO_PAST_DOUBT * (limit - charge);
+                constant_milli_cpu += guess(milli_cpu as f32, limit.cpu.0 as f32);
+                load.bytes += guess(bytes as f32, limit.ram.0 as f32);
             }
         }
 
@@ -175,7 +178,9 @@ impl Peaks {
     }
 
     fn series(&mut self, number: usize) -> &Series {
-        if self.series.len() >= SERIES_MAX && !self.series.contains_key(&number) {
+        if self.series.len() >= SERIES_MAX + SERIES_PER_MACHINE_MAX * self.machines.len()
+            && !self.series.contains_key(&number)
+        {
             self.series.pop_first();
         }
         let series = self.series.entry(number).or_insert_with(|| Box::new(Series::NEW));
@@ -188,7 +193,7 @@ impl Peaks {
 
 #[cfg(test)]
 mod tests {
-    use cell::{Cell, JobId};
+    use cell::Cell;
 
     use super::*;
 
@@ -201,8 +206,8 @@ mod tests {
             0
         }
 
-        fn series_of(&self, _: &Cell, job: JobId) -> Option<usize> {
-            Some(job.index())
+        fn series_of(&self, _: &Cell, task: TaskId) -> Option<usize> {
+            Some(task.job.index())
         }
 
         fn peak(&self, _: usize, hour: u64) -> Option<Used> {

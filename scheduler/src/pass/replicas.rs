@@ -11,6 +11,9 @@ use crate::state::snapshot::Snapshot;
 
 const DOMAIN_KINDS: [DomainKind; 2] = [DomainKind::Rack, DomainKind::Power];
 
+/// A service with more tasks than this keeps an empty entry after its last replica, because to count it again takes long.
+const RECOUNT_MAX: usize = 64;
+
 /// The services that are being counted, by their first job.
 #[derive(Debug, Default)]
 pub(super) struct Replicas(BTreeMap<JobId, Service>);
@@ -18,6 +21,7 @@ pub(super) struct Replicas(BTreeMap<JobId, Service>);
 #[derive(Debug, Default)]
 struct Service {
     replica_count: u32,
+    is_kept: bool,
     by_machine: Counts,
     /// In the order of [`DOMAIN_KINDS`].
     by_domain: [Counts; 2],
@@ -40,6 +44,10 @@ impl Counts {
         count.copied().unwrap_or(0)
     }
 
+    fn maximum(&self) -> u32 {
+        self.low.iter().chain(self.high.values()).copied().max().unwrap_or(0)
+    }
+
     fn add(&mut self, number: usize, change: i32) {
         let count = self.of(number).wrapping_add_signed(change);
         if number < Self::LOW_COUNT {
@@ -56,7 +64,7 @@ impl Counts {
 /// Returns the first job of the service that a job belongs to. A job that asks to be spread counts as a service.
 fn service_of(snapshot: &Snapshot<'_>, id: JobId) -> Option<JobId> {
     let job = snapshot.cell.job(id);
-    if job.alloc_set.is_some() || job.tied_to_machines {
+    if job.tied_to_machines {
         return None;
     }
     let service = match &snapshot.services {
@@ -88,23 +96,32 @@ impl Replicas {
 
         let others =
             snapshot.services.as_ref().map_or(&[][..], |services| services.other_jobs(first));
+        if others.len() + snapshot.cell.job(first).tasks.len() > RECOUNT_MAX {
+            self.0.entry(first).or_default().is_kept = true;
+        }
         for &job in others.iter().chain([&first]) {
             for position in (0..).take(snapshot.cell.job(job).tasks.len()) {
                 if let Some(placement) = snapshot.placement(TaskId { job, position }) {
-                    self.0.entry(first).or_default().count(snapshot, placement.row, 1);
+                    self.0.entry(first).or_default().count(
+                        snapshot,
+                        snapshot.hosts.machine_row(placement.row),
+                        1,
+                    );
                 }
             }
         }
     }
 
-    /// Counts a task that has come to a row (+1) or has left it (-1).
+    /// Counts a task that has come to a machine (+1) or has left it (-1).
     pub(super) fn count(&mut self, snapshot: &Snapshot<'_>, job: JobId, row: usize, change: i32) {
         if !self.0.is_empty()
             && let Some(first) = service_of(snapshot, job)
             && let Some(service) = self.0.get_mut(&first)
         {
             service.count(snapshot, row, change);
-            if service.replica_count == 0 {
+            if service.replica_count == 0 && service.is_kept {
+                *service = Service { is_kept: true, ..Service::default() };
+            } else if service.replica_count == 0 {
                 self.0.remove(&first);
             }
         }
@@ -113,7 +130,7 @@ impl Replicas {
     /// Returns the placed replicas of a job's service, after [`Replicas::follow`].
     pub(super) fn of<'s>(&'s self, snapshot: &'s Snapshot<'_>, job: JobId) -> Option<Siblings<'s>> {
         let service = self.0.get(&service_of(snapshot, job)?)?;
-        let domains = std::array::from_fn(|position| {
+        let domains: [_; 2] = std::array::from_fn(|position| {
             let (of_row, domain_count) = snapshot.domains.of_rows(snapshot, DOMAIN_KINDS[position]);
             let counts = &service.by_domain[position];
             let may_be_everywhere = domain_count <= service.replica_count as usize;
@@ -125,7 +142,12 @@ impl Replicas {
                 minimum: minimum.flatten().unwrap_or(0),
             })
         });
-        Some(Siblings { service, domains })
+        let in_worst_domains = domains
+            .iter()
+            .flatten()
+            .map(|domains| domains.counts.maximum() - domains.minimum)
+            .sum();
+        Some(Siblings { service, domains, in_worst_domains })
     }
 }
 
@@ -133,6 +155,7 @@ impl Replicas {
 pub(super) struct Siblings<'s> {
     service: &'s Service,
     domains: [Option<Domains<'s>>; 2],
+    in_worst_domains: u32,
 }
 
 struct Domains<'s> {
@@ -152,6 +175,7 @@ impl Siblings<'_> {
         Crowding {
             on_machine: self.service.by_machine.of(row) as f32,
             in_domains: in_domains as f32,
+            in_worst_domains: self.in_worst_domains as f32,
             in_cell: self.service.replica_count as f32,
         }
     }

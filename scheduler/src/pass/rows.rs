@@ -104,7 +104,7 @@ impl Pass<'_, '_> {
         let promised = kept_apart.then(|| HostView::promised(&self.snapshot.hosts, row));
         self.scorer.set_row(row, room, &view, promised.as_ref());
         if let Some(learner) = self.learner.as_mut().filter(|_| host.alloc.is_none()) {
-            learner.set_machine(row, room, &self.snapshot.hosts);
+            learner.set_machine(row, room, &self.snapshot);
         }
     }
 }

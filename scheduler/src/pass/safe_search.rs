@@ -77,7 +77,7 @@ impl<'s, 'a, 'c> SafeSearch<'s, 'a, 'c> {
 
     #[inline(always)]
     fn empty_cost(&self, row: usize) -> f32 {
-        if self.room.learner.machines[row].is_empty { self.room.quote.empty_cost } else { 0.0 }
+        self.room.quote.cost_of_filling(&self.room.learner.machines[row])
     }
 
     #[inline(always)]
@@ -115,10 +115,8 @@ impl<'s, 'a, 'c> SafeSearch<'s, 'a, 'c> {
                 from_random_start(count, pass.draw()).filter(|&row| self.room.cost(row).is_some());
             self.visit(feasible.take(enough), &mut leader);
         } else if let Some(grid) = &self.room.learner.grid {
-            if !self.terms.has_preferences {
-                self.sample(grid, &mut leader);
-            }
-            if leader.row.is_none() {
+            self.sample(grid, &mut leader);
+            if leader.row.is_none_or(|row| self.terms.prefers_other_machines(row)) {
                 self.scan(grid, &mut leader);
             }
         } else {
@@ -130,9 +128,12 @@ impl<'s, 'a, 'c> SafeSearch<'s, 'a, 'c> {
     /// Looks at all machines that may have room. For a task without preferences, a sample of the feasible ones is enough.
     #[inline(never)]
     fn scan(&self, grid: &'s Grid, leader: &mut Leader) {
-        let enough = if self.terms.has_preferences { usize::MAX } else { SAMPLE_SIZE };
         let rows = self.room.bins(grid).flatten().map(|&row| row as usize);
-        self.visit(rows.filter(|&row| self.room.cost(row).is_some()).take(enough), leader);
+        if self.terms.has_preferences {
+            self.visit(rows, leader);
+        } else {
+            self.visit(rows.filter(|&row| self.room.cost(row).is_some()).take(SAMPLE_SIZE), leader);
+        }
     }
 
     #[inline(never)]

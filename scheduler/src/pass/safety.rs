@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use cell::{Constraint, TaskId};
 
 use super::Pass;
-use super::equivalence::Class;
+use super::equivalence::{Class, ClassIndex};
 use super::loads::{self, Loads};
 use super::peaks::{Peaks, Sum};
 use super::replicas::{Replicas, Siblings};
@@ -37,7 +37,7 @@ impl Safety {
         }
     }
 
-    /// Counts a task that has come to a row (+1) or has left it (-1).
+    /// Counts a task that has come to a machine (+1) or has left it (-1).
     pub(super) fn count(&mut self, snapshot: &Snapshot<'_>, task: TaskId, row: usize, change: i32) {
         if let Some(replicas) = &mut self.replicas {
             replicas.count(snapshot, task.job, row, change);
@@ -65,6 +65,29 @@ impl Safety {
     }
 }
 
+impl Pass<'_, '_> {
+    /// Keeps those feasible allocs of a task that spread its service best, if the policy spreads services.
+    pub(super) fn keep_least_crowded(
+        &mut self,
+        class: ClassIndex,
+        task: TaskId,
+        rows: &mut Vec<usize>,
+    ) {
+        let Some(safety) = &mut self.safety else { return };
+        safety.prepare(&self.snapshot, task);
+        let replicas = self.safety.as_ref().and_then(|safety| safety.replicas.as_ref());
+        let Some(siblings) = replicas.and_then(|replicas| replicas.of(&self.snapshot, task.job))
+        else {
+            return;
+        };
+
+        let cost = |row: &usize| siblings.around(self.snapshot.hosts.machine_row(*row)).cost();
+        rows.retain(|&row| self.key(class, row) > 0);
+        let lowest = rows.iter().map(cost).fold(f32::INFINITY, f32::min);
+        rows.retain(|row| cost(row) == lowest);
+    }
+}
+
 /// The terms for one task. Each is a cost of at least 0.
 pub(super) struct Terms<'s, 'a, 'c> {
     pass: &'s Pass<'a, 'c>,
@@ -74,7 +97,7 @@ pub(super) struct Terms<'s, 'a, 'c> {
     siblings: Option<Siblings<'s>>,
     week: Option<Box<Sum>>,
     latest: Option<Used>,
-    /// Whether the task prefers particular machines, which a sample could miss.
+    /// Whether the task has soft rules or packages.
     pub has_preferences: bool,
 }
 
@@ -123,6 +146,7 @@ impl<'s, 'a, 'c> Terms<'s, 'a, 'c> {
             None => self.verdict(row).map(|verdict| Crowding {
                 on_machine: verdict.on_node as f32,
                 in_domains: verdict.in_zone as f32,
+                in_worst_domains: verdict.in_worst_zone as f32,
                 in_cell: verdict.in_cluster as f32,
             }),
         }
@@ -143,11 +167,16 @@ impl<'s, 'a, 'c> Terms<'s, 'a, 'c> {
         let constraints = &snapshot.cell.job(self.task.job).constraints;
         let attributes = &snapshot.cell.machine(snapshot.slot(row).machine).attributes;
         let broken = match self.verdict(row) {
-            Some(verdict) => verdict.broken,
+            Some(verdict) => verdict.missed + verdict.crowded,
             None => 1.0 - soft_satisfied(constraints, attributes) as f32,
         };
         BROKEN_PREFERENCE * broken
             + MISSING_PACKAGES * (1.0 - self.pass.locality(self.class, row) as f32)
+    }
+
+    /// Whether the task prefers particular machines to this one. A sample could miss those.
+    pub(super) fn prefers_other_machines(&self, row: usize) -> bool {
+        self.preferences(row) > 0.0 && self.verdict(row).is_none_or(|verdict| verdict.missed > 0.0)
     }
 
     /// Returns the cost of a machine's present load; `None` unless the policy is `load-aware`.

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::ops::Add;
 use std::panic::RefUnwindSafe;
 
-use cell::{Cell, JobId};
+use cell::{Cell, JobId, TaskId};
 
 /// The length of the usage history that policies read: a week.
 pub const HISTORY_HOURS: usize = 168;
@@ -38,13 +38,13 @@ impl Add for Used {
     }
 }
 
-/// The past usage of a cell's jobs. Each series describes the mean task of a job, and goes on when the job is deployed again.
+/// The past usage of a cell's jobs. Each series describes one task or the mean task of a job, and goes on when the job is deployed again.
 pub trait UsageHistory: Debug + Send + Sync + RefUnwindSafe {
     /// Returns the second up to which usage has been measured. No answer depends on later usage.
     fn measured_until_s(&self) -> u64;
 
-    /// Returns the number of a job's series, if the job has one.
-    fn series_of(&self, cell: &Cell, job: JobId) -> Option<usize>;
+    /// Returns the number of a task's series, if the task has one.
+    fn series_of(&self, cell: &Cell, task: TaskId) -> Option<usize>;
 
     /// Returns the peak of a series in an hour of the owner's clock; `None` if nothing was measured in that hour.
     fn peak(&self, series: usize, hour: u64) -> Option<Used>;

@@ -343,7 +343,7 @@ impl<'a> View<'a> {
         (0..HISTORY_HOURS as u64).map(move |age| {
             let history = self.snapshot.usage_history()?;
             let hour = (history.measured_until_s() / HOUR_S).checked_sub(age)?;
-            let peak = history.peak(history.series_of(self.snapshot.cell, task.job)?, hour)?;
+            let peak = history.peak(history.series_of(self.snapshot.cell, task)?, hour)?;
             Some([f64::from(peak.milli_cpu) / UNITS[0], f64::from(peak.bytes) / UNITS[1]])
         })
     }

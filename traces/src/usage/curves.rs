@@ -79,14 +79,18 @@ impl Curves {
 
     /// Returns the curve of a task, which is empty if the task has none.
     pub(crate) fn of(&self, task: TaskKey) -> &[UsageStep] {
+        self.number_of(task).map_or(&[], |number| self.numbered(number))
+    }
+
+    pub(crate) fn number_of(&self, task: TaskKey) -> Option<usize> {
         let next = self.assignments.partition_point(|assignment| assignment.tasks.first <= task);
         match self.assignments[..next].last() {
             Some(&Assignment { tasks: TaskRange { first, count }, curve })
                 if first.job == task.job && task.index - first.index < count =>
             {
-                &self.curves[curve]
+                Some(curve)
             }
-            _ => &[],
+            _ => None,
         }
     }
 
@@ -96,7 +100,11 @@ impl Curves {
         let own = self.assignments[first..]
             .iter()
             .take_while(|assignment| assignment.tasks.first.job == job);
-        let mut numbers: Vec<usize> = own.map(|assignment| assignment.curve).collect();
+        self.by_beginning(own.map(|assignment| assignment.curve).collect())
+    }
+
+    /// Sorts the numbers of curves by the time at which the curves begin, and leaves out repeated ones.
+    pub(crate) fn by_beginning(&self, mut numbers: Vec<usize>) -> Vec<usize> {
         numbers.retain(|&number| !self.curves[number].is_empty());
         numbers.sort_unstable_by_key(|&number| (self.curves[number][0].time_us, number));
         numbers.dedup();

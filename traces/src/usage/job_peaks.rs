@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::curves::UsageStep;
-use crate::events::Usage;
+use crate::events::{TaskKey, Usage};
 
 /// If the tasks of a job have curves of their own, the curves that began last count, up to this number.
 const CURVES_MAX: usize = 16;
@@ -28,6 +28,23 @@ impl JobPeaks {
         Self { job, curves: usage.curves.of_job(job), cursor: AtomicUsize::new(0) }
     }
 
+    /// Whether the job's tasks have curves of their own.
+    #[must_use]
+    pub fn has_several_curves(&self) -> bool {
+        self.curves.len() > 1
+    }
+
+    /// Looks up some tasks of a job that has several curves.
+    #[must_use]
+    pub fn of_tasks(usage: &Usage, job: u64, indexes: impl Iterator<Item = u32>) -> Self {
+        let numbers = indexes.filter_map(|index| usage.curves.number_of(TaskKey { job, index }));
+        Self {
+            job,
+            curves: usage.curves.by_beginning(numbers.collect()),
+            cursor: AtomicUsize::new(0),
+        }
+    }
+
     /// Returns the peak within a span that is not empty; `None` if nothing was measured then.
     #[must_use]
     #[inline]
@@ -44,9 +61,9 @@ impl JobPeaks {
         let begun = self
             .curves
             .partition_point(|&curve| usage.curves.numbered(curve)[0].time_us < span_us.end);
-        let peaks = self.curves[..begun].iter().rev().take(CURVES_MAX).filter_map(peak_of);
+        let peaks = self.curves[..begun].iter().rev().take(8 * CURVES_MAX).filter_map(peak_of);
         // A replica that uses nothing at all has ended.
-        mean(peaks.filter(|peak| peak.milli_cpu > 0 || peak.bytes > 0))
+        mean(peaks.filter(|peak| peak.milli_cpu > 0 || peak.bytes > 0).take(CURVES_MAX))
     }
 }
 
@@ -92,7 +109,6 @@ fn mean(mut steps: impl Iterator<Item = UsageStep>) -> Option<UsageStep> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::events::TaskKey;
     use crate::google_2011::USAGE_WINDOW_US;
 
     #[test]

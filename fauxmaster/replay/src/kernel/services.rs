@@ -53,6 +53,8 @@ pub(super) struct PastUsage {
     measured: Option<Arc<Usage>>,
     seed: u64,
     series_of_job: Vec<Option<usize>>,
+    /// For the tasks of a service whose rows have usage of their own.
+    series_of_task: BTreeMap<TaskId, usize>,
     series: Vec<Series>,
     /// The end of the last complete window.
     until_us: AtomicU64,
@@ -62,6 +64,8 @@ pub(super) struct PastUsage {
 struct Series {
     measured: Option<JobPeaks>,
     modelled: Option<ModelledTask>,
+    /// The series that stands in for times without a measurement.
+    fallback: Option<usize>,
 }
 
 /// The task that stands for a job whose usage comes from the model. It has no past before its arrival.
@@ -93,6 +97,7 @@ impl PastUsage {
             let id = if is_modelled { key.job } else { original_job(key.job) };
             series_of_job[task.job.index()] = Some(*numbers.entry(id).or_insert_with(|| {
                 series.push(Series {
+                    fallback: None,
                     measured: measured.as_ref().map(|usage| JobPeaks::new(usage, original_job(id))),
                     modelled: lifetimes_us.as_ref().map(|lifetimes_us| ModelledTask {
                         key,
@@ -104,10 +109,55 @@ impl PastUsage {
             }));
         }
 
-        let usage =
-            Self { measured, seed: setup.options.seed, series_of_job, series, until_us: 0.into() };
+        let mut usage = Self {
+            series_of_task: BTreeMap::new(),
+            measured,
+            seed: setup.options.seed,
+            series_of_job,
+            series,
+            until_us: 0.into(),
+        };
+        usage.add_rows(setup);
         usage.set_time(history.begin_us);
         Some(usage)
+    }
+
+    /// Gives each row with usage of its own a series. Before its first measurement, a row is like the rows of its service that
+    /// request the same, or else like all of them.
+    fn add_rows(&mut self, setup: &Setup<'_>) {
+        let Some(usage) = self.measured.clone() else { return };
+        let mut groups: BTreeMap<_, Vec<TaskId>> = BTreeMap::new();
+        for (task, ..) in setup.history.cell.tasks() {
+            if let Some(of_job) = self.series_of_job[task.job.index()]
+                && self.series[of_job].measured.as_ref().is_some_and(JobPeaks::has_several_curves)
+            {
+                groups
+                    .entry((of_job, <[u64; 2]>::from(setup.submitted_limit(task))))
+                    .or_default()
+                    .push(task);
+            }
+        }
+
+        let key = |task: &TaskId| setup.life(setup.history.number(*task)).key;
+        let mut add = |tasks: &[TaskId], fallback| {
+            let peaks = JobPeaks::of_tasks(
+                &usage,
+                original_job(key(&tasks[0]).job),
+                tasks.iter().map(|task| key(task).index),
+            );
+            self.series.push(Series {
+                measured: Some(peaks),
+                modelled: None,
+                fallback: Some(fallback),
+            });
+            self.series.len() - 1
+        };
+        for ((of_job, _), tasks) in groups {
+            let of_group = add(&tasks, of_job);
+            for task in tasks {
+                self.series_of_task.insert(task, add(&[task], of_group));
+            }
+        }
     }
 
     pub(super) fn set_time(&self, now_us: u64) {
@@ -122,7 +172,7 @@ impl PastUsage {
         if span_us.is_empty() {
             return None;
         }
-        let Series { measured, modelled } = &self.series[series];
+        let Series { measured, modelled, fallback } = &self.series[series];
         let used = |[milli_cpu, bytes]: [u64; 2]| Used {
             milli_cpu: milli_cpu as f32,
             bytes: bytes as f32,
@@ -131,6 +181,9 @@ impl PastUsage {
             && let Some(peak) = peaks.within(usage, &span_us)
         {
             return Some(used([peak.milli_cpu, peak.bytes]));
+        }
+        if let Some(fallback) = *fallback {
+            return self.peak_within(fallback, span_us);
         }
 
         let ModelledTask { key, limit, arrival_us } = *modelled.as_ref()?;
@@ -146,8 +199,8 @@ impl UsageHistory for PastUsage {
         self.until_us() / 1_000_000
     }
 
-    fn series_of(&self, _: &Cell, job: JobId) -> Option<usize> {
-        self.series_of_job[job.index()]
+    fn series_of(&self, _: &Cell, task: TaskId) -> Option<usize> {
+        self.series_of_task.get(&task).copied().or(self.series_of_job[task.job.index()])
     }
 
     fn peak(&self, series: usize, hour: u64) -> Option<Used> {

@@ -23,7 +23,7 @@
 //! `shape-fit-2` changes these prices a little and adds terms to the cost, which the file `safety.rs` describes.
 //!
 //! Source: it extends fragmentation gradient descent (Weng et al., ATC '23) from whether a shape fits to how many fit,
-//! and how scarce that room is. `docs/benchmark.md` says how the constants were chosen.
+//! and how scarce that room is. `docs/shape-fit.md` says how the constants were chosen.
 
 pub(crate) mod safety;
 mod typical;
@@ -240,6 +240,8 @@ pub(crate) struct Quote {
     pub empty_cost: f32,
     /// The share that is waived of a cost of room above that of an empty machine.
     waived_share: f32,
+    /// The cost of taking the headroom that each machine keeps for wide jobs.
+    headroom_cost: f32,
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "costs need less precision than amounts")]
@@ -269,6 +271,7 @@ impl Quote {
             fit_weight: FIT_WEIGHT,
             empty_cost: 0.0,
             waived_share: 0.0,
+            headroom_cost: 0.0,
         }
     }
 

@@ -5,26 +5,28 @@
 //!             nine tenths of a shape's share are its share of the latest arrivals, three for each machine;
 //!             x slots of a wide job with at most k tasks per machine count as x / (1 + x / 2.5 k)
 //! spread      (32 × replicas on the machine + 8 × replicas in its rack) × (0.06 + 1 / (placed replicas + 1))
-//!             + 100 for each soft rule that the machine breaks + 0.4 × share of the packages that it lacks
+//!             + 100 × the share of the soft constraints, or the number of Kubernetes' soft rules, that the machine breaks
+//!             + 0.4 × the share of the packages that it lacks
 //! peaks       1000 × growth of the sum over the past 168 hours of max(0, machine's peak CPU / capacity - 1)²
 //!             / the same sum of the task's peak CPU / capacity; likewise for the past day's peak of memory
-//! empty       2 if the machine is empty; as the cell goes from 10 to 30 % free, `room` gains up to 0.5 × the mean
-//!             free fraction and is capped near 2;
-//!             a twentieth of all this once a wide job has arrived; 0 while the queue needs empty machines in any case
+//! spare       0 if the queue leaves up to 10 % of the cell free, rising to 1 at 30 %
+//! empty       2 if the machine has only daemons; `room` gains 0.5 × spare × the mean free fraction, and is capped near 2;
+//!             after a wide job instead 0.4 × spare if the machine is empty, + 0.6 × spare if it is left over 90 % full;
+//!             nothing while the queue needs empty machines in any case
 //! score       -(room + spread + peaks + empty)
 //! ```
 //!
 //! A job is *wide* if its limit per machine makes it need more than a quarter of the machines.
 //! A task typically takes room that costs 1, which is the unit of the other weights.
 //! An hourly peak is moved 15 % of the way to the week's peak, because a burst may come at another hour, and 2 % of the
-//! limit that has never been used is added. A task without a past counts as using its charge.
+//! limit that has never been used is added. A task without a past counts as halfway between its charge and its limit.
 //! So peaks cost nothing on a machine that can serve the limits, unless tasks have exceeded their limits.
 //!
 //! The baseline `load-aware` has the same term for spreading, and [`load_cost`] instead of the other three.
 
 use std::ops::Range;
 
-use super::Quote;
+use super::{Machine, Quote};
 use crate::state::services::{HISTORY_HOURS, Used};
 
 pub(crate) const RECENT_WEIGHT: f64 = 0.9;
@@ -39,6 +41,7 @@ pub(crate) const MISSING_PACKAGES: f32 = 0.4;
 const OVERLOAD: f32 = 1000.0;
 pub(crate) const OTHER_HOUR_DOUBT: f32 = 0.15;
 pub(crate) const UNUSED_LIMIT_DOUBT: f32 = 0.02;
+pub(crate) const NO_PAST_DOUBT: f32 = 0.5;
 
 const EMPTY_MACHINE: f32 = 2.0;
 const SPARE_FIT_WEIGHT: f32 = 0.5;
@@ -46,9 +49,11 @@ const WAIVED_SHARE_MAX: f32 = 0.999;
 /// The free share of the cell over which these two rise from 0 to their full values.
 const SPARE_SHARES: Range<f32> = 0.1..0.3;
 /// The machines in use suffice for the queue if they have this share of it more than it needs.
-pub(crate) const QUEUE_SLACK: f64 = 0.1;
-/// Once a wide job has arrived, an empty machine has to cost less than the last slots of a machine in use.
-const STRENGTH_WITH_WIDE_JOBS: f32 = 0.05;
+pub(crate) const QUEUE_SLACK: f64 = 0.05;
+/// Once a wide job has arrived, the term is weaker, and each machine in use keeps a share of its CPU and memory for the next one.
+const STRENGTH_WITH_WIDE_JOBS: f32 = 0.2;
+const HEADROOM: f64 = 0.1;
+const LOST_HEADROOM: f32 = 0.6;
 
 /// The parts of the policy, which an ablation switches off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,13 +79,17 @@ pub(crate) struct Crowding {
     pub on_machine: f32,
     /// The sum over the machine's rack and power domain, or its zone.
     pub in_domains: f32,
+    /// The maximum of `in_domains` over all machines.
+    pub in_worst_domains: f32,
     pub in_cell: f32,
 }
 
 impl Crowding {
     #[inline(always)]
     pub(crate) fn cost(self) -> f32 {
-        (SAME_MACHINE * self.on_machine + SAME_DOMAIN * self.in_domains)
+        // To share a machine is worse than any rack. Otherwise a rack of one machine would get half of a service.
+        let same_machine = SAME_MACHINE + SAME_DOMAIN * larger(self.in_worst_domains - 1.0, 0.0);
+        (same_machine * self.on_machine + SAME_DOMAIN * self.in_domains)
             * (CROWDING_FLOOR + 1.0 / (self.in_cell + 1.0))
     }
 }
@@ -156,11 +165,35 @@ impl Load {
 impl Quote {
     /// Makes a task prefer the machines that are in use, and the fuller ones among them.
     pub(crate) fn consolidate(&mut self, spare_share: f32, has_wide_jobs: bool) {
-        let strength = if has_wide_jobs { STRENGTH_WITH_WIDE_JOBS } else { 1.0 };
-        let spare = (spare_share - SPARE_SHARES.start) / (SPARE_SHARES.end - SPARE_SHARES.start);
-        self.empty_cost = strength * EMPTY_MACHINE;
-        self.fit_weight += strength * SPARE_FIT_WEIGHT * spare.clamp(0.0, 1.0);
-        self.waived_share = strength * WAIVED_SHARE_MAX * spare.clamp(0.0, 1.0);
+        let spare = ((spare_share - SPARE_SHARES.start) / (SPARE_SHARES.end - SPARE_SHARES.start))
+            .clamp(0.0, 1.0);
+        if has_wide_jobs {
+            self.empty_cost = STRENGTH_WITH_WIDE_JOBS * EMPTY_MACHINE * spare;
+            self.headroom_cost = LOST_HEADROOM * spare;
+            self.waived_share = STRENGTH_WITH_WIDE_JOBS * WAIVED_SHARE_MAX * spare;
+        } else {
+            self.empty_cost = EMPTY_MACHINE;
+            self.fit_weight += SPARE_FIT_WEIGHT * spare;
+            self.waived_share = WAIVED_SHARE_MAX * spare;
+        }
+    }
+
+    /// Returns the cost of taking an empty machine, or the headroom of a machine in use.
+    #[inline(always)]
+    pub(crate) fn cost_of_filling(&self, machine: &Machine) -> f32 {
+        let lacks_headroom = || {
+            let resource_count =
+                machine.per_unit.iter().filter(|&&per_unit| per_unit > 0.0).count() as f64;
+            (0..2).filter(|&resource| machine.per_unit[resource] > 0.0).any(|resource| {
+                (machine.free[resource] - self.amounts[resource])
+                    * machine.per_unit[resource]
+                    * resource_count
+                    < HEADROOM
+            })
+        };
+        let of_headroom =
+            if self.headroom_cost > 0.0 && lacks_headroom() { self.headroom_cost } else { 0.0 };
+        of_headroom + if machine.is_empty { self.empty_cost } else { 0.0 }
     }
 
     /// Lowers a high cost of room. Prices only compare the shapes with each other, so even in a nearly empty cell each small task

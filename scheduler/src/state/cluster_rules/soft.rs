@@ -3,10 +3,10 @@
 //! These are preferred node affinity, `PreferNoSchedule` taints, preferred pod affinity and anti-affinity in both directions,
 //! `ScheduleAnyway` spread constraints, and the default spreading of a controller's pods over nodes and zones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::TaskId;
-use cell::kube::{Affinity, HOSTNAME, NodeAffinity, Pod, TaintEffect};
+use cell::kube::{Affinity, HOSTNAME, NodeAffinity, Pod, SpreadConstraint, TaintEffect, ZONE};
 
 use super::ClusterRules;
 use super::tallies::{Counts, Tallies, selected};
@@ -37,13 +37,36 @@ pub(super) struct Rules {
     tallies: Tallies,
     of_template: Vec<Vec<Rule>>,
     has_soft_taints: bool,
+    /// At least 1.
+    zone_count: i64,
+}
+
+fn states_key(pod: &Pod, constraint: &SpreadConstraint) -> bool {
+    pod.spread.iter().any(|stated| stated.topology_key == constraint.topology_key)
+}
+
+/// Returns a pod's soft constraints, and the default ones for other labels. In Kubernetes, a constraint for zones switches the
+/// default for nodes off, and a policy that packs would then use one node in each zone.
+fn soft_spread(profile: &Profile, pod: &Pod) -> Vec<SpreadConstraint> {
+    let mut constraints = Constraints::of(profile, pod).soft;
+    if !pod.spread.is_empty() {
+        let defaults = Constraints::of(
+            profile,
+            &Pod { owner_selector: pod.owner_selector.clone(), ..Pod::default() },
+        );
+        constraints.extend(defaults.soft.into_iter().filter(|default| !states_key(pod, default)));
+    }
+    constraints
 }
 
 impl Rules {
     fn of(mut cluster: Cluster) -> Self {
         let profile = Profile::v1_36();
         let mut taints = (0..cluster.node_count()).flat_map(|node| &cluster.node(node).taints);
+        let zones: BTreeSet<&str> =
+            (0..cluster.node_count()).filter_map(|node| cluster.label(node, ZONE)).collect();
         let mut rules = Self {
+            zone_count: i64::try_from(zones.len()).unwrap_or(i64::MAX).max(1),
             tallies: Tallies::new(cluster.templates.len()),
             of_template: vec![Vec::new(); cluster.templates.len()],
             has_soft_taints: taints.any(|taint| taint.effect == TaintEffect::PreferNoSchedule),
@@ -58,7 +81,7 @@ impl Rules {
             };
             let soft_part = Pod {
                 namespace: template.pod.namespace.clone(),
-                spread: Constraints::of(&profile, &template.pod).soft,
+                spread: soft_spread(&profile, &template.pod),
                 affinity: preferred(&template.pod.affinity),
                 anti_affinity: preferred(&template.pod.anti_affinity),
                 ..Pod::default()
@@ -84,7 +107,7 @@ impl Rules {
             });
             let tally = self.tallies.add(cluster, &constraint.topology_key, &counted);
             for &owner in owners {
-                let kind = if cluster.templates[owner].pod.spread.is_empty() {
+                let kind = if !states_key(&cluster.templates[owner].pod, constraint) {
                     Kind::DefaultSpread { is_by_node: constraint.topology_key == HOSTNAME }
                 } else {
                     Kind::Spread
@@ -120,11 +143,15 @@ impl Rules {
 /// How well a node suits the soft rules of a pod.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Verdict {
-    /// The stated rules that the node breaks. The heaviest term of each kind counts 1, and 1 per pod if it keeps pods apart.
-    pub broken: f32,
-    /// The pods that default spreading counts on the node, in its zone, and in the cluster.
+    /// The taints of the node, and the affinities that it does not satisfy. The heaviest term of each kind counts 1.
+    pub missed: f32,
+    /// The pods that spread constraints and anti-affinities count in the node's domains, weighted in that way.
+    pub crowded: f32,
+    /// The pods that default spreading counts on the node, in its zone above an even share, and in the cluster.
     pub on_node: i64,
     pub in_zone: i64,
+    /// Set only if the node has such a pod.
+    pub in_worst_zone: i64,
     pub in_cluster: i64,
 }
 
@@ -178,7 +205,9 @@ impl SoftCounts {
         let node = cluster.fixed.node_of_row[row];
 
         let mut verdict = Verdict::default();
-        let mut broken_weight = 0;
+        let mut zones = None;
+        let mut missed_weight = 0;
+        let mut crowded_weight = 0;
         let mut heaviest = 1;
         for &Rule { tally, kind } in &rules.of_template[template] {
             let counts = &self.0[tally];
@@ -187,13 +216,16 @@ impl SoftCounts {
             let count = in_domain.unwrap_or(0);
             match kind {
                 Kind::DefaultSpread { is_by_node: true } => verdict.on_node = count,
-                Kind::DefaultSpread { is_by_node: false } => verdict.in_zone = count,
-                // As in Kubernetes, a node without the label is the last choice.
-                Kind::Spread => verdict.broken += in_domain.unwrap_or(counts.total + 1) as f32,
-                Kind::Near { weight } => {
-                    broken_weight += weight * i64::from(count == 0 && counts.total > 0)
+                Kind::DefaultSpread { is_by_node: false } => {
+                    verdict.in_zone = (count - counts.total / rules.zone_count).max(0);
+                    zones = Some(counts);
                 }
-                Kind::Far { weight } => broken_weight += weight * count,
+                // As in Kubernetes, a node without the label is the last choice.
+                Kind::Spread => verdict.crowded += in_domain.unwrap_or(counts.total + 1) as f32,
+                Kind::Near { weight } => {
+                    missed_weight += weight * i64::from(count == 0 && counts.total > 0)
+                }
+                Kind::Far { weight } => crowded_weight += weight * count,
             }
             match kind {
                 Kind::DefaultSpread { .. } => {
@@ -203,7 +235,11 @@ impl SoftCounts {
                 Kind::Spread => {}
             }
         }
-        verdict.broken += broken_weight as f32 / heaviest as f32;
+        verdict.missed = missed_weight as f32 / heaviest as f32;
+        verdict.crowded += crowded_weight as f32 / heaviest as f32;
+        verdict.in_worst_zone = zones
+            .filter(|_| verdict.on_node > 0)
+            .map_or(0, |counts| counts.highest() - counts.total / rules.zone_count);
 
         let pod = &cluster.fixed.cluster.templates[template].pod;
         let node = cluster.fixed.cluster.node(node);
@@ -211,10 +247,10 @@ impl SoftCounts {
         if let Some(heaviest) = weights.clone().max() {
             let missed = weights.sum::<i64>()
                 - node_affinity::raw_score(&NodeAffinity::default(), pod, node);
-            verdict.broken += missed as f32 / heaviest.max(1) as f32;
+            verdict.missed += missed as f32 / heaviest.max(1) as f32;
         }
         if rules.has_soft_taints {
-            verdict.broken += TAINT_WEIGHT * taint_toleration::raw_score(pod, node) as f32;
+            verdict.missed += TAINT_WEIGHT * taint_toleration::raw_score(pod, node) as f32;
         }
         verdict
     }

@@ -51,6 +51,10 @@ impl Counts {
         self.total += sign;
     }
 
+    pub(super) fn highest(&self) -> i64 {
+        self.by_domain.values().copied().max().unwrap_or(0)
+    }
+
     /// Returns the global minimum of a spread constraint.
     pub(super) fn lowest(&self, min_domains: usize) -> i64 {
         let has_enough = self.histogram.values().sum::<usize>() >= min_domains;
