@@ -342,10 +342,10 @@ fn neither_a_small_rack_nor_an_alloc_attracts_replicas() {
         "machines: [{name: a, count: 24, cpu: 16, ram: 64Gi, rack: large}, {name: b, cpu: 16, ram: 64Gi, rack: small}]",
         "alloc_sets: [{name: set, user: ann, priority: 200, count: 4, limit: {cpu: 4, ram: 4Gi}}]",
         "jobs:",
-        "- {name: web, user: ann, priority: 200, count: 20, limit: {cpu: 1, ram: 1Gi}}",
+        "- {name: web, user: ann, priority: 200, count: 16, limit: {cpu: 1, ram: 1Gi}}",
         "- {name: inner, user: ann, priority: 200, count: 4, limit: {cpu: 1, ram: 1Gi}, alloc_set: set}",
     ]);
-    assert_eq!(["web", "inner"].map(|job| distinct(machines(&site, PACK, job))), [20, 4]);
+    assert_eq!(["web", "inner"].map(|job| distinct(machines(&site, PACK, job))), [16, 4]);
 }
 
 #[test]

@@ -125,12 +125,12 @@ impl Hooks {
     /// use scheduler::Policy;
     /// use scheduler::own::Hooks;
     ///
-    /// // shape-fit-2, plus a cost for each task that a machine already has.
-    /// let hooks = Hooks::default().rescore(|cell, _task, rows, base| {
-    ///     let task_counts = rows.iter().map(|&row| cell.snapshot.tasks_on(row).len() as f64);
-    ///     base.iter().zip(task_counts).map(|(score, count)| score - 0.1 * count).collect()
+    /// // shape-fit-2, plus a preference for machines that have room for the task's past peak.
+    /// let hooks = Hooks::default().rescore(|cell, task, rows, base| {
+    ///     let peak = cell.hourly_peaks(task).flatten().map(|[cpu, _ram]| cpu).fold(0.0, f64::max);
+    ///     rows.iter().zip(base).map(|(&row, score)| score + peak.min(cell.free(row)[0])).collect()
     /// });
-    /// let policy = Policy::by_name("shape-fit-2")?.with_hooks("uncrowded", hooks)?;
+    /// let policy = Policy::by_name("shape-fit-2")?.with_hooks("room-for-bursts", hooks)?;
     /// assert!(policy.is_own());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```

@@ -16,6 +16,7 @@
 //! score       -(room + spread + peaks + empty)
 //! ```
 //!
+//! A rack's replicas count above those of the emptiest rack, and the 32 grows with that excess. Power domains count as racks.
 //! A job is *wide* if its limit per machine makes it need more than a quarter of the machines.
 //! A task typically takes room that costs 1, which is the unit of the other weights.
 //! An hourly peak is moved 15 % of the way to the week's peak, because a burst may come at another hour, and 2 % of the
