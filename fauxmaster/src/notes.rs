@@ -22,9 +22,12 @@ pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
             || policies.iter().any(|policy| policy.abilities().reads_pods == reads_pods)
     };
     let (has_kubernetes, has_others) = (has(true), has(false));
+    let ignores_soft_rules =
+        policies.is_empty() || policies.iter().any(|policy| !policy.abilities().honours_soft_rules);
     let mut lines = trace.doctor.lines(|kind| match kind.concerns() {
         // A packing from the recorded state places waiting tasks too.
         _ if kind == FindingKind::WaitingTask && start == Start::Recorded => false,
+        _ if kind == FindingKind::UnseenRule && !ignores_soft_rules => false,
         Concerns::Everyone => true,
         Concerns::Borg => has_others,
         Concerns::Kubernetes => has_kubernetes,

@@ -263,6 +263,7 @@ fn notes_concern_the_policy_that_packs() {
         said(&run(&args)).join("\n")
     };
     assert!(notes("borg-hybrid").contains("Borg's policies do not see"));
+    assert!(!notes("shape-fit-2").contains("Borg's policies do not see"));
     assert!(!notes("kube-default").contains("Borg's policies"));
 }
 

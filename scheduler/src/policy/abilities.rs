@@ -30,8 +30,8 @@ pub struct Abilities {
     pub has_own_sampling: bool,
     /// It prefers to spread a job that asks for it.
     pub spreads: bool,
-    /// It spreads the replicas of a service that does not ask for it.
-    pub spreads_services: bool,
+    /// It honours the soft rules of the pods in a Kubernetes cluster.
+    pub honours_soft_rules: bool,
     /// It reads pods and nodes where a cell has them, and not their translation into jobs and machines.
     pub reads_pods: bool,
     /// It is subject to all three speed-ups of Borg §3.4, and does not sample yet.
@@ -61,7 +61,7 @@ impl Policy {
         Abilities {
             learns,
             reads_services: parts.is_some() || self.hooks.is_some(),
-            spreads_services: parts.is_some_and(|parts| parts.spread),
+            honours_soft_rules: is_kube || parts.is_some_and(|parts| parts.spread),
             reclaims: !is_kube,
             plans: !is_kube,
             has_own_queue: is_kube,
