@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::tables::{Site, assert_near};
 
 /// Makes a job table of lines with spaces between.
-fn site(cluster: &str, jobs: &str) -> Site {
+pub(crate) fn site(cluster: &str, jobs: &str) -> Site {
     let site = Site::new(&format!("jobs:@/jobs.csv --cluster {cluster}"));
     site.write("jobs.csv", jobs.split(' '));
     site

@@ -4,14 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use crate::services::site;
 use crate::tables::Site;
-
-/// Makes a job table of lines with spaces between.
-fn site(cluster: &str, jobs: &str) -> Site {
-    let site = Site::new(&format!("jobs:@/jobs.csv --cluster {cluster}"));
-    site.write("jobs.csv", jobs.split(' '));
-    site
-}
 
 fn metric(site: &Site, options: &str, key: &str) -> f64 {
     site.replay(&format!("--check-invariants --pass-every 0s {options}"))["metrics"][key]["value"]

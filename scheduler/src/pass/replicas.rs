@@ -1,6 +1,6 @@
 //! Counts the placed replicas of each service by machine, rack and power domain.
 //!
-//! A service is counted from the snapshot when one of its tasks first needs a place, and is forgotten with its last replica.
+//! A service is counted from the snapshot when one of its tasks first needs a place. Its counts are dropped with its last replica.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +21,7 @@ pub(super) struct Replicas(BTreeMap<JobId, Service>);
 #[derive(Debug, Default)]
 struct Service {
     replica_count: u32,
+    /// Whether the service has more than [`RECOUNT_MAX`] tasks.
     is_kept: bool,
     by_machine: Counts,
     /// In the order of [`DOMAIN_KINDS`].

@@ -24,6 +24,15 @@ pub(super) const SAMPLE_SIZE: usize = 16;
 /// Most shapes that an explanation names.
 const NAMED_MAX: usize = 3;
 
+/// What a placement takes of the cell's slots for one shape.
+struct LostSlots {
+    shape: Shape,
+    /// The slots of the whole cell before the placement.
+    slots: f64,
+    lost: f32,
+    cost: f32,
+}
+
 /// One decision.
 pub(super) struct Search<'s, 'a, 'c> {
     pub pass: &'s Pass<'a, 'c>,
@@ -143,7 +152,9 @@ impl<'s, 'a, 'c> Search<'s, 'a, 'c> {
             });
         }
         lines.extend(self.lost_slots(row, "takes"));
-        if let Some(&(_, worst)) = others.last().filter(|it| it.0 > cost) {
+        if let Some(&(worst_cost, worst)) = others.last()
+            && worst_cost > cost
+        {
             lines.extend(self.lost_slots(worst, "would take"));
         }
         lines
@@ -154,14 +165,13 @@ impl<'s, 'a, 'c> Search<'s, 'a, 'c> {
         let Some((.., after)) = self.learner.cost(&self.quote, row) else { return Vec::new() };
         let before = &self.learner.machines[row].slots;
         let loss = |(at, (shape, slots)): (usize, _)| {
-            let lost: f32 = before[at] - after[at];
-            (lost * self.quote.per_slot[at], lost, shape, slots)
+            let lost = before[at] - after[at];
+            LostSlots { shape, slots, lost, cost: lost * self.quote.per_slot[at] }
         };
-        let mut losses: Vec<(f32, f32, Shape, f64)> =
-            self.learner.typical().enumerate().map(loss).collect();
-        losses.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let named = losses.into_iter().take(NAMED_MAX).filter(|it| it.0 >= 0.0005);
-        let sentences = named.map(|(cost, lost, shape, slots)| {
+        let mut losses: Vec<LostSlots> = self.learner.typical().enumerate().map(loss).collect();
+        losses.sort_by(|a, b| b.cost.total_cmp(&a.cost));
+        let named = losses.into_iter().take(NAMED_MAX).filter(|loss| loss.cost >= 0.0005);
+        let sentences = named.map(|LostSlots { shape, slots, lost, cost }| {
             format!(
                 "on {} it {verb} {lost:.2} of the cell's {slots:.1} slots for tasks of {}, which costs {cost:.3}",
                 self.name(row),

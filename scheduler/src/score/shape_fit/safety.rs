@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! room        as in shape-fit, with two changes:
-//!             nine tenths of a shape's share are its share of the latest arrivals, three for each machine;
-//!             x slots of a wide job with at most k tasks per machine count as x / (1 + x / 2.5 k)
+//!             a shape's share is 0.9 × its share of the last 3 arrivals per machine + 0.1 × its share of all arrivals;
+//!             x slots of a wide job with at most k tasks per machine count as x / (1 + x / (2.5 k))
 //! spread      (32 × replicas on the machine + 8 × replicas in its rack) × (0.06 + 1 / (placed replicas + 1))
 //!             + 100 × the share of the soft constraints, or the number of Kubernetes' soft rules, that the machine breaks
 //!             + 0.4 × the share of the packages that it lacks
@@ -16,7 +16,8 @@
 //! score       -(room + spread + peaks + empty)
 //! ```
 //!
-//! A rack's replicas count above those of the emptiest rack, and the 32 grows with that excess. Power domains count as racks.
+//! A rack counts only the replicas that it has more than the rack with the fewest. Power domains count as racks do.
+//! If the racks are uneven, the weight 32 rises, so that a shared machine always costs more than a crowded rack.
 //! A job is *wide* if its limit per machine makes it need more than a quarter of the machines.
 //! A task typically takes room that costs 1, which is the unit of the other weights.
 //! An hourly peak is moved 15 % of the way to the week's peak, because a burst may come at another hour, and 2 % of the
