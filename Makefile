@@ -175,6 +175,13 @@ reference: ## generate docs/reference again, from the programs and the Python pa
 	scripts/public_api.py --write
 	UPDATE_DOCS=1 cargo test --workspace --exclude benches --exclude fauxmaster-python --locked --tests -- the_manual_has
 
+.PHONY: examples
+examples: ## run the examples of the manual, and write their output, figures and screenshots into it
+	@scripts/setup.sh test
+	cargo build --workspace --exclude benches --exclude fauxmaster-python --locked --bins
+	scripts/python.sh install
+	scripts/python.sh examples --screenshots $(abspath $(PAGES))
+
 .PHONY: fmt
 fmt: ## format all code
 	cargo fmt --all

@@ -4,6 +4,7 @@
 # usage: scripts/python.sh lint      ruff and the type checker
 #        scripts/python.sh install   builds the package in the dev profile, from the libraries of the test build
 #        scripts/python.sh reference runs scripts/reference.py with the installed package
+#        scripts/python.sh examples  runs scripts/examples.py with the installed package, and passes options on
 #        scripts/python.sh test      runs the tests of the installed package and of the scripts
 #
 # The package is installed into a virtual environment in the cache, with what its tests need from PyPI in the
@@ -40,6 +41,9 @@ install)
     ;;
 reference)
     python ../scripts/reference.py
+    ;;
+examples)
+    python ../scripts/examples.py "${@:2}"
     ;;
 test)
     python -m pytest --quiet -rfEs --no-fold-skipped --durations 5 | tee "$cache/python-tests.log"
