@@ -33,7 +33,7 @@ fn built_in() -> Vec<Policy> {
         ),
         borg("best-fit", "best fit: fill machines up", Base::BestFit),
         borg("e-pvm", "E-PVM: spread the load (worst fit)", Base::EPvm),
-        kube("kube-default", "kube-scheduler v1.36, its default profile, sampled nodes", default()),
+        kube("kube-default", "default kube-scheduler v1.36; scores a sample of nodes", default()),
         kube(
             "kube-default-all-nodes",
             "kube-scheduler v1.36 that scores all nodes (percentageOfNodesToScore 100)",
@@ -41,37 +41,37 @@ fn built_in() -> Vec<Policy> {
         ),
         kube(
             "kube-most-allocated",
-            "kube-scheduler v1.36 that fills nodes up (MostAllocated), sampled nodes",
+            "kube-scheduler v1.36 that fills nodes up (MostAllocated); scores a sample of nodes",
             Profile { strategy: Strategy::MostAllocated, ..default() },
         ),
         kube(
             "kube-1.20",
-            "kube-scheduler v1.20, its default profile, sampled nodes",
+            "default kube-scheduler v1.20; scores a sample of nodes",
             Profile::v1_20(),
         ),
     ];
     all.extend(peers());
     all.extend(Release::MODELLED.map(Release::new).map(|release| Policy {
-        about: "kube-scheduler of this version, its default profile, sampled nodes",
+        about: "default kube-scheduler of this version; scores a sample of nodes",
         ..Policy::kubernetes(format!("kube-{release}"), default()).of_release(release)
     }));
-    let about = "learns the shapes of tasks, and keeps the room that is scarce";
+    let about = "learns the tasks' resource shapes, and saves room for those that fit few machines";
     let shape_fit = borg("shape-fit", about, Base::Own(Own::shape_fit(None)));
     all.extend([
         Policy { weights: Weights { mixing: 0.0, ..Weights::BORG }, ..shape_fit },
         borg(
             "alphaevolve",
-            "the term that AlphaEvolve found for Borg's score: keep the shape of the free room",
+            "AlphaEvolve's heuristic for Borg: preserves the proportions of a machine's free resources",
             Base::Own(Own::of(AlphaEvolve)),
         ),
         of_parts(
             "shape-fit-2",
-            "shape-fit that also spreads replicas, separates peaks of usage and frees machines",
+            "shape-fit that also spreads replicas, separates usage peaks and frees machines",
             Parts::ALL,
         ),
         of_parts(
             "load-aware",
-            "the least used machine, in the style of Koordinator; spreads replicas",
+            "prefers the least used machine, in the style of Koordinator, and spreads replicas",
             Parts::LOAD_AWARE,
         ),
     ]);
@@ -112,8 +112,8 @@ fn peers() -> Vec<Policy> {
         |name, about, fit| peer(name, about, Peer::Nomad(fit), Examine::Shuffled(Limit::Nomad));
     let gpu = |name, about, score| peer(name, about, score, Examine::All);
     vec![
-        nomad("nomad-binpack", "Nomad's bin packing: best of a few shuffled nodes", Fit::BinPack),
-        nomad("nomad-spread", "Nomad's spreading: emptiest of a few shuffled nodes", Fit::Spread),
+        nomad("nomad-binpack", "Nomad's bin packing: best of a few random nodes", Fit::BinPack),
+        nomad("nomad-spread", "Nomad's spreading: emptiest of a few random nodes", Fit::Spread),
         gpu(
             "fgd",
             "fragmentation gradient descent: keep free GPUs usable (ATC '23)",
@@ -124,27 +124,35 @@ fn peers() -> Vec<Policy> {
             "fragmentation gradient descent with unrounded scores (ATC '23)",
             Peer::Fgd(Descent::Exact),
         ),
-        gpu("gpu-best-fit", "least CPU and GPU left over on the node (ATC '23)", Peer::GpuBestFit),
+        gpu(
+            "gpu-best-fit",
+            "picks the node with the least CPU and GPU left over (ATC '23)",
+            Peer::GpuBestFit,
+        ),
         gpu(
             "dot-product",
-            "smallest product of demand and free resources (ATC '23, Tetris)",
+            "minimises the dot product of the request and free resources (ATC '23, Tetris)",
             Peer::DotProduct,
         ),
-        gpu("gpu-packing", "GPUs in use first, then nodes in use (ATC '23)", Peer::GpuPacking),
+        gpu(
+            "gpu-packing",
+            "prefers partly used GPUs, then nodes already in use (ATC '23)",
+            Peer::GpuPacking,
+        ),
         gpu(
             "gpu-clustering",
-            "nodes whose tasks use the same number of GPUs (ATC '23)",
+            "groups tasks that request the same number of GPUs (ATC '23)",
             Peer::GpuClustering,
         ),
         peer(
             "random-fit",
-            "any node that fits, at random (ATC '23)",
+            "picks a random node on which the task fits (ATC '23)",
             Peer::RandomFit,
             Examine::Shuffled(Limit::First),
         ),
         gpu(
             "consolidate",
-            "the node with the fewest free GPUs (Helios, SC '21)",
+            "picks the node with the fewest free GPUs (Helios, SC '21)",
             Peer::Consolidate,
         ),
     ]

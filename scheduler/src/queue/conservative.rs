@@ -7,7 +7,7 @@ use super::{Discipline, Named, Round, Ticket};
 
 pub(super) const NAMED: Named = Named {
     name: "conservative",
-    about: "conservative backfilling: overtake without delaying any job",
+    about: "conservative backfilling: a job may start early if it delays no other job",
     reads_times: true,
     make: |_| Box::new(Conservative::default()),
 };

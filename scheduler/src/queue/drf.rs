@@ -6,7 +6,7 @@ use super::{Discipline, Named, Queued, Round};
 
 pub(super) const NAMED: Named = Named {
     name: "drf",
-    about: "dominant resource fairness: the user who holds least comes first",
+    about: "dominant resource fairness: the user with the smallest dominant share goes first",
     reads_times: false,
     make: |_| Box::new(Drf),
 };

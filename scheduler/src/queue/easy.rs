@@ -4,7 +4,7 @@ use super::{Discipline, Named, Round};
 
 pub(super) const NAMED: Named = Named {
     name: "easy",
-    about: "EASY backfilling: overtake without delaying the first job",
+    about: "EASY backfilling: a job may start early if it does not delay the first waiting job",
     reads_times: true,
     make: |_| Box::new(Easy),
 };

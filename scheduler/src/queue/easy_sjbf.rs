@@ -1,10 +1,10 @@
-//! EASY with the shortest job backfilled first. Source: Tsafrir, Etsion and Feitelson (IEEE TPDS 18, 2007).
+//! EASY backfilling that tries the shortest jobs first. Source: Tsafrir, Etsion and Feitelson (IEEE TPDS 18, 2007).
 
 use super::{Discipline, Named, Round};
 
 pub(super) const NAMED: Named = Named {
     name: "easy-sjbf",
-    about: "EASY with the shortest job backfilled first",
+    about: "EASY backfilling that tries the shortest jobs first",
     reads_times: true,
     make: |_| Box::new(EasySjbf),
 };

@@ -5,7 +5,7 @@ use super::{Discipline, Named, Queued, Round};
 
 pub(super) const NAMED: Named = Named {
     name: "fair-share",
-    about: "the user who has used least comes first, with EASY backfilling",
+    about: "the user with the lowest past usage goes first, with EASY backfilling",
     reads_times: true,
     make: |_| Box::new(FairShare),
 };

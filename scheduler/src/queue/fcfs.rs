@@ -4,7 +4,7 @@ use super::{Discipline, Named, Round};
 
 pub(super) const NAMED: Named = Named {
     name: "fcfs",
-    about: "first come, first served: nobody overtakes",
+    about: "first come, first served, without backfilling",
     reads_times: false,
     make: |_| Box::new(Fcfs),
 };

@@ -4,7 +4,7 @@ use super::{Discipline, Named, Round, Ticket};
 
 pub(super) const NAMED: Named = Named {
     name: "sjf",
-    about: "shortest job first, by requested time: nobody overtakes the first",
+    about: "shortest job first, by requested time, without backfilling",
     reads_times: true,
     make: |_| Box::new(Sjf),
 };

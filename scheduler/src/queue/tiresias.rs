@@ -10,7 +10,7 @@ use super::{Discipline, Named, Queued, Round};
 
 pub(super) const NAMED: Named = Named {
     name: "tiresias",
-    about: "Tiresias: least attained service in queues, with preemption",
+    about: "Tiresias: multi-level queues by least attained service, with preemption",
     reads_times: false,
     make: |_| Box::new(Tiresias { is_by_submission: true }),
 };

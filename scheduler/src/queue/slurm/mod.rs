@@ -21,7 +21,7 @@ use super::{Discipline, Named, Queued, Round};
 
 pub(super) const NAMED: Named = Named {
     name: "slurm",
-    about: "Slurm: multifactor priority with Fair Tree, and backfilling at intervals",
+    about: "Slurm: multifactor priority with Fair Tree, and periodic backfilling",
     reads_times: true,
     make: |_| Box::new(Slurm::default()),
 };
