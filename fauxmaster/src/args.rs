@@ -32,23 +32,27 @@ pub struct TraceArgs {
 // The options that make a `TraceArgs`. A doc comment would be taken for that of the command.
 #[derive(Args)]
 struct TraceOptions {
-    /// The trace: a path, or FORMAT:PATH; --help lists the formats.
+    /// Trace to read, as a path or FORMAT:PATH (--help lists the formats).
     #[arg(long, value_name = "TRACE", default_value = "google-2011-t0", long_help = traces::Format::help())]
     trace: String,
-    /// A folder or file of Kubernetes objects, as `kubectl get -o yaml` writes them, or - for
-    /// standard input; short for --trace manifests:DIR.
+    /// Read Kubernetes objects from this file or folder.
+    ///
+    /// The format is the output of `kubectl get -o yaml`. Use `-` for standard input. This option is short for
+    /// --trace manifests:DIR.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["trace", "cluster", "columns", "at"])]
     manifests: Option<String>,
     #[command(flatten)]
     table: TableArgs,
-    /// Take the tasks that run at this time if nobody waits: 6h on the trace's clock, begin+6h, or peak for the highest
-    /// demand.
+    /// Use a snapshot of the trace at this time.
+    ///
+    /// The snapshot contains the tasks that would be running if no task ever waited. Write `6h` for a time on the
+    /// trace's clock, `begin+6h` for six hours after the trace starts, or `peak` for the time of the highest demand.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
-    /// Skip and count wrong rows instead of stopping at the first.
+    /// Skip and count invalid trace rows instead of failing.
     #[arg(long)]
     lenient: bool,
-    /// Do not print warnings about the trace on stderr.
+    /// Do not print warnings about the trace.
     #[arg(long)]
     quiet: bool,
 }
@@ -124,12 +128,12 @@ impl TraceArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AccountingName {
-    /// Every task's limits must fit.
+    /// The limits of all tasks must fit on the machine.
     Limits,
-    /// Borg's rule: the limits of production tasks must fit, and so must the reservations of all
+    /// Borg's rule: the limits of production tasks must fit, and so must the reservations (expected usage) of all
     /// tasks.
     Reclaimed,
-    /// Reservations alone must fit: Kubernetes with right-sized requests.
+    /// Only the reservations must fit, as in Kubernetes with right-sized requests.
     RightSized,
 }
 
@@ -148,35 +152,49 @@ impl AccountingName {
 /// How tasks are placed.
 #[derive(Args, Clone, Debug)]
 pub struct PolicyArgs {
-    /// Name of a policy (see `fauxmaster policies`), or kube:PATH or kube:PATH#SCHEDULER for a
-    /// profile of a KubeSchedulerConfiguration file; kube-1.34:PATH names a version. In pack and replay,
-    /// `kube-binary:PATH[,config=FILE][,record=FILE][,timeout=30s]` runs a real kube-scheduler.
+    /// Placement policy (`fauxmaster policies` lists them).
+    ///
+    /// `kube:PATH` reads a profile from a KubeSchedulerConfiguration file. `kube:PATH#SCHEDULER` selects the profile
+    /// by its scheduler name, and `kube-1.34:PATH` selects the Kubernetes version.
+    ///
+    /// In `fauxmaster pack` and `fauxmaster replay`, `kube-binary:PATH[,config=FILE][,record=FILE][,timeout=30s]`
+    /// runs a real kube-scheduler.
     #[arg(long, value_name = "POLICY", default_value = "borg-hybrid")]
     pub policy: String,
-    /// The resources that a task is charged for.
+    /// How tasks count against a machine's capacity.
     #[arg(long, value_enum, default_value_t = AccountingName::Limits)]
     pub accounting: AccountingName,
-    /// Reservation as a share of the limit, for accountings that use reservations. The default is
-    /// the mean usage over limit in the usage sample of clusterdata-2011-2.
+    /// Fraction of its limit that each task reserves.
+    ///
+    /// Applies to `reclaimed` and `right-sized` accounting. The default is the mean ratio of usage to limit in the
+    /// usage sample of Google's 2011 trace (clusterdata-2011-2).
     #[arg(long, value_name = "cpu=C,ram=R", default_value = "cpu=0.27,ram=0.79")]
     pub usage_ratio: RatioArg,
-    /// Order of the queue within a priority.
+    /// Order in which tasks of equal priority are scheduled.
     #[arg(long, value_enum, default_value_t = QueueName::Policy)]
     pub queue: QueueName,
-    /// Seed of everything random.
+    /// Random seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Score every task afresh instead of once for each equivalence class.
+    /// Score machines for every task, not once per equivalence class.
+    ///
+    /// An equivalence class is a group of tasks with identical requirements. This option turns off a scheduler
+    /// speed-up.
     #[arg(long)]
     pub no_equivalence: bool,
-    /// Forget scores when the queue moves on to another equivalence class.
+    /// Turn off the scheduler's score cache.
+    ///
+    /// Scores are then discarded whenever the scheduler moves on to a task with different requirements (another
+    /// equivalence class).
     #[arg(long)]
     pub no_cache: bool,
-    /// Compare all scores to find the best, instead of using an index.
+    /// Find the best score by a linear scan instead of an index.
     #[arg(long)]
     pub no_index: bool,
-    /// Stop looking for machines once N are feasible, starting at a random one (relaxed
-    /// randomization). The default is to look at all, or for Kubernetes' policies at as many as
+    /// Score only N feasible machines per task.
+    ///
+    /// The search starts at a random machine and stops after N machines on which the task fits (Borg's relaxed
+    /// randomization). By default, most policies examine all machines, and Kubernetes policies examine as many as
     /// kube-scheduler would.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub sample: Option<u32>,
@@ -186,11 +204,11 @@ pub struct PolicyArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum QueueName {
-    /// The policy's own order.
+    /// Use the placement policy's default order.
     Policy,
     /// Users take turns, one task each.
     RoundRobin,
-    /// Order of submission.
+    /// Schedule tasks in order of submission.
     Fifo,
 }
 
@@ -252,10 +270,9 @@ impl PolicyArgs {
 /// The state that a packing starts from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum StartName {
-    /// Empty machines.
+    /// Start with empty machines.
     Empty,
-    /// The recorded state: running tasks stay, and waiting ones are placed, by preemption if
-    /// necessary.
+    /// Keep running tasks on their recorded machines, and place the waiting tasks, with preemption if necessary.
     Recorded,
 }
 
@@ -268,13 +285,15 @@ pub struct PackShape {
     /// How tasks are placed.
     #[command(flatten)]
     pub policy: PolicyArgs,
-    /// Number of machines to use, drawn at random; without it, all.
+    /// Use only N randomly chosen machines instead of all.
     #[arg(long, value_name = "N")]
     pub machines: Option<usize>,
-    /// Number of copies of the cell's machines to draw from. The workload is not copied.
+    /// Choose machines from N copies of the cell.
+    ///
+    /// Only the machines are copied, not the workload.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = up_to::<64>)]
     pub clone: usize,
-    /// State to start from.
+    /// Initial state of the cell.
     #[arg(long, value_enum, default_value_t = StartName::Empty)]
     pub start: StartName,
 }
@@ -327,13 +346,17 @@ pub struct CompactShape {
     /// How tasks are placed.
     #[command(flatten)]
     pub policy: PolicyArgs,
-    /// Number of trials, each with its own random order of machines.
+    /// Number of trials, each with a different random machine order.
     #[arg(long, default_value_t = 11, value_parser = up_to::<1100>)]
     pub trials: usize,
-    /// Share of tasks that may stay pending, at least 0 and below 1, such as 0.01 or 1%.
+    /// Fraction of tasks that may stay pending, such as 0.01 or 1%.
+    ///
+    /// The fraction must be at least 0 and less than 1.
     #[arg(long, value_name = "SHARE", default_value_t = PENDING_ALLOWANCE, value_parser = share)]
     pub pending_allowance: f64,
-    /// Number of copies of the cell's machines to draw from; without it, as many as are needed.
+    /// Choose machines from N copies of the cell.
+    ///
+    /// By default, the machines are copied as often as the workload needs.
     #[arg(long, value_name = "N", value_parser = up_to::<64>)]
     pub clone: Option<usize>,
 }

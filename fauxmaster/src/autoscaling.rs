@@ -12,9 +12,9 @@ pub use crate::compat::caveats;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ScaleName {
-    /// Kubernetes' horizontal pod autoscaler, as in a live cell; the default.
+    /// Kubernetes' Horizontal Pod Autoscaler, as in a live cell (used if you name no rule).
     Hpa,
-    /// Enough tasks for the peak of three days.
+    /// Run enough tasks for the peak usage of the last three days.
     Autopilot,
 }
 
@@ -31,9 +31,9 @@ impl From<ScaleName> for ScaleRule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LimitsName {
-    /// Autopilot's moving windows, as in a live cell; the default.
+    /// Autopilot's moving-window recommender, as in a live cell (used if you name no rule).
     Autopilot,
-    /// Kubernetes' vertical pod autoscaler.
+    /// Kubernetes' Vertical Pod Autoscaler.
     Vpa,
 }
 

@@ -13,7 +13,7 @@ pub(crate) const LARGEST_FIRST: &str = "largest-first";
 
 /// The values of `--queue` that order single tasks.
 pub(crate) fn orders() -> impl Iterator<Item = PossibleValue> {
-    let about = "The largest share of the mean machine first, of any resource";
+    let about = "Schedule large tasks first, by their dominant share of an average machine";
     let released = QueueName::value_variants().iter().filter_map(ValueEnum::to_possible_value);
     released.chain([PossibleValue::new(LARGEST_FIRST).help(about)])
 }

@@ -7,16 +7,25 @@ use traces::Reading;
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TableArgs {
-    /// Machines for a trace that has none, such as 135:cpu=48,ram=376Gi,gpu=8, also with disk=, type=, partition=, feature=,
-    /// price= for an hour, idle= and peak= in watts, and max=, boot= and spot= for an autoscaler; may be
-    /// repeated. `infer` takes the smallest cluster that a table of jobs shows.
+    /// Machines to simulate, such as 135:cpu=48,ram=376Gi,gpu=8.
+    ///
+    /// Use this option for a trace that lists no machines, and repeat it for each machine type. `--cluster infer`
+    /// derives the smallest cluster that is consistent with a job table.
+    ///
+    /// Other keys are `disk`, `type`, `partition`, `feature`, `price` (per hour), and `idle` and `peak` (power in
+    /// watts). An autoscaler also uses `max` (maximum count), `boot` (boot time) and `spot`.
     #[arg(long, value_name = "COUNT:SIZE")]
     pub cluster: Vec<String>,
-    /// Columns of a table that are not recognised, with their units: submit=timestamp:ms,ram=mem:GiB. FIELD=VALUE
-    /// holds for all rows, and FIELD=- leaves a field out.
+    /// Map job fields to your table's columns and units.
+    ///
+    /// Use this option for columns that are not recognised automatically, as in `submit=timestamp:ms,ram=mem:GiB`.
+    /// `FIELD=VALUE` gives all rows a constant value, and `FIELD=-` ignores a field.
     #[arg(long, value_name = "FIELD=COLUMN[:UNIT],…")]
     pub columns: Vec<String>,
-    /// The slurm.conf of a log's cluster: the settings of --queue slurm, and its nodes with their features.
+    /// Read nodes and scheduler settings from this slurm.conf.
+    ///
+    /// Give the file of the cluster on which the job log was recorded. It supplies the nodes, their features, and the
+    /// settings of --queue slurm.
     #[arg(long, value_name = "FILE")]
     pub slurm_conf: Option<String>,
 }
@@ -44,15 +53,19 @@ pub struct WindowArgs {
     /// Machines and columns.
     #[command(flatten)]
     pub table: TableArgs,
-    /// A table of machine types that an autoscaler can rent, with the columns type, cpu, ram, gpu, price, boot, max, idle, peak and
-    /// spot. They join those of --cluster, and take the place of a trace's own machines.
+    /// Table of machine types that an autoscaler can rent.
+    ///
+    /// The columns are type, cpu, ram, gpu, price, boot, max, idle, peak and spot. These machine types are added to
+    /// the machines of --cluster, and replace the trace's own machines.
     #[arg(long, alias = "catalog", value_name = "FILE")]
     pub catalogue: Option<String>,
-    /// Begin at this time on the trace's clock, such as 6h, or so long after its beginning: begin+6h. Tasks that would
-    /// run then if nobody had waited are there, with the rest of their work.
+    /// Start at this time in the trace.
+    ///
+    /// Write `6h` for a time on the trace's clock, or `begin+6h` for six hours after the trace starts. Tasks that
+    /// would be running at that time if no task ever waited are included with their remaining work.
     #[arg(long, value_name = "TIME")]
     pub from: Option<String>,
-    /// End so long after the trace's beginning, or after --from.
+    /// Use only this much of the trace, from its start or from --from.
     #[arg(long = "for", value_name = "TIME")]
     pub length: Option<String>,
 }

@@ -94,10 +94,18 @@ impl fmt::Display for Transform {
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct TransformArgs {
-    /// Change the workload as in the Borg paper, and add up the cells: segregate (production apart),
-    /// user-cells=10TiB (a cell for each user with so much memory), cells=N (jobs dealt at random),
-    /// buckets=lower or buckets=upper (production's limits rounded up to powers of two; tasks that then
-    /// fit nowhere are left out, or get a machine each).
+    /// Transform the workload as in the Borg paper's experiments.
+    ///
+    /// If the workload is split into several cells, the result is their total number of machines.
+    ///
+    /// `segregate` puts production and non-production jobs in separate cells.
+    ///
+    /// `user-cells=10TiB` gives a separate cell to each user whose memory limits total at least 10 TiB.
+    ///
+    /// `cells=N` divides the jobs randomly among N cells.
+    ///
+    /// `buckets=lower` and `buckets=upper` round the limits of production tasks up to powers of two. A task that then
+    /// fits nowhere is dropped (`lower`) or gets a machine of its own (`upper`).
     #[arg(long, value_name = "TRANSFORM", default_value = "none")]
     pub transform: Transform,
     /// Where the method is not the paper's.

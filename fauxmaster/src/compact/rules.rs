@@ -16,30 +16,43 @@ use crate::run::values::ShareArg;
 #[command(about = None, long_about = None)]
 #[non_exhaustive]
 pub struct CompactRules {
-    /// Let at most this share of each resource's demand stay pending, such as 0.2%, instead of --pending-allowance.
-    /// That counts tasks, and so rewards leaving out the largest.
+    /// Fraction of each resource's demand that may stay pending.
+    ///
+    /// For example, 0.2%. This option replaces --pending-allowance, which counts tasks and therefore rewards a policy
+    /// for leaving the largest tasks pending.
     #[arg(long, value_name = "SHARE")]
     pub pending_share: Option<ShareArg>,
-    /// Keep the hard rules of jobs that are larger than half the cell, which the paper makes soft.
+    /// Enforce hard constraints even for very large jobs.
+    ///
+    /// By default, as in the Borg paper, hard constraints become soft for a job whose task count exceeds half the
+    /// number of machines.
     #[arg(long)]
     pub keep_constraints: bool,
-    /// Which machines are kept.
+    /// How to choose the machines that stay in the cell.
     #[arg(long, value_enum, default_value_t)]
     pub machine_order: MachineOrder,
-    /// Let every job prefer the machines that have the fewest of its tasks.
+    /// Spread each job's tasks over machines.
+    ///
+    /// A task prefers the machines that run the fewest tasks of its job.
     #[arg(long)]
     pub(crate) spread: bool,
-    /// Spread the replicas of each service over machines and racks: under Kubernetes' policies by the default constraints
-    /// of a Deployment, and under Borg's by the term for failure domains.
+    /// Spread each service's replicas over machines and racks.
+    ///
+    /// Kubernetes policies apply the default topology spread constraints of a Deployment. Borg policies apply the
+    /// failure-domain term of their score.
     #[arg(long)]
     pub(crate) spread_services: bool,
-    /// Deal the machines to this many racks, if they name none.
+    /// Assign machines to N racks in turn, if the trace has no racks.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) racks: Option<u32>,
-    /// Keep jobs without GPUs off the machines with GPUs, unless they fit no other machine.
+    /// Reserve GPU machines for jobs that request GPUs.
+    ///
+    /// A job without GPUs may still use a GPU machine if it fits on no other machine.
     #[arg(long)]
     pub(crate) taint_gpu_nodes: bool,
-    /// Round each share of a GPU up to a whole GPU under every policy, as Kubernetes' policies always do.
+    /// Round fractional GPU requests up to whole GPUs.
+    ///
+    /// Kubernetes policies always round up. This option makes all policies do so.
     #[arg(long)]
     pub(crate) whole_gpus: bool,
     /// Whether a trial without enough machines is a censored result, and no error.
@@ -51,10 +64,10 @@ pub struct CompactRules {
 #[derive(ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MachineOrder {
-    /// Drawn at random, which keeps their mix.
+    /// Choose machines at random, which preserves the mix of machine types.
     #[default]
     Random,
-    /// Those that cover the largest share of the demand, over all resources.
+    /// Prefer the machines that cover the largest fraction of the demand, over all resources.
     LargestFirst,
 }
 

@@ -22,16 +22,18 @@ use crate::{Start, notes};
 
 #[derive(Args, Debug)]
 struct ClusterArgs {
-    /// A folder or file of Kubernetes objects, as `kubectl get -o yaml` writes them, or - for standard input.
+    /// Read Kubernetes objects from this file or folder.
+    ///
+    /// The format is the output of `kubectl get -o yaml`. Use `-` for standard input.
     #[arg(long, value_name = "DIR")]
     manifests: String,
-    /// Seed of the choice among equal nodes.
+    /// Random seed for breaking ties between nodes.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Skip and count wrong objects instead of stopping at the first.
+    /// Skip and count invalid objects instead of failing.
     #[arg(long)]
     lenient: bool,
-    /// Do not print warnings about the dump on stderr.
+    /// Do not print warnings about the Kubernetes objects.
     #[arg(long)]
     quiet: bool,
     /// Print JSON instead of tables.
@@ -41,10 +43,10 @@ struct ClusterArgs {
 
 #[derive(Args, Debug)]
 pub(super) struct FitsArgs {
-    /// A manifest with one pod, or with one Deployment, Job or other controller.
+    /// Manifest of one pod, or one controller such as a Deployment or Job.
     #[arg(long, value_name = "FILE")]
     pod: String,
-    /// The policy that places the replicas [default: kube-scheduler of the cluster's version]
+    /// Placement policy [default: kube-scheduler of the cluster's version]
     #[arg(long)]
     policy: Option<String>,
     #[command(flatten)]
@@ -53,16 +55,20 @@ pub(super) struct FitsArgs {
 
 #[derive(Args, Debug)]
 pub(super) struct RemovableArgs {
-    /// The policy that places the evicted pods.
+    /// Placement policy for the evicted pods.
     #[arg(long, default_value = "best-fit")]
     policy: String,
-    /// Also move pods without a controller, which you would have to create again.
+    /// Also move pods that have no controller.
+    ///
+    /// You would have to recreate such pods yourself.
     #[arg(long)]
     force: bool,
-    /// Budget of the search for a plan that frees more nodes: time (10s), or work (20steps); 0 keeps the policy's plan.
+    /// How long to search for a plan that frees more nodes.
+    ///
+    /// Give a time (10s) or a number of steps (20steps). With 0, the policy's plan is used without a search.
     #[arg(long, value_name = "BUDGET", default_value = "20steps")]
     budget: Budget,
-    /// File to write the moves to, as CSV.
+    /// Write the moves to this CSV file.
     #[arg(long, value_name = "FILE")]
     moves: Option<PathBuf>,
     #[command(flatten)]

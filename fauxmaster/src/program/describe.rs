@@ -22,22 +22,25 @@ use crate::work::Work;
 
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
-    /// Any trace that can be replayed. Where it does not say when its tasks ran, they run as soon as they come.
+    /// Trace to describe, in any format that can be replayed.
+    ///
+    /// If the trace records no start times, each task is assumed to start when it arrives.
     #[arg(value_name = "TRACE", default_value = "google-2011-4h")]
     trace: String,
-    /// The same as TRACE; --help lists the formats.
+    /// Alternative to the TRACE argument (--help lists the formats).
     #[arg(long = "trace", value_name = "TRACE", conflicts_with = "trace", long_help = traces::Format::help())]
     named: Option<String>,
     #[command(flatten)]
     reading: WindowArgs,
-    /// Leave out what happens after this time on the trace's clock, such as 6h. Only traces of the
-    /// same length have the same metrics.
+    /// Ignore events after this time on the trace's clock, such as 6h.
+    ///
+    /// Statistics are comparable only between traces of equal length.
     #[arg(long, value_name = "TIME")]
     until: Option<TimeArg>,
-    /// Skip and count wrong rows instead of stopping at the first.
+    /// Skip and count invalid trace rows instead of failing.
     #[arg(long)]
     lenient: bool,
-    /// Do not print warnings about the trace on stderr.
+    /// Do not print warnings about the trace.
     #[arg(long)]
     quiet: bool,
     /// Print JSON instead of tables.

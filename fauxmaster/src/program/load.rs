@@ -23,10 +23,10 @@ use crate::{CompactOptions, PackOptions, Start, pack, table};
 
 #[derive(Args, Debug)]
 pub(crate) struct LoadArgs {
-    /// Cell file, plain or compressed with gzip.
+    /// File from `borgcfg checkpoint`, optionally compressed with gzip.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Ask about the cell as it was after the log entry at INDEX; without it, after the last one.
+    /// Use the cell's state after this log entry instead of the last one.
     #[arg(long, value_name = "INDEX", global = true)]
     until: Option<u64>,
     /// Print JSON instead of a table.
@@ -52,32 +52,36 @@ enum Question {
         #[command(flatten)]
         policy: PolicyArgs,
     },
-    /// Pack the cell's living tasks from scratch onto the machines that took tasks.
+    /// Pack the cell's running and waiting tasks from scratch.
+    ///
+    /// Only the machines that were accepting tasks are used.
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell pack --policy best-fit
     Pack {
         #[command(flatten)]
         policy: PolicyArgs,
-        /// Leave running tasks where they are, and place only those that waited.
+        /// Keep running tasks in place, and pack only the waiting tasks.
         #[arg(long)]
         recorded: bool,
-        /// The resources that a task is charged for.
+        /// How tasks count against a machine's capacity.
         #[arg(long, value_enum, default_value_t = Charge::Reservations)]
         charge: Charge,
     },
-    /// Find the fewest machines that the cell's running tasks need (cell compaction).
+    /// Find the fewest machines for the running tasks (cell compaction).
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell compact --trials 5
     Compact {
         #[command(flatten)]
         policy: PolicyArgs,
-        /// Number of trials, each with its own random order of machines.
+        /// Number of trials, each with a different random machine order.
         #[arg(long, default_value_t = 11, value_parser = up_to::<1100>)]
         trials: usize,
-        /// Number of threads; without it, one per core. The result does not depend on it.
+        /// Number of threads (one per core by default).
+        ///
+        /// The result does not depend on the number of threads.
         #[arg(long, value_name = "N", value_parser = up_to::<256>)]
         threads: Option<usize>,
-        /// The resources that a task is charged for.
+        /// How tasks count against a machine's capacity.
         #[arg(long, value_enum, default_value_t = Charge::Reservations)]
         charge: Charge,
     },
@@ -85,38 +89,45 @@ enum Question {
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell fits examples/cell-file/more.yaml
     Fits {
-        /// Name of a job in the cell, or a YAML or JSON file with one job. The job's own count is
-        /// ignored.
+        /// Name of a job in the cell, or a YAML or JSON file with one job.
+        ///
+        /// The job's `count` field is ignored.
         #[arg(value_name = "JOB|JOB.yaml")]
         job: String,
         #[command(flatten)]
         policy: PolicyArgs,
     },
-    /// Replay the rest of the log under another policy, and compare the outcomes.
+    /// Replay the log under another policy and compare the outcomes.
     ///
-    /// Actions of users and machines are repeated at their recorded times; the policy decides where
-    /// tasks go. A task that ended by itself runs for as long as in the cell file.
+    /// User actions and machine events happen at their recorded times, but the new policy places the tasks. A task
+    /// that exited on its own keeps its recorded run time.
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell fork --policy best-fit --seed 1
     Fork {
-        /// Name of a policy (see `fauxmaster policies`), or kube:PATH.
+        /// Placement policy: a name from `fauxmaster policies`, or kube:PATH.
         #[arg(long, value_name = "POLICY")]
         policy: String,
-        /// Seed of everything random.
+        /// Random seed.
         #[arg(long, default_value_t = 1)]
         seed: u64,
-        /// Fork after the log entry at INDEX; without it, at the first index in the file.
+        /// Switch to the new policy after this log entry.
+        ///
+        /// The default is the first log index in the file.
         #[arg(long, value_name = "INDEX")]
         from: Option<u64>,
     },
-    /// Write machines, jobs and task events as Parquet, in the schema of Google's trace of 2019.
+    /// Export machines, jobs and task events as Parquet files.
+    ///
+    /// The files use the schema of Google's 2019 trace.
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell export --out out/trace
     Export {
-        /// New or empty folder for the files.
+        /// Output folder, which must be new or empty.
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
-        /// Replace the names of users, jobs, machines and attributes by salted hashes, for publishing.
+        /// Replace names with salted hashes, for publishing.
+        ///
+        /// The names of users, jobs, machines and attributes are replaced.
         #[arg(long)]
         hash_names: bool,
     },
@@ -124,10 +135,12 @@ enum Question {
 
 #[derive(Args, Debug)]
 struct PolicyArgs {
-    /// Name of a policy (see `fauxmaster policies`), or kube:PATH; without it, the cell's own.
+    /// Placement policy: a name from `fauxmaster policies`, or kube:PATH.
+    ///
+    /// By default, the saved cell's policy is used.
     #[arg(long, value_name = "POLICY")]
     policy: Option<String>,
-    /// Seed of everything random.
+    /// Random seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }
@@ -149,7 +162,7 @@ enum Charge {
     /// As in the live cell: the limits of production tasks must fit, and so must the reservations
     /// of all tasks.
     Reservations,
-    /// Every task's limits must fit.
+    /// The limits of all tasks must fit on the machine.
     Limits,
 }
 

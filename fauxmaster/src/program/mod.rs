@@ -27,9 +27,9 @@ use crate::table::in_words;
 use crate::transform::{Transform, TransformArgs, compact_with};
 use crate::{CompactOptions, kube, pack, placements, table};
 
-/// Run the scheduler on a recorded workload or on a saved live cell.
+/// Simulate the scheduler on a trace or on a saved live cell.
 ///
-/// Exit codes: 0 done, 1 the answer is no, 2 bad input.
+/// Exit codes: 0 success, 1 negative answer (such as a workload that does not fit), 2 invalid input.
 #[derive(Debug, Parser)]
 #[command(name = "fauxmaster", version)]
 struct Cli {
@@ -39,60 +39,69 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Pack a workload and report what was placed.
+    /// Place a workload on machines once and report what fits.
     ///
     /// Example: fauxmaster pack --trace google-2011-t0 --policy borg-hybrid --seed 7
     Pack(PackArgs),
-    /// Find the fewest machines that the workload needs (cell compaction).
+    /// Find the fewest machines for a workload (cell compaction).
     ///
     /// Example: fauxmaster compact --policy kube-default --trials 11 --seed 1
     Compact(CompactArgs),
-    /// Explain why a task is pending after packing, and what would place it.
+    /// Explain why a task is pending after packing, and how it could fit.
     ///
     /// Example: fauxmaster why --trace cell:examples/constraints --task nowhere/0
     Why(WhyArgs),
-    /// Count how many more replicas of a pod fit on a Kubernetes cluster, node by node.
+    /// Count how many more replicas of a pod fit on each Kubernetes node.
     ///
     /// Example: fauxmaster fits --manifests examples/manifests --pod examples/deployment.yaml
     Fits(cluster::FitsArgs),
-    /// Find nodes that a Kubernetes cluster could do without, with the moves and within disruption budgets.
+    /// Find nodes that can be removed from a Kubernetes cluster.
+    ///
+    /// The result lists the pods to move, and respects disruption budgets.
     ///
     /// Example: fauxmaster removable --manifests examples/manifests
     Removable(cluster::RemovableArgs),
-    /// Open a cell file written by `borgcfg checkpoint`, and ask about the cell at any log index in
-    /// it.
+    /// Inspect a live cell that was saved by `borgcfg checkpoint`.
+    ///
+    /// You can query the cell's state at any log index in the file.
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell why huge/0
     ///
     /// Example: fauxmaster load examples/cell-file/small.cell fork --policy best-fit --seed 1
     Load(load::LoadArgs),
-    /// Replay a trace in a discrete-event simulation: tasks arrive, run, fail, are
-    /// evicted and come back, and the policy places them.
+    /// Replay a trace over time under a scheduling policy.
+    ///
+    /// A replay is a discrete-event simulation. Tasks arrive, run, fail, are evicted and return to the queue, and the
+    /// policy places them.
     ///
     /// Example: fauxmaster replay --policy kube-default --until 2h
     Replay(Box<replay::Arguments>),
-    /// Describe a trace over time by statistics, to hold two traces side by side: how jobs arrive, how
-    /// large they are, how long they run, and what they have in common.
+    /// Print statistics of a trace.
+    ///
+    /// The statistics cover job arrivals, job sizes, run times and what jobs have in common. Use them to compare two
+    /// traces.
     ///
     /// Example: fauxmaster describe google-2011-4h
     Describe(describe::Arguments),
-    /// List the policies.
+    /// List the placement policies.
     Policies,
-    /// Run cases with known outcomes through the Kubernetes plugins, and count how many agree.
+    /// Test the kube-scheduler model on cases with known outcomes.
+    ///
+    /// Runs each case through the model's plugins, and counts the cases that give the expected outcome.
     ///
     /// Example: fauxmaster kube-check cases/kubernetes
     KubeCheck(KubeArgs),
-    /// Replay a recorded run of the real kube-scheduler, and compare each decision with the
-    /// model's.
+    /// Compare the kube-scheduler model with a recorded real run.
     ///
-    /// The recording is a .json or .json.gz file of whole objects, or a folder with nodes.csv, pods.csv,
-    /// assignments.csv, preemptions.csv and run.json.
+    /// Every recorded decision is compared with the model's decision. The recording is either a .json or .json.gz
+    /// file of complete Kubernetes objects, or a folder with nodes.csv, pods.csv, assignments.csv, preemptions.csv
+    /// and run.json.
     KubeDecisions(KubeArgs),
 }
 
 #[derive(Args, Debug)]
 struct KubeArgs {
-    /// The folder with the cases, or the recording.
+    /// Folder of test cases (kube-check), or recording (kube-decisions).
     #[arg(value_name = "DIR")]
     folder: PathBuf,
     /// Print JSON instead of a table.
@@ -104,7 +113,9 @@ struct KubeArgs {
 struct PackArgs {
     #[command(flatten)]
     shape: Ordered<PackShape>,
-    /// Write a row for each task to this CSV file: where it went, and who evicted it.
+    /// Write each task's placement to this CSV file.
+    ///
+    /// For an evicted task, the row also says who evicted it.
     #[arg(long, value_name = "FILE")]
     placements: Option<PathBuf>,
     /// Print JSON instead of a table.
@@ -118,7 +129,9 @@ struct CompactArgs {
     shape: Ordered<CompactShape>,
     #[command(flatten)]
     transform: TransformArgs,
-    /// Number of threads; without it, one per core. The result does not depend on it.
+    /// Number of threads (one per core by default).
+    ///
+    /// The result does not depend on the number of threads.
     #[arg(long, value_name = "N", value_parser = up_to::<256>)]
     threads: Option<usize>,
     /// Print JSON instead of a table.
@@ -130,7 +143,9 @@ struct CompactArgs {
 struct WhyArgs {
     #[command(flatten)]
     shape: Ordered<PackShape>,
-    /// Task to explain, as JOB/INDEX; a pod of a dump also as NAMESPACE/NAME.
+    /// Task to explain, as JOB/INDEX.
+    ///
+    /// A Kubernetes pod can also be given as NAMESPACE/NAME.
     #[arg(long, value_name = "JOB/INDEX")]
     task: String,
     /// Print JSON instead of a table.
@@ -182,7 +197,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             }
             say(
                 NAME,
-                "kube-1.34-most-allocated kube-scheduler 1.34 with MostAllocated, in which GPUs count too",
+                "kube-1.34-most-allocated kube-scheduler 1.34 with MostAllocated, which also scores GPUs",
             );
             Ok(ExitCode::SUCCESS)
         }

@@ -17,25 +17,36 @@ use crate::work::Work;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct OutputArgs {
-    /// Write what happens to this folder, as tables that `--trace google-2011:DIR` reads. Switches --per-processor on.
+    /// Write all events to this folder in Google's 2011 trace format.
+    ///
+    /// `--trace google-2011:DIR` reads the folder back. Implies --per-processor.
     #[arg(long, value_name = "DIR", conflicts_with = "recorded")]
     events: Option<PathBuf>,
-    /// Write what happens to this folder as Parquet, in the schema of Google's trace of 2019. Switches --per-processor on.
+    /// Write all events to this folder as Parquet files.
+    ///
+    /// The files use the schema of Google's 2019 trace. Implies --per-processor.
     #[arg(long, value_name = "DIR")]
     export: Option<PathBuf>,
-    /// Replace the names in the export by salted hashes, for publishing.
+    /// Replace names in the export with salted hashes, for publishing.
     #[arg(long, requires = "export")]
     hash_names: bool,
-    /// Write a row for each job to this CSV file, with Batsim's column names.
+    /// Write one row per job to this CSV file.
+    ///
+    /// The file uses Batsim's column names.
     #[arg(long, value_name = "FILE")]
     jobs: Option<PathBuf>,
-    /// Write a row for each task to this CSV file.
+    /// Write one row per task to this CSV file.
     #[arg(long, value_name = "FILE")]
     tasks: Option<PathBuf>,
-    /// Write a row for each run of a task on a machine to this CSV file: its times, why it ended, and its work.
+    /// Write one row per task attempt to this CSV file.
+    ///
+    /// An attempt is one run of a task on one machine. The row gives the attempt's times, why it ended, and the work
+    /// done.
     #[arg(long, value_name = "FILE")]
     attempts: Option<PathBuf>,
-    /// Write a row for each rental of a machine to this CSV file: its type, its times, and why it ended.
+    /// Write one row per machine rental to this CSV file.
+    ///
+    /// The row gives the machine type, the rental's times, and why the rental ended.
     #[arg(long, value_name = "FILE")]
     rentals: Option<PathBuf>,
 }

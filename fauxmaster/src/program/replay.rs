@@ -38,16 +38,18 @@ use crate::work::Work;
 pub(crate) struct Arguments {
     #[command(flatten)]
     config: RunConfig,
-    /// Do not print warnings about the trace on stderr.
+    /// Do not print warnings about the trace.
     #[arg(long)]
     quiet: bool,
     #[command(flatten)]
     outputs: OutputArgs,
-    /// Save the state to this file about every minute, and go on from it if it is there. The file is
-    /// removed at the end.
+    /// Save progress to this file, so that the replay can be resumed.
+    ///
+    /// The replay saves its state about once a minute, and resumes from the file if it exists. The file is deleted
+    /// when the replay finishes.
     #[arg(long, value_name = "FILE", conflicts_with = "recorded")]
     checkpoint: Option<PathBuf>,
-    /// Write all metrics to this CSV file, a row for each number.
+    /// Write all metrics to this CSV file, one value per row.
     #[arg(long, value_name = "FILE")]
     metrics: Option<PathBuf>,
     /// Print JSON instead of tables.

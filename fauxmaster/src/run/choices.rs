@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub enum InitialState {
     /// The initial tasks run on their recorded machines.
     Recorded,
-    /// The policy places the initial tasks, by priority and queue order; pinned tasks stay.
+    /// The policy places the initial tasks, by priority and queue order. Tasks pinned to a machine stay there.
     Empty,
 }
 
@@ -18,7 +18,7 @@ pub enum InitialState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum Preset {
-    /// A fit of borg-hybrid to the totals of hours 7 to 14 of Google's cell of 2011.
+    /// Fitted so that borg-hybrid approximates the totals of hours 7 to 14 of Google's 2011 trace.
     #[value(name = "google-2011")]
     Google2011,
 }
@@ -27,9 +27,9 @@ pub enum Preset {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AfterEvictionName {
-    /// The task goes on where it was.
+    /// The task keeps its progress.
     Continue,
-    /// The task begins anew.
+    /// The task loses its progress and starts over.
     Restart,
 }
 
@@ -37,9 +37,9 @@ pub enum AfterEvictionName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NeverRanName {
-    /// Tasks are counted, but not offered to the policy.
+    /// Count these tasks, but do not schedule them.
     Hold,
-    /// Tasks are offered to the policy, and run for as long as tasks like them.
+    /// Schedule these tasks, with the run times of similar tasks.
     Offer,
 }
 
@@ -47,10 +47,10 @@ pub enum NeverRanName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ChildrenName {
-    /// Closed loop (alias `closed-loop`): as the controller runs and ends in the replay.
+    /// Child jobs follow their controller's progress in the replay (alias `closed-loop`).
     #[value(alias = "closed-loop")]
     Follow,
-    /// Open loop (alias `open-loop`): at the recorded times.
+    /// Child jobs arrive and end at their recorded times (alias `open-loop`).
     #[value(alias = "open-loop")]
     Open,
 }
@@ -60,11 +60,11 @@ pub enum ChildrenName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReclaimName {
-    /// 30 % above usage.
+    /// Reserve 30 % more than the task uses.
     Baseline,
-    /// 15 % above usage.
+    /// Reserve 15 % more than the task uses.
     Medium,
-    /// 5 % above usage.
+    /// Reserve 5 % more than the task uses.
     Aggressive,
 }
 
@@ -83,9 +83,9 @@ impl ReclaimName {
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum RackName {
-    /// A gang waits until one rack holds it.
+    /// A gang waits until it fits in one rack.
     Required,
-    /// A gang takes as few racks as it can.
+    /// A gang uses as few racks as possible.
     Preferred,
 }
 
@@ -94,9 +94,9 @@ pub enum RackName {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum ConflictsName {
-    /// The task no longer fits there.
+    /// A placement conflicts only if the task no longer fits on the machine.
     Fine,
-    /// Also any task that has started there since the snapshot.
+    /// A placement also conflicts if any task has started on the machine since the scheduler's snapshot.
     Coarse,
 }
 
@@ -105,9 +105,9 @@ pub enum ConflictsName {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum CommitName {
-    /// The claims without a conflict.
+    /// Commit the placements that have no conflict.
     Incremental,
-    /// Nothing.
+    /// Reject the whole transaction.
     AllOrNothing,
 }
 
@@ -116,8 +116,8 @@ pub enum CommitName {
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum RulesName {
-    /// A victim goes to the back of its queue, and nothing takes time.
+    /// A preempted task goes to the back of its queue, and tasks start and stop instantly.
     Replay,
-    /// Those of a live cell.
+    /// Follow the rules of a live cell's master.
     Master,
 }

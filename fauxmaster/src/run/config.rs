@@ -35,303 +35,417 @@ pub(super) const POLICY: &str = "borg-hybrid";
 #[command(about = None, long_about = None)]
 #[serde(default, deny_unknown_fields)]
 pub struct RunConfig {
-    /// The trace: a path, or FORMAT:PATH; --help lists the formats.
+    /// Trace to read, as a path or FORMAT:PATH (--help lists the formats).
     #[arg(long, value_name = "TRACE", default_value = "google-2011-4h", long_help = traces::Format::help())]
     pub trace: String,
     /// How the trace is read. Resolving moves that into its name.
     #[command(flatten)]
     #[serde(skip)]
     pub reading: WindowArgs,
-    /// Skip and count wrong rows instead of stopping at the first.
+    /// Skip and count invalid trace rows instead of failing.
     #[arg(long)]
     pub lenient: bool,
-    /// Do not take the policy, the queue and the other settings of an export as defaults.
+    /// Ignore the scheduler settings stored in an exported trace.
+    ///
+    /// Without this option, the export's policy, queue and other settings are the replay's defaults.
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ignore_settings: bool,
-    /// End the replay at this time on the trace's clock, such as 6h, even after the last row. Later events are
-    /// not read. --for counts from the beginning instead.
+    /// Stop at this time on the trace's clock, such as 6h.
+    ///
+    /// The time may be after the trace's last event. Events after this time are not read. To count from the start of
+    /// the trace instead, use --for.
     #[arg(long, value_name = "TIME")]
     pub until: Option<TimeArg>,
-    /// Who places the tasks that are there at the beginning.
+    /// How to place the tasks that exist when the trace starts.
     #[arg(long, value_enum, default_value_t = InitialState::Recorded)]
     pub start: InitialState,
-    /// Go on after the last arrival until no finite task runs or can start. Endless tasks keep their
-    /// room and are censored. In a job log, --until then ends only the arrivals.
+    /// Keep running after the last arrival until the jobs finish.
+    ///
+    /// The replay ends when no task with a finite run time is running or can start. Tasks that never end keep their
+    /// resources, and are reported as censored (unfinished). For a job log, --until then stops only the arrivals.
     #[arg(long)]
     pub drain: bool,
-    /// Time at the beginning that counts in no metric, because the recorded scheduler placed the
-    /// tasks that run then. For a table of jobs the default is 0s; a --recorded schedule that is too short for the default
-    /// has none [default: 1h]
+    /// Initial period to exclude from all metrics [default: 1h]
+    ///
+    /// The period is excluded because the trace's original scheduler placed the tasks that run at the start. For a
+    /// job table, the default is 0s. A --recorded schedule that is too short for the default has no warm-up.
     #[arg(long, value_name = "TIME")]
     pub warm_up: Option<TimeArg>,
-    /// Time between two samples of the cell's state.
+    /// Interval at which the cell's state is sampled for metrics.
     #[arg(long, value_name = "TIME", default_value = "1h")]
     pub sample_every: TimeArg,
 
-    /// Name of a policy (see `fauxmaster policies`), or kube:PATH or kube:PATH#SCHEDULER for a
-    /// profile of a KubeSchedulerConfiguration file; kube-1.34:PATH names a version.
-    /// `kube-binary:PATH[,config=FILE][,record=FILE][,timeout=30s]` runs a real kube-scheduler [default: borg-hybrid]
+    /// Placement policy (`fauxmaster policies` lists them) [default: borg-hybrid]
+    ///
+    /// `kube:PATH` reads a profile from a KubeSchedulerConfiguration file. `kube:PATH#SCHEDULER` selects the profile
+    /// by its scheduler name, and `kube-1.34:PATH` selects the Kubernetes version.
+    ///
+    /// `kube-binary:PATH[,config=FILE][,record=FILE][,timeout=30s]` runs a real kube-scheduler.
     #[arg(long, value_name = "POLICY")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policy: Option<String>,
-    /// Take the placements and evictions of the trace's own scheduler instead of a policy's.
+    /// Use the trace's recorded placements and evictions, not a policy.
     #[arg(long, conflicts_with_all = ["policy", "preset"])]
     #[serde(skip)]
     pub recorded: bool,
-    /// Seed of everything random.
+    /// Random seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Stop looking for machines once N are feasible, starting at a random one (relaxed
-    /// randomization). The default is to look at all, or for Kubernetes' policies at as many as
+    /// Score only N feasible machines per task.
+    ///
+    /// The search starts at a random machine and stops after N machines on which the task fits (Borg's relaxed
+    /// randomization). By default, most policies examine all machines, and Kubernetes policies examine as many as
     /// kube-scheduler would.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub sample: Option<u32>,
-    /// Most iterations of the optimizer in a pass, such as 500steps, for a policy whose name ends in `+optimizer`.
+    /// Maximum optimizer steps per scheduling pass, such as 500steps.
+    ///
+    /// Applies to policies whose name ends in `+optimizer`.
     #[arg(long, value_name = "STEPS", value_parser = steps, default_value = "2000steps")]
     pub budget: u64,
-    /// Let every job prefer the machines that have the fewest of its tasks.
+    /// Spread each job's tasks over machines.
+    ///
+    /// A task prefers the machines that run the fewest tasks of its job.
     #[arg(long)]
     pub spread: bool,
-    /// Spread the replicas of each service over machines and racks: under Kubernetes' policies by the default constraints
-    /// of a Deployment, and under Borg's by the term for failure domains.
+    /// Spread each service's replicas over machines and racks.
+    ///
+    /// Kubernetes policies apply the default topology spread constraints of a Deployment. Borg policies apply the
+    /// failure-domain term of their score.
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub spread_services: bool,
-    /// Deal the machines to this many racks, if they name none.
+    /// Assign machines to N racks in turn, if the trace has no racks.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub racks: Option<u32>,
-    /// Keep jobs without GPUs off the machines with GPUs, unless they fit no other machine.
+    /// Reserve GPU machines for jobs that request GPUs.
+    ///
+    /// A job without GPUs may still use a GPU machine if it fits on no other machine.
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub taint_gpu_nodes: bool,
-    /// Round each share of a GPU up to a whole GPU under every policy, as Kubernetes' policies always do.
+    /// Round fractional GPU requests up to whole GPUs.
+    ///
+    /// Kubernetes policies always round up. This option makes all policies do so.
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub whole_gpus: bool,
-    /// Let the policy place each processor of an SWF log, instead of taking the first free ones of a pool. Any policy but
-    /// the default switches this on, and so do the options about accounting, decision times, cells, rules, migration,
-    /// speeds and prices. Other traces have no pool.
+    /// Simulate each processor of an SWF log separately.
+    ///
+    /// By default, the processors of an SWF log form one pool, and a job takes the first free ones. With this option,
+    /// the policy chooses the processors. Other trace formats are not affected.
+    ///
+    /// This option is implied by any policy other than the default, and by the options for accounting, decision
+    /// times, cells, rules, migration, speeds and prices.
     #[arg(long)]
     pub per_processor: bool,
-    /// Fitted values for --decision-time, --spread, --grace-period and --usage-ratio. Options that you give win.
+    /// Use settings that were fitted to a recorded cell.
+    ///
+    /// A preset sets --decision-time, --spread, --grace-period and --usage-ratio. Options that you give explicitly
+    /// override the preset.
     #[arg(long, value_enum)]
     #[serde(skip)]
     pub preset: Option<Preset>,
 
-    /// The resources that a task is charged for. For traces that are not Google's the default is limits, unless
-    /// --usage-ratio, --band-ratio, --preset or --reclaim is given [default: reclaimed]
+    /// How tasks count against a machine's capacity [default: reclaimed]
+    ///
+    /// For traces other than Google's, and with a real kube-scheduler, the default is `limits`, unless you give
+    /// --usage-ratio, --band-ratio, --preset or --reclaim.
     #[arg(long, value_enum)]
     pub accounting: Option<AccountingName>,
-    /// Reservation as a share of the limit, for accountings that use reservations. The default is
-    /// the mean usage over limit in the usage sample of clusterdata-2011-2 [default: cpu=0.27,ram=0.79]
+    /// Fraction of its limit that each task reserves [default: cpu=0.27,ram=0.79]
+    ///
+    /// Applies to `reclaimed` and `right-sized` accounting. The default is the mean ratio of usage to limit in the
+    /// usage sample of Google's 2011 trace (clusterdata-2011-2).
     #[arg(long, value_name = "cpu=C,ram=R")]
     pub usage_ratio: Option<RatioArg>,
-    /// Reservation as a share of the limit in one band, instead of --usage-ratio; may be repeated.
+    /// Override --usage-ratio for one priority band (repeatable).
     #[arg(long, value_name = "BAND:cpu=C,ram=R")]
     pub band_ratio: Vec<BandRatioArg>,
-    /// A table of usage over time with the columns id (or service), time, cpu and ram: what one task uses from that time
-    /// until the next row. `trace` reads the trace's own table, however large it is. `model` adds the model of
-    /// --reclaim where the trace has no usage.
+    /// Table of the tasks' CPU and memory usage over time.
+    ///
+    /// The columns are id (or service), time, cpu and ram. Each row gives the usage of one task from that time until
+    /// the next row.
+    ///
+    /// `--usage trace` reads the trace's own usage table, however large it is. `--usage model` adds synthetic usage
+    /// where the trace has none, from the model that --reclaim uses.
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<String>,
-    /// Set each task's requests when it arrives, from the past week of its service: cpu times a percentile of the CPU usage
-    /// (p1 to p99, or peak), and ram times the peak of the memory [without a value: p90,cpu=1.15,ram=1.15]
+    /// Set each arriving task's requests from its service's past usage.
+    ///
+    /// The CPU request is the `cpu` factor times a percentile (p1 to p99, or `peak`) of the past week's CPU usage.
+    /// The memory request is the `ram` factor times the past week's peak memory usage. Without a value, the option
+    /// means p90,cpu=1.15,ram=1.15.
     #[arg(long, value_name = "PERCENTILE,cpu=F,ram=F", num_args = 0..=1, default_missing_value = "p90")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub right_size: Option<RightSizeArg>,
-    /// Let the reservation of each task follow what it uses, instead of --accounting. The trace's table
-    /// `task_usage` says what that is, or else a model. Kubernetes' policies keep to the limits.
+    /// Adjust each task's reservation to its usage over time.
+    ///
+    /// Use this option instead of --accounting. Usage comes from --usage or the trace's `task_usage` table, or else
+    /// from a model. Kubernetes policies still schedule by limits.
     #[arg(long, value_enum)]
     pub reclaim: Option<ReclaimName>,
-    /// Let the number of each production job's tasks follow its use of CPU, and compare with the jobs as submitted.
+    /// Autoscale each production job's task count by its CPU usage.
+    ///
+    /// The report compares the result with a replay of the jobs as submitted.
     #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "hpa")]
     pub scale: Option<ScaleName>,
-    /// Let each job's limits follow what its tasks use, and compare with the limits as submitted.
+    /// Adjust each job's limits to its tasks' usage.
+    ///
+    /// The report compares the result with a replay that keeps the submitted limits.
     #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "autopilot")]
     pub auto_limits: Option<LimitsName>,
 
-    /// Order of the queue within a priority, or a discipline of the batch queue [default: policy]
+    /// Queue discipline, which decides what starts next [default: policy]
+    ///
+    /// `policy`, `round-robin`, `fifo` and `largest-first` order the tasks within each priority, and start every task
+    /// that fits. The other values are disciplines of the batch queue.
+    ///
+    /// `experiments replay` and `optimizer replay` accept a list such as fcfs,easy,fair-share, and compare each
+    /// discipline with the first.
     #[arg(long, value_parser = queues())]
     pub queue: Option<String>,
-    /// Show the queue discipline true run times instead of requested ones.
+    /// Give the queue discipline actual run times, not requested ones.
     #[arg(long)]
     pub oracle: bool,
-    /// Running time that each preemption adds to a task, such as 40s [default: 0s]
+    /// Run time that each preemption adds to a task, such as 40s [default: 0s]
     #[arg(long, value_name = "TIME")]
     pub preemption_cost: Option<TimeArg>,
-    /// Weights of users under drf and fair-share, and shares of users and accounts under slurm; others have 1.
+    /// User weights for the drf, fair-share and slurm disciplines.
+    ///
+    /// For example, ann=2,bob=3. Under --queue slurm, the weights are the shares of users and accounts. Anyone who is
+    /// not listed has weight 1.
     #[arg(long, value_name = "USER=N", value_delimiter = ',')]
     pub weights: Vec<String>,
-    /// Time in which past usage halves under fair-share [default: 168h]
+    /// Half-life of past usage under --queue fair-share [default: 168h]
     #[arg(long, value_name = "TIME")]
     pub half_life: Option<TimeArg>,
-    /// GPU time, or CPU time for a job without GPUs, after which a job leaves each queue of tiresias [default: 5h]
+    /// GPU times at which Tiresias demotes a job to the next queue [default: 5h]
+    ///
+    /// Separate several thresholds with commas. For a job without GPUs, CPU time counts instead.
     #[arg(long, value_name = "TIME", value_delimiter = ',')]
     pub thresholds: Vec<TimeArg>,
-    /// Let every gang go to one rack.
+    /// Place all tasks of a gang in one rack.
+    ///
+    /// A gang is a job whose tasks must start together.
     #[arg(long, value_enum)]
     pub gang_rack: Option<RackName>,
 
-    /// Move a few running tasks when one that fits nowhere can then start. A move adds this much to its task's running
-    /// time [without a value: 30s]
+    /// Move a few running tasks to make room for a task that fits nowhere.
+    ///
+    /// Each move adds COST to the run time of the moved task. Without a value, COST is 30s.
     #[arg(long, value_name = "COST", num_args = 0..=1, default_missing_value = "30s")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migrate: Option<TimeArg>,
-    /// Most such moves in an hour; without it, one for each machine.
+    /// Maximum number of --migrate moves per hour.
+    ///
+    /// The default is the number of machines.
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration_budget: Option<u64>,
 
-    /// `master` predicts a live cell: a victim keeps its place in the queue, time limits hold, and the defaults are
-    /// --after-eviction restart --pass-every 0s --grace-period 10s --start-delay 100ms [default: replay]
+    /// Rules for queueing, stopping and starting tasks [default: replay]
+    ///
+    /// Use `master` to predict a live cell. A preempted task then keeps its place in the queue, and time limits are
+    /// always enforced. `master` also changes the defaults to
+    /// `--after-eviction restart --pass-every 0s --grace-period 10s --start-delay 100ms`.
     #[arg(long, value_enum)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<RulesName>,
-    /// Time for which a task keeps its room after a preemption, or at its time limit. A task that needs the room waits
-    /// [default: 0s]
+    /// Time that a preempted or timed-out task takes to stop [default: 0s]
+    ///
+    /// The task keeps its resources during this time, so any task that needs them has to wait.
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grace_period: Option<TimeArg>,
-    /// Time from a task's having its room to its start [default: 0s]
+    /// Time that a task takes to start once its resources are free [default: 0s]
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start_delay: Option<TimeArg>,
-    /// Time between two scheduling passes; 0s for a pass after each event [default: 1s]
+    /// Interval between scheduling passes [default: 1s]
+    ///
+    /// With 0s, the scheduler runs after every event.
     #[arg(long, visible_alias = "scheduling-interval", value_name = "TIME")]
     pub pass_every: Option<TimeArg>,
-    /// Simulated time that the scheduler takes for each job and for each of its new tasks, one job
-    /// at a time: job=0.1s,task=5ms.
+    /// Simulated scheduler latency, such as job=0.1s,task=5ms.
+    ///
+    /// The scheduler handles one job at a time. It spends the `job` time once per job, plus the `task` time for each
+    /// new task of the job.
     #[arg(long, value_name = "job=TIME,task=TIME")]
     pub decision_time: Option<DecisionTimeArg>,
-    /// Periodic master outage, in which nothing is scheduled: 10s/6h is 10 seconds every 6 hours.
+    /// Simulate periodic master outages, in which nothing is scheduled.
+    ///
+    /// For example, 10s/6h is an outage of 10 seconds every 6 hours.
     #[arg(long, visible_alias = "master-outage", value_name = "TIME/EVERY")]
     pub master_away: Option<AwayArg>,
-    /// Omega's shared state: N batch schedulers and one for production's services each plan one job at a
-    /// time on a snapshot, without preemption, and commit after --decision-time [default there:
-    /// job=100ms,task=5ms]. `monolithic` is one such scheduler for all jobs.
+    /// Simulate parallel shared-state schedulers, as in Omega.
+    ///
+    /// There are N schedulers for batch jobs and one for production services. Each scheduler plans one job at a time
+    /// on a snapshot of the cell, without preemption. It commits the plan after --decision-time, which here defaults
+    /// to job=100ms,task=5ms. With `monolithic`, a single scheduler handles all jobs in this way.
     #[arg(long, value_name = "N|monolithic")]
     pub schedulers: Option<SchedulersArg>,
-    /// Decision time for services, instead of --decision-time.
+    /// Override --decision-time for services under --schedulers.
     #[arg(long, value_name = "job=TIME,task=TIME")]
     pub service_decision_time: Option<DecisionTimeArg>,
-    /// What makes a scheduler's claim on a machine a conflict.
+    /// How conflicts between --schedulers are detected.
     #[arg(long, value_enum, default_value_t = ConflictsName::Fine)]
     pub conflicts: ConflictsName,
-    /// What is left of a transaction with a conflict; for gangs the default is all-or-nothing [default: incremental]
+    /// How --schedulers commit a transaction with a conflict [default: incremental]
+    ///
+    /// For gangs, the default is all-or-nothing.
     #[arg(long, value_enum)]
     pub commit: Option<CommitName>,
 
-    /// Effect of an eviction on the work of a task [default: continue]
+    /// What happens to an evicted task's progress [default: continue]
     #[arg(long, value_enum)]
     pub after_eviction: Option<AfterEvictionName>,
-    /// Running time between two checkpoints of a task: an eviction loses only the work since the last. Implies
-    /// --after-eviction restart.
+    /// Run time after which a simulated task saves its progress.
+    ///
+    /// An evicted task loses only the work done since its last checkpoint. Implies --after-eviction restart.
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoint_interval: Option<TimeArg>,
-    /// A table of speeds with the columns kind, machine_type and speed, and optionally size, spread, beside, shares and
-    /// factor; may be repeated. A recorded duration is the work at speed 1.
+    /// Table of job speeds by machine type (repeatable).
+    ///
+    /// The columns are `kind`, `machine_type` and `speed`. Optional columns are `size`, `spread`, `beside`, `shares`
+    /// and `factor`. A task's recorded duration is taken as its run time at speed 1.
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub speeds: Vec<String>,
-    /// Slow a task down by the CPU that it gets over what it demands, on a machine whose tasks demand more than it has.
+    /// Slow tasks down when CPU demand exceeds their machine's capacity.
+    ///
+    /// A task's speed is multiplied by the fraction of its CPU demand that it receives.
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cpu_contention: bool,
-    /// Rent and return the machines of --catalogue, and those with a max.
+    /// Rent and release machines with this cluster autoscaler.
+    ///
+    /// The autoscaler can rent the machine types of --catalogue, and any other machine type that has a `max` count.
     #[arg(long, value_enum)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autoscaler: Option<AutoscalerName>,
-    /// The wait of --autoscaler wait-then-rent: 1h, or for each GPU or core of a job, 45m/gpu or 1m/core.
+    /// How long a task waits under --autoscaler wait-then-rent.
+    ///
+    /// Give a fixed time (1h), or a time per GPU or core of the job (45m/gpu, 1m/core).
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rent_after: Option<String>,
-    /// Take each spot machine away at random, so many times an hour on average.
+    /// Mean number of random interruptions per spot machine per hour.
     #[arg(long, value_name = "RATE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spot_rate: Option<FactorArg>,
-    /// A table with a column of times, and one for each spot type with the number of machines that can be had.
+    /// Table of spot machine availability over time.
+    ///
+    /// The table has a `time` column, and one column per spot machine type with the number of available machines.
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spot_series: Option<String>,
-    /// How power rises from idle to peak with a machine's CPU load [default: linear].
+    /// How a machine's power rises from idle to peak with CPU load [default: linear]
     #[arg(long, value_enum)]
     #[serde(skip_serializing_if = "PowerModelName::is_default")]
     pub power_model: Option<PowerModelName>,
-    /// A table with a column of times, and one of grams of CO2 for a kWh.
+    /// Table of carbon intensity over time, in grams of CO2 per kWh.
+    ///
+    /// The table has a `time` column and an intensity column. Append `:COLUMN` to select the intensity column by
+    /// name.
     #[arg(long, value_name = "FILE[:COLUMN]")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub carbon: Option<String>,
-    /// Treatment of tasks that never ran in the trace.
+    /// What to do with tasks that never ran in the recorded trace.
     #[arg(long, value_enum, default_value_t = NeverRanName::Hold)]
     pub never_ran: NeverRanName,
-    /// When jobs arrive and end that a controller begins and ends.
+    /// Timing of child jobs, which a controller job starts and stops.
     #[arg(long, value_enum, default_value_t = ChildrenName::Follow)]
     pub children: ChildrenName,
-    /// Let tasks that fail pause as the master does: 1 s, doubled with each failure up to 5 min.
+    /// Delay the restart of failed tasks, as a live master does.
+    ///
+    /// The delay starts at 1 s and doubles with each failure, up to 5 min.
     #[arg(long)]
     pub back_off: bool,
 
-    /// How tight the cell is, such as 0.95: the time average of charged demand if nobody waited, over
-    /// capacity, for the scarcest resource. Removes or clones machines, and needs --start empty; in a
-    /// job log it scales the times between arrivals. `experiments replay` takes several.
+    /// Set the ratio of demand to capacity, such as 0.95.
+    ///
+    /// The offered load is the mean demand for the scarcest resource, divided by its capacity. Demand is counted
+    /// according to --accounting, as if no task ever waited.
+    ///
+    /// For a job log, the replay scales the times between arrivals. For other traces, it removes or clones machines,
+    /// which requires --start empty. `experiments replay` accepts a list of loads.
     #[arg(long, value_name = "LOAD", value_delimiter = ',')]
     pub offered_load: Vec<FactorArg>,
-    /// Search for the fewest machines, drawn at random, with which at most this share of each resource's demand waits,
-    /// and report the replay on them. Needs --start empty [without a value: 0.2%]
+    /// Search for the fewest machines that can run the workload.
+    ///
+    /// A set of randomly chosen machines suffices if at most SHARE of each resource's demand waits. Without a value,
+    /// SHARE is 0.2%. The report describes the replay on the smallest set found. Requires --start empty.
     #[arg(long, value_name = "SHARE", num_args = 0..=1, default_missing_value = "0.2%")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fewest_machines: Option<ShareArg>,
-    /// Let --fewest-machines also keep the metric `cpu_unserved` within this share, such as 0.1%.
+    /// Maximum unserved CPU demand that --fewest-machines accepts.
+    ///
+    /// This is a limit on the metric `cpu_unserved`, such as 0.1%.
     #[arg(long, value_name = "SHARE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_cpu_unserved: Option<ShareArg>,
-    /// Let --fewest-machines also keep the metric `memory_shortage_share` within this share.
+    /// Maximum rate of memory shortages that --fewest-machines accepts.
+    ///
+    /// This is a limit on the metric `memory_shortage_share`, such as 0.1%.
     #[arg(long, value_name = "SHARE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_memory_shortage: Option<ShareArg>,
-    /// Deploy each service of a job table again after random times with this mean, such as 48h: its tasks are killed,
-    /// and copies of them are submitted.
+    /// Redeploy each service at random intervals with this mean.
+    ///
+    /// For example, 48h. A redeployment kills the service's tasks and submits copies of them. Applies to the services
+    /// of a job table.
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redeploy: Option<TimeArg>,
-    /// Scale the arriving workload: 1.2 is a fifth more, 0.5 half as much, drawn by whole jobs.
+    /// Scale the arriving workload by this factor.
+    ///
+    /// For example, 1.2 adds 20 % and 0.5 halves the workload. Whole jobs are copied or dropped at random.
     #[arg(long, value_name = "FACTOR")]
     pub load: Option<FactorArg>,
-    /// Split the machines into this many cells of equal size, and the jobs among them.
+    /// Split the machines into N equal cells, and divide the jobs among them.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100))]
     pub cells: Option<u64>,
-    /// Change the number of machine failures: 2x is twice as many.
+    /// Scale the number of machine failures in the trace, such as 2x.
     #[arg(long, value_name = "FACTOR")]
     pub machines_fail: Option<FactorArg>,
-    /// Let machines fail at random, each with this mean time between failures, such as 30d.
+    /// Mean time between random failures of each machine, such as 30d.
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machine_mtbf: Option<TimeArg>,
-    /// Let whole racks fail at random, each with this mean time between failures.
+    /// Mean time between random failures of each whole rack.
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rack_mtbf: Option<TimeArg>,
-    /// Time until a machine that has failed at random is back [default: 1h]
+    /// Downtime after a random machine or rack failure [default: 1h]
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair_time: Option<TimeArg>,
 
-    /// Check every event against the invariants of a replay, such as capacity, hard rules and the conservation of work, and
-    /// end with an error at the first violation.
+    /// Check the simulator's invariants at every event.
+    ///
+    /// The invariants include machine capacity, hard constraints and the conservation of work. The replay stops with
+    /// an error at the first violation.
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub check_invariants: bool,
-    /// Score every task afresh instead of once for each equivalence class.
+    /// Score machines for every task, not once per equivalence class.
+    ///
+    /// An equivalence class is a group of tasks with identical requirements. This option turns off a scheduler
+    /// speed-up.
     #[arg(long)]
     pub no_equivalence: bool,
-    /// Forget scores when the queue moves on to another equivalence class.
+    /// Turn off the scheduler's score cache.
+    ///
+    /// Scores are then discarded whenever the scheduler moves on to a task with different requirements (another
+    /// equivalence class).
     #[arg(long)]
     pub no_cache: bool,
-    /// Compare all scores to find the best, instead of using an index.
+    /// Find the best score by a linear scan instead of an index.
     #[arg(long)]
     pub no_index: bool,
 }

@@ -22,13 +22,13 @@ use crate::work::Work;
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum AutoscalerName {
-    /// A task that finds no room gets the cheapest machine that holds it, for itself.
+    /// For each task that fits nowhere, rent a dedicated machine of the cheapest type that is large enough.
     PerTask,
-    /// The same after --rent-after.
+    /// Like per-task, but rent only after the task has waited for --rent-after.
     WaitThenRent,
-    /// In the style of Kubernetes' Cluster Autoscaler.
+    /// A model of Kubernetes' Cluster Autoscaler.
     ClusterAutoscalerStyle,
-    /// In the style of Karpenter.
+    /// A model of Karpenter.
     KarpenterStyle,
 }
 
@@ -37,9 +37,9 @@ pub enum AutoscalerName {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum PowerModelName {
-    /// In proportion.
+    /// Power rises linearly with CPU load.
     Linear,
-    /// With the square root.
+    /// Power rises with the square root of CPU load.
     Sqrt,
 }
 
