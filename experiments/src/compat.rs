@@ -26,8 +26,10 @@ pub struct ReplayFlags {
     /// Trace to replay: a path, or FORMAT:PATH; --help lists the formats
     #[arg(long, value_name = "TRACE", default_value = "google-2011-4h", long_help = traces::Format::help())]
     pub trace: String,
-    /// Policies to compare; differences are to the first. The optimizer improves NAME+optimizer. For Google's
-    /// trace, its own scheduler is always shown as `recorded`
+    /// Policies to compare; the first is the baseline
+    ///
+    /// NAME+optimizer improves the placements of policy NAME with the optimizer. For Google's trace, the original
+    /// schedule is always shown as `recorded`.
     #[arg(
         long,
         value_name = "NAMES",
@@ -35,19 +37,19 @@ pub struct ReplayFlags {
         default_value = "borg-hybrid,kube-default,best-fit"
     )]
     pub policies: Vec<String>,
-    /// Number of bootstrap resamples of the arriving jobs, for the confidence intervals
+    /// Number of bootstrap resamples of the jobs, for confidence intervals
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub seeds: usize,
-    /// Seed of all random numbers; each resample derives its own from it
+    /// Random seed, from which each resample's seed is derived
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// The resources that a task is charged for
+    /// How tasks count against a machine's capacity
     #[arg(long, value_enum, default_value_t = AccountingName::Reclaimed)]
     pub accounting: AccountingName,
-    /// Reservation as a share of the limit, by resource
+    /// Fraction of its limit that each task reserves
     #[arg(long, value_name = "cpu=R,ram=R", default_value_t = Ratio::from(UsageRatio::GOOGLE_2011_SAMPLE))]
     pub usage_ratio: Ratio,
-    /// Skip and count bad rows of the trace instead of refusing it
+    /// Skip and count invalid trace rows instead of failing
     #[arg(long)]
     pub lenient: bool,
     #[command(flatten)]
@@ -72,7 +74,9 @@ pub struct ReplaySettings {
     #[arg(long, value_enum)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueName>,
-    /// Also write explore.html: two policies side by side under a time slider, with their machines, queues and preemptions
+    /// Also write explore.html, an interactive view of two policies
+    ///
+    /// The page has a time slider, and shows each policy's machines, queue and preemptions side by side.
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub explore: bool,

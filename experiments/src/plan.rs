@@ -30,36 +30,39 @@ pub struct CompareFlags {
     /// Trace to pack: a bundled name (google-2011-t0) or FORMAT:PATH
     #[arg(long, value_name = "TRACE")]
     pub trace: String,
-    /// Policies to compare by limits; all pack the same round-robin queue
+    /// Placement policies to compare under equal conditions
+    ///
+    /// Every policy gets the same round-robin queue, and tasks count with their full limits.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', required = true)]
     pub policies: Vec<String>,
-    /// Policies to compare as systems, each with its own queue and accounting [default: --policies]
+    /// Policies to compare with their own queue order and accounting [default: --policies]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub systems: Option<Vec<String>>,
-    /// Trials of cell compaction for each row; the Borg paper has 11
+    /// Number of compaction trials per result (the Borg paper uses 11)
     #[arg(long, default_value_t = TRIALS_OF_THE_PAPER)]
     pub trials: usize,
-    /// Seed of all random numbers; each trial derives its own from it
+    /// Random seed, from which each trial's seed is derived
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Reservation as a share of the limit, by resource
+    /// Fraction of its limit that each task reserves
     #[arg(long, value_name = "cpu=R,ram=R", default_value_t = Ratio::from(UsageRatio::GOOGLE_2011_SAMPLE))]
     pub usage_ratio: Ratio,
-    /// Also compare the systems at four more usage ratios, in equal steps up to 1
+    /// Also compare --systems at four more usage ratios
+    ///
+    /// The ratios rise in equal steps from --usage-ratio to 1.
     #[arg(long)]
     pub sweep: bool,
-    /// Share of the tasks that may stay pending in a compacted cell
+    /// Fraction of tasks that may stay pending in a compacted cell
     #[arg(long, value_name = "SHARE", default_value_t = PENDING_ALLOWANCE, value_parser = fauxmaster::args::share)]
     pub pending_allowance: f64,
-    /// Skip and count bad rows of the trace instead of refusing it
+    /// Skip and count invalid trace rows instead of failing
     #[arg(long)]
     pub lenient: bool,
-    /// Show how these cases of kube-scheduler come out (see fauxmaster kube-check); can be repeated
+    /// Include `fauxmaster kube-check` results for these cases (repeatable)
     #[arg(long, value_name = "DIR")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kube_cases: Vec<String>,
-    /// Show how this recorded run agrees with the model (see fauxmaster kube-decisions); can be
-    /// repeated
+    /// Include `fauxmaster kube-decisions` results for this run (repeatable)
     #[arg(long, value_name = "DIR")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kube_decisions: Vec<String>,

@@ -21,7 +21,9 @@ pub(crate) const ORIGIN: &str = "https://raw.githubusercontent.com";
 #[derive(Clone, Debug, Default, clap::Args)]
 #[non_exhaustive]
 pub struct DataArgs {
-    /// Folder of public traces [default: $CELL_TRACES_DIR, or ~/.local/share/cell-manager/traces]
+    /// Data folder, which holds the downloaded public traces
+    ///
+    /// The default is $CELL_TRACES_DIR if it is set, and otherwise ~/.local/share/cell-manager/traces.
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
 }

@@ -48,19 +48,19 @@ const POLICIES: &str =
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[serde(deny_unknown_fields)]
 pub struct GpuFlags {
-    /// Trace to draw tasks from: a cell with GPUs, as openb:NODES,PODS
+    /// GPU trace to draw tasks from, such as openb:NODES,PODS
     #[arg(long, value_name = "TRACE")]
     pub trace: String,
-    /// Policies to run
+    /// Placement policies to compare
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = POLICIES)]
     pub policies: Vec<String>,
-    /// Number of seeds, each with its own arrivals; the paper has 10
+    /// Number of seeds, each with different arrivals (the FGD paper uses 10)
     #[arg(long, value_name = "N", default_value_t = SEEDS_OF_THE_PAPER)]
     pub seeds: usize,
-    /// First seed; the others follow it
+    /// First of the consecutive random seeds
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Skip and count bad rows of the trace instead of refusing it
+    /// Skip and count invalid trace rows instead of failing
     #[arg(long)]
     pub lenient: bool,
 }

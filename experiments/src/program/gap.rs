@@ -18,23 +18,29 @@ use crate::study::runner::{EngineArgs, Runner};
 pub(super) struct Arguments {
     #[command(flatten)]
     trace: TraceArgs,
-    /// Reservation as a share of the limit [default: cpu=0.27,ram=0.79 for the bundled cell; other traces are
-    /// compared by limits alone]
+    /// Fraction of its limit that each task reserves
+    ///
+    /// For the bundled Google snapshot, the default is cpu=0.27,ram=0.79. By default, other traces are compared by
+    /// their limits only.
     #[arg(long, value_name = "cpu=R,ram=R")]
     usage_ratio: Option<Ratio>,
-    /// Number of random orders of the machines
+    /// Number of trials, each with a different random machine order
     #[arg(long, value_name = "N", default_value = "3")]
     trials: NonZeroUsize,
-    /// Seed of all random numbers
+    /// Random seed
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Draw the machines over the reservation ratio into this SVG file; its CSV and PDFs go beside it
+    /// Plot the machines needed against the usage ratio in this SVG file
+    ///
+    /// CSV and PDF versions are written to the same folder.
     #[arg(long, value_name = "FILE")]
     figure: Option<PathBuf>,
     /// Print JSON instead of tables
     #[arg(long)]
     json: bool,
-    /// Folder that keeps finished runs until all are done, so that the same command goes on after a break
+    /// Keep finished runs in this folder, so that the command can resume
+    ///
+    /// The runs are kept until all of them have finished. To resume after an interruption, repeat the command.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]

@@ -42,8 +42,7 @@ use crate::replay::ReplayPlan;
 use crate::replay::design::ReplayDesign;
 use crate::study::runner::EngineArgs;
 
-/// Many runs of the scheduler and a report: studies from a file, the figures of papers, comparisons of
-/// policies.
+/// Run studies, compare scheduling policies and reproduce papers.
 #[derive(Debug, Parser)]
 #[command(name = "experiments", version, max_term_width = 100)]
 struct Cli {
@@ -53,89 +52,109 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs a study: a command of fauxmaster for every combination of factors and seeds, here or on Slurm
+    /// Run a study from a YAML or JSON file
     ///
-    /// Writes results.csv, paired differences, figures, tables, a page and a manifest. Finished runs are kept, so
-    /// the same command resumes a study or adds to it. Paths of traces start at the working directory.
+    /// A study runs one fauxmaster command for every combination of factor levels and seeds, locally or on Slurm. It
+    /// writes results.csv, paired differences, figures, tables, an HTML report and a manifest.
+    ///
+    /// Finished runs are cached, so repeating the command resumes or extends the study. Trace paths are relative to
+    /// the working directory.
     #[command(
         after_help = "Examples:\n  experiments run experiments/papers/borg/figure-7.yaml --quick --out out/cells\n  \
         experiments run study.yaml --out out/study --on slurm -- --partition=short --time=30\n\n\
         Exit codes: 0 done, 1 runs have failed, 2 bad input"
     )]
     Run(study::RunArguments),
-    /// Ranks policies by the fewest machines that they need over a suite of workloads
+    /// Rank placement policies on a suite of workloads
     ///
-    /// Writes scorecard.csv, tables for LaTeX and a page. It is a study: the same command resumes it, and `gather` and
-    /// `verify` take its folder. Cases whose trace is not in the data folder are skipped, and named.
+    /// Policies are ranked by the number of machines that they need. The command writes scorecard.csv, LaTeX tables
+    /// and an HTML report. It skips and lists the cases whose trace is not in the data folder.
+    ///
+    /// A benchmark is a study: repeat the command to resume it, and use `gather` and `verify` on its folder.
     #[command(after_help = "Examples:\n  experiments benchmark --quick --out out/benchmark\n  \
         experiments benchmark --policies shape-fit,fgd,kube-1.34 --out out/benchmark\n\n\
         Exit codes: 0 done, 1 runs or a control have failed, 2 bad input")]
     Benchmark(study::BenchmarkArguments),
-    /// Lists the public traces of the benchmark with licence, address and checksum, or downloads one
+    /// List or download the benchmark's public traces
+    ///
+    /// The list gives each trace's licence, URL and checksum.
     #[command(after_help = "Example:\n  experiments traces --download alibaba-dlrm-2025")]
     Traces(traces::Arguments),
-    /// Repeats the figures of the Borg or the Omega paper, by studies that you can copy and change
+    /// Reproduce the figures of the Borg or Omega paper
+    ///
+    /// The figures come from study files that you can copy and change.
     #[command(after_help = "Example:\n  experiments paper borg --quick --out out/borg")]
     Paper(study::PaperArguments),
-    /// Writes the results of a study whose runs Slurm or another engine does
+    /// Collect a study's results from Slurm or another job runner
     ///
-    /// Waits for Slurm's jobs, and submits the runs of tasks that have died again.
+    /// The command waits for the Slurm jobs, and resubmits the runs of array tasks that died.
     #[command(
         after_help = "Example:\n  experiments gather out/study\n\nExit codes: 0 done, 1 runs are missing, 2 bad input"
     )]
     Gather(study::GatherArguments),
-    /// Prints the JSON Schema of study files
+    /// Print the JSON Schema of study files
     Schema,
-    /// Does the runs of a bundle that `run --print-commands` or `run --on slurm` has written
+    /// Execute one bundle of a study's runs
+    ///
+    /// A bundle is a group of runs. `run --print-commands` and `run --on slurm` write the bundle files.
     Work {
-        /// File of the bundle
+        /// Bundle file to execute
         #[arg(value_name = "FILE")]
         bundle: PathBuf,
     },
-    /// Compares policies by cell compaction and writes a report: a page, figures, tables, a
-    /// manifest
+    /// Compare policies by the machines they need (cell compaction)
+    ///
+    /// Writes an HTML report, figures, tables and a manifest.
     #[command(after_help = "Example:\n  experiments compare --trace google-2011-t0 \
         --policies borg-hybrid,best-fit,kube-default \\\n    --systems borg-hybrid,kube-default \
         --trials 5 --out out/demo")]
     Compare(CompareCommand),
-    /// Fills a cell's GPUs with arriving tasks under each policy, and reports what is allocated and
-    /// what is left in fragments
+    /// Compare policies by GPU allocation and fragmentation
+    ///
+    /// Under each policy, arriving tasks fill the cell's GPUs. The report shows how much GPU capacity is allocated,
+    /// and how much is left in unusable fragments.
     #[command(
         after_help = "Example:\n  experiments gpu --trace openb:nodes.csv,pods.csv --seeds 10 \
         --out out/gpu"
     )]
     Gpu(GpuCommand),
-    /// Replays the events of a trace under each policy or queue and writes a report: who waits, who is
-    /// evicted, and how full the cell is
+    /// Compare policies or queue disciplines by replaying a trace
+    ///
+    /// Writes a report on waiting, evictions and how full the cell is.
     #[command(
         after_help = "Examples:\n  experiments replay --policies borg-hybrid,kube-default --out out/replay\n  \
         experiments replay --trace dump.txt --cluster infer --queue fcfs,easy,fair-share --out out/queues"
     )]
     Replay(Box<ReplayCommand>),
-    /// Splits the gap in machines between Borg's rules and Kubernetes' into score, queue order and
-    /// reclamation
+    /// Explain why Borg and Kubernetes need different machine counts
+    ///
+    /// Splits the difference into the effects of scoring, queue order and resource reclamation.
     #[command(
         after_help = "Example:\n  experiments gap --trace part:1000:google-2011-t0 --figure reclamation.svg"
     )]
     Gap(gap::Arguments),
-    /// Measures what each of the scheduler's speed-ups is worth, by packing a cell without it (Borg
-    /// §3.4)
+    /// Measure the effect of each scheduler speed-up
+    ///
+    /// Packs a cell with each speed-up turned off in turn (Borg paper, §3.4).
     #[command(after_help = "Example:\n  experiments ablation --trace google-2011-t0 --runs 5")]
     Ablation(AblationCommand),
-    /// Plays a trace on a live cell, and compares that with what a replay predicted
+    /// Check a replay's predictions against a live cell
     ///
-    /// Each task is a real process that sleeps. The command starts a local cell for each run, unless --cell names one, and
-    /// needs the programs of a cell beside this one or in the PATH. Without --trace it compares a small fixed workload with a
-    /// simulated cell, which needs root.
+    /// The trace runs on a live cell, where each task is a real process that sleeps. The command starts a local cell
+    /// for each run, unless you give --cell. The live cell's programs must be in the same folder as this program, or
+    /// on the PATH.
+    ///
+    /// Without --trace, the command runs a small fixed workload on a live cell and on a simulated cell. That mode
+    /// requires root.
     #[command(
         after_help = "Examples:\n  experiments fidelity --trace jobs.csv --cluster 6:cpu=4 --queue fcfs,easy --speed-up 60\n  \
         experiments fidelity --runs 3"
     )]
     Fidelity(Box<FidelityCommand>),
-    /// Runs a study or the flags of a report again, and compares the data, byte for byte
+    /// Rerun a study or report and check that the data is identical
     ///
-    /// Figures that are only drawn differently are named, and do not count. If the trace is a relative path, run
-    /// this command in the folder in which the report was made.
+    /// The data is compared byte for byte. Figures that differ only in how they are drawn are listed, but do not fail
+    /// the check. If the trace has a relative path, run this command from the working directory of the original run.
     #[command(
         after_help = "Example:\n  experiments verify out/demo\n\nExit codes: 0 all data is the same, \
         1 some is not, 2 there is no manifest or the trace has changed"
@@ -149,7 +168,7 @@ struct CompareCommand {
     flags: CompareFlags,
     #[command(flatten)]
     report: ReportArgs,
-    /// Folder of a GPU report to show on the page, too
+    /// Include the `experiments gpu` report from this folder
     #[arg(long, value_name = "DIR")]
     gpu_report: Option<PathBuf>,
     #[command(flatten)]
@@ -162,7 +181,7 @@ struct GpuCommand {
     flags: GpuFlags,
     #[command(flatten)]
     report: ReportArgs,
-    /// Link to another page, relative to the folder of this report
+    /// Add a link to another page, relative to the output folder
     #[arg(long, value_name = "LINK")]
     related: Option<String>,
     #[command(flatten)]
@@ -183,10 +202,10 @@ struct ReplayCommand {
 struct FidelityCommand {
     #[command(flatten)]
     args: FidelityArgs,
-    /// Without --trace: file with the workload; by default the one that comes with the program
+    /// Workload file that replaces the built-in one (without --trace)
     #[arg(long, value_name = "FILE", conflicts_with = "trace")]
     workload: Option<PathBuf>,
-    /// Without --trace: time that a simulated borglet takes to start a task, in milliseconds
+    /// Simulated task start-up time in milliseconds (without --trace)
     #[arg(long, value_name = "MS", default_value_t = 4, conflicts_with = "trace")]
     start_up_ms: u64,
     /// Print JSON instead of a table
@@ -198,16 +217,16 @@ struct FidelityCommand {
 struct AblationCommand {
     #[command(flatten)]
     trace: TraceArgs,
-    /// Policy to pack by; one of Borg's
+    /// Placement policy, which must be one of the Borg policies
     #[arg(long, value_name = "NAME", default_value = "borg-hybrid")]
     policy: String,
-    /// Number of feasible machines at which sampling ends
+    /// Number of feasible machines to score per task when sampling is on
     #[arg(long, value_name = "N", default_value = "50")]
     sample: NonZeroUsize,
-    /// Number of runs of each row
+    /// Number of runs per configuration
     #[arg(long, value_name = "N", default_value = "3")]
     runs: NonZeroUsize,
-    /// Seed of ties and samples
+    /// Random seed for tie-breaking and machine sampling
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Print JSON instead of a table
@@ -217,13 +236,15 @@ struct AblationCommand {
 
 #[derive(Debug, clap::Args)]
 struct VerifyCommand {
-    /// Folder of the report
+    /// Output folder of the study or report
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Repeat only so many runs of a study, and check its files by their hashes
+    /// Rerun only N of a study's runs, and check its files by their hashes
     #[arg(long, value_name = "N")]
     sample: Option<NonZeroUsize>,
-    /// Number of threads for the trials; the results do not depend on it [default: one per core]
+    /// Number of threads [default: one per core]
+    ///
+    /// The results do not depend on the number of threads.
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
 }

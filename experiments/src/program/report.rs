@@ -35,16 +35,18 @@ use crate::{compare, folder, gpu, number, output, replay};
 /// Options that do not affect the results.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ReportArgs {
-    /// Number of threads for the trials; the results do not depend on it [default: one per core]
+    /// Number of threads [default: one per core]
+    ///
+    /// The results do not depend on the number of threads.
     #[arg(long, value_name = "N")]
     pub threads: Option<NonZeroUsize>,
-    /// Folder to write to: a new one, an empty one, or that of an earlier report
+    /// Output folder: new, empty, or from an earlier report
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
     /// Print the results as JSON instead of a table
     #[arg(long)]
     pub json: bool,
-    /// Do not print warnings about the trace on standard error
+    /// Do not print warnings about the trace
     #[arg(long)]
     pub quiet: bool,
 }

@@ -14,7 +14,7 @@ use crate::study::{self, BenchmarkArgs, Bundle, Host, Source, Status, StudyArgs}
 
 #[derive(Debug, clap::Args)]
 pub(super) struct RunArguments {
-    /// The study, in YAML or JSON; `experiments schema` describes its fields
+    /// Study file in YAML or JSON (`experiments schema` lists the fields)
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
@@ -32,11 +32,13 @@ pub(super) struct BenchmarkArguments {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct PaperArguments {
-    /// The paper
+    /// Paper to reproduce
     #[arg(value_enum)]
     paper: Paper,
-    /// CSV with the values of all 15 cells in the Borg paper's curves, by figure, series and percent [default:
-    /// ../shared/reference/borg-published.csv if it is there; without it, least, median and most]
+    /// CSV file with the Borg paper's published values for all 15 cells
+    ///
+    /// The columns are figure, series and percent. Without such a file, the figures show only the minimum, median and
+    /// maximum of each published curve.
     #[arg(long, value_name = "FILE")]
     published: Option<PathBuf>,
     #[command(flatten)]
@@ -45,10 +47,10 @@ pub(super) struct PaperArguments {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct GatherArguments {
-    /// Folder of the study
+    /// Output folder of the study
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Submit lost runs again and say how many Slurm has, instead of waiting for them
+    /// Resubmit lost runs, print how many are on Slurm, and exit
     #[arg(long)]
     no_wait: bool,
 }

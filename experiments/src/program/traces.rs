@@ -7,10 +7,10 @@ use crate::public_traces::{DataArgs, ORIGIN, PUBLIC_TRACES, PublicTrace};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Arguments {
-    /// Download this trace into the data folder. Read its licence first
+    /// Download this trace into the data folder (read its licence first)
     #[arg(long, value_name = "NAME")]
     download: Option<String>,
-    /// Server that has the same paths as the listed addresses
+    /// Download from this server, using the paths of the listed URLs
     #[arg(long, value_name = "URL", requires = "download")]
     mirror: Option<String>,
     #[command(flatten)]

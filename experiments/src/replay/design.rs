@@ -17,21 +17,27 @@ use serde_json::{Map, Value};
     mut_arg("policy", |arg| arg.hide(true)),
     mut_arg("recorded", |arg| arg.hide(true)),
     mut_arg("fewest_machines", |arg| arg.hide(true)),
-    mut_arg("seed", |arg| arg.help("Seed of all random numbers; each resample derives its own from it")),
-    mut_arg("queue", |arg| arg.value_name("NAMES").value_parser(Queues).help("Orders of the queue within a priority, or disciplines of the batch queue; several are compared with the first, such as fcfs,easy,fair-share [default: policy]")),
+    mut_arg("seed", |arg| arg.help("Random seed, from which each resample's seed is derived")),
+    mut_arg("queue", |arg| arg.value_name("NAMES").value_parser(Queues).help("Queue disciplines to compare, such as fcfs,easy; the first is the baseline [default: policy]")),
     mut_arg("sample_every", |arg| arg.default_value("5m"))
 )]
 pub struct ReplayDesign {
-    /// Policies to compare; differences are to the first. kube:PATH is a profile of a KubeSchedulerConfiguration file, and
-    /// the optimizer improves NAME+optimizer. A trace's own schedule is always shown as `recorded`. With several queues the
-    /// default is borg-hybrid alone [default: borg-hybrid,kube-default,best-fit]
+    /// Policies to compare; the first is the baseline [default: borg-hybrid,kube-default,best-fit]
+    ///
+    /// If --queue lists several disciplines, the default is borg-hybrid alone.
+    ///
+    /// `kube:PATH` reads a profile from a KubeSchedulerConfiguration file. NAME+optimizer improves the placements of
+    /// policy NAME with the optimizer. If the trace records its original schedule, the report shows that schedule as
+    /// `recorded`.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub policies: Vec<String>,
-    /// Number of bootstrap resamples of the arriving jobs, for the confidence intervals
+    /// Number of bootstrap resamples of the jobs, for confidence intervals
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub seeds: usize,
-    /// Also write explore.html: two policies side by side under a time slider, with their machines, queues and preemptions.
-    /// Switches --per-processor on
+    /// Also write explore.html, an interactive view of two policies
+    ///
+    /// The page has a time slider, and shows each policy's machines, queue and preemptions side by side. Implies
+    /// --per-processor.
     #[arg(long)]
     pub explore: bool,
     /// What all policies share.

@@ -17,63 +17,68 @@ pub(super) type Map = serde_json::Map<String, Value>;
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Study {
-    /// The heading of the page.
+    /// The title of the HTML report.
     pub title: Option<String>,
-    /// A paragraph below the heading.
+    /// An introductory paragraph below the report's title.
     pub about: Option<String>,
-    /// The command of `fauxmaster` that is run.
+    /// The `fauxmaster` command that each run executes.
     pub run: Run,
-    /// Options of that command for all runs, without `--`. In a value, ${NAME} is the level of a factor.
+    /// Command options for all runs, without the leading `--`. In a value, ${NAME} is replaced by the run's level of
+    /// the factor NAME.
     #[serde(default)]
     pub options: Map,
-    /// The factors. Each is an option with a list of values, a name for ${NAME} with such a list, or a name of
-    /// your own with named levels that each set several options together.
+    /// The factors to vary, each with its levels (values). A factor can be a command option with a list of values, or
+    /// a variable with a list of values that `options` uses as ${NAME}. It can also be a name of your choice with
+    /// named levels, each of which sets several options.
     #[serde(default)]
     pub vary: Map,
-    /// Combinations that are not run: each names some factors, with a level or a list of levels.
+    /// Combinations of levels to skip. Each entry maps one or more factors to a level or a list of levels.
     #[serde(default)]
     pub exclude: Vec<Map>,
-    /// The levels to which others are compared, seed by seed. By default the first policy, or else the first
-    /// level of the first factor.
+    /// The levels that the other levels are compared with, paired by seed. The default is the first policy if the
+    /// study varies the policy, and otherwise the first level of the first factor.
     pub baseline: Option<Map>,
-    /// A number N for the seeds 1 to N, or a list of seeds. By default 5.
+    /// A list of seeds, or a number N for the seeds 1 to N. The default is 5.
     pub seeds: Option<Seeds>,
-    /// Whether a seed also draws the jobs, beside ties and machines.
+    /// Whether each seed also draws a bootstrap resample of the jobs. Seeds always control tie-breaking and the
+    /// random choice of machines.
     #[serde(default)]
     pub resample: bool,
-    /// The metrics of the CSV files and of the default figures and tables. By default the files have all.
+    /// The metrics to include in the CSV files and in the default figures and tables. By default, the CSV files
+    /// include all metrics.
     #[serde(default)]
     pub metrics: Vec<String>,
-    /// The figures. By default one for each main metric.
+    /// The figures to draw. By default, each main metric gets one figure.
     pub figures: Option<Vec<Figure>>,
-    /// The tables. By default one of the main metrics, and one of their differences to the baseline.
+    /// The tables to write. By default, one table shows the main metrics, and another shows their differences from
+    /// the baseline.
     pub tables: Option<Vec<Table>>,
-    /// What figures and tables call a factor, a level or a metric, such as `easy: EASY backfilling`. Write
-    /// FACTOR=LEVEL for a level of one factor alone. CSV files keep the names.
+    /// Display names for factors, levels and metrics in figures and tables, such as `easy: EASY backfilling`. Use the
+    /// key FACTOR=LEVEL to rename a level of only one factor. CSV files keep the original names.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub labels: Map,
-    /// Where PDF and LaTeX files have the note on seeds and intervals. By default `below`.
+    /// Where PDF and LaTeX output puts the note that explains the seeds and intervals. The default is `below`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<Notes>,
-    /// What `--quick` replaces.
+    /// Settings that `--quick` overrides to run a smaller version of the study.
     pub quick: Option<Quick>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Notes {
-    /// Below the figure or table.
+    /// Put the note below the figure or table.
     Below,
-    /// In NAME.caption.tex, after the caption if there is one.
+    /// Put the note in the file NAME.caption.tex, after the caption if there is one.
     Caption,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Scales {
-    /// Panels with the same label have the same scale.
+    /// Panels with the same axis label share one scale.
     Shared,
-    /// Each panel has its own scale of values.
+    /// Each panel has its own scale.
     Own,
 }
 
@@ -109,86 +114,92 @@ pub(super) enum Seeds {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Quick {
-    /// Options that are added or replaced.
+    /// Options that extend or override the study's `options`.
     #[serde(default)]
     pub options: Map,
-    /// Factors whose levels are replaced.
+    /// Replacement levels for factors of the study.
     #[serde(default)]
     pub vary: Map,
-    /// Other seeds.
+    /// The seeds to use instead of the study's `seeds`.
     pub seeds: Option<Seeds>,
 }
 
-/// A figure. Factors that are on no axis and make no panels make the series.
+/// A figure. Factors that are not used for an axis or for panels become the series.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Figure {
-    /// The name of its files, without an ending.
+    /// The figure's file name, without an extension.
     pub name: String,
-    /// How it is drawn.
+    /// The type of plot.
     #[serde(default)]
     pub kind: Kind,
-    /// What it shows.
+    /// The metric to plot, a list of metrics, or a map from labels to metrics.
     pub metric: Option<Metrics>,
-    /// The factor along lines, of bars, or of a heat map's columns.
+    /// The factor whose levels form the x axis of a line plot, the bars of a bar chart, or the columns of a heat map.
     pub x: Option<String>,
-    /// The factor of a heat map's rows.
+    /// The factor whose levels form the rows of a heat map.
     pub y: Option<String>,
-    /// The factors that make the series. If this is given, no other factor may be left.
+    /// The factors whose levels are drawn as separate series. If you set this field, it must list every varying
+    /// factor that the figure does not otherwise use.
     pub series: Option<Names>,
-    /// A factor with a panel for each level, `metric` for a panel for each metric, or a list of panels.
+    /// How to split the figure into panels. Give a factor for one panel per level, `metric` for one panel per metric,
+    /// or a list of panels.
     pub panels: Option<Panels>,
-    /// The levels that are shown of some factors.
+    /// A filter that maps factors to the levels to show.
     #[serde(default)]
     pub only: Map,
-    /// Shows the paired difference to the baseline instead of the value.
+    /// Show the paired difference from the baseline instead of the metric's value.
     pub compare: Option<Compare>,
-    /// What is shown of the seeds.
+    /// The statistic that summarises the seeds.
     #[serde(default)]
     pub statistic: Statistic,
-    /// What bands and whiskers show. By default `ci` for means, and else `range`.
+    /// What error bands and error bars show. The default is `ci` for means, and `range` for other statistics.
     pub error: Option<Error>,
-    /// The scales that are logarithmic: `x`, `y`, or `shade` in a heat map. The values of bars are `y`.
+    /// The axes with a logarithmic scale: `x`, `y`, or `shade` for a heat map's colours. In a bar chart, `y` is the
+    /// value axis.
     pub log: Option<Names>,
-    /// Whether panels share the scale of their values. By default they do, unless it is linear and their largest
-    /// values differ more than 20 times.
+    /// Whether panels share the scale of the value axis. By default they do, unless the scale is linear and the
+    /// panels' maxima differ by a factor of more than 20.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scales: Option<Scales>,
-    /// The label of the axis of x.
+    /// The label of the x axis.
     pub x_label: Option<String>,
-    /// The label of the axis of y.
+    /// The label of the y axis.
     pub y_label: Option<String>,
-    /// The ends of the axis of x; null leaves one to the data.
+    /// The minimum and maximum of the x axis. Write `null` for a bound that should follow the data.
     pub x_range: Option<[Option<f64>; 2]>,
-    /// The ends of the axis of y.
+    /// The minimum and maximum of the y axis. Write `null` for a bound that should follow the data.
     pub y_range: Option<[Option<f64>; 2]>,
-    /// Values from elsewhere, in the units of the axes.
+    /// Reference values to draw, such as a paper's results, in the units of the axes.
     #[serde(default)]
     pub reference: Vec<Reference>,
-    /// The caption. ${OPTION} is the value that its runs had, ${OPTION.PART} a part of one such as cpu=0.27, and
-    /// a closing % gives a share in percent: ${usage-ratio.cpu%}. By default the page lists the options.
+    /// The figure's caption. ${OPTION} is replaced by the option's value in the figure's runs. ${OPTION.PART} selects
+    /// one part of a value such as cpu=0.27,ram=0.79. A trailing % formats a fraction as a percentage, as in
+    /// ${usage-ratio.cpu%}. Without a caption, the HTML report lists the options.
     pub caption: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Kind {
-    /// A metric over the factor x, or one that ends in `_over_time` over time.
+    /// A line plot of a metric against the factor `x`. A metric whose name ends in `_over_time` is plotted against
+    /// time.
     #[default]
     Lines,
-    /// A metric for each level of the factor x.
+    /// A bar chart of a metric for each level of the factor `x`.
     Bars,
-    /// A point for each run, with two metrics as x and y.
+    /// A scatter plot of two metrics, with one point per run.
     Scatter,
-    /// A metric as a shade, over the factors x and y.
+    /// A heat map of a metric, with the factor `x` as columns and the factor `y` as rows.
     Heatmap,
-    /// The cumulative distribution of a metric: over tasks or machines if it is a distribution, else over seeds.
+    /// The cumulative distribution function (CDF) of a metric. The CDF is over tasks or machines if the metric has a
+    /// value for each of them, and otherwise over seeds.
     Cdf,
-    /// A metric as a mark on the CDF of a reference's quantiles.
+    /// The CDF of a reference's `quantiles`, with a marker that shows where the metric's value falls.
     Rank,
-    /// The metric `schedule` of the first seed: a row for each job, with its wait and its run.
+    /// A Gantt chart of the metric `schedule` for the first seed. Each row shows when one job waited and ran.
     Gantt,
-    /// A row for each level, with the metric as a mark below the quantiles of a reference.
+    /// A strip plot with one row per level. Each row marks the metric's value below a reference's `quantiles`.
     Strip,
 }
 
@@ -230,34 +241,35 @@ pub(super) enum Panels {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Panel {
-    /// Its title.
+    /// The panel's title.
     #[serde(default)]
     pub title: String,
-    /// What it shows instead of the figure's metric.
+    /// The metric to plot in this panel instead of the figure's metric.
     pub metric: Option<Metrics>,
-    /// The levels that it shows of some factors.
+    /// A filter that maps factors to the levels to show.
     #[serde(default)]
     pub only: Map,
     /// The label of the metric's axis. Panels with different labels have different scales.
     pub label: Option<String>,
-    /// Its own values from elsewhere.
+    /// Reference values to draw in this panel only.
     #[serde(default)]
     pub reference: Vec<Reference>,
 }
 
-/// A value from elsewhere, such as a paper. It has one of `value`, `at` and `quantiles`.
+/// A reference value, such as a paper's result. Set exactly one of `value`, `at` and `quantiles`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Reference {
-    /// Its name in the legend.
+    /// The reference's name in the legend.
     pub name: String,
-    /// A line at this value of the metric.
+    /// Draw a line at this value of the metric.
     pub value: Option<f64>,
-    /// A line at this value of the factor x.
+    /// Draw a line at this value of the factor `x`.
     pub at: Option<f64>,
-    /// A CDF through evenly spaced quantiles from the least to the most, such as a sorted sample.
+    /// Draw a CDF through these evenly spaced quantiles, listed from minimum to maximum. A sorted sample is such a
+    /// list.
     pub quantiles: Option<Vec<f64>>,
-    /// In a figure of the kind `rank` or `strip`, the levels whose marks are shown with these quantiles.
+    /// In a `rank` or `strip` figure, the levels whose results are compared with this reference's quantiles.
     #[serde(default)]
     pub only: Map,
 }
@@ -266,32 +278,32 @@ pub(super) struct Reference {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Table {
-    /// The name of its LaTeX file, without the ending.
+    /// The name of the table's LaTeX file, without the extension.
     pub name: String,
-    /// Its columns. By default the main metrics.
+    /// The metrics to show as columns. The default is the main metrics.
     pub metric: Option<Metrics>,
     /// A factor whose levels are columns instead of rows.
     pub columns: Option<String>,
-    /// The levels that are shown of some factors.
+    /// A filter that maps factors to the levels to show.
     #[serde(default)]
     pub only: Map,
-    /// Shows the paired difference to the baseline instead of the value.
+    /// Show the paired difference from the baseline instead of the metric's value.
     pub compare: Option<Compare>,
-    /// What is shown of the seeds.
+    /// The statistic that summarises the seeds.
     #[serde(default)]
     pub statistic: Statistic,
-    /// What stands beside a value. By default `ci` for means, and else `range`.
+    /// The uncertainty to print next to each value. The default is `ci` for means, and `range` for other statistics.
     pub error: Option<Error>,
-    /// The caption, as for a figure.
+    /// The table's caption, which can use the same placeholders as a figure's caption.
     pub caption: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Compare {
-    /// The value minus the baseline's.
+    /// The metric's value minus the baseline's value.
     Difference,
-    /// That in percent of the baseline's.
+    /// The difference from the baseline, as a percentage of the baseline's value.
     Percent,
 }
 
@@ -309,9 +321,9 @@ pub(super) enum Statistic {
 pub(super) enum Error {
     /// The 95 % confidence interval of the mean.
     Ci,
-    /// The least and the most of any seed.
+    /// The minimum and maximum over all seeds.
     Range,
-    /// Nothing.
+    /// Show no uncertainty.
     None,
 }
 

@@ -67,31 +67,41 @@ pub use crate::public_traces::DataArgs;
 #[derive(Clone, Debug, clap::Args)]
 #[non_exhaustive]
 pub struct StudyArgs {
-    /// Folder to write to: a new one, an empty one, or that of a study, whose finished runs are kept
+    /// Output folder: new, empty, or from an earlier study
+    ///
+    /// Finished runs in the folder are kept and reused.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
-    /// Run the smaller version that the field `quick` describes
+    /// Run the smaller version that the study's `quick` field defines
     #[arg(long)]
     pub quick: bool,
-    /// Check everything and list the runs that are to do; run and write nothing
+    /// Check the study and list the remaining runs, but run and write nothing
     #[arg(long, conflicts_with_all = ["print_commands", "detach"])]
     pub dry_run: bool,
-    /// Number of threads [default: one per core; in a bundle, its task's CPUs or else one]
+    /// Number of threads [default: one per core]
+    ///
+    /// For a bundle of runs, the default is the number of CPUs of its Slurm task, or one thread outside Slurm.
     #[arg(long, value_name = "N")]
     pub threads: Option<NonZeroUsize>,
-    /// Where the runs are done
+    /// Where to execute the runs
     #[arg(long, value_enum, value_name = "ENGINE", default_value_t = Engine::Local)]
     pub on: Engine,
-    /// Print a command for each bundle of runs, for any other engine; `experiments gather` then writes the results
+    /// Print one command per bundle of runs, for your own job runner
+    ///
+    /// After the commands have finished, `experiments gather` writes the results.
     #[arg(long, conflicts_with = "on")]
     pub print_commands: bool,
-    /// Number of runs in a bundle, which is a task on Slurm [default: the square root of their number]
+    /// Number of runs per bundle (one Slurm array task or printed command)
+    ///
+    /// The default is the square root of the number of runs.
     #[arg(long, value_name = "N")]
     pub bundle: Option<NonZeroUsize>,
-    /// Number of times that a failed or killed run is repeated on Slurm [default: 2]
+    /// Number of retries for a run that fails or is killed on Slurm [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     pub retries: Option<u32>,
-    /// Submit to Slurm and leave; `experiments gather` writes the results later
+    /// Submit the runs to Slurm and exit without waiting
+    ///
+    /// Run `experiments gather` later to write the results.
     #[arg(long)]
     pub detach: bool,
     /// Options for sbatch, such as --partition=short --time=30
@@ -103,9 +113,9 @@ pub struct StudyArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 #[non_exhaustive]
 pub enum Engine {
-    /// The threads of this process.
+    /// Run on this computer, in threads of this process.
     Local,
-    /// Job arrays on machines that see the same files.
+    /// Submit Slurm job arrays. The nodes must share a file system with this computer.
     Slurm,
 }
 

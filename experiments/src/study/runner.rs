@@ -26,19 +26,26 @@ const RETRIES: u32 = 2;
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Where the runs are done")]
 pub(crate) struct EngineArgs {
-    /// This process, or job arrays on machines that see the same files [default: local]
+    /// Where to execute the runs [default: local]
     #[arg(long, value_enum, value_name = "ENGINE", requires = "out")]
     on: Option<Engine>,
-    /// Print a command for each bundle of the next runs, for any other engine; repeat that until it prints none
+    /// Print one command per bundle of runs, for your own job runner
+    ///
+    /// Only the next stage of runs is printed. Execute the printed commands and repeat this command until it prints
+    /// no more.
     #[arg(long, conflicts_with = "on", requires = "out")]
     pub print_commands: bool,
-    /// Number of runs in a bundle, which is a task on Slurm [default: the square root of their number]
+    /// Number of runs per bundle (one Slurm array task or printed command)
+    ///
+    /// The default is the square root of the number of runs.
     #[arg(long, value_name = "N")]
     bundle: Option<NonZeroUsize>,
-    /// Number of times that a failed or killed run is repeated on Slurm [default: 2]
+    /// Number of retries for a run that fails or is killed on Slurm [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     retries: Option<u32>,
-    /// Submit to Slurm and leave; the same command goes on later
+    /// Submit the runs to Slurm and exit without waiting
+    ///
+    /// Repeat the command later to continue.
     #[arg(long)]
     detach: bool,
     /// Options for sbatch, such as --partition=short --time=30

@@ -19,55 +19,70 @@ pub(super) const NO_DISCIPLINE: &str = "policy";
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None, mut_args(needing_trace))]
 pub struct FidelityArgs {
-    /// The trace: a path, or FORMAT:PATH as for a replay
+    /// Trace to run, as a path or FORMAT:PATH
     #[arg(long, value_name = "TRACE")]
     pub(crate) trace: Option<String>,
     #[command(flatten)]
     pub(super) reading: WindowArgs,
-    /// Skip and count wrong rows instead of stopping at the first
+    /// Skip and count invalid trace rows instead of failing
     #[arg(long)]
     lenient: bool,
-    /// Play the trace this many times as fast [default: so that it would last a minute if nothing waited]
+    /// Run the trace this many times faster than real time
+    ///
+    /// By default, the factor is chosen so that the trace would take one minute if no task waited.
     #[arg(long, value_name = "FACTOR", value_parser = speed_up)]
     pub(super) speed_up: Option<f64>,
-    /// Policies to compare [default: that of the cell or of an export, or borg-hybrid]
+    /// Placement policies to compare
+    ///
+    /// The default is the policy of the --cell or of an exported trace, and otherwise borg-hybrid.
     #[arg(long, alias = "policy", value_name = "NAMES", value_delimiter = ',')]
     policies: Vec<String>,
-    /// Disciplines to compare; `policy` is none [default: that of the cell or of an export, or none]
+    /// Queue disciplines to compare
+    ///
+    /// The value `policy` means no discipline. The default is the discipline of the --cell or of an exported trace,
+    /// and otherwise none.
     #[arg(long, value_name = "NAMES", value_delimiter = ',',
         value_parser = PossibleValuesParser::new(DISCIPLINES.iter().map(|it| it.name).chain([NO_DISCIPLINE])))]
     queue: Vec<String>,
-    /// Weights of users, as in a replay
+    /// User weights for the queue discipline, as in `fauxmaster replay`
     #[arg(long, value_name = "USER=N", value_delimiter = ',', conflicts_with = "cell")]
     weights: Vec<String>,
-    /// Half-life of fair-share, on the trace's clock; a cell takes no less than a real second
+    /// Half-life of past usage under fair-share, in trace time
+    ///
+    /// A live cell's minimum half-life is one second of real time.
     #[arg(long, value_name = "TIME", conflicts_with = "cell")]
     half_life: Option<TimeArg>,
-    /// Thresholds of tiresias, likewise
+    /// GPU times at which Tiresias demotes a job, in trace time
+    ///
+    /// A live cell's minimum threshold is one second of real time.
     #[arg(long, value_name = "TIME", value_delimiter = ',', conflicts_with = "cell")]
     thresholds: Vec<TimeArg>,
-    /// Real time that a task takes to stop after its notice, at most 5s
+    /// Real time that a task takes to exit when told to stop (at most 5s)
     #[arg(long, value_name = "TIME", default_value = "0s")]
     pub(super) grace_period: TimeArg,
-    /// Real time that the prediction assumes for a start [default: 100ms]
+    /// Task start-up time that the prediction assumes, in real time [default: 100ms]
     #[arg(long, value_name = "TIME")]
     start_delay: Option<TimeArg>,
-    /// Number of replays in each prediction
+    /// Number of replays per prediction
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = value_parser!(u16).range(1..=1000))]
     pub(super) seeds: u16,
-    /// Play on this cell and its machines, at the lowest priorities, instead of on a local one
+    /// Use this existing cell instead of starting a local one
+    ///
+    /// The tasks run on the cell's machines at the lowest priorities.
     #[arg(long, value_name = "HOST:PORT,…", conflicts_with = "port")]
     pub(super) cell: Option<String>,
-    /// User of that cell, who needs the permission read-all [default: as for borgcfg]
+    /// User to act as in the cell given by --cell
+    ///
+    /// The user needs the `read-all` permission. The default user is chosen as in borgcfg.
     #[arg(long, value_name = "NAME", requires = "cell")]
     pub(super) user: Option<String>,
-    /// Folder to write to: a new one, an empty one, or that of an earlier such experiment
+    /// Output folder: new, empty, or from an earlier fidelity experiment
     #[arg(long, value_name = "DIR", default_value = "out/fidelity")]
     pub(super) out: PathBuf,
     /// Number of runs on the live cell
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u16).range(1..=100))]
     pub(crate) runs: u16,
-    /// Seed of the simulation
+    /// Random seed for the simulation
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,
     /// First port of the local cell

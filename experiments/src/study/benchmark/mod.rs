@@ -41,22 +41,29 @@ use crate::public_traces::DataArgs;
 #[derive(Clone, Debug, clap::Args)]
 #[non_exhaustive]
 pub struct BenchmarkArgs {
-    /// Policies to compare [default: those of the suite]
+    /// Placement policies to compare [default: the suite's policies]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub policies: Vec<String>,
-    /// Run only these cases
+    /// Run only these cases of the suite
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub cases: Vec<String>,
-    /// Number of samples of each workload [default: that of the suite; with --quick, 2, or 3 in v2]
+    /// Number of random samples of each workload
+    ///
+    /// The suite sets the default. With --quick, the default is 2, or 3 for suite v2.
     #[arg(long, value_name = "N")]
     pub seeds: Option<NonZeroU16>,
-    /// Leave out the whole schedulers, which add a queue order and migration to each score
+    /// Skip the variants that add a queue order and migration to each policy
     #[arg(long)]
     pub scores_only: bool,
-    /// Print only the ranking of the scores, failures and skipped cases; the page has the other tables
+    /// Print only the policy ranking, failures and skipped cases
+    ///
+    /// The HTML report has the other tables.
     #[arg(long)]
     pub brief: bool,
-    /// The suite: v1, which counts machines; v2, which also counts harm; or a file of your own [default: v1]
+    /// Benchmark suite: v1, v2 or your own suite file [default: v1]
+    ///
+    /// Suite v1 measures only how many machines a policy needs. Suite v2 also measures the harm of tight packing,
+    /// such as unserved CPU demand and memory shortages.
     #[arg(long, value_name = "FILE")]
     pub suite: Option<PathBuf>,
     /// Where the public traces are.
