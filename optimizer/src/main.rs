@@ -34,9 +34,13 @@ use terminal::{complain, counted, json, note, say};
 use traces::Trace;
 use traces::catalogue::Catalogue;
 
-/// Proves how many machines a workload needs, and improves greedy's plans within a budget.
+/// Search for better placements, and prove how many machines are needed.
 ///
-/// Exit codes: 0 done, 1 the answer is no, 2 bad input, 130 ctrl-c, which prints the best result so far.
+/// Each search starts from the placement policy's own result, called the greedy plan, and improves it within a
+/// budget.
+///
+/// Exit codes: 0 success, 1 negative answer (such as a workload that does not fit), 2 invalid input, 130 interrupted
+/// by Ctrl-C, after printing the best result so far.
 #[derive(Debug, Parser)]
 #[command(name = "optimizer", version)]
 struct Cli {
@@ -46,52 +50,70 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Prove how many machines a workload needs at least.
+    /// Prove a lower bound on the machines that a workload needs.
     ///
     /// Example: optimizer bound --trace google-2011-t0 --pending-allowance 0 --trials 11 --seed 1
     Bound(BoundArgs),
-    /// Verify certificates that `bound`, `compact` or `pareto` saved, and print what they prove.
+    /// Check saved certificates and print the bounds that they prove.
+    ///
+    /// The commands `bound`, `compact` and `pareto` save such certificates.
     ///
     /// Example: optimizer verify --trace google-2011-t0 --certificate out/bound/certificate.json
     Verify(VerifyArgs),
-    /// Find the fewest machines that hold a workload, by greedy and then by search.
+    /// Search for the fewest machines that hold a workload.
+    ///
+    /// The policy packs the workload greedily, and a search then improves the packing.
     ///
     /// Example: optimizer compact --policy borg-hybrid --pending-allowance 0 --budget 10s
     Compact(CompactArgs),
-    /// Place batches of tasks into a running cell, by greedy and then by search.
+    /// Optimize the placement of task batches in a simulated busy cell.
+    ///
+    /// The policy places each batch greedily, and a search then improves the placements.
     ///
     /// Example: optimizer batch --machines 12000 --fill 0.97 --tasks 1000 --budget 500ms --batches
     /// 5
     Batch(BatchArgs),
-    /// Pack a workload once, by greedy and then by search.
+    /// Optimize the packing of a workload on a fixed set of machines.
+    ///
+    /// The policy packs the workload greedily, and a search then improves the packing.
     ///
     /// Example: optimizer pack --policy borg-hybrid --budget 10s
     Pack(PackArgs),
-    /// Compare the machines needed by greedy, with each budget, and by the proven bound.
+    /// Show how the machine count falls as the search budget grows.
+    ///
+    /// The result for each budget is compared with the greedy plan and with the proven lower bound.
     ///
     /// Example: optimizer pareto --pending-allowance 0 --trials 3 --budgets 1s,5s,20s
     Pareto(ParetoArgs),
-    /// Place arriving jobs into a running cell, and compare greedy's preemption with the search's.
+    /// Compare greedy and optimized preemption for arriving jobs.
+    ///
+    /// The jobs arrive in a simulated cell that is already running tasks.
     ///
     /// Example: optimizer preempt --accounting reclaimed --start recorded --arrive
     /// examples/arrivals.yaml
     Preempt(PreemptArgs),
-    /// Plan the moves that free the most machines of a running cell, or the most stranded resources, or relieve overloaded machines.
+    /// Plan task moves that free machines in a running cell.
+    ///
+    /// With --goal, the moves can instead reduce stranded resources or relieve overloaded machines.
     ///
     /// Example: optimizer repack --start packed --churn 0.1 --max-moves 500
     Repack(RepackArgs),
-    /// Place the waiting tasks of a live cell, beside the master's own scheduler.
+    /// Place a live cell's waiting tasks with the optimizer.
+    ///
+    /// The optimizer runs alongside the master's own scheduler.
     ///
     /// Example: optimizer serve --cell 127.0.0.1:7100 --budget 500ms
     #[cfg(target_os = "linux")]
     Serve(ServeArgs),
-    /// Replay the same hours of a cell with the optimizer, without it, and by Kubernetes' rules, and write a page.
+    /// Compare replays with and without the optimizer.
+    ///
+    /// By default, the trace is also replayed under the Kubernetes policy. The command writes an HTML report.
     ///
     /// Example: optimizer replay --usage-ratio cpu=0.92,ram=0.92 --seeds 0
     #[command(
         mut_arg("policies", |arg| arg.default_value("borg-hybrid+optimizer,borg-hybrid,kube-default")),
         mut_arg("policy", |arg| arg.hide(false).value_name("NAME").conflicts_with("policies").help(
-            "Policy to replay with the optimizer and without it, instead of --policies"
+            "Replay this policy with and without the optimizer, instead of --policies"
         )),
         mut_arg("out", |arg| arg.required(false).default_value("out/optimizer-replay")),
     )]
@@ -117,35 +139,44 @@ struct RepackArgs {
     /// Maximum number of tasks to move.
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     max_moves: Option<usize>,
-    /// Maximum total cost of the moves, in mean machines, for example 12.5. A move costs the task's
-    /// charge as a fraction of the mean machine, for the resource where that is largest, rounded up
-    /// to thousandths.
+    /// Maximum total size of the moved tasks, in average machines.
+    ///
+    /// For example, 12.5. A task's size is the largest fraction of any resource of an average machine that it takes
+    /// under --accounting, rounded up to a multiple of 0.001.
     #[arg(long, value_name = "C", allow_negative_numbers = true, value_parser = thousandths)]
     max_move_cost: Option<u64>,
-    /// Goal of the moves.
+    /// What the moves should achieve.
     #[arg(long, value_enum, default_value_t = GoalName::Machines)]
     goal: GoalName,
-    /// Empty these machines and no others. Empty machines then take tasks, too.
+    /// Free only these machines.
+    ///
+    /// With this option, tasks may also move to machines that are currently empty.
     #[arg(long, value_name = "MACHINES", value_delimiter = ',')]
     empty: Vec<String>,
-    /// Share of its CPU and RAM above which a machine is overloaded and takes no task; without it, 1.
+    /// Fraction of CPU or RAM above which a machine is overloaded.
+    ///
+    /// No task moves to an overloaded machine. The default is 1.
     #[arg(long, value_name = "SHARE", allow_negative_numbers = true, value_parser = share)]
     max_load: Option<f64>,
-    /// State to start from.
+    /// Initial state of the cell.
     #[arg(long, value_enum, default_value_t = RepackStartName::Recorded)]
     start: RepackStartName,
-    /// Share of the tasks, 0..1, to remove first with --start packed, so that the cell is as
-    /// fragmented as a running one. Without it, none.
+    /// Fraction of tasks to remove after --start packed, from 0 to 1.
+    ///
+    /// Removing tasks fragments the cell, as happens in a cell that has run for a while. By default, no tasks are
+    /// removed.
     #[arg(long, value_name = "SHARE", allow_negative_numbers = true, value_parser = share)]
     churn: Option<f64>,
-    /// Budget for improving greedy's plan: time (10s, 500ms), or work (200steps), which gives the
-    /// same result everywhere; 0 keeps greedy's plan.
+    /// Search budget, as a time (10s, 500ms) or in steps (200steps).
+    ///
+    /// A budget in steps gives the same result on every computer. With 0, the policy's greedy plan is used without a
+    /// search.
     #[arg(long, value_name = "BUDGET", default_value = "10s")]
     budget: Budget,
-    /// File to write all moves to, as JSON.
+    /// Write the moves to this JSON file.
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
-    /// File to write all moves to, as CSV.
+    /// Write the moves to this CSV file.
     #[arg(long, value_name = "FILE")]
     moves: Option<PathBuf>,
     #[command(flatten)]
@@ -160,18 +191,18 @@ struct RepackArgs {
 enum GoalName {
     /// Empty as many machines as possible.
     Machines,
-    /// Reduce stranded resources: those free on a machine where another resource is used up.
+    /// Reduce stranded resources, which are free but unusable because the machine has run out of another resource.
     Stranded,
-    /// Relieve machines that are charged more than they have, or than --max-load.
+    /// Move tasks off machines that are loaded above their capacity or above --max-load.
     Overload,
 }
 
 /// State that a repacking starts from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum RepackStartName {
-    /// The recorded state.
+    /// Start with the placements recorded in the trace.
     Recorded,
-    /// A cell packed from scratch by the policy.
+    /// Start with a cell that the policy has packed from scratch.
     Packed,
 }
 
@@ -189,12 +220,16 @@ struct PackArgs {
     shape: PackShape,
     #[command(flatten)]
     certificate: CertificateArgs,
-    /// Budget of the search: time (10s, 500ms), or work (20000steps), which gives the same result
-    /// everywhere; 0 keeps greedy's plan.
+    /// Search budget, as a time (10s, 500ms) or in steps (20000steps).
+    ///
+    /// A budget in steps gives the same result on every computer. With 0, the policy's greedy plan is used without a
+    /// search.
     #[arg(long, value_name = "BUDGET", default_value = "10s")]
     budget: Budget,
-    /// Pack random tasks of the trace, as `experiments gpu` does, until they ask for this
-    /// percentage of the cell's GPUs. Without it, pack the trace's own tasks.
+    /// Pack random tasks that request this percentage of the cell's GPUs.
+    ///
+    /// The tasks are drawn from the trace, as in `experiments gpu`. By default, the trace's tasks are packed as they
+    /// are.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=1000))]
     arrivals: Option<u32>,
     #[command(flatten)]
@@ -208,11 +243,15 @@ struct PackArgs {
 struct PreemptArgs {
     #[command(flatten)]
     arrival: ArrivalArgs,
-    /// File of arriving jobs, in the schema of cell:DIR; none of their tasks may run yet.
+    /// File with the arriving jobs.
+    ///
+    /// The file has the format that `--trace cell:DIR` reads. None of its tasks may be marked as running.
     #[arg(long, value_name = "FILE")]
     arrive: PathBuf,
-    /// Budget of greedy and the search together: time (10s, 500ms), or work (2000steps), which
-    /// gives the same result everywhere; 0 keeps greedy's plan.
+    /// Planning budget, as a time (10s, 500ms) or in steps (2000steps).
+    ///
+    /// The budget covers both the greedy plan and the search. A budget in steps gives the same result on every
+    /// computer. With 0, the policy's greedy plan is used without a search.
     #[arg(long, value_name = "BUDGET", default_value = "10s")]
     budget: Budget,
 }
@@ -221,17 +260,19 @@ struct PreemptArgs {
 struct BatchArgs {
     #[command(flatten)]
     arrival: ArrivalArgs,
-    /// Number of tasks in a batch, for a packed cell (--start empty); without it, 1000.
+    /// Number of tasks per batch, with --start empty (1000 by default).
     #[arg(long, value_name = "N", value_parser = up_to::<100_000>)]
     tasks: Option<usize>,
-    /// Number of batches, each arriving in a cell of its own.
+    /// Number of batches, each placed in a separate cell.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = up_to::<1000>)]
     batches: usize,
-    /// Budget of greedy and the search together for each batch: time (500ms), or work (2000steps),
-    /// which gives the same result everywhere; 0 keeps greedy's plan.
+    /// Budget per batch, as a time (500ms) or in steps (2000steps).
+    ///
+    /// The budget covers both the greedy plan and the search. A budget in steps gives the same result on every
+    /// computer. With 0, the policy's greedy plan is used without a search.
     #[arg(long, value_name = "BUDGET", default_value = "500ms")]
     budget: Budget,
-    /// Maximum number of running tasks to evict; without it, no limit.
+    /// Maximum number of running tasks to evict (unlimited by default).
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     max_victims: Option<usize>,
 }
@@ -241,13 +282,15 @@ struct BatchArgs {
 struct ArrivalArgs {
     #[command(flatten)]
     shape: PackShape,
-    /// Share of the scarcest resource, 0..=1, that random running tasks take in a packed cell
-    /// (--start empty); without it, 0.97.
+    /// How full the cell is before tasks arrive, from 0 to 1.
+    ///
+    /// With --start empty, random tasks are packed until they take this fraction of the scarcest resource. The
+    /// default is 0.97.
     #[arg(long, value_name = "SHARE", allow_negative_numbers = true, value_parser = share)]
     fill: Option<f64>,
     #[command(flatten)]
     placements: PlacementsArgs,
-    /// Number of threads; without it, one for each core.
+    /// Number of threads (one per core by default).
     #[arg(long, value_name = "N", value_parser = up_to::<256>)]
     threads: Option<usize>,
     /// Print JSON instead of a table.
@@ -272,10 +315,12 @@ impl ArrivalArgs {
 struct ParetoArgs {
     #[command(flatten)]
     search: SearchArgs,
-    /// Budgets of the search for each trial, either all times (10s) or all steps (20000steps).
+    /// Search budgets per trial to compare.
+    ///
+    /// Give either only times (10s) or only steps (20000steps).
     #[arg(long, value_name = "BUDGETS", value_delimiter = ',', default_value = "1s,2s,5s,10s,20s")]
     budgets: Vec<Budget>,
-    /// Further comparisons; `none` for machines against budget alone.
+    /// Other trade-offs to report in addition to machines versus budget.
     #[arg(
         long,
         value_enum,
@@ -289,11 +334,11 @@ struct ParetoArgs {
 /// Further comparisons of `pareto`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum TradeName {
-    /// Placed tasks against evictions, for a batch that arrives in a full cell.
+    /// Tasks placed versus tasks evicted, for a batch that arrives in a full cell.
     Evictions,
-    /// Freed machines against moves.
+    /// Machines freed versus tasks moved.
     Moves,
-    /// No further comparison.
+    /// Report only machines versus budget.
     None,
 }
 
@@ -301,7 +346,9 @@ enum TradeName {
 struct BoundArgs {
     #[command(flatten)]
     verify: VerifyArgs,
-    /// Maximum number of rounds of column generation; 0 leaves out the configuration bound.
+    /// Maximum rounds of column generation for the lower bound.
+    ///
+    /// With 0, the configuration bound, which column generation computes, is skipped.
     #[arg(long, value_name = "N", default_value_t = 60)]
     rounds: usize,
 }
@@ -322,7 +369,10 @@ struct VerifyArgs {
 struct WorkloadArgs {
     #[command(flatten)]
     shape: CompactShape,
-    /// Keep the hard rules of jobs that are larger than half the cell, which the paper makes soft.
+    /// Enforce hard constraints even for very large jobs.
+    ///
+    /// By default, as in the Borg paper, hard constraints become soft for a job whose task count exceeds half the
+    /// number of machines.
     #[arg(long)]
     keep_constraints: bool,
 }
@@ -352,7 +402,7 @@ impl WorkloadArgs {
 
 #[derive(Args, Debug)]
 struct PlacementsArgs {
-    /// File to write the machine of each task to, as CSV.
+    /// Write each task's machine to this CSV file.
     #[arg(long = "placements", id = "placements", value_name = "FILE")]
     path: Option<PathBuf>,
 }
@@ -384,7 +434,7 @@ fn check_writable(path: Option<&Path>) -> anyhow::Result<()> {
 
 #[derive(Args, Debug)]
 struct CertificateArgs {
-    /// File of certificates.
+    /// File for the certificates that prove the bounds.
     #[arg(long, value_name = "FILE", default_value = "out/bound/certificate.json")]
     certificate: PathBuf,
 }
@@ -393,15 +443,21 @@ struct CertificateArgs {
 struct CompactArgs {
     #[command(flatten)]
     search: SearchArgs,
-    /// Budget of the search for each trial: time (10s, 500ms), or work (20000steps), which gives
-    /// the same result everywhere; 0 keeps greedy's plan.
+    /// Search budget per trial, as a time (10s) or in steps (20000steps).
+    ///
+    /// A budget in steps gives the same result on every computer. With 0, the policy's greedy plan is used without a
+    /// search.
     #[arg(long, value_name = "BUDGET", default_value = "10s")]
     budget: Budget,
-    /// Names of other policies to compare with on the same trials; --sample does not apply to them.
+    /// Other policies to run on the same trials, for comparison.
+    ///
+    /// The option --sample does not apply to these policies.
     #[arg(long, value_name = "POLICIES", value_delimiter = ',')]
     against: Vec<String>,
-    /// Choose the cheapest mix of these machine types instead: a table with the columns type, cpu, ram, gpu, price, max and
-    /// labels. Every task gets a place by all its hard rules, and a trial is another mix to begin with.
+    /// Find the cheapest mix of the machine types in this table.
+    ///
+    /// The columns are type, cpu, ram, gpu, price, max and labels. Every task is placed, and all its hard constraints
+    /// are enforced. Each trial starts the search from a different mix.
     #[arg(long, alias = "catalog", value_name = "FILE", conflicts_with_all = ["against", "clone", "certificate"])]
     catalogue: Option<String>,
 }
@@ -413,13 +469,15 @@ struct SearchArgs {
     workload: WorkloadArgs,
     #[command(flatten)]
     certificate: CertificateArgs,
-    /// Maximum number of rounds of column generation for the bound; 0 leaves out the configuration
-    /// bound. Without it, as many as about a second's work allows.
+    /// Maximum rounds of column generation for the lower bound.
+    ///
+    /// With 0, the configuration bound, which column generation computes, is skipped. The default is as many rounds
+    /// as fit in about one second's worth of work.
     #[arg(long, value_name = "N")]
     rounds: Option<usize>,
     #[command(flatten)]
     placements: PlacementsArgs,
-    /// Number of threads; without it, one for each core.
+    /// Number of threads (one per core by default).
     #[arg(long, value_name = "N", value_parser = up_to::<256>)]
     threads: Option<usize>,
     /// Print JSON instead of a table.

@@ -25,7 +25,7 @@ const NICE: i32 = 15;
 /// Options of `optimizer serve`.
 #[derive(Args, Debug)]
 pub struct ServeArgs {
-    /// Addresses of the master's replicas; one that answers is enough.
+    /// Addresses of master replicas (one reachable replica is enough).
     #[arg(
         long,
         env = "BORGCFG_CELL",
@@ -35,16 +35,22 @@ pub struct ServeArgs {
     )]
     #[arg(default_value = "127.0.0.1:7100", value_parser = client::address)]
     cell: Vec<String>,
-    /// User to act as, who needs the permissions `cell` and `read-all`; without it, that of `borgcfg login`, or
+    /// User to act as.
+    ///
+    /// The user needs the permissions `cell` and `read-all`. The default is the user from `borgcfg login`, or else
     /// $USER.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Time from a task's arrival to its plan, half for gathering a batch and half for the search (500ms), or work
-    /// for each batch (2000steps); 0 proposes greedy's plans.
+    /// Budget per batch, as a time (500ms) or in steps (2000steps).
+    ///
+    /// A time budget runs from a task's arrival until its plan is ready. Half of the time is spent collecting a
+    /// batch, and half on the search. With 0, the optimizer proposes greedy plans without a search.
     #[arg(long, value_name = "BUDGET", default_value = "500ms")]
     budget: Budget,
-    /// Time after which the master places a task itself, if this program is dead or slow; without it, 2s or four
-    /// times the budget.
+    /// How long the master waits for the optimizer to place a task.
+    ///
+    /// If the optimizer is slow or has died, the master places the task itself after this time. The default is 2s or
+    /// four times the budget, whichever is longer.
     #[arg(long, value_name = "TIME")]
     patience: Option<TimeArg>,
 }
