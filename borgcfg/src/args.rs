@@ -9,14 +9,14 @@ use crate::command::{
 };
 use crate::options::Options;
 
-/// Runs jobs on a cell, a group of machines under one master, and shows and changes the cell.
+/// Run jobs on a cell (a cluster under one master), and manage the cell.
 ///
-/// Name any replica of the cell's master with --cell; borgcfg finds the leader by itself. With
-/// --json every answer is JSON on standard output: times are milliseconds since 1970, and a
-/// resource's name ends in its unit.
+/// Give the address of any master replica with --cell, and borgcfg finds the leader. With --json, every command
+/// prints JSON on standard output. In JSON, times are milliseconds since 1970, and each resource's name ends in its
+/// unit.
 ///
-/// Exit codes: 0 done, 1 the cell refuses or does not answer, 2 bad input; `exec` and `run` end with that of
-/// their command.
+/// Exit codes: 0 success, 1 the cell refused or did not answer, 2 invalid input. `exec` and `run` return the exit
+/// code of the command that they ran.
 ///
 /// Example: borgcfg dev up; borgcfg submit examples/hello.yaml --wait; borgcfg logs hello
 #[derive(Debug, Parser)]
@@ -30,10 +30,10 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Submit the jobs and alloc sets of a file, or a batch script of Slurm
+    /// Submit a job file or a Slurm batch script
     ///
-    /// `borgcfg schema` describes the fields of a job. An alloc set is room on machines that several
-    /// jobs share.
+    /// `borgcfg schema` describes the fields of a job. A job file can also define alloc sets, which reserve resources
+    /// on machines for several jobs to share.
     ///
     /// Example: borgcfg submit examples/hello.yaml --wait
     ///
@@ -42,9 +42,10 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg submit train.sh --sbatch='--array=1-200%4' -- data.csv
     Submit(change::SubmitArgs),
-    /// Run a command or a shell in room of its own, and end with its exit code
+    /// Run a command or a shell as an interactive job
     ///
-    /// It gets your environment and starts in your working directory. The room is freed when it ends, or you log out.
+    /// The command inherits your environment and working directory, and borgcfg returns its exit code. The job's
+    /// resources are released when the command exits or you log out.
     ///
     /// Example: borgcfg run --cpu 2 --ram 4Gi -- python3 train.py
     ///
@@ -56,29 +57,32 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg status --phase pending
     Status(status::StatusArgs),
-    /// Start a rolling update of jobs to new specs, or roll the last one back
+    /// Start a rolling update, or roll back the last one
     ///
     /// Example: borgcfg status hello --spec > hello.yaml; edit it; borgcfg update hello.yaml
     ///
     /// Example: borgcfg update --undo hello
     Update(change::UpdateArgs),
-    /// Bring the cell to what files say: submit the jobs that it lacks, and update those that differ
+    /// Submit or update jobs so that they match job files
     ///
-    /// Jobs that no file has are left alone, unless --prune is given. Applying the same files again does nothing.
+    /// Missing jobs are submitted, and jobs that differ are updated. Jobs that are in none of the files are left
+    /// alone, unless you give --prune. Applying the same files again changes nothing.
     ///
     /// Example: borgcfg apply shop/ --wait
     ///
     /// Example: borgcfg apply shop/ --group shop --prune --plan
     Apply(apply::ApplyArgs),
-    /// Show in which fields the jobs of files differ from those of the cell
+    /// Show how job files differ from the jobs in the cell
     ///
     /// Example: borgcfg diff shop/
     Diff(apply::DiffArgs),
-    /// Write job files for what another system runs
+    /// Convert Compose or Kubernetes files to job files
     ///
     /// Example: borgcfg import compose compose.yaml
     Import(import::ImportArgs),
-    /// Wait until jobs run well, have finished, or are gone; fail once that cannot happen any more
+    /// Wait until jobs are healthy, finished or gone
+    ///
+    /// The command fails as soon as a job can no longer reach the requested state.
     ///
     /// Example: borgcfg wait web --for updated
     Wait(wait_for::WaitForArgs),
@@ -88,9 +92,10 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg kill web/3 web/4
     Kill(change::KillArgs),
-    /// Start jobs again task by task, as in a rolling update, or some of their tasks at once
+    /// Restart jobs, or some of their tasks
     ///
-    /// Tasks that were killed or failed come back, too.
+    /// A job restarts task by task, as in a rolling update. Tasks that you name individually restart immediately.
+    /// Killed and failed tasks are restarted too.
     ///
     /// Example: borgcfg restart web --wait
     ///
@@ -100,35 +105,39 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg scale web 5 --wait
     Scale(scale::ScaleArgs),
-    /// Explain the autoscaler's last decision: what was measured, what was proposed, and which rule held
+    /// Explain the autoscaler's last decision for a job
+    ///
+    /// Shows what the autoscaler measured, what it proposed, and which rule applied.
     ///
     /// Example: borgcfg why-scale web
     WhyScale(scale::WhyScaleArgs),
-    /// List the last specs of a job: who changed what, and when
+    /// List a job's recent versions: who changed what, and when
     ///
     /// Example: borgcfg history web
     History(history::HistoryArgs),
-    /// Let an update go on from its canaries to all tasks
+    /// Roll an update out from its canaries to all tasks
     ///
     /// Example: borgcfg promote web --wait
     Promote(history::PromoteArgs),
-    /// List the jobs that others can reach by name, with their ports
+    /// List the jobs that are reachable by name, with their ports
     ///
     /// Example: borgcfg services
     Services,
-    /// Show where the tasks of a service listen, and which of them are ready
+    /// Show the addresses and readiness of a service's tasks
     ///
     /// Example: borgcfg endpoints web --follow
     Endpoints(services::EndpointsArgs),
-    /// Explain why a task is where it is, or why it is pending and what would place it
+    /// Explain a task's placement, or why it is pending
+    ///
+    /// For a pending task, the command also says what would let it be placed.
     ///
     /// Example: borgcfg why hello/0
     Why(why::WhyArgs),
-    /// List the batch queue: the order, why each job waits, and its expected start
+    /// List the batch queue, with wait reasons and expected starts
     ///
     /// Example: borgcfg queue
     Queue,
-    /// Count how many more tasks of a job would fit into the cell now
+    /// Count how many more tasks of a job would fit now
     ///
     /// Example: borgcfg fits hello
     ///
@@ -140,53 +149,61 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg machines drain m-3
     Machines(machines::MachinesArgs),
-    /// Move tasks, to free whole machines or stranded resources
+    /// Move tasks to free whole machines or stranded resources
     ///
-    /// A moved task stops, and starts anew on the other machine. One task moves at a time, and ctrl-c is safe at any
-    /// moment.
+    /// A moved task stops and then restarts on its new machine. Tasks move one at a time, and it is always safe to
+    /// press Ctrl-C.
     ///
     /// Example: borgcfg repack --plan --max-moves 20
     Repack(repack::RepackArgs),
-    /// List granted and used quota, or grant some
+    /// Show quota and its usage, or grant quota
     ///
     /// Example: borgcfg quota set ann production --cpu 100 --ram 400GiB
     Quota(quota::QuotaArgs),
-    /// Set a user's permissions, such as changing the jobs of others, to those named
+    /// Set a user's permissions
+    ///
+    /// The permissions that you list replace all of the user's current permissions.
     ///
     /// Example: borgcfg permissions ann machines quota
     #[command(visible_alias = "permissions")]
     Capabilities(capabilities::CapabilitiesArgs),
-    /// Show the settings of the cell, or change some
+    /// Show or change the cell's settings
     ///
     /// Example: borgcfg settings poll_interval_ms=500
     Settings(settings::SettingsArgs),
-    /// Print what happened to the cell, a job or a task, and with --follow what happens
+    /// Print the events of the cell, a job or a task
     ///
     /// Example: borgcfg events --follow
     ///
     /// Example: borgcfg events hello/0
     Events(events::EventsArgs),
-    /// Print the standard output and standard error of a task, or of all tasks of a job
+    /// Print the output of a task, or of all tasks of a job
     ///
-    /// Lines of several tasks have the task's name in front.
+    /// Both standard output and standard error are printed. With several tasks, each line starts with its task's
+    /// name.
     ///
     /// Example: borgcfg logs hello/0 --follow
     ///
     /// Example: borgcfg logs hello --since 10m --tail 20
     Logs(logs::LogsArgs),
-    /// Run a command inside a running task, and end with its exit code
+    /// Run a command inside a running task
+    ///
+    /// borgcfg returns the command's exit code.
     ///
     /// Example: borgcfg exec hello/0 -- sh
     ///
     /// Example: borgcfg exec hello/0 -- sh -c 'ls -la; env'
     Exec(exec::ExecArgs),
-    /// Show what tasks and machines use, beside limits and reservations; refreshes on a terminal
+    /// Show the resource usage of tasks and machines
+    ///
+    /// Usage is shown next to limits and reservations. On a terminal, the display refreshes periodically.
     ///
     /// Example: borgcfg top --job hello
     Top(top::TopArgs),
     /// Open the cell's web page in a browser, logged in as you
     ///
-    /// The page only reads, and shows what you may see with borgcfg. Masters serve it with --web.
+    /// The page is read-only, and shows only what you are allowed to see with borgcfg. The masters must run with
+    /// --web.
     ///
     /// Example: borgcfg web
     ///
@@ -194,7 +211,7 @@ pub(crate) enum Command {
     Web(web::WebArgs),
     /// Start or stop a local cell on this machine
     ///
-    /// Its tasks are real: this needs Linux, and root or cgroups that were delegated to you.
+    /// The local cell runs real processes. It requires Linux, and either root or a delegated cgroup.
     ///
     /// Example: borgcfg dev up
     Dev(dev::DevArgs),
@@ -202,14 +219,16 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg checkpoint --out today.cell; fauxmaster load today.cell why hello/0
     Checkpoint(file::CheckpointArgs),
-    /// Write the cell's history as a trace, for DuckDB and `fauxmaster replay`
+    /// Export the cell's history as a trace
+    ///
+    /// You can query the trace with DuckDB, or replay it with `fauxmaster replay`.
     ///
     /// Example: borgcfg export trace --out trace
     Export(export::ExportArgs),
-    /// Replace everything that the cell holds by the state in a file
+    /// Replace the cell's state with a saved checkpoint
     ///
-    /// Machines stay. A task that still runs where the file has it goes on; the file's other tasks
-    /// become pending.
+    /// The cell keeps its current machines. A task keeps running if it is still on the machine recorded in the file.
+    /// The file's other tasks become pending.
     ///
     /// Example: borgcfg restore today.cell --yes
     Restore(file::RestoreArgs),
@@ -221,25 +240,33 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg users invite ann > ann.txt
     Users(members::UsersArgs),
-    /// Join a cell by a join token, so that it knows you from this machine
+    /// Log in to a cell from this machine with a join token
     ///
     /// Example: borgcfg login ann.txt
     Login(members::LoginArgs),
-    /// Take the keys of members away: they get no answer from then on
+    /// Revoke the keys of users, machines or replicas
+    ///
+    /// The cell no longer answers a member whose key is revoked.
     ///
     /// Example: borgcfg revoke machine/m-17
     Revoke(members::RevokeArgs),
-    /// Show who belongs to the cell and who called unauthenticated lately, or require authentication
+    /// List the cell's members, or require authentication
+    ///
+    /// The list also shows recent unauthenticated callers.
     ///
     /// Example: borgcfg security
     ///
     /// Example: borgcfg security required
     Security(security::SecurityArgs),
-    /// Print the JSON Schema of a job file, with which editors complete and check job files
+    /// Print the JSON Schema of job files
+    ///
+    /// Editors can use the schema to complete and validate job files.
     ///
     /// Example: borgcfg schema > job.schema.json
     Schema(schema::SchemaArgs),
-    /// Print the job file that a Jsonnet program makes, which `submit` and `update` would take
+    /// Print the job file that a Jsonnet program generates
+    ///
+    /// The output is what `submit` and `update` would use if you gave them the program.
     ///
     /// Example: borgcfg render examples/shop.jsonnet
     Render(render::RenderArgs),

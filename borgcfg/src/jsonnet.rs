@@ -26,7 +26,9 @@ pub(crate) const HERE: &str = "here";
 /// Where a program's imports may be.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Libraries {
-    /// Folder from which a Jsonnet program may import, beside its own; may be repeated
+    /// Additional folder for Jsonnet imports (repeatable)
+    ///
+    /// A Jsonnet program can always import from its own folder.
     #[arg(long = "lib", value_name = "DIR")]
     pub folders: Vec<PathBuf>,
 }

@@ -22,8 +22,10 @@ pub(crate) const UNREACHABLE_MAX: Duration = Duration::from_secs(2);
 #[derive(Args, Debug)]
 #[command(next_help_heading = "For every command")]
 pub(crate) struct Options {
-    /// Addresses of the master's replicas; one that answers is enough [default: those of `borgcfg
-    /// dev up`, those of `borgcfg login`, or 127.0.0.1:7100]
+    /// Addresses of master replicas (one reachable replica is enough)
+    ///
+    /// The default is the local cell from `borgcfg dev up`, then the cell from `borgcfg login`, and otherwise
+    /// 127.0.0.1:7100.
     #[arg(
         long,
         global = true,
@@ -34,8 +36,10 @@ pub(crate) struct Options {
         value_parser = address
     )]
     cell: Option<Vec<String>>,
-    /// User name to act under: your own, unless the cell requires no authentication [default: the name of
-    /// `borgcfg login`, or $USER]
+    /// User to act as
+    ///
+    /// You can act as another user only if the cell does not require authentication. The default is the user from
+    /// `borgcfg login`, or else $USER.
     #[arg(long, global = true, value_name = "NAME")]
     user: Option<String>,
     /// The user's name on this machine
@@ -50,7 +54,9 @@ pub(crate) struct Options {
         value_parser = duration
     )]
     timeout: Duration,
-    /// Accept an answer that may be out of date: any replica gives it at once, from its own copy
+    /// Accept an answer that may be out of date
+    ///
+    /// Any replica then answers immediately from its own copy of the cell's state.
     #[arg(long, global = true)]
     stale: bool,
     /// Print JSON

@@ -35,27 +35,29 @@ const DIFFERENT: i32 = 3;
 
 #[derive(Args, Debug)]
 pub(crate) struct ApplyArgs {
-    /// Files with jobs, or folders of such files
+    /// Job files, or folders of job files
     #[arg(value_name = "FILE|DIR", required_unless_present = "from_plan")]
     paths: Vec<PathBuf>,
     #[command(flatten)]
     libraries: Libraries,
-    /// Mark the jobs as this group, and name your jobs of the group that no file has
+    /// Put the jobs in this group
+    ///
+    /// The command also lists your jobs in the group that are missing from the files.
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
-    /// Kill your jobs of the group that no file has
+    /// Kill your jobs in the group that are missing from the files
     #[arg(long, requires = "group")]
     prune: bool,
-    /// Prune although none of the group's jobs would stay, if they are this many
+    /// Confirm that --prune may kill all COUNT jobs of the group
     #[arg(long, value_name = "COUNT")]
     yes: Option<usize>,
-    /// Only say what would change, restart or find no room
+    /// Only show what would change, restart or not fit
     #[arg(long)]
     plan: bool,
     /// Save the plan in this file
     #[arg(long, value_name = "FILE", requires = "plan")]
     out: Option<PathBuf>,
-    /// End with exit code 3 if the plan changes anything
+    /// Exit with code 3 if the plan changes anything
     #[arg(long, requires = "plan")]
     exit_code: bool,
     /// Apply a saved plan, unless one of its jobs was changed since
@@ -67,7 +69,7 @@ pub(crate) struct ApplyArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct DiffArgs {
-    /// Files with jobs, or folders of such files
+    /// Job files, or folders of job files
     #[arg(value_name = "FILE|DIR", required = true)]
     paths: Vec<PathBuf>,
     #[command(flatten)]
@@ -75,7 +77,7 @@ pub(crate) struct DiffArgs {
     /// Compare as `apply --group` would
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
-    /// End with exit code 3 if there are differences
+    /// Exit with code 3 if there are differences
     #[arg(long)]
     exit_code: bool,
 }

@@ -16,10 +16,19 @@ pub(crate) struct CapabilitiesArgs {
     /// User whose permissions are set
     #[arg(value_name = "USER", value_parser = options::user)]
     owner: String,
-    /// any-job (change and kill all jobs), quota (grant quota and permissions), machines (add, drain
-    /// and remove machines), monitoring (submit jobs in that band), cell (change settings, replicas
-    /// and members, restore the cell) or read-all (read the specs of all jobs); without any the user
-    /// loses all
+    /// Permissions to grant; list none to remove all
+    ///
+    /// `any-job`: change and kill any user's jobs.
+    ///
+    /// `quota`: grant quota and permissions.
+    ///
+    /// `machines`: add, drain and remove machines.
+    ///
+    /// `monitoring`: submit jobs in the monitoring priority band.
+    ///
+    /// `cell`: change settings, replicas and members, and restore the cell.
+    ///
+    /// `read-all`: read the specs of all jobs.
     #[arg(value_name = "PERMISSION", value_parser = capability)]
     capabilities: Vec<Capability>,
 }

@@ -30,7 +30,9 @@ const LEFT_COUNT_SHOWN: usize = 5;
 
 #[derive(Args, Debug)]
 pub(crate) struct SubmitArgs {
-    /// File with the jobs, in YAML, JSON or Jsonnet, or a script with #SBATCH lines; - is the standard input
+    /// Job file (YAML, JSON or Jsonnet), or a script with #SBATCH lines
+    ///
+    /// Use `-` for standard input.
     #[arg(value_name = "JOB.yaml")]
     file: PathBuf,
     #[command(flatten)]
@@ -43,7 +45,7 @@ pub(crate) struct SubmitArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct UpdateArgs {
-    /// File with the new specs, in YAML, JSON or Jsonnet; - is the standard input
+    /// Updated job file (YAML, JSON or Jsonnet), or `-` for standard input
     #[arg(value_name = "JOB.yaml", required_unless_present = "undo")]
     file: Option<PathBuf>,
     #[command(flatten)]
@@ -51,7 +53,9 @@ pub(crate) struct UpdateArgs {
     /// Roll back to the spec that this job had before its last update
     #[arg(long, visible_alias = "rollback", value_name = "JOB", conflicts_with = "file")]
     undo: Option<String>,
-    /// Return to this version of `borgcfg history`, with as many tasks as the job has now
+    /// Roll back to this version from `borgcfg history`
+    ///
+    /// The job keeps its current number of tasks.
     #[arg(long, value_name = "VERSION", requires = "undo", conflicts_with = "file")]
     to: Option<u32>,
     #[command(flatten)]

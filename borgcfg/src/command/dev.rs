@@ -59,7 +59,7 @@ pub(crate) struct DevArgs {
 
 #[derive(Debug, Subcommand)]
 enum DevCommand {
-    /// Start a local cell, or restart those of its processes that have ended
+    /// Start a local cell, or restart its stopped processes
     ///
     /// Example: borgcfg dev up --masters 3 --borglets 4
     Up(UpArgs),
@@ -71,7 +71,7 @@ enum DevCommand {
 
 #[derive(Args, Debug)]
 struct Where {
-    /// Folder for everything that the cell keeps [default: cell-manager/dev in $XDG_STATE_HOME]
+    /// Folder for the local cell's data [default: $XDG_STATE_HOME/cell-manager/dev]
     #[arg(long, value_name = "DIR")]
     folder: Option<PathBuf>,
 }
@@ -86,8 +86,10 @@ struct UpArgs {
     /// Number of borglets, each with its share of this machine
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=64))]
     borglets: u16,
-    /// First port of the replicas for clients; their ports for each other begin 100 above it, those
-    /// of borglets 200, and the name server is 53 above it
+    /// First port of the local cell
+    ///
+    /// The replicas' client ports start at PORT, their peer ports at PORT+100, and the borglets' ports at PORT+200.
+    /// The DNS server uses PORT+53.
     #[arg(long, value_name = "PORT", default_value_t = 7100, value_parser = clap::value_parser!(u16).range(1024..=60000))]
     port: u16,
     /// CPU of each borglet, in cores [default: an equal share of this machine's]
@@ -96,18 +98,23 @@ struct UpArgs {
     /// RAM of each borglet, such as 4GiB [default: an equal share of this machine's]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     ram: Option<Bytes>,
-    /// Milliseconds between two samples of usage that a borglet takes
+    /// Interval between samples of each task's usage, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(100..=60_000))]
     sample_ms: u64,
-    /// Prefix of the machines' names: NAME-0 and so on; two local cells at a time need different
-    /// ones
+    /// Prefix for machine names, which are NAME-0, NAME-1 and so on
+    ///
+    /// Local cells that run at the same time need different prefixes.
     #[arg(long, value_name = "NAME", default_value = "m")]
     prefix: String,
-    /// Let the optimizer place tasks, also in a cell that runs already; `make optimizer` builds it
+    /// Place tasks with the optimizer
+    ///
+    /// This also works for a cell that is already running. Build the optimizer with `make optimizer`.
     #[arg(long)]
     optimize: bool,
-    /// Serve the web page from 10 ports above --port on, and the borglets' metrics from 120 above it. In a cell
-    /// that runs without them, this restarts masters and borglets, but no task
+    /// Serve the web page and the borglets' metrics
+    ///
+    /// The web ports start at --port plus 10, and the metrics ports at --port plus 120. If the cell is already
+    /// running without --web, its masters and borglets restart, but its tasks keep running.
     #[arg(long)]
     web: bool,
 }

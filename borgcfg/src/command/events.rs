@@ -26,13 +26,13 @@ const AGAIN: Duration = Duration::from_millis(100);
 
 #[derive(Args, Debug)]
 pub(crate) struct EventsArgs {
-    /// Job, or task, to print the events of; by default those of the whole cell
+    /// Job or task whose events to print [default: the whole cell]
     #[arg(value_name = "JOB[/INDEX]", value_parser = About::parse)]
     about: Option<About>,
-    /// Go on with new events as they happen
+    /// Keep printing new events as they happen
     #[arg(long, short)]
     follow: bool,
-    /// First index of the log to print events of; by default the oldest that the replica keeps
+    /// Start at this log index [default: the oldest that the replica keeps]
     #[arg(long, value_name = "INDEX")]
     from: Option<u64>,
 }

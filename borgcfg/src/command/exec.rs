@@ -31,10 +31,12 @@ const PIECE_BYTES: usize = 16 << 10;
 
 #[derive(Args, Debug)]
 pub(crate) struct ExecArgs {
-    /// Give the command a terminal; it gets one anyway if all standard streams are terminals
+    /// Allocate a terminal for the command
+    ///
+    /// This is automatic if standard input, output and error are all terminals.
     #[arg(long, short)]
     tty: bool,
-    /// Pass the standard input on; this is always done, and the option is there for users of kubectl
+    /// Accepted for kubectl compatibility; standard input is always forwarded
     #[arg(long, short = 'i')]
     stdin: bool,
     /// Task to run the command in

@@ -26,9 +26,10 @@ pub(crate) struct ExportArgs {
 
 #[derive(Debug, Subcommand)]
 enum What {
-    /// Write machines, jobs and task events as Parquet, in the schema of Google's trace of 2019
+    /// Export machines, jobs and task events as Parquet files
     ///
-    /// The files begin where the replica's log does. They have no commands, environments or secrets.
+    /// The files use the schema of Google's 2019 trace, and start at the oldest entry in the replica's log. They
+    /// contain no commands, environment variables or secrets.
     ///
     /// Example: borgcfg export trace --out trace; fauxmaster replay --trace google-2019:trace
     Trace(TraceArgs),
@@ -36,16 +37,18 @@ enum What {
 
 #[derive(Args, Debug)]
 struct TraceArgs {
-    /// New or empty folder for the files
+    /// Output folder, which must be new or empty
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// Go on with new events until Ctrl-C or SIGTERM
+    /// Keep exporting new events until Ctrl-C or SIGTERM
     #[arg(long, short)]
     follow: bool,
-    /// Time between two sets of files
+    /// Interval at which --follow writes a new set of files
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = duration, requires = "follow")]
     every: Duration,
-    /// Replace the names of users, jobs, machines and attributes by salted hashes, for publishing
+    /// Replace names with salted hashes, for publishing
+    ///
+    /// The names of users, jobs, machines and attributes are replaced.
     #[arg(long)]
     hash_names: bool,
 }

@@ -30,10 +30,12 @@ const FILE_MIB_MAX: u64 = 2 << 10;
 
 #[derive(Args, Debug)]
 pub(crate) struct CheckpointArgs {
-    /// File to write; an existing one is replaced once the new one is whole
+    /// File to write
+    ///
+    /// An existing file is replaced only after the new one is complete.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// Last index of the log to save; by default the newest
+    /// Last log index to save [default: the newest]
     #[arg(long, value_name = "INDEX")]
     until: Option<u64>,
 }
@@ -43,7 +45,7 @@ pub(crate) struct RestoreArgs {
     /// File to restore
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Index of the log whose state is restored; by default the last in the file
+    /// Restore the state at this log index [default: the last in the file]
     #[arg(long, value_name = "INDEX")]
     until: Option<u64>,
     /// Restore the file; without --yes it is only checked

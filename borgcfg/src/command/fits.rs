@@ -18,7 +18,7 @@ use crate::show::{Column, count, grouped, table};
 
 #[derive(Args, Debug)]
 pub(crate) struct FitsArgs {
-    /// Job of the cell, or a file with one job; - is the standard input
+    /// Job name, file with one job, or `-` for standard input
     #[arg(value_name = "JOB|JOB.yaml")]
     job: String,
     #[command(flatten)]

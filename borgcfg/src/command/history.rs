@@ -24,7 +24,7 @@ pub(crate) struct HistoryArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct PromoteArgs {
-    /// Job whose update goes on
+    /// Job whose update to continue
     #[arg(value_name = "JOB")]
     job: String,
     #[command(flatten)]

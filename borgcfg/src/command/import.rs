@@ -22,11 +22,15 @@ pub(crate) struct ImportArgs {
 
 #[derive(Debug, Subcommand)]
 enum Source {
-    /// Write a job file for each service of a Compose project; nothing is submitted
+    /// Convert a Compose project to job files
+    ///
+    /// Writes one job file per service, and submits nothing.
     ///
     /// Example: borgcfg import compose examples/compose.yaml
     Compose(ComposeArgs),
-    /// Write a job file for each workload of Kubernetes manifests; nothing is submitted
+    /// Convert Kubernetes manifests to job files
+    ///
+    /// Writes one job file per workload, and submits nothing.
     ///
     /// Example: borgcfg import kubernetes examples/deployment.yaml
     Kubernetes(KubernetesArgs),
@@ -46,19 +50,21 @@ struct KubernetesArgs {
 
 #[derive(Args, Debug)]
 struct ComposeArgs {
-    /// Compose files, later ones overriding earlier ones, or their folder [default: the working directory]
+    /// Compose files, or their folder [default: the working directory]
+    ///
+    /// Later files override earlier ones.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Name of the project, with which the names of its jobs begin [default: as Compose finds it]
+    /// Project name, used as a prefix for job names [default: as in Compose]
     #[arg(long, value_name = "NAME")]
     project: Option<String>,
-    /// Profile that is active; may be repeated
+    /// Compose profile to activate (repeatable)
     #[arg(long, value_name = "NAME")]
     profile: Vec<String>,
     /// File with variables for the Compose files; may be repeated [default: the project's .env]
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
-    /// Leave out the volumes that a cell cannot have, for a trial
+    /// Omit unsupported volumes, so that you can try the jobs out
     #[arg(long)]
     drop_volumes: bool,
     #[command(flatten)]
@@ -70,19 +76,23 @@ struct SharedArgs {
     /// Folder for the job files [default: the name of the project or group]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Priority of the jobs; from 100 on they need quota
+    /// Priority of the jobs (100 and above require quota)
     #[arg(long, value_name = "NUMBER", default_value_t = 50)]
     priority: u16,
-    /// CPU limit of containers that state none [default: 250m, if they have no RAM limit either]
+    /// CPU limit for containers that have none
+    ///
+    /// The default is 250m for a container that has no RAM limit either.
     #[arg(long, value_name = "CORES", value_parser = MilliCpu::parse)]
     cpu: Option<MilliCpu>,
-    /// RAM limit of containers that state none [default: 512MiB, if they have no CPU limit either]
+    /// RAM limit for containers that have none
+    ///
+    /// The default is 512MiB for a container that has no CPU limit either.
     #[arg(long, value_name = "BYTES", value_parser = Bytes::parse)]
     ram: Option<Bytes>,
-    /// Write the files although some fields are impossible in a cell
+    /// Write the job files even if some fields are unsupported
     #[arg(long)]
     lenient: bool,
-    /// Replace job files that are there and differ
+    /// Overwrite existing job files that differ
     #[arg(long)]
     force: bool,
 }

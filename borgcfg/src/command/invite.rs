@@ -23,7 +23,7 @@ const AGAIN: Duration = Duration::from_millis(100);
 
 #[derive(Args, Debug)]
 pub(crate) struct InviteArgs {
-    /// Time for which the join token is good
+    /// How long the join token is valid
     #[arg(long = "for", value_name = "DURATION", default_value = "1h", value_parser = duration)]
     good: Duration,
 }

@@ -33,11 +33,12 @@ use crate::output::say;
 
 #[derive(Args, Debug)]
 pub(crate) struct LogsArgs {
-    /// Task whose output is printed, or a job for that of all its tasks
+    /// Task whose output to print, or a job for all its tasks
     #[arg(value_name = "JOB[/INDEX]")]
     name: String,
-    /// Go on with new output until the task has ended, or the job, over restarts and moves to other
-    /// machines
+    /// Keep printing new output until the task or job ends
+    ///
+    /// The output continues across restarts and moves to other machines.
     #[arg(long, short)]
     follow: bool,
     /// Print only the last LINES lines of a task, both streams together
@@ -46,17 +47,21 @@ pub(crate) struct LogsArgs {
     /// Print only the last BYTES bytes of each stream
     #[arg(long, value_name = "BYTES", conflicts_with = "tail")]
     tail_bytes: Option<u64>,
-    /// Print only what was written in this time, such as 10m
+    /// Print only output newer than this, such as 10m
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     since: Option<Duration>,
-    /// Print the output of the placement before the newest, such as the one that crashed
+    /// Print the output of the task's previous run, such as before a crash
     #[arg(long, short, conflicts_with = "incarnation")]
     previous: bool,
-    /// Number of the task's placement to print, as `borgcfg events --json` has it; by default the newest
+    /// Print the output of this run of the task [default: the newest]
+    ///
+    /// Each placement of a task has an incarnation number, which `borgcfg events --json` shows.
     #[arg(long, value_name = "NUMBER")]
     incarnation: Option<u64>,
-    /// Print the output of your last job of this name before the present one, or of the N-th before it; also if the
-    /// cell has forgotten that job, or another user has the name now
+    /// Print the output of an earlier job of yours with the same name
+    ///
+    /// `--earlier` selects the previous job, and `--earlier=N` goes back N jobs. This works even if the cell no
+    /// longer lists that job, or another user now has a job with that name.
     #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "1",
         conflicts_with_all = ["follow", "previous", "incarnation"], value_parser = clap::value_parser!(u32).range(1..))]
     earlier: Option<u32>,

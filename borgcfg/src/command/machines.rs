@@ -40,34 +40,38 @@ enum Change {
     /// Example: echo 'machines: [{name: m-9, cpu: 8, ram: 32GiB, rack: r1}]' | borgcfg machines add -
     /// --address 127.0.0.1:7300
     Add {
-        /// File with a list `machines`, in YAML or JSON; - is the standard input
+        /// YAML or JSON file with a `machines` list, or `-` for standard input
         #[arg(value_name = "MACHINES.yaml")]
         file: PathBuf,
         /// Address of the borglet that serves these machines
         #[arg(long, value_name = "HOST:PORT", value_parser = address)]
         address: String,
     },
-    /// Print a join token for a machine, whose borglet takes it as --join-token
+    /// Print a join token for `borglet --join-token`
     ///
     /// Example: borgcfg machines invite m-17 > m-17.txt
     Invite {
-        /// Machine that is invited; without a name, any that is not in the cell yet
+        /// Name of the machine to invite [default: any machine not yet in the cell]
         #[arg(value_name = "NEW", value_parser = options::user)]
         name: Option<String>,
-        /// Number of machines that may use the join token, if it has no name
+        /// Number of machines that may use the token, if you name no machine
         #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "name", value_parser = clap::value_parser!(u32).range(1..))]
         uses: u32,
         #[command(flatten)]
         args: InviteArgs,
     },
-    /// Take machines out of service; their tasks move away within the limits on disruption
+    /// Take machines out of service and move their tasks away
+    ///
+    /// The moves respect each job's disruption budget.
     ///
     /// Example: borgcfg machines drain m-3 m-4 --wait
     Drain {
         /// Machines to drain
         #[arg(value_name = "NAME", required = true)]
         names: Vec<String>,
-        /// Wait until nothing runs on them, for at most this long (5m if no value is given)
+        /// Wait until the machines are empty
+        ///
+        /// The timeout is DURATION, or 5m if you give no value.
         #[arg(
             long = "wait",
             value_name = "DURATION",

@@ -23,9 +23,9 @@ pub(crate) struct UsersArgs {
 
 #[derive(Debug, Subcommand)]
 enum UsersCommand {
-    /// Print a join token for a user, who takes it to `borgcfg login`
+    /// Print a join token for `borgcfg login`
     ///
-    /// Whoever has the line can be that user: send it like a password.
+    /// Anyone who has the token can log in as the invited user, so treat it like a password.
     ///
     /// Example: borgcfg users invite ann > ann.txt
     Invite {
@@ -51,7 +51,9 @@ pub(crate) struct RevokeArgs {
     /// Members: machine/NAME, user/NAME or replica/NUMBER
     #[arg(value_name = "MEMBER", required = true, value_parser = member)]
     members: Vec<Member>,
-    /// Kill the jobs of these users, too; without it they go on, and are named
+    /// Also kill the revoked users' jobs
+    ///
+    /// By default, their jobs keep running, and the command lists them.
     #[arg(long)]
     kill_jobs: bool,
 }

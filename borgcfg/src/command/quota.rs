@@ -19,16 +19,16 @@ use crate::show::{self, Column, table};
 pub(crate) struct QuotaArgs {
     #[command(subcommand)]
     change: Option<Change>,
-    /// Only quota of this user
+    /// Show only this user's quota
     #[arg(long, value_name = "NAME", value_parser = options::user)]
     owner: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Change {
-    /// Grant quota to a user in a band, in place of an earlier grant
+    /// Set a user's quota in a priority band
     ///
-    /// Tasks in the free band need no quota.
+    /// The new quota replaces any earlier grant. Tasks in the free band need no quota.
     ///
     /// Example: borgcfg quota set ann production --cpu 100 --ram 400GiB --until
     /// 2030-01-01T00:00:00Z
@@ -55,7 +55,7 @@ struct SetArgs {
     /// GPUs, in whole devices or shares (0.5); none if left out
     #[arg(long, value_name = "GPUS", value_parser = |text: &str| MilliCpu::parse(text))]
     gpu: Option<MilliCpu>,
-    /// Time at which the grant ends; by default it stays until it is changed
+    /// Time at which the quota expires [default: never]
     #[arg(long, value_name = "TIME")]
     until: Option<jiff::Timestamp>,
 }

@@ -28,22 +28,28 @@ const AGAIN: Duration = Duration::from_millis(100);
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("deed").required(true).args(["plan", "apply"])))]
 pub(crate) struct RepackArgs {
-    /// Say which moves would free what, and change nothing
+    /// Only show the moves and what they would free
     #[arg(long)]
     plan: bool,
-    /// Make the moves; each task has to run well again, within --timeout, before the next one moves
+    /// Carry out the moves
+    ///
+    /// Each moved task must become healthy within --timeout before the next task moves.
     #[arg(long)]
     apply: bool,
     /// Maximum number of tasks to move
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     max_moves: u32,
-    /// Goal of the moves
+    /// What the moves should achieve
     #[arg(long, value_enum, default_value_t = Free::Machines)]
     free: Free,
-    /// Free these machines and no others; empty machines then take tasks, too
+    /// Free only these machines
+    ///
+    /// With this option, tasks may also move to machines that are currently empty.
     #[arg(long, value_name = "MACHINES", value_delimiter = ',')]
     empty: Vec<String>,
-    /// Share of its CPU and RAM, by limits, above which a machine is overloaded and takes no task [default: 1]
+    /// Fraction of CPU or RAM above which a machine is overloaded [default: 1]
+    ///
+    /// A machine's load is the sum of its tasks' limits. No task moves to an overloaded machine.
     #[arg(long, value_name = "SHARE")]
     max_load: Option<f64>,
     /// Print the moves of --plan as CSV, in their order
@@ -54,11 +60,11 @@ pub(crate) struct RepackArgs {
 #[derive(Clone, Copy, Debug, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Free {
-    /// Whole machines
+    /// Empty as many machines as possible
     Machines,
-    /// Resources that are free on a machine where another one is used up
+    /// Reduce stranded resources, which are free but unusable because the machine has run out of another resource
     Stranded,
-    /// Machines from their overload: see --max-load
+    /// Move tasks off machines that are loaded above their capacity or above --max-load
     Overload,
 }
 

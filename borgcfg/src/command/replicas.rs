@@ -32,24 +32,26 @@ enum Change {
     ///
     /// Example: borgcfg replicas list
     List,
-    /// Add a replica, which has to be running: `borgmaster --data DIR --listen HOST:PORT --join
-    /// HOST:PORT --id N`
+    /// Add a running replica to the cell
     ///
-    /// The new replica copies the log first, and votes once it has it.
+    /// First start the replica with `borgmaster --data DIR --listen HOST:PORT --join HOST:PORT --id N`. The new
+    /// replica copies the log, and starts voting once it has caught up.
     ///
     /// Example: borgcfg replicas add 4 127.0.0.1:7104
     Add {
         /// Number of the new replica, never used before in this cell
         #[arg(value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
         id: u64,
-        /// Address at which the other replicas reach it
+        /// Address at which other replicas reach the new replica
         #[arg(value_name = "HOST:PORT", value_parser = address)]
         address: String,
-        /// Address at which clients reach it, if it is another one
+        /// Address at which clients reach the new replica, if different
         #[arg(long, value_name = "HOST:PORT", value_parser = address)]
         client: Option<String>,
     },
-    /// Print a join token for a replica, which `borgmaster` takes as --join-token; `add` or `replace` it then
+    /// Print a join token for `borgmaster --join-token`
+    ///
+    /// After starting the new replica, run `borgcfg replicas add` or `borgcfg replicas replace`.
     ///
     /// Example: borgcfg replicas invite 4 > r-4.txt
     Invite {
@@ -59,24 +61,24 @@ enum Change {
         #[command(flatten)]
         args: InviteArgs,
     },
-    /// Replace a replica, for example after it lost its disk, by a new one, which has to be running
+    /// Replace a replica with a new, running one
     ///
-    /// The new replica copies the log first, and then takes the place of the old one in one step;
-    /// stop the old one after that. If the leader changes in between, both are members: then run
-    /// `replicas remove OLD`.
+    /// Use this command when a replica has lost its disk, for example. The new replica copies the log, and then
+    /// replaces the old replica in one step. Stop the old replica afterwards. If the leader changes during the
+    /// replacement, both replicas remain members, and you need to run `replicas remove OLD`.
     ///
     /// Example: borgcfg replicas replace 3 4 127.0.0.1:7104
     Replace {
-        /// Number of the replica that goes
+        /// Number of the replica to replace
         #[arg(value_name = "OLD", value_parser = clap::value_parser!(u64).range(1..))]
         old: u64,
         /// Number of the new replica, never used before in this cell
         #[arg(value_name = "NEW", value_parser = clap::value_parser!(u64).range(1..))]
         new: u64,
-        /// Address at which the other replicas reach the new one
+        /// Address at which other replicas reach the new replica
         #[arg(value_name = "HOST:PORT", value_parser = address)]
         address: String,
-        /// Address at which clients reach the new one, if it is another one
+        /// Address at which clients reach the new replica, if different
         #[arg(long, value_name = "HOST:PORT", value_parser = address)]
         client: Option<String>,
     },
@@ -92,7 +94,7 @@ enum Change {
     ///
     /// Example: borgcfg replicas transfer 2
     Transfer {
-        /// Number of the next leader; by default the replica that suits best
+        /// Number of the next leader [default: the most suitable replica]
         #[arg(value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
         to: Option<u64>,
     },

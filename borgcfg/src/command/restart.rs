@@ -14,10 +14,12 @@ use crate::show;
 
 #[derive(Args, Debug)]
 pub(crate) struct RestartArgs {
-    /// Jobs, or tasks as JOB/INDEX; of an ended job, the tasks that did not finish run again
+    /// Jobs, or tasks as JOB/INDEX
+    ///
+    /// For a job that has ended, only the tasks that did not finish successfully run again.
     #[arg(value_name = "JOB[/INDEX]", required = true)]
     names: Vec<String>,
-    /// Let the tasks go to other machines, without their local persistent volumes
+    /// Let tasks change machines, leaving local persistent volumes behind
     #[arg(long)]
     leave_data: bool,
     #[command(flatten)]

@@ -45,16 +45,18 @@ pub(crate) struct RunArgs {
     /// Number of GPUs
     #[arg(long, value_name = "N", default_value_t = 0)]
     gpus: u32,
-    /// Time limit, such as 2h [default: that of the cell]
+    /// Time limit, such as 2h [default: the cell's default time limit]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     time: Option<Duration>,
     /// Priority [default: 100 if you have quota in the batch band, else 99]
     #[arg(long, value_name = "N")]
     priority: Option<u16>,
-    /// Name of the job, which gets a number if it is taken [default: run-USER]
+    /// Job name; a number is appended if it is taken [default: run-USER]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Give the command a terminal; it gets one anyway if all standard streams are terminals
+    /// Allocate a terminal for the command
+    ///
+    /// This is automatic if standard input, output and error are all terminals.
     #[arg(long, short)]
     tty: bool,
     /// Program and its arguments [default: your shell]

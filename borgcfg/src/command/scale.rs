@@ -28,7 +28,7 @@ pub(crate) struct ScaleArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct WhyScaleArgs {
-    /// Job with `scale` or `auto`
+    /// Autoscaled job (one whose spec has `scale` or `auto`)
     #[arg(value_name = "JOB")]
     job: String,
 }

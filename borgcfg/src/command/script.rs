@@ -14,7 +14,9 @@ use crate::submitter;
 #[derive(Args, Debug)]
 #[command(next_help_heading = "For a batch script")]
 pub(crate) struct ScriptArgs {
-    /// Options of sbatch, which win over the script's, such as --sbatch='-d afterok:12'; may be repeated
+    /// sbatch options that override the script's #SBATCH lines (repeatable)
+    ///
+    /// For example, --sbatch='-d afterok:12'.
     #[arg(long, value_name = "OPTIONS", allow_hyphen_values = true)]
     sbatch: Vec<String>,
     /// Priority [default: 100 if you have quota in the batch band, else 99]

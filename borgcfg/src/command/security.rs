@@ -25,16 +25,16 @@ pub(crate) struct SecurityArgs {
     /// Whether the cell requires authentication
     #[arg(value_name = "MODE")]
     mode: Option<Mode>,
-    /// Close the cell although some would be locked out
+    /// Require authentication even if that locks out some callers
     #[arg(long, requires = "mode")]
     force: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Mode {
-    /// Answer only members, and programs of the same machine
+    /// Accept only members of the cell, and programs on the same machine
     Required,
-    /// No authentication: believe the name that a caller states
+    /// Do not require authentication, and trust the name that a caller gives
     Warn,
 }
 

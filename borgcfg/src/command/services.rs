@@ -12,10 +12,12 @@ use crate::show::{self, Column};
 
 #[derive(Args, Debug)]
 pub(crate) struct EndpointsArgs {
-    /// Job, or the name of a service that several share
+    /// Job name, or a service name that several jobs share
     #[arg(value_name = "JOB")]
     name: String,
-    /// Go on, and print the tasks again after each change; with --json, one line each time
+    /// Print the endpoints again after every change
+    ///
+    /// With --json, each update is one line.
     #[arg(long, short)]
     follow: bool,
 }

@@ -17,37 +17,37 @@ Settings:
   cell_name                    name of the cell
   admins                       users with all permissions
   needs_quota                  whether jobs above the free band need quota
-  poll_interval_ms             time between two reports of a machine
-  silent_after_ms              silence after which a machine is down
-  lost_evictions_per_second    tasks of lost machines that get new places, per second
-  mass_loss_permille           share of machines that are down above which no tasks are moved
-  back_off_first_ms            pause of a task after its first failure; doubled after each other one
-  back_off_max_ms              longest such pause
-  failures_per_machine         failures after which a task is not placed on that machine again
-  reservation_hold_ms          time after its start for which a task's whole limit is reserved
-  reservation_margin_permille  what is reserved beyond a task's usage after that
+  poll_interval_ms             interval between a machine's status reports
+  silent_after_ms              time without a report after which a machine counts as down
+  lost_evictions_per_second    maximum number of tasks rescheduled from lost machines per second
+  mass_loss_permille           no tasks are rescheduled while more than this share of machines is down
+  back_off_first_ms            restart delay after a task's first failure; doubles with each further failure
+  back_off_max_ms              maximum restart delay
+  failures_per_machine         number of failures on one machine after which a task is not placed there again
+  reservation_hold_ms          how long a newly started task reserves its full limit
+  reservation_margin_permille  margin that a task reserves above its usage after reservation_hold_ms
   dead_job_keep_ms             time for which ended jobs are kept
   dead_job_count_max           number of ended jobs that are kept
   session_keep_ms              time without a request after which a client's session ends
   policy                       placement policy; `fauxmaster policies` lists them
-  migration_moves_per_hour     running tasks that may be moved in an hour so that waiting ones can start; 0: none
-  migration_lost_ms_max        run time after which a task that is no service is not moved, because it would begin anew
-  time_limit_default_seconds   time limit of a job below production that states none and is no service; 0: the longest
-  time_limit_max_seconds       longest time limit of such a job; 0: any, or none
-  grace_max_seconds            longest sum of a job's grace period and time to drain
-  priority_max                 highest priority of a job
-  priority_max_users           other highest priorities for single users, such as ann:200,ops:450
-  preemption_within_band       whether a task may be preempted for one of its own band
-  gpu_shares                   whether a task may ask for a share of a GPU
-  services_queue               whether services below production wait in the batch queue; then there are no allocs there";
+  migration_moves_per_hour     maximum moves per hour to make room for waiting tasks; 0 turns migration off
+  migration_lost_ms_max        non-service tasks that have run this long are not moved, as they would start over
+  time_limit_default_seconds   default time limit of non-service jobs below production; 0 uses the maximum
+  time_limit_max_seconds       maximum time limit of non-service jobs below production; 0 means unlimited
+  grace_max_seconds            maximum sum of a job's grace period and its time to drain traffic
+  priority_max                 maximum priority of a job
+  priority_max_users           per-user overrides of priority_max, such as ann:200,ops:450
+  preemption_within_band       whether a task may preempt another task in the same priority band
+  gpu_shares                   whether a task may request a fraction of a GPU
+  services_queue               whether services below production use the batch queue (rules out allocs in those bands)";
 
 const QUEUE_SETTINGS: &str = "\
-Settings of the batch queue, which are listed once one is set:
+Batch queue settings (listed only after you set one):
   queue                        discipline: fifo, fcfs, easy, easy-sjbf, conservative, sjf, srtf, tiresias,
                                tiresias-nsdi, drf, fair-share, slurm, or nothing
   queue_weights                weights of users under drf and fair-share, such as ann:2,bob:3; others have 1
-  queue_half_life_ms           time in which past usage halves
-  queue_thresholds_ms          GPU time, or CPU time, after which a job leaves each queue of tiresias";
+  queue_half_life_ms           half-life of past usage
+  queue_thresholds_ms          GPU times (CPU times without GPUs) at which tiresias demotes a job";
 
 #[derive(Args, Debug)]
 #[command(after_long_help = format!("{SETTINGS}\n\n{QUEUE_SETTINGS}"))]

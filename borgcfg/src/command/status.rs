@@ -30,8 +30,9 @@ pub(crate) struct StatusArgs {
     /// Only jobs of this user
     #[arg(long, value_name = "NAME", value_parser = user)]
     owner: Option<String>,
-    /// Only tasks in this phase, and jobs that have such tasks: pending, assigned, starting, running,
-    /// stopping, finished, failed or killed
+    /// Only tasks in this phase, and jobs that have such tasks
+    ///
+    /// The phases are pending, assigned, starting, running, stopping, finished, failed and killed.
     #[arg(long, value_name = "PHASE", value_parser = phase)]
     phase: Option<PhaseKind>,
     /// Only tasks on this machine, and jobs that have such tasks
@@ -40,7 +41,7 @@ pub(crate) struct StatusArgs {
     /// Maximum number of jobs or tasks to list [default: 50, or all with --json]
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
-    /// Print the job's spec instead, in the form that `submit` and `update` read
+    /// Print the job's spec as a job file for `submit` or `update`
     #[arg(long, requires = "job", conflicts_with_all = ["owner", "phase", "machine", "limit"])]
     spec: bool,
 }

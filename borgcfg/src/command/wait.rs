@@ -19,7 +19,9 @@ use client::show::is_asleep;
 /// Option of commands that change jobs.
 #[derive(Args, Debug)]
 pub(crate) struct WaitArgs {
-    /// Wait until the tasks run well or have ended, for at most this long (5m if no value is given)
+    /// Wait until the tasks are healthy or have ended
+    ///
+    /// The timeout is DURATION, or 5m if you give no value.
     #[arg(
         long = "wait",
         value_name = "DURATION",

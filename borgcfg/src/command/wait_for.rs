@@ -32,15 +32,15 @@ pub(crate) struct WaitForArgs {
 /// State that a job is to reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Goal {
-    /// All its tasks run
+    /// All of the job's tasks are running
     Running,
-    /// All its tasks run and pass their health checks
+    /// All of the job's tasks are running and pass their health checks
     Healthy,
-    /// All its tasks run well by its newest spec
+    /// All of the job's tasks run its newest spec and are healthy
     Updated,
-    /// The job has ended, and done its work
+    /// The job has completed successfully
     Finished,
-    /// The job has ended, however, or is not there
+    /// The job has ended for any reason, or does not exist
     Gone,
 }
 

@@ -16,10 +16,12 @@ use crate::output::{answer, note};
 
 #[derive(Args, Debug)]
 pub(crate) struct WebArgs {
-    /// Only print the link, which --json does too
+    /// Print the link without opening a browser (implied by --json)
     #[arg(long)]
     no_browser: bool,
-    /// Print a bearer token for Prometheus instead. It reads metrics alone, until your key is revoked
+    /// Print a bearer token for Prometheus instead of opening the page
+    ///
+    /// The token can only read metrics. It is valid until your key is revoked.
     #[arg(long, conflicts_with = "no_browser")]
     metrics_token: bool,
 }
