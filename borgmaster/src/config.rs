@@ -19,15 +19,16 @@ use crate::store::Store;
 #[derive(Debug, Parser)]
 #[command(
     version,
-    about = "Runs a replica of a cell's master",
+    about = "Run a replica of a cell's master",
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
     pub command: Option<Command>,
-    /// Folder for the replica's data. With --config, the default is replica-ID in the folder named
-    /// there
+    /// Folder for the replica's data
+    ///
+    /// With --config, the default is the subfolder replica-ID of the data folder in the configuration file.
     #[arg(long, required_unless_present = "config")]
     data: Option<PathBuf>,
     /// Configuration file of the cell, for 1, 3 or 5 replicas
@@ -36,38 +37,49 @@ pub(crate) struct Args {
     /// Number of this replica in the configuration file
     #[arg(long, requires = "config")]
     replica: Option<u64>,
-    /// Join a running cell: HOST:PORT of any of its replicas. This replica then waits until
-    /// `borgcfg replicas add` adds it
+    /// Join a running cell through the replica at this HOST:PORT
+    ///
+    /// The new replica then waits until you add it with `borgcfg replicas add`.
     #[arg(long, requires = "id")]
     join: Option<String>,
     /// Number of this replica in the cell that it joins
     #[arg(long, requires = "join")]
     id: Option<u64>,
-    /// Join a cell by the join token in this file, which `borgcfg replicas invite` printed. It holds the cell's
-    /// addresses and this replica's number
+    /// Join a cell with the token in this file
+    ///
+    /// `borgcfg replicas invite` prints the token. The token contains the cell's addresses and this replica's number.
     #[arg(long, visible_alias = "join-token", value_name = "FILE", conflicts_with_all = ["config", "join"])]
     invitation: Option<PathBuf>,
-    /// Address to listen at, without --config
+    /// Address to listen on, if you do not use --config
     #[arg(long, default_value = "127.0.0.1:7100", conflicts_with = "config")]
     listen: SocketAddr,
-    /// Address at which other replicas and clients reach the first replica of a new cell, if it is
-    /// not --listen [default for 0.0.0.0: this machine's address on its default route]
+    /// Address that clients and other replicas use, if not --listen
+    ///
+    /// Applies to the first replica of a new cell. If --listen is 0.0.0.0, the default is this machine's address on
+    /// its default route.
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["config", "join", "invitation"])]
     advertise: Option<String>,
-    /// Store for the data of a new folder: RocksDB if this program was built with it. An existing
-    /// folder keeps its store
+    /// Storage engine for a new data folder
+    ///
+    /// The default is RocksDB if this program was built with it. An existing data folder keeps its storage engine.
     #[arg(long)]
     store: Option<Store>,
     /// Number of schedulers that plan at the same time
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     schedulers: u32,
-    /// Allow addresses that other machines can reach, although callers are not authenticated
+    /// Allow listening on a network address without authentication
+    ///
+    /// Other machines can then connect without proving who they are.
     #[arg(long, conflicts_with = "security")]
     insecure: bool,
-    /// Callers that are answered [default: what this folder was last started with, at first warn]
+    /// Whether callers must authenticate
+    ///
+    /// The default is the mode last used with this data folder, or `warn` for a new folder.
     #[arg(long, value_enum)]
     security: Option<Security>,
-    /// Serve the web page and /metrics at this address; `borgcfg web` logs in
+    /// Serve the web page and /metrics at this address
+    ///
+    /// Use `borgcfg web` to log in to the page.
     #[arg(id = "http", long = "web", value_name = "IP:PORT")]
     web: Option<SocketAddr>,
     #[command(flatten)]
@@ -80,14 +92,14 @@ pub(crate) struct Args {
 /// What to do instead of running a replica.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Move the data of a replica that does not run from one store to another
+    /// Convert a stopped replica's data to another storage engine
     ///
     /// Example: borgmaster convert --data /var/lib/borgmaster/replica-1 --to rocksdb
     Convert {
-        /// Folder of the replica's data, as the replica is given it
+        /// The replica's data folder, as given to `borgmaster --data`
         #[arg(long)]
         data: PathBuf,
-        /// Store that the data moves to
+        /// Storage engine to convert to
         #[arg(long, value_name = "STORE")]
         to: Store,
     },

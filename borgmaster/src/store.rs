@@ -33,7 +33,7 @@ pub(crate) fn lock(data: &Path) -> anyhow::Result<File> {
 pub(crate) enum Store {
     /// RocksDB, for cells of any size
     Rocksdb,
-    /// One file, kept by redb, which builds without C++
+    /// A single redb file, which needs no C++ compiler to build
     Embedded,
 }
 
