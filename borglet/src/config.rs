@@ -12,13 +12,13 @@ use cell::{Bytes, MilliCpu};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use monitoring::{http, logs};
 
-/// Runs the tasks that a cell's master assigns to this machine.
+/// Run the tasks that a cell's master assigns to this machine.
 ///
-/// As root, borglet gives each owner a Unix user. Without root, it runs in a delegated
-/// cgroup (systemd: Delegate=yes). Tasks keep running when borglet exits; a borglet started with the
-/// same --data finds them again.
+/// As root, borglet runs each job owner's tasks as a separate Unix user. Without root, borglet needs a delegated
+/// cgroup (systemd: Delegate=yes). Tasks keep running when borglet exits, and a borglet started with the same --data
+/// takes them over.
 ///
-/// Exit codes: 0 done, 1 failure, 2 bad input.
+/// Exit codes: 0 success, 1 failure, 2 invalid input.
 ///
 /// Example: borglet --data /var/lib/borglet --master 127.0.0.1:7100
 #[derive(Debug, Parser)]
@@ -37,7 +37,9 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// End every task and the proxy of a machine whose borglet is not running, and remove its cgroups
+    /// Stop this machine's tasks and proxy, and remove its cgroups
+    ///
+    /// The machine's borglet must not be running.
     ///
     /// Example: borglet clean --data /var/lib/borglet
     Clean {
@@ -71,8 +73,10 @@ pub(crate) struct Place {
     /// Name of the machine [default: the host name]
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// Parent of the machine's cgroups, as a path from the top of the hierarchy [default:
-    /// the top for root, else the group that borglet was started in]
+    /// Parent cgroup, as a path from the top of the cgroup hierarchy
+    ///
+    /// For root, the default is the top of the hierarchy. For other users, it is the cgroup in which borglet was
+    /// started.
     #[arg(long, value_name = "PATH")]
     pub cgroup_parent: Option<String>,
 }
@@ -90,63 +94,81 @@ pub(crate) struct RunArgs {
     /// Name of the machine [default: the host name]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Parent of the machine's cgroups, as a path from the top of the hierarchy [default:
-    /// the top for root, else the group that borglet was started in]
+    /// Parent cgroup, as a path from the top of the cgroup hierarchy
+    ///
+    /// For root, the default is the top of the hierarchy. For other users, it is the cgroup in which borglet was
+    /// started.
     #[arg(long, value_name = "PATH")]
     cgroup_parent: Option<String>,
-    /// Replicas of the master to register the machine with; without any, register it by hand
-    /// (borgcfg machines add)
+    /// Addresses of master replicas to register this machine with
+    ///
+    /// Without this option, register the machine yourself with `borgcfg machines add`.
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub master: Vec<String>,
-    /// Join a cell by the join token in this file, which `borgcfg machines invite` printed. It holds the
-    /// cell's addresses, and the machine's name if it invites only one
+    /// Join a cell with the token in this file
+    ///
+    /// `borgcfg machines invite` prints the token. The token contains the cell's addresses, and the machine's name if
+    /// it was issued for a named machine.
     #[arg(long, visible_alias = "join-token", value_name = "FILE")]
     pub invitation: Option<PathBuf>,
     /// Address to listen on; port 0 picks a free port
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7300")]
     pub listen: SocketAddr,
-    /// Address under which the master reaches this borglet [default: the address of --listen]
+    /// Address at which the master reaches this borglet [default: --listen]
     #[arg(long, value_name = "HOST:PORT")]
     pub address: Option<String>,
-    /// Address at which other machines reach this one's tasks and public ports [default: that of the borglet]
+    /// Address at which other machines reach tasks and public ports [default: the borglet's address]
     #[arg(long, value_name = "IP")]
     pub task_address: Option<IpAddr>,
     /// Answer DNS queries for borg.internal at this address
     #[arg(long, value_name = "IP:PORT")]
     pub dns: Option<SocketAddr>,
-    /// Answer HTTP at this address with 200 once DNS has the cell's names, and with 503 before
+    /// Serve an HTTP readiness check for --dns at this address
+    ///
+    /// The check returns 503 until the DNS server has loaded the cell's names, and 200 afterwards.
     #[arg(long, value_name = "IP:PORT", requires = "dns")]
     pub dns_ready: Option<SocketAddr>,
-    /// Run no proxy, and leave the /etc/hosts of tasks alone: they then find no service by name
+    /// Do not run the service proxy or change the tasks' /etc/hosts
+    ///
+    /// Tasks on this machine then cannot reach services by name.
     #[arg(long, conflicts_with = "dns")]
     pub no_proxy: bool,
-    /// Allow --listen on an address that other machines can reach, although callers are not
-    /// authenticated
+    /// Allow listening on a network address without authentication
+    ///
+    /// Other machines can then connect without proving who they are.
     #[arg(long, conflicts_with = "security")]
     pub insecure: bool,
-    /// Callers that are answered [default: what this folder was last started with, at first warn]
+    /// Whether callers must authenticate
+    ///
+    /// The default is the mode last used with this data folder, or `warn` for a new folder.
     #[arg(long, value_enum)]
     pub security: Option<Security>,
-    /// User who registers the machine and needs the permission. Root may use this name to
-    /// see and enter all tasks; in a cell that requires no authentication, anybody may
+    /// Cell user who registers the machine
+    ///
+    /// The user needs the `machines` permission. Root can act as this user to inspect all tasks and run commands in
+    /// them. If the cell does not require authentication, anyone can do so.
     #[arg(long, value_name = "NAME", default_value = "admin")]
     pub user: String,
     /// CPU offered to tasks, in cores [default: all]
     #[arg(long, value_name = "CORES", value_parser = cpu)]
     pub cpu: Option<MilliCpu>,
-    /// RAM offered to tasks, such as 64GiB [default: fifteen sixteenths of the machine's]
+    /// RAM offered to tasks, such as 64GiB [default: 15/16 of the machine's RAM]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub ram: Option<Bytes>,
-    /// Disk offered to tasks [default: unknown, which limits no placement]
+    /// Disk space offered to tasks
+    ///
+    /// By default, the disk size is unknown and does not restrict placement.
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub disk: Option<Bytes>,
-    /// GPUs offered to tasks: their device files, `none`, or `auto` for /dev/nvidia0 and so on
+    /// GPUs offered to tasks: device files, `none` or `auto`
+    ///
+    /// `auto` finds /dev/nvidia0, /dev/nvidia1 and so on.
     #[arg(long, value_name = "DEVICE,…", value_delimiter = ',', default_value = "auto")]
     pub gpus: Vec<PathBuf>,
     /// Whether the borglet needs cgroups
     #[arg(long, value_enum, default_value_t = Cgroups::Required)]
     pub cgroups: Cgroups,
-    /// Attribute of the machine that job constraints can refer to; may be repeated
+    /// Machine attribute for job constraints to match (repeatable)
     #[arg(long, value_name = "NAME=VALUE", value_parser = attribute)]
     pub attribute: Vec<(String, String)>,
     /// Rack of the machine, a failure domain
@@ -155,21 +177,28 @@ pub(crate) struct RunArgs {
     /// Power domain of the machine, a failure domain
     #[arg(long, value_name = "NAME")]
     pub power: Option<String>,
-    /// Folder with the secrets of each user's tasks: FILE of ann's jobs is DIR/ann/FILE
+    /// Folder of task secrets, with one subfolder per user
+    ///
+    /// For example, the secret FILE of ann's jobs is read from DIR/ann/FILE.
     #[arg(long, value_name = "DIR", default_value = "/etc/cell-secrets")]
     pub secrets: PathBuf,
-    /// Folder that tasks see as empty, such as that of a master under the same user; can be repeated
+    /// Make this folder appear empty to tasks (repeatable)
+    ///
+    /// For example, hide the data folder of a master that runs as the same Unix user.
     #[arg(long, value_name = "DIR")]
     pub hide: Vec<PathBuf>,
     /// Range of ports for tasks that ask for any free port
     #[arg(long, value_name = "FROM-TO", default_value = "20000-23999", value_parser = range::<u16>)]
     pub ports: RangeInclusive<u16>,
-    /// Range of user ids, one for each owner of jobs, each with a group of the same number; without root all
-    /// tasks run as the borglet's user
+    /// Range of Unix user IDs to assign to job owners
+    ///
+    /// Each owner gets one user ID, and a group ID with the same number. Without root, all tasks run as the borglet's
+    /// user.
     #[arg(long, value_name = "FROM-TO", default_value = UIDS_DEFAULT, value_parser = range::<u32>)]
     pub uids: RangeInclusive<u32>,
-    /// Run tasks as their owner's account, if the machine has one that is no system account; needs root, and a cell
-    /// that requires authentication
+    /// Run tasks under their owner's Unix account, if it exists
+    ///
+    /// System accounts are never used. This option needs root, and a cell that requires authentication.
     #[arg(long, conflicts_with = "insecure")]
     pub run_as_owner: bool,
     /// Size at which a task's log file is rotated
@@ -181,17 +210,20 @@ pub(crate) struct RunArgs {
     /// Seconds for which the logs of ended tasks are kept
     #[arg(long, value_name = "SECONDS", default_value_t = 259_200)]
     pub log_keep_seconds: u64,
-    /// Disk for the logs of all ended tasks; beyond it the oldest logs of the user with the most are deleted
+    /// Maximum total size of the logs of ended tasks
+    ///
+    /// Above this size, the borglet deletes the oldest logs of the user whose logs take the most space.
     #[arg(long, value_name = "BYTES", default_value = "4GiB", value_parser = bytes)]
     pub log_keep_size: Bytes,
-    /// Interval between two samples of each task's usage, in milliseconds
+    /// Interval between samples of each task's usage, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(100..=60_000))]
     pub sample_ms: u64,
-    /// Number of spare containers prepared in advance, so that tasks start sooner; each costs two
-    /// processes
+    /// Number of containers to prepare in advance, for faster task starts
+    ///
+    /// Each spare container uses two processes.
     #[arg(long, value_name = "COUNT", default_value_t = 4, value_parser = clap::value_parser!(u16).range(0..=256))]
     pub spares: u16,
-    /// Program that sets containers up [default: borglet-init beside this program]
+    /// Program that sets up containers [default: borglet-init in this program's folder]
     #[arg(long, value_name = "FILE")]
     pub init: Option<PathBuf>,
     /// Runtime for OCI bundles [default: runc or crun from the PATH]
@@ -201,7 +233,9 @@ pub(crate) struct RunArgs {
     /// /run/containerd/containerd.sock]
     #[arg(long, value_name = "SOCKET")]
     pub cri: Option<PathBuf>,
-    /// Serve /metrics at this address; `borgcfg web --metrics-token` prints the token for Prometheus
+    /// Serve /metrics at this address
+    ///
+    /// `borgcfg web --metrics-token` prints the token that Prometheus needs.
     #[arg(id = "http", long = "metrics", value_name = "IP:PORT")]
     metrics: Option<SocketAddr>,
     #[command(flatten)]
@@ -214,7 +248,7 @@ pub(crate) struct RunArgs {
 /// Whether a borglet needs cgroups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Cgroups {
-    /// Do not start without them
+    /// Refuse to start without cgroups
     Required,
     /// Without root, run tasks without limits if no cgroup is delegated
     Optional,
