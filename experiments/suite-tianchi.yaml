@@ -1,8 +1,8 @@
 # The usage that was set aside while shape-fit-2 was tuned. docs/shape-fit.md has the commands and the results.
 title: Placement scores on Tianchi's services
 about: >-
-  A thirtieth of the applications of Alibaba's scheduling contest of 2018, without their rules of anti-affinity.
-  The trace has one day, which is repeated. That flatters a policy that learns from the past.
+  A thirtieth of the applications from Alibaba's 2018 scheduling contest, without their anti-affinity rules.
+  The trace covers one day, which the replay repeats. The repetition favours policies that learn from past usage.
 version: 1
 statistics: paired
 share: 0.2%
@@ -18,7 +18,7 @@ options:
 
 cases:
   tianchi-fixed-ratio:
-    about: Services that are charged half of their peak CPU, on 55 machines.
+    about: Services on 55 machines. The scheduler counts only half of each task's peak CPU usage.
     question: safety
     setting: stress test
     source: tianchi
@@ -31,7 +31,7 @@ cases:
       usage-ratio: cpu=0.5,ram=1
       pass-every: 0s
   tianchi-safe:
-    about: Services whose CPU requests are a factor times the 90th percentile of their past usage.
+    about: Services whose CPU requests are the 90th percentile of their past usage times a tuned factor.
     question: safe-capacity
     source: tianchi
     factors: [0.5, 0.7, 0.8, 0.85, 0.9, 0.95, 1, 1.1]

@@ -25,8 +25,8 @@ figures:
       - name: the paper’s cells
         quantiles: [4.5, 23.5, 43.5] # published: 10, no reclamation
     caption: >-
-      What it costs to charge every task its limits, for assumed ratios of reservation to limit; the result mostly
-      gives that assumption back. Also assumed: placement by ${policy}, and that any ${pending-allowance%} of the tasks may stay
-      pending.
+      Extra machines needed without resource reclamation, when every task is charged its full limit.
+      Each row assumes a different ratio of reservation to limit, and the result follows mostly from that assumption.
+      Tasks are placed by ${policy}. Up to ${pending-allowance%} of the tasks may stay pending.
 tables:
   - { name: table-10, metric: { More machines: machines }, compare: percent, statistic: p90 }

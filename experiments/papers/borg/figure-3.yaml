@@ -30,10 +30,10 @@ figures:
           out of resources: eviction_rate.out-of-resources.non-prod
         reference: [{ name: "published, all causes", value: 8.5 }]
     caption: >-
-      Evictions in the last three of four hours: as recorded, and under ${policy}.
-      Assumed: reservations are the named fixed shares of the CPU and memory limits, so no machine runs out of
-      resources. The trace gives no causes: a recorded eviction counts as a preemption unless its machine has left,
-      and shutdowns cannot be told from failures.
+      Eviction rates in the last three hours of the four-hour trace, as recorded and as simulated with ${policy}.
+      The simulation assumes that reservations are the stated fixed shares of the CPU and memory limits, so no machine
+      runs out of resources. The trace does not record why a task was evicted. A recorded eviction therefore counts as
+      a preemption unless its machine was removed, and machine shutdowns cannot be distinguished from failures.
 tables:
-  - { name: table-3-production, metric: *production, caption: Evictions per task-week in production. }
-  - { name: table-3-others, metric: *others, caption: Evictions per task-week of other work. }
+  - { name: table-3-production, metric: *production, caption: Evictions per task-week for production tasks. }
+  - { name: table-3-others, metric: *others, caption: Evictions per task-week for non-production tasks. }

@@ -19,8 +19,8 @@ figures:
       - name: published cells
         quantiles: [66.5, 84.5, 98.5] # published: 4, compacted size
     caption: >-
-      The size of the cell after compaction.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
-      and that any ${pending-allowance%} of the tasks may stay pending.
+      The minimum number of machines that hold the workload, as a share of the original cell.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      Up to ${pending-allowance%} of the tasks may stay pending.
 tables:
   - { name: table-4, metric: [machines, compacted_size], statistic: p90 }

@@ -23,9 +23,10 @@ figures:
       - name: published cells
         quantiles: [0, 29, 58.5] # published: 5b, segregation
     caption: >-
-      What separate cells for production and for other work cost. Production is priority 9 and above.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
-      and that any ${pending-allowance%} of the tasks may stay pending.
+      Extra machines needed if production and non-production tasks run in separate cells.
+      Production tasks have priority 9 or higher in the trace.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      Up to ${pending-allowance%} of the tasks may stay pending.
 tables:
   - name: table-5
     metric: { More machines: machines }

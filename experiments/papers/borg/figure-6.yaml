@@ -30,10 +30,11 @@ figures:
         quantiles: [25, 50]
         only: { transform: [user-cells=100TiB, user-cells=8TiB] }
     caption: >-
-      What a cell for each user with so much memory costs, beside the approximate range of the paper's five cells.
-      The trace hides its units: the largest machine is taken to have 128 GiB, and then no user has 100 TiB.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
-      and that any ${pending-allowance%} of the tasks may stay pending.
+      Extra machines needed if every user who reaches the stated memory threshold gets a separate cell, compared with
+      the approximate range of the paper's five cells. The trace has only normalised units, so the largest machine is
+      assumed to have 128 GiB. At that scale, no user reaches 100 TiB.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      Up to ${pending-allowance%} of the tasks may stay pending.
 tables:
   - { name: table-6, metric: { More machines: machines }, compare: percent, statistic: p90 }
   - { name: table-6-cells, metric: [cell_count, machines], statistic: p90 }

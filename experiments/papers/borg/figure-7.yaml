@@ -29,10 +29,10 @@ figures:
         quantiles: [8.5, 66.5, 222] # published: 7b, 10 cells
         only: { transform: cells=10 }
     caption: >-
-      What it costs to deal the jobs to several cells, after a new shuffle for each seed. The only constraint here is that
-      some jobs want different machines.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
-      and that any ${pending-allowance%} of the tasks may stay pending.
+      Extra machines needed if the jobs are divided among several smaller cells. Each seed shuffles the jobs differently.
+      The only placement constraint is that some jobs need a different machine for each task.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      Up to ${pending-allowance%} of the tasks may stay pending.
 tables:
   - name: table-7
     metric: { More machines: machines }

@@ -1,4 +1,4 @@
-title: "Figure 8: what tasks ask for"
+title: "Figure 8: requested resources"
 run: pack
 options: { trace: google-2011-t0 }
 # Requests do not depend on a seed.
@@ -20,8 +20,9 @@ figures:
       - label: GiB per core
         metric: { production: memory_per_core.prod, other work: memory_per_core.non-prod }
     caption: >-
-      The limits of the running tasks, without those that are tied to machines. The trace hides its units: the largest
-      machine is taken to have 32 cores and 128 GiB, and other sizes would shift the curves sideways.
+      The distribution of the running tasks' limits, excluding tasks that are pinned to a machine. The trace has only
+      normalised units, so the largest machine is assumed to have 32 cores and 128 GiB. A different size would shift
+      the curves sideways.
 tables:
   - name: table-8
     caption: Median limits.

@@ -26,11 +26,12 @@ figures:
         quantiles: [22.5, 47.5, 111] # published: 9, upper bound
         only: { transform: buckets=upper }
     caption: >-
-      What it costs to round production's limits up to powers of two, from 0.5 cores and 1 GiB; reservations stay.
-      Tasks that then find no room in four copies of the cell are left out, or get a machine each. The trace hides its
-      units: the largest machine is taken to have 32 cores and 128 GiB, which buckets divide evenly.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits,
-      and that any ${pending-allowance%} of the tasks may stay pending.
+      Extra machines needed if the limits of production tasks are rounded up to powers of two, starting at 0.5 cores
+      and 1 GiB. Reservations are not rounded. Some rounded tasks do not fit even in four copies of the cell. The lower
+      bound excludes these tasks, and the upper bound adds one machine for each. The trace has only normalised units, so
+      the largest machine is assumed to have 32 cores and 128 GiB, which the rounded sizes divide evenly.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      Up to ${pending-allowance%} of the tasks may stay pending.
 tables:
   - { name: table-9, metric: { More machines: machines }, compare: percent, statistic: p90 }
   - { name: table-9-unfit, metric: [machines, unfit_count], statistic: p90 }

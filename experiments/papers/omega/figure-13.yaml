@@ -30,10 +30,11 @@ figures:
       - { name: "published saturation, 1", at: 4 }
       - { name: "published saturation, 3", at: 15 }
     caption: &caption >-
-      The batch schedulers on the best machine or the best of a sample; the
-      paper ran Google's scheduler with constraints for 24 hours. Services take ${service-decision-time.job}, and each task ${decision-time.task}.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits, the recorded start, and
-      that restarts take no decision time.
+      One batch scheduler compared with three. Each scheduler picks either the best of all machines or the best of a
+      random sample. The paper instead ran Google's scheduler, with constraints, for 24 hours.
+      Scheduling takes ${service-decision-time.job} per service job, plus ${decision-time.task} per task.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      The replay starts from the recorded placement, and restarts take no decision time.
   - name: figure-13-wait
     x: t_job
     x-label: Decision time for a batch job (s)

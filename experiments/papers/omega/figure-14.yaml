@@ -32,8 +32,9 @@ figures:
       - { title: best of 10, only: *sampled, label: "Scheduler busyness (%)", metric: scheduler_busyness.service }
     log: x
     caption: >-
-      The service scheduler beside one batch scheduler that takes 0.1 s for a job. Each task takes ${service-decision-time.task}.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits, the recorded start, and
-      that restarts take no decision time.
+      Conflicts and busyness of the service scheduler, which runs in parallel with one batch scheduler.
+      Scheduling takes 0.1 s per batch job, plus ${service-decision-time.task} per task.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      The replay starts from the recorded placement, and restarts take no decision time.
 tables:
   - { name: table-14, metric: { Service conflict fraction: conflict_fraction.service }, columns: commit }

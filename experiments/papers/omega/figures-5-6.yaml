@@ -1,4 +1,4 @@
-title: "Figures 5 and 6: monolithic against shared state"
+title: "Figures 5 and 6: monolithic and shared-state schedulers"
 run: replay
 options:
   trace: google-2011-4h
@@ -27,10 +27,11 @@ figures:
     log: [x, y]
     reference: [{ name: the paper's target, value: 30 }]
     caption: >-
-      The wait of a job for its first attempt. Without a fast path, batch jobs take as long as services; with one, and
-      with shared state, they take 0.1 s. Each task takes ${service-decision-time.task}. The paper's lightweight simulator places at random.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits, the recorded start, and
-      that restarts take no decision time.
+      The time that a job waits for its first scheduling attempt. The plain monolithic scheduler takes as long for a
+      batch job as for a service job. With a fast path or shared state, a batch job takes 0.1 s.
+      Each task adds ${service-decision-time.task}. The paper's lightweight simulator places tasks at random.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      The replay starts from the recorded placement, and restarts take no decision time.
   - name: figure-6
     x: t_job
     x-label: Decision time for a service job (s)
@@ -39,8 +40,8 @@ figures:
     panels: architecture
     log: x
     caption: >-
-      The share of time that is spent on each class of jobs, in the same runs; a monolithic scheduler is busy for the sum.
-      It is a mean over the hours, where the paper has medians of days.
+      The share of time spent scheduling each job class, in the runs of figure 5. A monolithic scheduler's busyness is
+      the sum of both classes. Values are means over the replay, whereas the paper reports medians of daily values.
 tables:
   - { name: table-5, metric: { Wait of batch jobs: scheduler_wait_s.batch }, columns: architecture }
   - { name: table-6, metric: { Busyness: scheduler_busyness }, columns: architecture }

@@ -26,10 +26,11 @@ figures:
     log: [x, y]
     reference: [{ name: published saturation, at: 9.5 }]
     caption: >-
-      One batch scheduler until ${until}, with ${decision-time.job} for a job and ${decision-time.task} for a task. Whole jobs of both classes are
-      copied, where the paper scales only batch; a full cell then causes further attempts.
-      Assumed: placement by ${policy}, reservations of ${usage-ratio.cpu%} (CPU) and ${usage-ratio.ram%} (memory) of the limits, the recorded start, and
-      that restarts take no decision time.
+      Job wait and busyness with one batch scheduler as the arrival rate grows. The replay ends at ${until}.
+      Scheduling takes ${decision-time.job} per job, plus ${decision-time.task} per task. The rate is raised by copying both batch
+      and service jobs, whereas the paper scales only batch jobs. Once the cell is full, jobs need additional attempts.
+      Tasks are placed by ${policy}. Reservations are assumed to be ${usage-ratio.cpu%} of the CPU limit and ${usage-ratio.ram%} of the memory limit.
+      The replay starts from the recorded placement, and restarts take no decision time.
   - name: figure-9
     x: load
     x-label: Arrivals, as a multiple of the trace's
@@ -38,8 +39,9 @@ figures:
       - { label: "Scheduler busyness (%)", metric: scheduler_busyness.batch }
     log: x
     caption: >-
-      The same with several batch schedulers, which share the jobs by a hash. The paper shows its cluster B, so only the
-      shape can be compared.
+      Conflicts and busyness with several batch schedulers as the arrival rate grows, with the settings of figure 8.
+      Jobs are assigned to schedulers by a hash. The paper shows a different cluster (B), so only the shapes of the
+      curves are comparable.
 tables:
   - { name: table-8, metric: { Batch busyness: scheduler_busyness.batch }, columns: schedulers }
   - { name: table-9, metric: { Batch conflict fraction: conflict_fraction.batch }, columns: schedulers }

@@ -23,7 +23,7 @@ fn the_borg_paper_marks_our_cell_on_the_published_curves() {
     let page = site.read("out/index.html").replace('\u{a0}', " ");
     assert!(page.contains("Figures 11 to 13 are not repeated"));
     assert!(
-        page.contains("placement by borg-hybrid, reservations of 27 % (CPU) and 79 % (memory)")
+        page.contains("borg-hybrid. Reservations are assumed to be 27 % of the CPU limit and 79 %")
     );
     assert!(
         page.split("<figcaption>").skip(1).all(|it| !it[..it.find('<').unwrap()].contains("${"))
