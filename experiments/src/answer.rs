@@ -192,8 +192,10 @@ impl Answer {
             shown.sentence += &format!("{before}{verdict}");
             rest = after;
         }
-        shown.sentence =
-            (shown.sentence + rest).replace("Borg’s placement", "Borg-style placement");
+        shown.sentence = (shown.sentence + rest)
+            .replace("Borg’s placement", "Borg-style placement")
+            .replace("By limits,", "With every task charged its limit,")
+            .replace("By their own rules,", "With each system’s own queue and accounting,");
         shown
     }
 }

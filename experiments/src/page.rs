@@ -236,8 +236,8 @@ impl PairView {
         let (first, second) = (name_of(table, &pair.first), name_of(table, &pair.second));
         let colour = table.row(&pair.first).map(|row| class(palette.colour(&row.policy)));
         let interval = match pair.interval {
-            None => "none from one trial".to_owned(),
-            Some(_) if pair.constant => "no width: the same in every trial".to_owned(),
+            None => "needs at least two trials".to_owned(),
+            Some(_) if pair.constant => "identical in every trial".to_owned(),
             Some(interval) => {
                 let [low, high] = [interval.low, interval.high].map(|end| number::signed(end, 1));
                 format!("{low} to {high}")
@@ -248,7 +248,7 @@ impl PairView {
             Verdict::SecondNeedsFewer => "the second needs fewer",
             Verdict::TooFewTrials => "no winner: too few trials",
             Verdict::NoDifference => "no winner: no difference",
-            Verdict::IntervalSpansZero => "no winner: the confidence interval spans 0",
+            Verdict::IntervalSpansZero => "no winner: the confidence interval includes 0",
             Verdict::NotAfterCorrection => "no winner after Holm’s correction",
         };
         Self {
@@ -475,7 +475,7 @@ mod tests {
         });
         let page = page_of(&run).1;
         for part in
-            ["the real one?", "All that was compared agrees", "224 of 224", "28 of 28", ">39<"]
+            ["the real one?", "agrees in every comparison", "224 of 224", "28 of 28", ">39<"]
         {
             assert!(page.contains(part), "{part}");
         }
@@ -491,8 +491,7 @@ mod tests {
         };
         agreement.recordings[0].report.differences = (0..60).map(difference).collect();
         let page = page_of(&run).1;
-        for part in ["Not all that was compared agrees", "fit-7", "instead of &lt;4&gt;", "pod-49."]
-        {
+        for part in ["disagrees in some comparisons", "fit-7", "instead of &lt;4&gt;", "pod-49."] {
             assert!(page.contains(part), "{part}");
         }
         assert!(!page.contains("pod-50."));

@@ -111,7 +111,7 @@ impl Table {
         match self.width(SIZES[2]) {
             ..=COLUMN => None,
             ..=PAGE => Some("wider than a column of a paper: put it in a table*"),
-            _ => Some("wider than a page: turn it, or show fewer columns"),
+            _ => Some("wider than a page: rotate it, or show fewer columns"),
         }
     }
 
@@ -169,7 +169,7 @@ impl Table {
 
 /// Names those who saw the future, for a note.
 pub(crate) fn oracles_are(names: &str) -> String {
-    format!("Oracle, with true run times: {names}.")
+    format!("Oracle (knows true run times): {names}.")
 }
 
 /// Makes `NAME.caption.tex`, a text to `\input` in a caption.

@@ -46,9 +46,9 @@ impl Measure {
                  and the middle half of the seeds instead."
             }
             Self::Fragments => {
-                "Fragments as a share of the cell’s capacity. The lines begin above zero, because to tasks \
-                 without GPUs every free GPU is a fragment. A policy that breaks GPUs up keeps its line \
-                 high. This is figure 7a of the paper."
+                "Fragments as a share of the cell’s capacity. The lines begin above zero, because every \
+                 free GPU counts as a fragment for tasks that need no GPU. Lower is better. \
+                 This is figure 7a of the paper."
             }
             Self::FragmentRate => {
                 "Fragments as a share of the free GPUs. At 100 % no typical task can use any free GPU. This \
@@ -115,7 +115,7 @@ fn chart(results: &GpuResults, measure: Measure) -> Chart {
     let ideal = [from, 100, until].map(|at| (at as f64, 100_usize.saturating_sub(at) as f64));
     let ideal = Series::new("ideal", Mark::Line, ideal).coloured(Colour::Muted);
     Chart {
-        note: "Means. Bands: range of the seeds.".to_owned(),
+        note: "Lines: mean over the seeds. Bands: minimum to maximum.".to_owned(),
         ..Chart::single(
             Axis::linear("GPU demand that has arrived (% of capacity)"),
             Axis::linear(measure.axis_name()),

@@ -36,8 +36,8 @@ pub(crate) fn table(table: &Table) -> TextTable {
 
 const fn rules(table: &Table) -> &'static str {
     match table.kind {
-        TableKind::Limits => "by limits",
-        TableKind::Reclaimed => "each system by its own rules",
+        TableKind::Limits => "with tasks charged their limits",
+        TableKind::Reclaimed => "with each system’s own queue and accounting",
     }
 }
 
@@ -141,7 +141,7 @@ fn sweep(results: &Results, table: &Table, palette: &Palette) -> Chart {
     Chart {
         note: "90th percentile. Bands: range of the trials.".to_owned(),
         ..Chart::single(
-            Axis::of("Reservation over limit (CPU, RAM)", ratios),
+            Axis::of("Reservation / limit (CPU, RAM)", ratios),
             Axis::linear("Machines needed"),
             series,
         )

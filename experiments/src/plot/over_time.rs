@@ -47,17 +47,18 @@ impl ReplayFigure {
     pub const fn caption(self) -> &'static str {
         match self {
             Self::Waiting => {
-                "Tasks that wait for a place, with the recorded arrivals. Tasks that never ran in the \
-                 recording are not offered to the policies and not counted."
+                "The number of tasks waiting to be placed, with the recorded arrivals. By default, \
+                 tasks that never ran in the trace are neither scheduled nor counted."
             }
             Self::Allocated => {
                 "CPU limits of the running tasks as a share of the capacity of the machines in the \
-                 cell. It exceeds 100 % where reservations are below limits."
+                 cell. The share can exceed 100 % if reservations are below limits."
             }
             Self::Waits => {
-                "Share of submissions that get a place within a time. Tasks that still wait at the end, \
-                 or are killed while they wait, are not left out (Kaplan–Meier): so a line may end below \
-                 100 %. The first waits of an empty start are not included."
+                "The share of submitted tasks that are placed within a given time (Kaplan–Meier \
+                 estimate). A line may end below 100 %, because it includes tasks that were killed \
+                 while waiting or were still waiting at the end. If the cell starts empty, the first \
+                 placement of the initial tasks is excluded."
             }
         }
     }
@@ -73,13 +74,16 @@ pub(crate) fn captions() -> BTreeMap<&'static str, &'static str> {
     let more = [
         (
             BY_LOAD,
-            "The metric of the verdict at each load, with the recorded arrivals. “recorded” is the real scheduler at the trace’s own load.",
+            "The metric on which the conclusion is based, at each offered load, with the recorded arrivals. “recorded” is the real scheduler at the trace’s own load.",
         ),
-        (BY_WIDTH, "Mean wait by the width of the job, which shows whom a queue favours."),
-        (STRANDED, "CPU that is free on machines where another resource is scarcer."),
+        (BY_WIDTH, "Mean wait by job size, which shows whether small or large jobs are favoured."),
+        (
+            STRANDED,
+            "Stranded CPU is free, but hard to use because its machine has less of another resource left.",
+        ),
         (
             FRAGMENTATION,
-            "Share of the room for large tasks that is lost because it is split among machines.",
+            "The share of the room for large tasks that is lost because the free resources are scattered over many machines.",
         ),
     ];
     ReplayFigure::ALL.map(|it| (it.file_name(), it.caption())).into_iter().chain(more).collect()
@@ -170,7 +174,7 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
                 .filter_map(|(at, it)| Some((f64::from(at), wait(row, it)? / unit_s)))
                 .collect()
         });
-        let label = if focus == Focus::Gpus { "GPUs of the job" } else { "Processors of the job" };
+        let label = if focus == Focus::Gpus { "GPUs per job" } else { "Processors per job" };
         let x = Axis::of(label, widths.iter().map(|it| it.replace('-', " to ")));
         all.push((
             BY_WIDTH,

@@ -15,6 +15,7 @@ use super::autoscaling::AutoscalingView;
 use super::design::ReplayDesign;
 use super::results::{LoadResults, ReplayResults};
 use super::table::tables;
+use super::verdict::for_display;
 #[doc(hidden)]
 pub use crate::compat::page;
 use crate::manifest::Manifest;
@@ -68,11 +69,15 @@ pub(crate) fn page_of(
         .recorded
         .as_ref()
         .map(|it| json!({ "knows_machines": it.samples[0].packing.is_some() }));
+    let mut conclusions = results.conclusions.clone();
+    for conclusion in &mut conclusions {
+        conclusion.verdict = for_display(&conclusion.verdict);
+    }
     let context = json!({
         "style": format!("{}\n{STYLE}", colour_variables()),
         "policies": policies.collect::<Vec<_>>(),
         "colours": colours,
-        "conclusions": results.conclusions,
+        "conclusions": conclusions,
         "is_of_jobs": results.highest().focus != Focus::Placement,
         "is_by_gpus": results.highest().focus == Focus::Gpus,
         "heading": results.highest().heading(),
@@ -108,7 +113,9 @@ fn load_view(results: &ReplayResults, load: &LoadResults) -> Value {
         (by, group, tables(&reports, &load.effects, |row| (row.by, row.group) == (by, group)))
     });
     let main = tables(&reports, &load.effects, |row| load.is_main(row));
-    json!({ "verdict": load.verdict, "trust": load.trust, "name": load.name(), "setting": load.setting(), "main": main, "groups": groups.collect::<Vec<_>>() })
+    let verdict = load.verdict.as_deref().map(for_display);
+    let trust = load.trust.as_deref().map(for_display);
+    json!({ "verdict": verdict, "trust": trust, "name": load.name(), "setting": load.setting(), "main": main, "groups": groups.collect::<Vec<_>>() })
 }
 
 /// Formats a quantile of waiting times in seconds.

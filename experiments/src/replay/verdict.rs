@@ -30,6 +30,34 @@ const TIED: f64 = 0.02;
 /// Below this recorded mean, waits are those of the real scheduler's own latency.
 const RECORDED_S_MIN: f64 = 30.0;
 
+/// Phrases of the stored verdicts, each with the wording that people are shown.
+const REWORDINGS: [(&str, &str); 12] = [
+    ("Against ", "Compared with "),
+    (
+        "That is more than chance in the workload explains",
+        "The difference is statistically significant",
+    ),
+    ("Whether that is chance cannot be judged without", "A significance test needs"),
+    ("by amounts so unlike that", "the difference varies so much that"),
+    ("nothing tells how near the replay is to", "the replay cannot be checked against"),
+    ("do not take them for a forecast", "do not treat them as a forecast"),
+    ("is close to the record.", "closely matches the recorded schedule."),
+    ("resembles the record only roughly", "only roughly matches the recorded schedule"),
+    ("is unlike the record.", "does not match the recorded schedule."),
+    ("in the record,", "in the recorded schedule,"),
+    ("The record has", "The recorded schedule has"),
+    ("do not forecast its waits", "do not forecast the real cluster’s waits"),
+];
+
+/// Rewords a verdict for people. `results.json` keeps the released wording, because `verify` compares its bytes.
+pub(crate) fn for_display(stored: &str) -> String {
+    let mut text = stored.to_owned();
+    for (released, plain) in REWORDINGS {
+        text = text.replace(released, plain);
+    }
+    text
+}
+
 /// Returns a number of the whole cell.
 pub(crate) fn row_of(report: &Report, [key, statistic]: Measure) -> Option<Row<'_>> {
     report.metrics.rows().into_iter().find(|it| it.id() == [key, statistic, "all", "all"])

@@ -60,5 +60,5 @@ pub(super) fn common_options(study: &Planned, configurations: &[usize]) -> Strin
     let is_common = |it: &&String| (1..configurations.len()).all(|at| arguments(at).contains(it));
     let common: Vec<&str> =
         arguments(0).iter().filter(is_common).map(|it| it.trim_start_matches('-')).collect();
-    if common.is_empty() { String::new() } else { format!(" With {}.", common.join("; ")) }
+    if common.is_empty() { String::new() } else { format!(" Options: {}.", common.join("; ")) }
 }

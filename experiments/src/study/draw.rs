@@ -92,10 +92,10 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
         text = text.replace("Each of", "The first of");
     }
     if kind == Kind::Gantt && super::gantt::zoom(&mut shown) {
-        text += " Long runs go beyond the edges.";
+        text += " Long jobs extend beyond the time axis.";
     }
     if kind == Kind::Rank {
-        text += " The height of a mark is only its rank on the curve.";
+        text += " A marker’s height shows only where its value ranks on the reference curve.";
     }
     let is_parted = |is_y| {
         layout.figure.scales != Some(Scales::Shared)

@@ -52,14 +52,35 @@ impl Request {
             ["--load=", "--cells=", "--transform=cells"].iter().any(|name| it.starts_with(name))
         };
         match (self.resample, self.is_generated) {
-            (true, true) => "jobs (independent replications), ties and machines",
-            (true, false) => "jobs (bootstrap resamples), ties and machines",
-            (false, _) if self.arguments.iter().any(draws) => {
-                "ties, machines and the split or scaling of one workload"
-            }
+            (true, true) => COVERS_REPLICATIONS,
+            (true, false) => COVERS_RESAMPLES,
+            (false, _) if self.arguments.iter().any(draws) => COVERS_SPLITS,
             (false, _) => "ties and machines",
         }
     }
+}
+
+// Values of the CSV column `covers`. They cannot be reworded, because `verify` compares the files.
+const COVERS_REPLICATIONS: &str = "jobs (independent replications), ties and machines";
+const COVERS_RESAMPLES: &str = "jobs (bootstrap resamples), ties and machines";
+const COVERS_SPLITS: &str = "ties, machines and the split or scaling of one workload";
+
+/// Turns values of [`Request::covers`] into a sentence for a caption.
+pub(super) fn what_seeds_vary(covers: &[&str]) -> String {
+    let mut phrases = Vec::new();
+    for &value in covers {
+        phrases.push(match value {
+            COVERS_REPLICATIONS => {
+                "the jobs (independent replications), tie-breaking and machine sampling"
+            }
+            COVERS_RESAMPLES => "the jobs (bootstrap resamples), tie-breaking and machine sampling",
+            COVERS_SPLITS => {
+                "tie-breaking, machine sampling and how the workload is split or scaled"
+            }
+            _ => "tie-breaking and machine sampling, but not the jobs",
+        });
+    }
+    format!("Seeds vary {}.", phrases.join(". In other configurations, seeds vary "))
 }
 
 /// The step at which a configuration was refused.

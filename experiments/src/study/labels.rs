@@ -155,7 +155,8 @@ impl<'a> Labels<'a> {
         let which = match unnamed.len() {
             0 => {
                 return [
-                    (!oracles.is_empty()).then(|| "An oracle sees true run times.".to_owned()),
+                    (!oracles.is_empty())
+                        .then(|| "An oracle knows the true run times in advance.".to_owned()),
                     None,
                 ];
             }

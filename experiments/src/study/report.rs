@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::file::{Compare, Notes};
+use super::lab::what_seeds_vary;
 use super::labels::Labels;
 use super::plan::{PLAN, Plan, Planned, VERSION, read_json};
 use super::results::{Records, Results};
@@ -219,7 +220,7 @@ impl Files {
             "configuration_count": design.configurations.len(),
             "seed_count": design.seeds.len(),
             "is_quick": design.is_quick,
-            "covers": distinct(study.requests.iter().map(|it| it.covers())).join("; "),
+            "covers": what_seeds_vary(&distinct(study.requests.iter().map(|it| it.covers()))),
             "figures": figures,
             "tables": tables,
             "warning_count": warnings.len(),

@@ -81,9 +81,12 @@ impl Layout {
     pub(super) fn subject(&self, study: &Planned, labels: &Labels<'_>) -> String {
         match self.summary.compare {
             Some(_) => {
-                format!("Differences to {}, seed by seed.", labels.joined(&study.design.baseline))
+                format!(
+                    "Differences from {}, paired by seed.",
+                    labels.joined(&study.design.baseline)
+                )
             }
-            None => "Metrics of the runs.".to_owned(),
+            None => "Results per configuration.".to_owned(),
         }
     }
 

@@ -6,6 +6,7 @@ use replay::metrics::Unit;
 
 use super::design::Filter;
 use super::file::{Compare, Error, Metrics, Mistake, Statistic, mistake};
+use super::lab::what_seeds_vary;
 use super::labels::Labels;
 use super::plan::Planned;
 use super::results::{Results, Sample};
@@ -288,18 +289,20 @@ impl Summary {
         caveats: Caveats,
     ) -> String {
         let count = study.design.seeds.len();
-        let covers =
-            distinct(configurations.iter().map(|&it| study.covers(it, self.compare))).join("; ");
+        let covers = distinct(configurations.iter().map(|&it| study.covers(it, self.compare)));
+        let variation = what_seeds_vary(&covers);
         let statistic = ["Mean", "Median", "90th percentile"][self.statistic as usize];
         let mut parts = vec![match (count, errors) {
             (1, _) => "One seed.".to_owned(),
-            (_, "") => format!("Each of {count} seeds, which draw {covers}."),
+            (_, "") => format!("Each of {count} seeds is shown. {variation}"),
             _ => format!("{statistic} of {count} seeds."),
         }];
         let is_paired = self.statistic == Statistic::Mean || errors.is_empty();
         let (how, paired) = match self.compare {
-            Some(_) if !is_paired => ("Compared with that of", " of the paired differences"),
-            _ => ("Paired differences to", ""),
+            Some(_) if !is_paired => {
+                ("Compared with the corresponding value for", " of the paired differences")
+            }
+            _ => ("Paired differences from", ""),
         };
         parts.extend(
             self.compare.map(|_| format!("{how} {}.", labels.joined(&study.design.baseline))),
@@ -307,14 +310,19 @@ impl Summary {
         parts.extend(match self.error {
             _ if count == 1 || errors.is_empty() => None,
             Error::None => None,
-            Error::Ci => Some(format!("{errors}: 95\u{a0}% confidence interval over {covers}.")),
-            Error::Range => Some(format!("{errors}: range{paired} over {covers}.")),
+            Error::Ci => Some(format!("{errors}: 95\u{a0}% confidence interval. {variation}")),
+            Error::Range => Some(format!("{errors}: range{paired}. {variation}")),
         });
-        parts.extend(caveats.is_cut.then(|| "Some are cut at the metric’s range.".to_owned()));
-        parts.extend(caveats.is_censored.then(|| "Some values rest on censored jobs.".to_owned()));
-        parts.extend((caveats.absent_count > 0).then(|| {
-            format!("Not defined, and left out: {}.", counted(caveats.absent_count, "value"))
-        }));
+        parts.extend(caveats.is_cut.then(|| "Intervals are clipped to valid values.".to_owned()));
+        parts.extend(
+            caveats
+                .is_censored
+                .then(|| "Some values include unfinished (censored) jobs.".to_owned()),
+        );
+        parts
+            .extend((caveats.absent_count > 0).then(|| {
+                format!("Excludes {}.", counted(caveats.absent_count, "undefined value"))
+            }));
         parts.extend(study.design.is_quick.then(|| "Quick version.".to_owned()));
         parts.join(" ")
     }

@@ -38,7 +38,7 @@ fn a_suite_gives_a_scorecard_that_resumes_and_verifies() {
         "16 runs, 0 of them",
         "random-fit loses",
         "pods (+",
-        "All tie in the control alike",
+        "All policies tie in the control case `alike`",
         "SKIPPED real: ",
         "--download huawei-east-1",
     ] {
@@ -71,8 +71,10 @@ fn a_suite_gives_a_scorecard_that_resumes_and_verifies() {
     let page = site.read("out/index.html");
     assert!(
         page.contains("&lt;b&gt;Mine")
-            && page.contains("suite version 7")
-            && page.contains("CPU for a decision")
+            && page.contains("version 7: 2 cases")
+            && page.contains("1 case skipped")
+            && !page.contains("SKIPPED")
+            && page.contains("CPU time per decision")
     );
     assert!(
         site.read("out/scorecard.tex").contains("\\toprule")
@@ -114,7 +116,10 @@ fn a_failed_control_is_an_error_and_an_unsolved_case_no_tie() {
     let small = "until: 2h, cluster: '1:cpu=20,ram=1Ti,gpu=1' }";
     let site = Site::new(&SUITE.replace("until: 2h }", small));
     let said = site.run(&format!("{RUN} --cases pods,packed --scores-only --out out"));
-    assert!(said.contains("LEFT OUT pods") && said.contains("In packed the seed draws"), "{said}");
+    assert!(
+        said.contains("LEFT OUT pods") && said.contains("samples of `packed` differ only"),
+        "{said}"
+    );
     let said = site.run(&format!("{RUN} --cases pods,packed --scores-only --brief --out out"));
     assert!(said.contains("LEFT OUT pods"), "{said}");
     let table = site.read("out/scorecard.tex");
@@ -125,7 +130,7 @@ fn a_failed_control_is_an_error_and_an_unsolved_case_no_tie() {
     let site = Site::new(&SUITE.replace("pods:\n", "pods:\n    control: true\n"));
     for option in ["", "--brief"] {
         let (said, _) = site.ends(1, &format!("{RUN} --cases pods --out out {option}"));
-        assert!(said.contains("The control pods FAILS"), "{said}");
+        assert!(said.contains("The control case `pods` FAILS"), "{said}");
     }
 }
 
@@ -188,7 +193,7 @@ fn the_quick_suite_needs_no_download_and_shape_fit_beats_chance() {
     let site = Site::new("");
     let said = site.run("benchmark --quick --seeds 1 --scores-only --policies shape-fit,random-fit --data none --out out");
     assert!(
-        said.contains("shape-fit loses no case") && said.matches("All tie").count() == 2,
+        said.contains("shape-fit loses no case") && said.matches("All policies tie").count() == 2,
         "{said}"
     );
     assert!(said.contains("16 runs") && !said.contains("SKIPPED"), "{said}");

@@ -59,7 +59,7 @@ fn an_oracle_is_named_wherever_people_read_and_the_csv_files_keep_their_names() 
         .run("replay --trace jobs.csv --cluster 1:cpu=4 --queue fcfs,sjf --seeds 0 --out preset");
     assert!(said.contains("sjf (oracle)"), "{said}");
     assert!(site.read("preset/replay.tex").contains("sjf (oracle)"));
-    assert!(site.read("preset/replay-waiting.svg").contains("Oracle, with true run times: sjf."));
+    assert!(site.read("preset/replay-waiting.svg").contains("Oracle (knows true run times): sjf."));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn an_oracle_that_no_label_names_stays_below_the_table_when_the_note_leaves() {
     site.run("run study.yaml --out out");
     let table = site.read("out/summary.tex");
     assert!(
-        table.contains("Oracle, with true run times: all runs.") && !table.contains("seed"),
+        table.contains("Oracle (knows true run times): all runs.") && !table.contains("seed"),
         "{table}"
     );
     assert_eq!(site.read("out/summary.caption.tex"), "One seed.%\n");
@@ -126,7 +126,10 @@ figures:
     assert!(said.contains("warning: the caption of `own` keeps `${x}`"), "{said}");
     let page = site.read("out/index.html").replace('\u{a0}', " ");
     assert!(page.contains("<figcaption>best-fit, e-pvm: 50 %, 0.2 %, ${x}"), "{page}");
-    assert!(page.contains("<figcaption>Machines needed. With accounting=reclaimed; "), "{page}");
+    assert!(
+        page.contains("<figcaption>Machines needed. Options: accounting=reclaimed; "),
+        "{page}"
+    );
 }
 
 #[test]
@@ -153,7 +156,8 @@ fn a_gantt_chart_shows_jobs_of_seconds_beside_one_of_days() {
     let ticks = texts(&site, "out/g.svg").into_iter().filter_map(|it| it.parse::<f64>().ok());
     assert_eq!(ticks.fold(0.0, f64::max), 4.0, "the last job's row, and not its 250 hours");
     let svg = site.read("out/g.svg");
-    assert!(svg.contains("The first of 2 seeds") && svg.contains("Long runs go beyond the edges."));
+    let words = texts(&site, "out/g.svg").join(" ");
+    assert!(words.contains("The first of 2 seeds") && words.contains("Long jobs extend beyond"));
     let runs = svg.lines().filter(|it| it.starts_with("<path") && it.contains("class=\"f-p0\""));
     let widths: Vec<f64> = runs
         .flat_map(|line| line.split('M').skip(1))

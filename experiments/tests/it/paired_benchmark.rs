@@ -101,7 +101,7 @@ fn capacity_and_safety_are_reported_apart_and_verify() {
     );
 
     let figure = site.read("out/trade-off.svg");
-    assert!(figure.contains("Machines over the best") && figure.contains("CPU unserved"));
+    assert!(figure.contains("Extra machines (%)") && figure.contains("CPU unserved"));
     let table = site.read("out/safety-busy.tex");
     assert!(table.contains("\\underline{kube-1.34} & \\textbf{0.00"), "{table}");
     assert!(!table.contains("\\underline{best-fit}"), "{table}");
@@ -146,7 +146,7 @@ jobs:
 
     let page = site.read("out/index.html");
     assert!(page.contains("one task decides the result") && page.contains("whale"), "{page}");
-    assert!(page.contains("The median is censored"));
+    assert!(page.contains("the median is only a lower bound"));
     for (file, column) in [("out/cases.csv", "machines"), ("out/summary.csv", "mean")] {
         let rows = site.rows(file);
         let spreading = rows.iter().find(|row| row["policy"] == "e-pvm").unwrap();
@@ -160,7 +160,7 @@ fn leaving_tasks_waiting_wins_no_measure_of_safety() {
     let site = site_with(&SUITE.replace("6:cpu=4,ram=8Gi', racks", "2:cpu=4,ram=8Gi', racks"), 4);
     let said = site.run(&format!("{RUN} --cases busy --brief"));
     assert!(
-        said.contains("† More than 1% of the CPU waits") && said.matches('†').count() == 3,
+        said.contains("† More than 1% of the CPU demand waits") && said.matches('†').count() == 3,
         "{said}"
     );
 }
@@ -176,7 +176,10 @@ fn a_suite_without_paired_statistics_warns_of_a_small_cell_and_can_report_harm()
     );
 
     let said = site.run(RUN);
-    assert!(said.contains("too small to tell a tie from a loss for kube-1.34 in tiny"), "{said}");
+    assert!(
+        said.contains("too small to distinguish a tie from a loss for kube-1.34 in tiny"),
+        "{said}"
+    );
     let runs = site.rows("out/scorecard.csv");
     assert_eq!(numbers(&runs, &[], "machines").iter().sum::<f64>(), 2.0 * (2.0 + 3.0));
     assert_eq!(numbers(&runs, &[], "cpu_unserved"), [0.0; 4]);
@@ -205,7 +208,10 @@ fn mistakes_name_their_line_and_field() {
 fn version_2_answers_every_question_without_a_download() {
     let site = Site::new("");
     let said = site.run("benchmark --suite v2 --quick --seeds 1 --policies shape-fit,kube-1.34 --data none --out out");
-    assert!(said.contains("All tie in the controls: unit") && !said.contains("SKIPPED"), "{said}");
+    assert!(
+        said.contains("tie, as expected, in the control cases: unit") && !said.contains("SKIPPED"),
+        "{said}"
+    );
 
     let of = |file: &str, case, column| numbers(&site.rows(file), &[("case", case)], column);
     let machines = of("out/scorecard.csv", "gpu", "machines");

@@ -612,7 +612,7 @@ fn an_autoscaled_replay_has_its_table_and_is_the_same_on_any_number_of_threads()
     });
     assert!(one == two && one.contains("shortages_per_task_day"));
     let page = fs::read_to_string(folder.join("1/index.html")).unwrap();
-    for part in ["--scale hpa", "--auto-limits vpa", "relative slack", "Reservations follow use"] {
+    for part in ["--scale hpa", "--auto-limits vpa", "relative slack", "Reservations track"] {
         assert!(page.contains(part), "{part} is not on the page");
     }
     assert!(!page.contains("--accounting"));

@@ -39,12 +39,14 @@ fn queues_are_rows_beside_the_record() {
     let page = site.read("out/index.html");
     for words in [
         "easy does best: the mean wait is 333 s, 52 % less than the 699 s of fcfs",
-        "The replay is close to the record. Under fcfs",
+        "Under fcfs, which comes closest",
         "bounded slowdown, mean",
         "fairness",
     ] {
         assert!(page.contains(words) && said.contains(words), "{words}: {said}");
     }
+    assert!(page.contains("The replay closely matches the recorded schedule."));
+    assert!(site.read("out/results.json").contains("The replay is close to the record."));
     assert!(
         page.contains("unread columns: &lt;colour&gt;")
             && page.contains("--queue fcfs,easy,fair-share")

@@ -143,7 +143,7 @@ seeds: 2
 tables: [{ name: change, metric: pending_count, compare: percent }]",
     );
     let said = site.run("run study.yaml --out out");
-    assert!(said.contains('–') && said.contains("left out: 2 values"), "{said}");
+    assert!(said.contains('–') && said.contains("Excludes 2 undefined values"), "{said}");
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn resamples_draw_jobs_and_their_intervals_say_so() {
         site.write("study.yaml", &format!("{study}\nresample: true"));
         assert!(
             site.run("run study.yaml --out out")
-                .contains("over jobs (bootstrap resamples), ties and machines")
+                .contains("Seeds vary the jobs (bootstrap resamples), tie-breaking")
         );
         let drawn = &site.rows("out/summary.csv")[0];
         assert!(
@@ -239,7 +239,7 @@ figures:
     );
     assert!(
         said.contains("2 MISSING")
-            && site.read("out/index.html").contains("<b>all</b> is not made")
+            && site.read("out/index.html").contains("<b>all</b> was not created")
     );
     let files = site.files("out");
     assert!(
@@ -275,7 +275,7 @@ tables: [{{ name: table, metric: machines, columns: policy }}]"
         ["bars", "scatter", "cdf"].map(|it| site.rows(&format!("out/{it}.csv")).len()),
         [2, 16, 5]
     );
-    assert!(site.read("out/lines.svg").contains("confidence interval over ties and machines"));
+    assert!(site.read("out/lines.svg").contains("confidence interval. Seeds vary tie-"));
     assert!(
         site.read("out/table.tex").contains("& borg-hybrid & random-fit \\\\\n\\midrule\n0 & ")
     );

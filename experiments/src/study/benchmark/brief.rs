@@ -5,8 +5,8 @@ use crate::chart::table::Table;
 use crate::number::counted;
 
 pub(super) const LEGEND: &str = "\
-    Each row shows how many more machines a score needs than the best score: in its worst case, and on average.\n\
-    The bound is a lower bound for any score. A score loses a case if it is over 1 % and one machine behind.\n";
+    Each row shows how many more machines a policy needs than the best policy: in its worst case, and on average.\n\
+    No policy can beat the bound. A policy loses a case if it is more than 1 % and more than one machine behind.\n";
 
 /// Returns the text. `scope` says what was run, and each of the `caveats` is a sentence that qualifies the ranking.
 pub(super) fn text(

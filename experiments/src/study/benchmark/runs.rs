@@ -58,7 +58,7 @@ pub(super) fn deciding_tasks(outcomes: &[Outcome<'_>]) -> Vec<String> {
     let sentence = |Outcome { case, part, entrant, warnings, .. }: &Outcome<'_>| {
         let warning = warnings.iter().find(|warning| warning.starts_with(DECIDING_TASK))?;
         Some(format!(
-            "For {} in sample {} of {} at {}, {warning}.",
+            "For {} in sample {} of {} at a tolerance of {}, {warning}.",
             entrant.name, part.seed, case.name, part.tolerance
         ))
     };

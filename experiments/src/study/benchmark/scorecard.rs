@@ -113,7 +113,7 @@ impl<'a> Row<'a> {
             true => self
                 .best_except(None)?
                 .is_censored()
-                .then_some("no score's search found enough machines"),
+                .then_some("the search gave up even for the best policy"),
             false => Some("runs are missing"),
         }
     }

@@ -15,8 +15,8 @@ use crate::study::plan::Planned;
 use crate::study::report::Files;
 use crate::study::results::{Records, Results, fields};
 
-const ABOUT_VERSION_2: &str = "Version 1 counts only what packing gains. `--suite v2` also counts its harm, and configures \
-    Kubernetes and Borg as their operators would.";
+const ABOUT_VERSION_2: &str = "Version 1 rewards only tight packing. `--suite v2` also measures overload and \
+    failures, and configures Kubernetes and Borg as their operators would.";
 
 /// Makes a CSV file. Each row has texts, and then numbers.
 pub(super) fn csv(
@@ -96,7 +96,7 @@ pub(super) fn at_least(is_censored: bool) -> &'static str {
 }
 
 fn of_headlines(all: &[Headline<'_>], is_score: bool) -> Table {
-    let first = if is_score { "score" } else { "whole scheduler" };
+    let first = if is_score { "policy" } else { "scheduler" };
     let mut table =
         Table::new(2, [first, "worst case", "worst", "mean", "over the bound", "cases lost"]);
     for it in all.iter().filter(|it| it.entrant.is_score == is_score) {
@@ -108,8 +108,14 @@ fn of_headlines(all: &[Headline<'_>], is_score: bool) -> Table {
             .push(names.into_iter().chain(shares).chain([it.lost.len().to_string()]).collect());
     }
     table.note = match is_score {
-        true => "Machines over those of each case's best score, under one queue. A case is lost by more than 1 % and one machine.",
-        false => "Machines over those of each case's best score alone. These are the replays only.",
+        true => {
+            "Extra machines compared with the best policy in each case, under one queue discipline. \
+             A policy loses a case if it is more than 1 % and more than one machine behind."
+        }
+        false => {
+            "Extra machines compared with the best plain placement policy in each case. \
+             Only the replay cases are included."
+        }
     }
     .to_owned();
     table
@@ -124,13 +130,13 @@ fn ranking(all: &[Headline<'_>], note: String) -> Option<Chart> {
             texts: vec![format!("{}{}", at_least(it.is_censored), signed_percent(of(it), 1))],
             ..Series::new("", Mark::Bars, [(100.0 * of(it), row.into())])
         });
-        let x = Axis { group, ..Axis::linear("More machines than each case’s best score (%)") };
+        let x = Axis { group, ..Axis::linear("More machines than the best policy (%)") };
         Panel::new(title, x, Axis::of("", names().cloned()), bars)
     };
     let panels =
         [panel("Worst case", |it| it.worst, 0), panel("Mean of the cases", |it| it.mean, 1)];
     (!scores.is_empty())
-        .then(|| Chart { note, ..Chart::new("Scores by the machines that they need", panels) })
+        .then(|| Chart { note, ..Chart::new("Policies ranked by machines needed", panels) })
 }
 
 /// Names the entrants that saw true run times.
@@ -152,8 +158,8 @@ fn of_cases(rows: &[Row<'_>], entrants: &[Entrant], is_score: bool) -> Table {
     for row in rows {
         let Some(best) = row.best_except(None) else { continue };
         let cell = |own: &Entry<'_>| {
-            let mark = if own.is_behind(best) { "*" } else { "" };
-            format!("{mark}{}{}", at_least(own.is_censored()), decimal(own.machines(), 1))
+            let mark = if own.is_behind(best) { " (lost)" } else { "" };
+            format!("{}{}{mark}", at_least(own.is_censored()), decimal(own.machines(), 1))
         };
         let cells: Vec<String> = entrants().filter_map(|it| row.entry(it)).map(cell).collect();
         let name =
@@ -162,9 +168,11 @@ fn of_cases(rows: &[Row<'_>], entrants: &[Entrant], is_score: bool) -> Table {
             (!cells.is_empty()).then(|| [vec![name, decimal(best.bound(), 1)], cells].concat()),
         );
     }
-    table.note = "Mean of the fewest machines over the samples; the bound is for the same machines, drawn at random. \
-        *: lost against the best score. ≥: a search ended without enough machines."
-        .to_owned();
+    table.note =
+        "Machines needed, averaged over the samples. No policy can need fewer than the bound. \
+        (lost): more than 1 % and more than one machine behind the best policy. \
+        ≥: a search gave up, so the true value may be higher."
+            .to_owned();
     table
 }
 
@@ -175,7 +183,7 @@ const COSTS: [Cost; 4] = [
     ("preemptions", Unit::Number, |it| it.preemptions),
     ("moves", Unit::Number, |it| it.moves),
     ("share of a job on one machine", Unit::Share, |it| it.spread),
-    ("CPU for a decision, µs", Unit::Number, |it| Some(it.decision_s? * 1e6)),
+    ("CPU time per decision, µs", Unit::Number, |it| Some(it.decision_s? * 1e6)),
 ];
 
 /// Makes a table with a row for each name, of the means over its entries.
@@ -209,7 +217,9 @@ fn of_replay_costs(costs: &[Cost], rows: &[Row<'_>], entrants: &[Entrant]) -> Ta
     let replays = |entrant| {
         results_of(rows, entrant).filter(|it| it.0.case.run == Run::Replay).map(|it| it.1).collect()
     };
-    let note = "Over the replays, each on the policy's own fewest machines: the longest wait in any, and else means.".to_owned();
+    let note = "Each policy is measured on the minimum number of machines that it needs. \
+        The wait is the maximum over all replays, and the other columns are means."
+        .to_owned();
     Table { note, ..of_costs(costs, entrants.iter().map(|it| (&*it.name, replays(it)))) }
 }
 
@@ -232,9 +242,11 @@ fn findings(benchmark: &Benchmark, rows: &[Row<'_>], headlines: &[Headline<'_>])
             .map(|it| &*it.entrant.name)
             .collect();
         all.push(match behind.is_empty() {
-            true => format!("All tie in the control {}.", row.case.name),
+            true => {
+                format!("All policies tie in the control case `{}`, as expected.", row.case.name)
+            }
             false => format!(
-                "The control {} FAILS: {} should tie with {}.",
+                "The control case `{}` FAILS: {} should tie with {}.",
                 row.case.name,
                 behind.join(", "),
                 best.entrant.name
@@ -243,7 +255,10 @@ fn findings(benchmark: &Benchmark, rows: &[Row<'_>], headlines: &[Headline<'_>])
     }
     let fixed = rows.iter().filter(|it| !it.case.is_sampled);
     all.extend(fixed.map(|it| {
-        format!("In {} the seed draws only machines and ties, not the workload.", it.case.name)
+        format!(
+            "The samples of `{}` differ only in machines and tie-breaking, not in the workload.",
+            it.case.name
+        )
     }));
     all.extend(benchmark.skipped.iter().map(|(name, why)| format!("SKIPPED {name}: {why}.")));
     all
@@ -253,14 +268,14 @@ fn findings(benchmark: &Benchmark, rows: &[Row<'_>], headlines: &[Headline<'_>])
 fn scope(benchmark: &Benchmark, case_count: usize, left_out: &[&str]) -> String {
     let Benchmark { title, version, share, is_quick, seed_count, .. } = benchmark;
     format!(
-        "{title}, version {version}{}: {} with {}, {share} waiting{}.",
+        "{title}, version {version}{}: {} with {} each, where {share} of the demand may wait{}.",
         if *is_quick { ", QUICK" } else { "" },
         counted(case_count, "case"),
         counted(*seed_count, "sample"),
         if left_out.is_empty() {
             String::new()
         } else {
-            format!("; without {}", left_out.join(", "))
+            format!(". Cases not included: {}", left_out.join(", "))
         }
     )
 }
@@ -303,7 +318,7 @@ fn small_cells(rows: &[Row<'_>]) -> Option<String> {
     };
     let cases: Vec<String> = rows.iter().filter_map(hidden).collect();
     (!cases.is_empty()).then(|| format!(
-        "The cell is too small to tell a tie from a loss for {}. With `statistics: paired`, a suite uses confidence intervals.", cases.join(", ")))
+        "The cell is too small to distinguish a tie from a loss for {}. With `statistics: paired`, a suite uses confidence intervals.", cases.join(", ")))
 }
 
 /// Returns a table for the page, with the winners in bold and the user's policies highlighted.
@@ -432,7 +447,7 @@ pub(super) fn add_files(
         distances(&rows),
         Output::fixed("suite.yaml".to_owned(), benchmark.text.clone().into_bytes()),
     ]);
-    let censored = "≥: a search ended without enough machines. ";
+    let censored = "≥: a search gave up, so the true value may be higher. ";
     let censored = if headlines.iter().any(|it| it.is_censored) { censored } else { "" };
     let figure = ranking(&headlines, format!("{censored}{scope}")).map(|it| it.files("ranking"));
     let ranking = figure.as_ref().map(|files| {
@@ -483,7 +498,7 @@ pub(super) fn add_files(
         let controls = files
             .failed_controls
             .iter()
-            .map(|name| format!("The control {name} FAILS: the scores should tie."));
+            .map(|name| format!("The control case `{name}` FAILS: all policies should tie."));
         let caveats = legend.into_iter().chain(controls).chain(caveats);
         files.text = brief::text(
             benchmark,
@@ -499,6 +514,7 @@ pub(super) fn add_files(
     };
     files.views.push(json!({
         "suite": benchmark,
+        "scope": brief_scope,
         "ranking": ranking,
         "tables": tables,
         "scheduler_cases": of_cases(&rows, entrants, false),

@@ -17,7 +17,7 @@ pub(super) fn scope(benchmark: &Benchmark, answers: &Answers<'_>) -> String {
     let contests = || answers.contests.iter().filter(|contest| !contest.case.is_control);
     let synthetic = contests().filter(|contest| contest.case.role.source.is_none());
     format!(
-        "{}, version {}{}: {} and {}, with {}.",
+        "{}, version {}{}: {} and {}, with {} per case.",
         benchmark.title,
         benchmark.version,
         if benchmark.is_quick { ", QUICK" } else { "" },
@@ -77,25 +77,29 @@ pub(super) fn caveats(
             answers.incomplete.iter().map(|case| case.name.clone()),
         ),
         listing(
-            "A control FAILS, because its scores do not tie",
+            "A control case FAILS, because the policies do not tie",
             failed_controls(answers).into_iter(),
         ),
-        listing("The median is censored, because the search gave up", censored),
+        listing("The search gave up, so the median is only a lower bound (censored)", censored),
         listing(
-            "Left out of the means, which flatters the censored policies",
+            "The means exclude these cases, which favours the policies with censored results",
             left_out.map(|contest| contest.case.name.clone()),
         ),
         listing(
-            &format!("† More than {} of the CPU waits, which hides shortages", benchmark.share),
+            &format!(
+                "† More than {} of the CPU demand waits, which hides shortages",
+                benchmark.share
+            ),
             waiting,
         ),
         listing(
-            "Whole schedulers, whose means cover only the replays",
+            "These schedulers change more than placement, so their means cover only the replays",
             whole_schedulers.map(|entrant| entrant.name.clone()),
         ),
         (!oracles.is_empty()).then(|| oracles_are(&oracles.join(", "))),
         (benchmark.seed_count < 2).then(|| {
-            "One sample is too few for a confidence interval, so nothing is won or lost.".to_owned()
+            "One sample is too few for a confidence interval, so no policy wins or loses."
+                .to_owned()
         }),
     ];
     sentences.into_iter().flatten().collect()
@@ -126,22 +130,25 @@ pub(super) fn details(
 
     let sentences = [
         listing(
-            "The chosen factor is the first or the last of its list, so a longer list may help",
+            "The tuned request factor is at an end of the tested range, so a wider range may help",
             at_edge.map(name),
         ),
         listing(
-            "These policies have no built-in term for spreading, and pay no machines for it",
+            "These policies have no built-in rule to spread services, so spreading costs them nothing",
             entrants_warned_of(outcomes, "has no term for spreading").into_iter(),
         ),
         listing(
-            "These cases have no usage, so they measure no shortage",
+            "These cases have no usage data, so they cannot measure shortages",
             without_usage.map(|outcome| outcome.case.name.clone()),
         ),
         listing(
-            "In these cases the seed draws only machines and ties, not the workload",
+            "The samples of these cases differ only in machines and tie-breaking, not in the workload",
             unsampled.map(|case| case.name.clone()),
         ),
-        listing("All tie in the controls", passed.map(|contest| contest.case.name.clone())),
+        listing(
+            "All policies tie, as expected, in the control cases",
+            passed.map(|contest| contest.case.name.clone()),
+        ),
     ];
     let skipped = benchmark.skipped.iter().map(|(name, why)| format!("SKIPPED {name}: {why}."));
     sentences.into_iter().flatten().chain(skipped).collect()

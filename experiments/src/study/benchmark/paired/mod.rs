@@ -25,7 +25,7 @@ use crate::study::report::Files;
 use crate::study::results::Records;
 
 const LEGEND: &str = "Capacity is how many more machines a policy needs than the best. \
-    ★ marks the best, and ≈ what is not significantly different from it.\n";
+    ★: best. ≈: not significantly different from the best.\n";
 
 /// A table on the page.
 #[derive(Serialize)]
@@ -92,8 +92,8 @@ fn exhibits(benchmark: &Benchmark, answers: &Answers<'_>, summary: &Summary<'_>)
     ));
     for (number, harms) in (1..).zip(summary.harms.chunk_by(|a, b| a.setting == b.setting)) {
         let heading = match harms[0].setting {
-            "" => "Summary of safety".to_owned(),
-            setting => format!("Summary of safety: {setting}"),
+            "" => "Safety summary".to_owned(),
+            setting => format!("Safety summary: {setting}"),
         };
         all.push(exhibit(
             None,

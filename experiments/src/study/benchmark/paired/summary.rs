@@ -148,7 +148,7 @@ impl<'b> Summary<'b> {
                 Some(Series::new(&standing.entrant.name, Mark::Points, [datum]))
             });
             let x = Axis::linear(format!(
-                "Machines over the best (%), if {} of the demand may wait",
+                "Extra machines (%), if {} of the demand may wait",
                 ranking.tolerance
             ));
             let y = Axis {
@@ -159,10 +159,12 @@ impl<'b> Summary<'b> {
             panels.push(Panel::new(harm.setting, x, y, series));
         }
         let note = format!(
-            "Lower left is better. The two axes are measured in different cases. \
+            "Lower left is better. Extra machines are relative to the best policy in each case. \
+             The two axes come from different benchmark cases. \
              Points are medians and whiskers are quartiles, averaged over traces. {scope}"
         );
-        (!panels.is_empty()).then(|| Chart { note, ..Chart::new("Machines against harm", panels) })
+        (!panels.is_empty())
+            .then(|| Chart { note, ..Chart::new("Trade-off between machines and harm", panels) })
     }
 }
 

@@ -12,8 +12,8 @@ use crate::study::benchmark::method::Question;
 use crate::study::benchmark::tables::at_least;
 use crate::study::benchmark::{Benchmark, Case, Entrant};
 
-const ABOUT_MEANS: &str = "Each value is the mean of the cases' medians. Each trace has the same weight, and the \
-    synthetic cases together count as one trace.";
+const ABOUT_MEANS: &str = "Each value is the median over a case's samples, averaged over the cases. \
+    All traces have equal weight, and the synthetic cases together count as one trace.";
 const ABOUT_TIES: &str = "≈: not significantly different from the best.";
 
 struct Cell {
@@ -132,8 +132,11 @@ pub(super) fn of_summary(
         cells.extend(distances(Question::SafeCapacity));
         Some(cells).filter(|cells| cells.len() > 1)
     };
-    let note =
-        format!("Capacities are machines over each case's best score. {ABOUT_MEANS} {ABOUT_TIES}");
+    let note = format!(
+        "The capacity columns show how many more machines a policy needs than the best policy \
+         in each case. The percentage in a heading is the share of the demand that may wait. \
+         {ABOUT_MEANS} {ABOUT_TIES}"
+    );
     table(benchmark, columns, benchmark.entrants.iter().filter_map(row), note)
 }
 
@@ -178,8 +181,10 @@ pub(super) fn of_ranking(benchmark: &Benchmark, ranking: &Ranking<'_>) -> Table 
         "synthetic lost",
     ];
     let note = format!(
-        "Machines over each case's best score, if {} of the demand may wait. A policy loses a trace if it is significantly \
-         behind the best in one of its cases; otherwise it wins the trace if it is significantly ahead of all others in one.",
+        "Extra machines compared with the best policy in each case, if {} of the demand may wait. \
+         A policy loses a trace if it is significantly worse than the best policy in any case from \
+         that trace. It wins a trace if it loses no such case and is significantly better than all \
+         other policies in at least one.",
         ranking.tolerance
     );
     table(
@@ -216,9 +221,11 @@ pub(super) fn of_machines(
         }
         cells
     });
-    let factors = if has_bounds { "" } else { ", at the factor that the tuning seeds chose" };
+    let factors =
+        if has_bounds { "" } else { " The number after “at” is the tuned request factor." };
     let note = format!(
-        "Mean of the fewest machines if {} of the demand may wait{factors}. Where a search is censored, the value is the median. {ABOUT_TIES}",
+        "Machines needed if {} of the demand may wait, averaged over the samples.{factors} \
+         If the search gave up in a sample (censored), the median is shown instead. {ABOUT_TIES}",
         ranking.tolerance
     );
     table(benchmark, columns, rows, note)
