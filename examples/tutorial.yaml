@@ -5,7 +5,7 @@ options:
   start: empty
   accounting: limits
 vary:
-  policy: [borg-hybrid, kube-default, shape-fit, random-fit]
+  policy: [borg-hybrid, kube-default, shape-fit-2, random-fit]
   offered-load: [0.85, 0.9, 0.95, 1]
 seeds: 10
 labels:
@@ -18,5 +18,5 @@ figures:
 tables:
   - name: why
     only: { offered-load: 0.95 }
-    metric: { Initial tasks left: initial_tasks_left, Later waits (task-hours): task_hours_waited }
+    metric: { Initial tasks not placed: initial_tasks_left, Later waits (task-hours): task_hours_waited }
 quick: { options: { trace: "part:60:google-2011-4h", until: 90m }, seeds: 2 }
