@@ -2,7 +2,6 @@
 
 import numpy as np
 import pytest
-from support import ROOT
 
 import fauxmaster as fm
 
@@ -61,8 +60,5 @@ def test_a_score_sees_the_past_peaks_of_its_service_and_not_the_future(tmp_path)
     np.testing.assert_equal(seen, [[[np.nan] * 166 + [3, 2]], [[np.nan] * 166 + [5, 2]]])
 
 
-def test_the_example_of_the_manual_changes_placements():
-    section = (ROOT / "docs/own-scheduler.md").read_text("utf-8").split("## Add a term")[1]
-    names = {"fm": fm}
-    exec(section.split("```")[1].removeprefix("python"), names)
-    assert machines_of(names["RoomForBursts"]) != machines_of("shape-fit-2")
+def test_the_example_of_the_manual_changes_placements(example):
+    assert machines_of(example("room_for_bursts").RoomForBursts) != machines_of("shape-fit-2")

@@ -1,30 +1,28 @@
-"""The examples run, and print what the documentation says."""
+"""Every hook has an example, and the notebook runs. `scripts/examples.py` runs the manual's scripts."""
 
-import subprocess
-import sys
+import re
 from pathlib import Path
 
 import pytest
 
+from fauxmaster._hooks import _PARAMETERS
+
 PYTHON = Path(__file__).parents[1]
-PAGE = PYTHON.parent / "docs" / "own-scheduler.md"
 
 
-@pytest.mark.parametrize("name", ["balanced", "fair", "ilp"])
-def test_an_example_prints_what_the_page_says(name: str) -> None:
-    pytest.importorskip("scipy")
-    script = PYTHON / "examples" / f"{name}.py"
-    run = subprocess.run([sys.executable, script], capture_output=True, text=True, check=True, timeout=120)
-    printed = run.stdout.splitlines()
-    page = PAGE.read_text(encoding="utf-8").splitlines()
-    assert printed and [line for line in printed if line not in page] == []
+@pytest.mark.parametrize("hook", _PARAMETERS)
+def test_a_hook_has_an_example_in_which_it_changes_the_result(hook: str) -> None:
+    script = f"python/examples/hooks/{hook}.py"
+    assert f"    def {hook}(self, {_PARAMETERS[hook]}):" in (PYTHON.parent / script).read_text("utf-8")
 
+    page = (PYTHON.parent / "docs/hooks.md").read_text("utf-8")
+    section = page.partition(f"\n## `{hook}`\n")[2].partition("\n## ")[0]
+    assert f"<!-- file: {script} -->" in section
 
-def test_the_search_prints_what_the_page_of_the_benchmark_says() -> None:
-    script = PYTHON / "examples" / "search.py"
-    run = subprocess.run([sys.executable, script], capture_output=True, text=True, check=True, timeout=600)
-    assert run.stdout.count("\n") == 2 and run.stdout in (PAGE.parent / "benchmark.md").read_text("utf-8")
-    assert len(script.read_text("utf-8").splitlines()) <= 60
+    # Each line of the output is a policy's name, followed by its result.
+    output = section.partition(f"$ python {script}\n")[2].partition("```")[0]
+    without_hook, with_hook = re.findall(r"(?m)^\S+ (.+)$", output)
+    assert with_hook != without_hook
 
 
 def test_the_notebook_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
