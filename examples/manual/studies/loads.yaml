@@ -1,0 +1,7 @@
+run: replay
+options: { trace: "part:100:google-2011-4h", start: empty }
+vary:
+  policy: [borg-hybrid, kube-default, random-fit]
+  offered-load: [0.9, 0.95]
+seeds: 3
+metrics: [cpu_waiting]

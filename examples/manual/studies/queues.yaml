@@ -1,0 +1,12 @@
+run: replay
+options: { trace: "swf:examples/table/jobs.swf", drain: true, warm-up: 0s }
+vary:
+  queue: [fcfs, easy]
+seeds: 5
+labels: { fcfs: FCFS, easy: EASY backfilling }
+resample: true
+notes: caption
+figures:
+  - { name: slowdown, kind: cdf, metric: job_slowdown, log: x, caption: "Replays of ${trace}." }
+tables:
+  - { name: gain, metric: wait_s.mean, compare: difference }
