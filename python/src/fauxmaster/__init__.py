@@ -1,4 +1,4 @@
-"""Try a custom scheduling policy on recorded cells, beside Borg's and Kubernetes'.
+"""Compare a custom scheduling policy with Borg-style and Kubernetes scheduling on recorded workloads.
 
 >>> import fauxmaster as fm
 >>> cell = fm.load("google-2011-t0")
@@ -9,11 +9,12 @@
 A policy is the name of a built-in one (`policies()`) or a function:
 
 - `score(task, machines)` returns a finite number for each machine; the largest wins. It is called for
-  every task, with the machines on which the task fits. With `@by_class` it is called much less.
+  every task, with the machines on which the task fits. With `@by_class` it is called far less often.
 - `plan(queue, machines)`, under `@plan(batch=1000)`, returns for each task of the queue the position
-  of a machine, or -1 for none. What does not fit is refused, counted and named.
+  of a machine, or -1 for none. A placement that does not fit is refused and reported.
 
-In a replay either may take a third parameter, `now`. A subclass of `Policy` can make every other decision.
+In a replay, both kinds of function may take a third parameter, `now`. To change other decisions of the
+scheduler, define hooks in a subclass of `Policy`.
 
 `help(Machines)`, `help(Task)` and `help(Queue)` describe the columns with their units.
 """

@@ -26,11 +26,11 @@ RIVALS_IN_VERSION_2 = ("shape-fit-2", "borg-hybrid", "kube-1.34", "kube-1.34-mos
 class Scorecard:
     """The result of a benchmark. Distances are shares: 0.02 is 2 % more machines.
 
-    In version 2, `worst`, `mean` and `over_bound` are about capacity at the first tolerance.
+    In version 2, `worst`, `mean` and `over_bound` refer to capacity at the first tolerance.
     """
 
     policy: str
-    """Name of the policy that `worst`, `mean` and `over_bound` are about."""
+    """Name of the policy that `worst`, `mean` and `over_bound` describe."""
     study: Study
     """The runs, with their folder and their failures."""
 
@@ -50,7 +50,7 @@ class Scorecard:
 
     @cached_property
     def policies(self) -> pa.Table:
-        """`summary.csv`: the headline of each policy."""
+        """`summary.csv`: the overall results of each policy."""
         return self.study._table("summary.csv")
 
     @cached_property
@@ -65,12 +65,12 @@ class Scorecard:
 
     @property
     def worst(self) -> float:
-        """The distance from the best score in the policy's worst case."""
+        """The policy's largest distance from the best placement policy in any case."""
         return self._headline("worst")
 
     @property
     def mean(self) -> float:
-        """The mean of that distance over the cases."""
+        """The policy's distance from the best placement policy, averaged over the cases."""
         return self._headline("mean")
 
     @property
@@ -108,12 +108,12 @@ def benchmark(
     sbatch: Sequence[str] = (),
     **options: Any,
 ) -> Scorecard:
-    """Measure how many machines a policy needs beside others, over a suite of workloads.
+    """Measure how many machines a policy needs compared with other policies, on a suite of workloads.
 
     >>> fm.benchmark(mine, quick=True).worst  # doctest: +SKIP
 
     `suite="v2"` also measures the harm of tight packing, by default against the five policies of that suite.
-    It is a `study` in the folder `out`, so a second call repeats only the runs of a changed function.
+    The benchmark is a `study` in `out`, so a second call repeats only the runs of a changed function.
     The other parameters are the options of `experiments benchmark`, such as `suite`, `data` and `on`.
     """
     for name, value in [("against", against), ("cases", cases), ("sbatch", sbatch)]:

@@ -74,12 +74,13 @@ def load(
     """Read a cell.
 
     `source` is a bundled trace, such as `google-2011-t0` or `google-2011-4h`, or `FORMAT:PATH`, such as
-    `cell:my-cell/` for a folder of machines and jobs in YAML. With `lenient`, wrong rows are skipped
-    and counted; without it the first one is an error that names file, line and field. What is odd about
-    a trace comes as a warning.
+    `cell:my-cell/` for a folder of machines and jobs in YAML. It can also be a job table;
+    `help(fauxmaster.jobs)` describes job tables, `cluster` and `columns`.
 
-    `at` takes a moment of a trace over time: `"6h"`, `"begin+6h"` or `"peak"`. `source` may be a table
-    of jobs; see `help(fauxmaster.jobs)` for that, `cluster` and `columns`.
+    An invalid row raises an error that names the file, line and field. With `lenient`, invalid rows are
+    skipped and counted instead. Suspicious data causes a warning.
+
+    `at` selects the moment at which to take a snapshot of a trace: `"6h"`, `"begin+6h"` or `"peak"`.
     """
     with named_in_python():
         cell = Cell(_native.load(named(source, cluster=cluster, columns=columns, at=at), lenient))

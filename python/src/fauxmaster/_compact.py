@@ -46,15 +46,16 @@ def compact(
 ) -> Compaction:
     """Find the fewest machines that the running tasks of a cell need.
 
-    Each of the `trials` takes machines away in a random order of its own until the tasks no longer fit. The
-    result is the 90th percentile. Trials of the same number and `seed` have the same order under every
-    policy. A share `pending_allowance` of the tasks, at least 0 and below 1, may stay without a place.
-    `accounting` and `usage_ratio` are as in `pack`.
+    Each trial removes machines in a different random order until the tasks no longer fit. The result is the
+    90th percentile of the trials. For a given `seed`, all policies get the same orders. `pending_allowance`
+    is the fraction of tasks that may stay unplaced, at least 0 and below 1. `accounting` and `usage_ratio`
+    work as in `pack`.
 
-    `pending_share`, such as `"0.2%"`, counts each resource's demand instead of tasks. It, `keep_constraints`,
-    `machine_order` and `queue` are the options of `fauxmaster compact`.
+    `pending_share`, such as `"0.2%"`, limits the unplaced demand for each resource instead of the number of
+    unplaced tasks. `fauxmaster compact --help` describes this option, `keep_constraints`, `machine_order`
+    and `queue`.
 
-    A function is asked about the whole cell some ten times in each trial: let it score `by_class`.
+    Each trial packs the whole cell about ten times, so use `by_class` if your score allows it.
     """
     options = written(
         trials=trials,

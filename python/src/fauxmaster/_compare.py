@@ -53,10 +53,10 @@ class Comparison:
 
 @dataclass(frozen=True)
 class Verification:
-    """What a new run says about the files of a report."""
+    """The result of repeating a report's runs and comparing its files."""
 
     files: dict[str, str]
-    """What came out for each file: `same`, or how it differs."""
+    """The outcome for each file: `same`, or how it differs."""
 
     @property
     def is_same(self) -> bool:
@@ -87,13 +87,13 @@ def compare(
 ) -> Comparison:
     """Compare policies by the number of machines that the cell's tasks need, and write a report.
 
-    The report in `out` is that of the program `experiments compare`: a page with figures, intervals over
-    paired trials and lower bounds, tables, and a manifest from which `verify` runs everything again.
-    `sweep` adds four more usage ratios up to 1.
+    The folder `out` gets the report of `experiments compare`: a page with figures, tables, lower bounds and
+    confidence intervals over paired trials, and a manifest from which `verify` repeats the comparison.
+    `sweep` adds four more usage ratios, up to 1.
 
-    A function is a row under its own name. It first packs the cell twice: if the answers differ, a warning
-    and the report say so. The manifest has its source, with the functions, constants and imports that it
-    uses, and the versions of Python and of the packages.
+    A custom policy appears under its function's name. It first packs the cell twice, and a warning and the
+    report tell you if the results differ. The manifest stores the policy's source, the functions, constants
+    and imports that the policy uses, and the versions of Python and the packages.
     """
     cell = as_cell(cell)
     all_policies = [policies] if isinstance(policies, str | _hooks.Policy) or callable(policies) else policies
@@ -124,11 +124,11 @@ def verify(
 ) -> Verification:
     """Run a comparison or a study again from its manifest, and compare the data byte for byte.
 
-    `sample` repeats only so many runs of a study.
+    `sample` is the number of a study's runs to repeat; by default, all runs are repeated.
 
-    Functions come from the manifest too: their source is run, so verify only reports that you trust.
-    `policies` are functions to use instead of those with the same name. That is needed only where a function
-    uses something that cannot be written down, such as a trained model.
+    This executes the policy source code in the manifest, so verify only reports that you trust. Functions in
+    `policies` replace the stored functions of the same name. You need `policies` only if a function uses a
+    value that cannot be saved as source code, such as a trained model.
 
     If the trace is a relative path, run this in the folder in which `compare` was run.
     """

@@ -20,10 +20,10 @@ from ._traces import Cluster, Columns, named
 
 @dataclass(frozen=True)
 class Fidelity:
-    """Simulated against measured."""
+    """A comparison of simulated results with measurements from a live cell."""
 
     folder: Path
-    """Where the prediction, the tables and the scatter plot are."""
+    """The folder with the prediction, the tables and the scatter plot."""
     results: dict[str, Any] = field(repr=False)
     """The numbers, with the keys of `experiments fidelity --json`."""
     _text: str = field(repr=False, compare=False)
@@ -42,10 +42,10 @@ def fidelity(
     columns: Columns = None,
     **options: str | float | bool | list[str],
 ) -> Fidelity:
-    """Predict a trace by replays, and then play it on a live cell, as `experiments fidelity` does.
+    """Simulate a trace, run it on a live cell, and compare the results, as `experiments fidelity` does.
 
-    A function or a `Policy` is served to the cell as by `serve`, so the trace may have no gangs.
-    The programs of a cell have to be in the `PATH`. `options` are those of the command, with `_` for `-`,
+    A custom policy is connected to the cell as by `serve`, so its trace must not contain gangs. The cell's
+    programs must be on the `PATH`. Other keywords are options of `experiments fidelity`, with `_` for `-`,
     such as `speed_up`, `from_`, `for_`, `queue`, `runs` and `cell`.
     """
     if not hasattr(_native, "fidelity"):

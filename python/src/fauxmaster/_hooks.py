@@ -33,22 +33,23 @@ _SCORE_WITH_BASE = "task, machines, cell, base"
 
 
 class Policy:
-    """A custom policy. Define any of these methods; `base` decides the rest.
+    """A custom policy. Define any of these hooks; the policy `base` makes all other decisions.
 
-    - `order(waiting, cell)`: a key for each task of a priority; the least goes first.
-    - `admit(waiting, cell)`: for each task that has never run, the time before which it is held back.
+    - `order(waiting, cell)`: a sort key for each waiting task of one priority; the smallest goes first.
+    - `admit(waiting, cell)`: for each task that has never run, the earliest time to enter the queue.
     - `schedule(queue, cell)`: starts jobs of a `BatchQueue`, as a queue discipline does.
-    - `score(task, machines, cell)` or `plan(queue, machines, cell)`: as the functions of these kinds.
+    - `score(task, machines, cell)` or `plan(queue, machines, cell)`: chooses machines for tasks.
     - `score(task, machines, cell, base)`: also gets the base policy's score of each machine, to add to.
-    - `victims(task, running, cell)`: the cost of evicting each possible victim; infinity spares it.
+    - `victims(task, running, cell)`: the cost of evicting each possible victim; infinity protects it.
     - `reserve(running, cell)`: `(cpu, ram)`, with a reservation for each task.
     - `peak(cell)`: `(cpu, ram)`, with a predicted peak for each machine.
     - `timer(cell)`: `{id of a task: row of its new machine, or -1 to evict it}`.
-    - `resize(cell)`: `{id of a running task: number of tasks that its elastic job is to have}`.
+    - `resize(cell)`: `{id of a running task: new number of tasks of its elastic job}`.
     - `provision(cell)`: `{row of a machine: True to rent it, or False to drain and return it}`.
-    - `on_events(events, cell)`: hears of the `TaskEvents` since its last call, to keep state in `self`.
+    - `on_events(events, cell)`: receives the `TaskEvents` since its last call, to keep state in `self`.
 
-    `cell` is a `CellView`; `waiting` and `running` are `Tasks`, whose columns `task` and `queue` have too.
+    `cell` is a `CellView`, and `waiting` and `running` are `Tasks`. The `task` of `score` and `victims`, and
+    the `queue` of `plan`, also have the columns of `Tasks`.
     """
 
     base: str = "borg-hybrid"
@@ -56,15 +57,15 @@ class Policy:
     oracle: bool = False
     """Whether the policy may read `Tasks.remaining`. The report then says so."""
     noise: float = 0
-    """The sigma of a seeded log-normal factor by which the oracle errs for each job."""
+    """The sigma of a log-normal error factor on `Tasks.remaining`, drawn once per job from the seed."""
     every: float = 300
     """Seconds between two calls of `timer`, `resize` and `provision`."""
     at_events: bool = False
-    """Whether they are also called whenever tasks have arrived or ended."""
+    """Whether `timer`, `resize` and `provision` are also called when tasks arrive or end."""
     resize_cost: float | None = None
-    """Seconds for which a resized job pauses. `resize` is a hook only if this is stated."""
+    """Seconds for which a resized job pauses. `resize` is called only if this is set."""
     migration_cost: float | None = None
-    """Seconds that a migration adds to a task's run time. A policy with a timer has to state it."""
+    """Seconds that a migration adds to a task's run time. A policy with `timer` must set this."""
 
 
 def is_class_policy(value: Any) -> bool:

@@ -25,7 +25,7 @@ class Packing:
     placements: pa.Table = field(compare=False)
     """A row for each task that was to be placed: `job`, `index`, and its `machine` or null."""
     refused: Refused
-    """What a plan put where it did not fit."""
+    """The placements of a plan that were refused because the task did not fit."""
     _text: str = field(compare=False)
 
     def summary(self) -> str:
@@ -52,11 +52,16 @@ def pack(
 ) -> Packing:
     """Pack the tasks of a cell onto its machines.
 
-    `cell` may also be the name of a trace. `accounting` says what a task is charged: its `limits`; by Borg's
-    rule (`reclaimed`), where only production is sure of its limits; or its reservation alone
-    (`right-sized`). A reservation is `usage_ratio` of the limit, for CPU and RAM or one number for both, each
-    above 0 and at most 1. `machines` takes only so many of the cell's machines, drawn by `seed`. With
-    `start="recorded"` running tasks stay where they are, and waiting ones are placed.
+    `cell` may also be the name of a trace. `machines` uses only that many of the cell's machines, drawn at
+    random from `seed`. With `start="recorded"`, running tasks stay where they are, and only waiting tasks
+    are placed.
+
+    `accounting` says what must fit on a machine. With `limits`, the limits of all tasks must fit. With
+    `right-sized`, only their reservations must fit. With `reclaimed`, which is Borg's rule, both the limits
+    of production tasks and the reservations of all tasks must fit.
+
+    A task's reservation is its limit times `usage_ratio`. Give a pair for CPU and RAM, or one number for
+    both. Each ratio must be above 0 and at most 1.
     """
     options = written(
         accounting=accounting, usage_ratio=usage_ratio, seed=seed, machines=machines, start=start

@@ -42,10 +42,10 @@ class Policy:
 
 
 def by_class(function: Function) -> Function:
-    """Let a score be asked once for each class of equal tasks, and then about changed machines only.
+    """Call a score once for all tasks with equal requests, and then only for machines that have changed.
 
-    This is many times faster. The score may then depend on what the task asks for and on the one machine,
-    and on nothing else: not on `machines.tasks_of_job`, on other machines, on the time or on chance.
+    This is many times faster. A machine's score must then depend only on the task's request and on that
+    machine. It must not depend on `machines.tasks_of_job`, other machines, the time or random numbers.
     """
     setattr(function, _MODE, Mode(by_class=True))
     return function
@@ -54,12 +54,12 @@ def by_class(function: Function) -> Function:
 def plan(batch: int = 1000, *, ahead: int = 0) -> Callable[[Function], Function]:
     """Let a function plan the queue, at most `batch` tasks at a time.
 
-    The function takes a `Queue` and the `Machines`, and returns a whole number for each task: the position
-    of a machine in `machines`, or -1 for none. A task that does not fit there when its turn comes is
-    refused, and stays without a place.
+    The function takes a `Queue` and the `Machines`, and returns an integer for each task: a position in
+    `machines`, or -1 to let the task wait. If a task does not fit on the chosen machine when its turn comes,
+    the placement is refused and the task keeps waiting.
 
-    With `ahead`, the queue also has up to so many of the tasks behind the batch, to look at. The answer is
-    for the first `batch` tasks only, and the others come again.
+    `ahead` appends up to that many later tasks to the queue, so that the function can look ahead. Return
+    positions only for the first `batch` tasks. The later tasks are offered again in another call.
     """
     if isinstance(batch, bool) or not isinstance(batch, int) or batch < 1:
         raise ValueError(f"batch is {batch!r}: write @fm.plan(batch=1000), a number of tasks")

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Refused:
-    """Tasks that a plan put where they did not fit. They stayed without a place."""
+    """Placements of a plan that were refused because the task did not fit. These tasks kept waiting."""
 
     count: int
-    """Number of times that this happened."""
+    """Number of refused placements."""
     first: list[str]
-    """The first ones, as JOB/INDEX."""
+    """The first refused tasks, as JOB/INDEX."""
 
     def line(self) -> str:
         """Return a line for the end of a summary; nothing if all fitted."""

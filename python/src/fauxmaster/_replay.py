@@ -26,7 +26,7 @@ class Replay:
     report: dict[str, Any]
     """The metrics, with the keys of `fauxmaster replay --json`."""
     refused: Refused
-    """What a plan put where it did not fit."""
+    """The placements of a plan that were refused because the task did not fit."""
     _text: str = field(compare=False)
     _rows: dict[str, bytes] = field(compare=False, default_factory=dict)
 
@@ -52,7 +52,7 @@ class Replay:
 
     @cached_property
     def jobs(self) -> pa.Table:
-        """A row for each job, with Batsim's column names. What has not happened by the end is null."""
+        """A row for each job, with Batsim's column names. Times that the job never reached are null."""
         return self._table("jobs", _tables.JOBS)
 
     @cached_property
@@ -104,20 +104,23 @@ def replay(
 ) -> Replay:
     """Replay a trace in a discrete-event simulation: tasks arrive, run, end, are evicted and come back.
 
-    `trace` is one that says when its tasks came, such as `google-2011-4h` or `synthetic:7`, a path, or a
-    table of jobs; see `help(fauxmaster.jobs)` for that, `cluster` and `columns`. Times are written
-    as `"90m"` or `"2h"`; `until` is on the trace's clock. `accounting` and `usage_ratio` are as in `pack`,
-    but `accounting` is `reclaimed` for Google's traces and wherever a ratio is given.
-    `policy` may also be `NAME+optimizer`, or `recorded` for the trace's own scheduler.
-    `records=False` saves the memory of `jobs`, `tasks` and `events`.
-    `speeds` is a file, a table or a function as in `help(fauxmaster.speeds)`, or a list of these.
-    `usage` is a file or a table with the columns `id` (or `service`), `time`, `cpu` and `ram`.
+    `trace` is a trace with arrival times: a name such as `google-2011-4h` or `synthetic:7`, a path, or a job
+    table. `help(fauxmaster.jobs)` describes job tables, `cluster` and `columns`. Write times as `"90m"` or
+    `"2h"`. `until` is a time on the trace's clock.
 
-    `options` are those of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`, `drain`,
-    `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
+    `policy` may also be `NAME+optimizer`, or `recorded` for the decisions that the trace recorded.
+    `accounting` and `usage_ratio` work as in `pack`. However, `accounting` defaults to `reclaimed` for
+    Google's traces and whenever you give a usage ratio.
+
+    `records=False` saves memory by not keeping the tables `jobs`, `tasks` and `events`. `speeds` is a file,
+    a table, a function or a list of these; see `help(fauxmaster.speeds)`. `usage` is a file or a table with
+    the columns `id` (or `service`), `time`, `cpu` and `ram`.
+
+    Other keywords are options of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`,
+    `drain`, `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
     `never_ran`, `children`, `back_off`, `reclaim`, `load`, `cells`, `machines_fail`, `pass_every`,
-    `master_away`, `queue`, `slurm_conf`, `per_processor`, `warm_up` and `sample_every`;
-    also `scale` and `auto_limits`, whose baseline is a second replay by the same function or object.
+    `master_away`, `queue`, `slurm_conf`, `per_processor`, `warm_up` and `sample_every`. With `scale` or
+    `auto_limits`, a second replay without autoscaling reuses your policy function or object.
 
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """

@@ -22,10 +22,12 @@ def speeds(
 ) -> str:
     """Return a value for the option `speeds` of a study, from a table or a function.
 
-    `speed(kind, machine_type, size, spread)` is asked once about each place that a job of `trace` could
-    have. `size` is the job's GPUs, or else its cores; `spread` is 0 on one machine, 1 on several, and 2 in
-    several racks. The other parameters are those with which `replay` reads the trace.
-    The value names a temporary file, which lasts as long as this process.
+    A function `speed(kind, machine_type, size, spread)` is called once for each combination that a job of
+    `trace` could have. `size` is the job's number of GPUs, or its cores if it has no GPUs. `spread` is 0 on
+    one machine, 1 on several machines, and 2 in several racks. The other parameters say how to read the
+    trace, as in `replay`.
+
+    The result is the path of a temporary file, which is deleted when this process ends.
     """
     if isinstance(model, str | os.PathLike):
         return str(os.fspath(model))

@@ -26,16 +26,16 @@ from ._progress import Bar
 
 @dataclass(frozen=True, repr=False)
 class Study:
-    """A study, finished or on its way."""
+    """A study, finished or in progress."""
 
     folder: Path
-    """Its folder. `index.html` there is the page."""
+    """The output folder, with the report page `index.html`."""
     run_count: int
-    """Number of runs in all."""
+    """Total number of runs."""
     reused_count: int
-    """Number of those that were done before."""
+    """Number of runs whose stored results were reused."""
     pending_count: int
-    """Number of those that are still to do, after `dry_run`, `detach` or `print_commands`."""
+    """Number of unfinished runs, after `dry_run`, `detach` or `print_commands`."""
     failures: dict[str, str]
     """The reason for each run that has failed."""
     commands: list[str]
@@ -44,7 +44,7 @@ class Study:
     _text: str
 
     def summary(self) -> str:
-        """Return the tables, and how far the study is, to print."""
+        """Return the tables, and the study's progress as text."""
         return self._text
 
     @cached_property
@@ -59,7 +59,7 @@ class Study:
 
     @cached_property
     def differences(self) -> pa.Table:
-        """`differences.csv`: the same for the paired differences to the baseline."""
+        """`differences.csv`: the mean paired differences from the baseline, with confidence intervals."""
         return self._table("differences.csv")
 
     def figure(self, name: str) -> str:
@@ -110,11 +110,15 @@ def study(
 
     >>> fm.study(run="pack", vary={"policy": ["best-fit", mine]}, seeds=3, out="out/mine")  # doctest: +SKIP
 
-    A function can stand wherever a policy's name can. A file names functions that `policies` has. Each run
-    makes its function anew from the source, which is part of the run's name: after an edit only its own runs
-    are repeated. A run that raises an exception is shown at once and listed in `failures`; the others go on.
+    You can use a custom policy wherever a policy name is allowed. If a study file names custom policies,
+    pass them in `policies`. A run that raises an exception is reported immediately and listed in `failures`,
+    and the other runs continue.
 
-    The other parameters are the options of `experiments run`; `sbatch` has those after its `--`.
+    Each run rebuilds its policy from the source code, which is part of the run's cache key. After you edit a
+    policy, only its runs are repeated. Changes to data files, or to a module that the policy uses through
+    `import helper`, are not detected.
+
+    The other parameters are options of `experiments run`. `sbatch` is a list of options for Slurm.
     """
     functions: dict[str, Policy] = {}
     _plain(policies, functions)
@@ -142,7 +146,7 @@ def study(
 
 
 def gather(folder: str | os.PathLike[str], *, wait: bool = True) -> Study:
-    """Write the results of a study whose runs Slurm or another engine does, as `experiments gather` does."""
+    """Write the results of a study that ran on Slurm or another engine, as `experiments gather` does."""
     with named_in_python(), Bar("runs") as bar:
         return _of(folder, _native.study_gather(os.fspath(folder), wait, Host(), bar.show))
 

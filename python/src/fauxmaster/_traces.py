@@ -18,11 +18,13 @@ Columns = str | Mapping[str, str] | None
 
 
 def jobs(table: Any, machines: Any = None, *, cluster: Cluster = None, columns: Columns = None) -> str:
-    """Return the name of a trace for a table of jobs: one of pandas, polars or Arrow.
+    """Turn a pandas, polars or Arrow job table into a trace name, for example for a study.
 
-    `machines` is a table too, or else `cluster` states them, as `"135:cpu=48,ram=376Gi,gpu=8"`.
-    `columns` names those that are not recognised: `{"submit": "timestamp", "ram": "mem:GiB"}`.
-    The name stands for temporary files, which last as long as this process.
+    Describe the machines with the table `machines`, or with a `cluster` such as
+    `"135:cpu=48,ram=376Gi,gpu=8"`. `columns` maps fields to columns whose names are not recognised:
+    `{"submit": "timestamp", "ram": "mem:GiB"}`.
+
+    The trace name refers to temporary files, which are deleted when this process ends.
     """
     expected = "the name of a trace, such as 'google-2011-4h', or a table of jobs"
     paths = [saved(it, expected) for it in (machines, table) if it is not None]

@@ -36,7 +36,7 @@ class _Share(property):
             return np.asarray(np.divide(free, capacity, out=np.zeros(len(table)), where=capacity > 0))
 
         super().__init__(share)
-        self.__doc__ = f"`free_{resource}` over `{resource}`; 0 where that is 0."
+        self.__doc__ = f"`free_{resource}` as a fraction of `{resource}`; 0 without capacity."
 
 
 class _Table:
@@ -62,40 +62,41 @@ class Tasks(_Table):
     job = _Column("Name of the job.")
     index = _Column("Number of the task in its job.")
     user = _Column("Name of the user.")
-    logical_name = _Column("A number that jobs share which run the same program; -1 if unknown.")
+    logical_name = _Column("A number shared by jobs that run the same program; -1 if unknown.")
     priority = _Column("Priority, 0 to 450; larger is more important.")
     band = _Column("free, batch, mid, production or monitoring.")
-    tasks_in_job = _Column("Size of the job in the trace, with tasks that are still to come.")
-    min_tasks = _Column("Least number of tasks of an elastic job; else `tasks_in_job`.")
-    tasks_now = _Column("Its present number.")
-    max_tasks = _Column("Its greatest number.")
-    kind = _Column("Kind of the job, as a table of speeds names it; empty if it has none.")
-    speed = _Column("Present speed, with neighbours and its share of the CPU; 0 while it waits.")
+    tasks_in_job = _Column("Size of the job in the trace, including tasks that have not arrived yet.")
+    min_tasks = _Column("Minimum number of tasks of an elastic job; for other jobs, `tasks_in_job`.")
+    tasks_now = _Column("Current number of tasks of the job.")
+    max_tasks = _Column("Maximum number of tasks of an elastic job.")
+    kind = _Column("Kind of the job, as named in a speed table; empty if it has none.")
+    speed = _Column("Current speed, including interference and CPU contention; 0 while the task waits.")
     pinned = _Column("Whether the task is tied to its machine.")
     cpu = _Column("CPU that the task is charged: its limit or its reservation.")
-    ram = _Column("RAM that it is charged.")
-    disk = _Column("Disk that it is charged.")
+    ram = _Column("RAM that the task is charged.")
+    disk = _Column("Disk that the task is charged.")
     gpu = _Column("GPUs in devices.")
-    cpu_limit = _Column("CPU that it asked for.")
-    ram_limit = _Column("RAM that it asked for.")
+    cpu_limit = _Column("CPU that the task requested.")
+    ram_limit = _Column("RAM that the task requested.")
     machine = _Column("Row of its machine in `cell.machines`; -1 while it waits.")
-    initial = _Column("Whether it was there at the beginning, from which its times then count.")
+    initial = _Column("Whether the task existed when the replay began. Its times then count from there.")
     submitted = _Column("Time of its first submission.")
     requested = _Column("The user's estimate of its run time; NaN without one.")
-    age = _Column("Length of its present run.")
+    age = _Column("Time since the task last started.")
     progress = _Column("Running time that a restart would repeat.")
     remaining = _Column("Run time that is left; infinite if it runs until killed. Needs `oracle = True`.")
 
     @property
     def id(self) -> np.ndarray:
-        """Names the task in the answer of a timer. Across calls, `job` and `index` identify it."""
+        """The task's key for `timer` and `resize`. Across calls, identify tasks by `job` and `index`."""
         return self._rows
 
     def speed_on(self, rows: ArrayLike, tasks: ArrayLike | None = None, spread: int = 0) -> np.ndarray:
-        """Return a row for each task, with the speed of its job alone on each of these `machines.row`.
+        """Return the speed of each task's job on each machine in `rows`, without interference.
 
-        `tasks` is another size for all jobs, or one for each; outside of a job's bounds the speed is 0.
-        `spread` is 1 for a gang on several machines of that type, and 2 in several racks.
+        The result has a row per task and a column per machine. `tasks` assumes another number of tasks,
+        either one number for all jobs or one per job. Outside a job's size limits, the speed is 0. `spread`
+        is 1 for a gang on several machines of the given type, and 2 for a gang in several racks.
         """
         if spread not in (0, 1, 2):
             raise ValueError(f"spread is {spread!r}: 0, 1 or 2 is needed")
@@ -107,14 +108,15 @@ class Tasks(_Table):
         return speeds.reshape(len(self), len(rows))
 
     def cpu_usage(self, seconds: float) -> np.ndarray:
-        """Return a row for each task, with a column for each complete five minutes of the last `seconds`.
+        """Return the CPU usage in the last `seconds`, with a row per task and a column per five minutes.
 
-        The latest is last, and those before the present run are NaN. Usage that a trace lacks is modelled.
+        The last column is the latest complete window. Windows before the task's current run are NaN. If the
+        trace records no usage, the values come from a model.
         """
         return self._usage(False, seconds)
 
     def ram_usage(self, seconds: float) -> np.ndarray:
-        """Return the same as `cpu_usage` for RAM."""
+        """Return the RAM usage, in the layout of `cpu_usage`."""
         return self._usage(True, seconds)
 
     def cpu_peaks(self) -> np.ndarray:
@@ -144,10 +146,10 @@ class TaskEvents(_Table):
     job = _Column("Name of the job.")
     index = _Column("Number of the task in its job.")
     user = _Column("Name of the user.")
-    priority = _Column("As in `Tasks`.")
-    band = _Column("As in `Tasks`.")
-    cpu_limit = _Column("CPU that the task asked for.")
-    ram_limit = _Column("RAM that it asked for.")
+    priority = _Column("Priority, 0 to 450; larger is more important.")
+    band = _Column("free, batch, mid, production or monitoring.")
+    cpu_limit = _Column("CPU that the task requested.")
+    ram_limit = _Column("RAM that the task requested.")
     gpu = _Column("GPUs in devices.")
 
     def __init__(self, lens: _native.Lens, rows: np.ndarray, *columns: np.ndarray) -> None:
@@ -179,24 +181,24 @@ class CellMachines(_Table):
 
     _kind = "machines"
     row = _Column("Number of the machine, as in `tasks.machine` and the `machines.row` of a score.")
-    name = _Column("Its name in the trace.")
-    type = _Column("Its type, as a table of speeds names it; empty if it has none.")
-    price = _Column("Price of an hour; 0 if it is not stated.")
+    name = _Column("Name of the machine in the trace.")
+    type = _Column("Machine type, as named in a speed table; empty if it has none.")
+    price = _Column("Price per hour; 0 if it is not stated.")
     idle_watts = _Column("Power without load; 0 if it is not stated.")
     peak_watts = _Column("Power at full load.")
-    boot = _Column("Seconds from asking for it to its first task.")
-    spot = _Column("Whether it can be taken away.")
+    boot = _Column("Seconds from renting the machine until it accepts tasks.")
+    spot = _Column("Whether this is a spot machine, which the provider can take back.")
     state = _Column("Under an autoscaler: owned, available, unavailable, booting or rented.")
-    up = _Column("Whether it takes tasks now.")
-    tasks = _Column("Number of tasks on it.")
+    up = _Column("Whether the machine accepts tasks now.")
+    tasks = _Column("Number of tasks on the machine.")
     cpu = _Column("Capacity in cores.")
     ram = _Column("Capacity in GiB; 0 if it is not stated.")
     disk = _Column("Capacity in GiB; 0 if it is not stated.")
     gpu = _Column("Number of GPU devices.")
     free_cpu = _Column("Cores that are not charged to a task.")
-    free_ram = _Column("The same for RAM.")
-    free_disk = _Column("The same for disk.")
-    free_gpu = _Column("The same for GPUs.")
+    free_ram = _Column("RAM in GiB that is not charged to a task.")
+    free_disk = _Column("Disk in GiB that is not charged to a task.")
+    free_gpu = _Column("GPUs that are not charged to a task.")
     free_cpu_share = _Share("cpu")
     free_ram_share = _Share("ram")
     free_disk_share = _Share("disk")
@@ -209,16 +211,16 @@ class FinishedJobs(_Table):
     _kind = "finished"
     job = _Column("Name of the job.")
     user = _Column("Name of the user.")
-    logical_name = _Column("As in `Tasks`.")
+    logical_name = _Column("A number shared by jobs that run the same program; -1 if unknown.")
     submitted = _Column("Time of its submission.")
     started = _Column("First start of a task; NaN if there was none, or it was not seen.")
     finished = _Column("End of its last task.")
-    requested = _Column("As in `Tasks`.")
-    success = _Column("Whether it did its work.")
+    requested = _Column("The user's estimate of the run time; NaN without one.")
+    success = _Column("Whether the job finished successfully.")
 
 
 class CellView:
-    """The cell during the call of a hook. Columns may be kept afterwards, but no new ones are made."""
+    """The cell as a hook sees it. After the hook returns, only columns that it has read are available."""
 
     def __init__(self, lens: _native.Lens) -> None:
         self._lens = lens
@@ -230,7 +232,7 @@ class CellView:
 
     @cached_property
     def running(self) -> Tasks:
-        """The running tasks, the initial ones too."""
+        """The running tasks, including those that were running when the replay began."""
         return Tasks(self._lens, self._lens.ids(True))
 
     @cached_property
@@ -249,13 +251,13 @@ class CellView:
         return FinishedJobs(self._lens, np.arange(self._lens.counts()[1]))
 
     def carbon(self, seconds: ArrayLike) -> np.ndarray:
-        """Return the grams of CO2 for a kWh at these times of the trace's clock, as by a perfect forecast."""
+        """Return the carbon intensity in grams of CO2 per kWh at these trace times, even future ones."""
         times = np.asarray(seconds, float)
         return np.reshape(self._lens.carbon(times.ravel().tolist()), times.shape)
 
 
 class BatchQueue:
-    """The waiting jobs of one priority, which are named by their positions: gangs, and single tasks."""
+    """The waiting jobs of one priority. A job is a gang or a single task, identified by its position."""
 
     def __init__(self, jobs: Tasks, cell: CellView) -> None:
         self._jobs, self._cell, self._lens = jobs, cell, cell._lens

@@ -1,8 +1,8 @@
 """Cells as environments for reinforcement learning, in gymnasium's form.
 
-An agent gives one task after the other its machine: in `PackEnv` all tasks of a cell, in `ReplayEnv` those
-that arrive while time passes. The rules are those of every other policy: the agent sees where a task may
-run, and what does not fit is refused.
+An agent chooses a machine for one task at a time. `PackEnv` offers all tasks of a snapshot, and `ReplayEnv`
+offers tasks as they arrive. Like any other policy, the agent sees where a task may run, and a placement that
+does not fit is refused.
 
     import fauxmaster.gym
     env = fauxmaster.gym.PackEnv("part:200:google-2011-t0")
@@ -13,8 +13,9 @@ run, and what does not fit is refused.
         if terminated or truncated:
             break
 
-Many environments at once are gymnasium's: `gymnasium.make_vec("fauxmaster/Pack-v1", 8, "async",
-cells="part:200:google-2011-t0")` runs eight of them in processes of their own.
+For parallel environments, use Gymnasium's own function. For example,
+`gymnasium.make_vec("fauxmaster/Pack-v1", 8, "async", cells="part:200:google-2011-t0")` runs eight
+environments in separate processes.
 """
 
 from __future__ import annotations
@@ -91,7 +92,7 @@ class _Env(gymnasium.Env):
     def reset(
         self, *, seed: int | None = None, options: dict[str, Any] | None = None
     ) -> tuple[Observation, dict[str, Any]]:
-        """Begin an episode. Without a seed, it is another one than the last."""
+        """Begin an episode. Without a seed, each episode is different."""
         super().reset(seed=seed)
         self.close()
         self._run = self._episode(int(self.np_random.integers(1 << 31)))
@@ -105,7 +106,7 @@ class _Env(gymnasium.Env):
         return self._seen, info
 
     def step(self, action: int) -> tuple[Observation, float, bool, bool, dict[str, Any]]:
-        """Carry out an action: the number of a machine, or that of machines to let the task wait.
+        """Carry out an action: a machine's index, or the machine count to let the task wait.
 
         A machine outside of the mask is refused, and the task waits too. `info` has `placed`, whether the
         task got its machine, and at the end `report`, the metrics of the whole run.
@@ -145,7 +146,7 @@ class _Env(gymnasium.Env):
 class PackEnv(_Env):
     """Packs a cell from empty machines; an episode ends when every task has had its turn.
 
-    Tasks come in the order of Borg's queue. Those that fit nowhere stay pending without a question.
+    Tasks come in the order of Borg's queue. A task that fits nowhere is not offered to the agent.
 
     Arguments:
         cells: A cell or the name of one, or several with equally many machines: each episode draws one.
@@ -153,13 +154,13 @@ class PackEnv(_Env):
         reward: Called as `reward(before, action, after, info)`.
         ahead: Number of tasks that the agent sees behind the one that it places.
         render_mode: Passed on by `gymnasium.make`. Nothing is rendered, so it has to be `None`.
-        options: Those of `fauxmaster.pack`, such as `accounting` and `machines`.
+        options: Keywords of `fauxmaster.pack`, such as `accounting` and `machines`.
 
     An observation has these arrays, with a column each for CPU in cores, RAM and disk in GiB, and GPUs:
         free: What is free on each machine.
-        capacity: The same of empty machines.
-        waiting: What the tasks ask for, first the one that is placed now; zeros behind the last.
-        mask: 1 for each action that is allowed now. The last one, to let the task wait, always is.
+        capacity: The total resources of each machine.
+        waiting: The requests of the current task and the tasks behind it, padded with zeros.
+        mask: 1 for each action that is allowed now. The last action, waiting, is always allowed.
 
     """
 
@@ -191,8 +192,8 @@ class PackEnv(_Env):
 class ReplayEnv(_Env):
     """Places the tasks of a replay while time passes; an episode ends with the recording.
 
-    Each episode draws other jobs of the recorded kind, as many as arrived. A task that has to wait is
-    asked about again whenever room may have become free.
+    Each episode resamples the trace's jobs, keeping the number of arrivals. A waiting task is offered again
+    whenever room may have become free.
 
     Arguments:
         trace: As in `fauxmaster.replay`. `part:200:google-2011-4h` is a small one; another
@@ -201,10 +202,10 @@ class ReplayEnv(_Env):
         ahead: Number of tasks that the agent sees behind the one that it places.
         render_mode: Passed on by `gymnasium.make`. Nothing is rendered, so it has to be `None`.
         truncates: Whether an end with tasks left is `truncated` and not `terminated`, as in `Replay-v1`.
-        options: Those of `fauxmaster.replay`, such as `until`, `load` and `machines_fail`.
+        options: Keywords of `fauxmaster.replay`, such as `until`, `load` and `machines_fail`.
 
     An observation has the arrays of `PackEnv`, and `hour`, the time on the trace's clock. `info["events"]`
-    counts what has happened to tasks since the last decision, by the words of `fauxmaster.Events.kind`, such
+    counts what has happened to tasks since the last decision, by the values of `fauxmaster.Events.kind`, such
     as "evict". After the last decision, `info["report"]` has the sums instead.
 
     """
