@@ -19,6 +19,7 @@
 mod args;
 mod command;
 mod failure;
+mod help;
 mod jsonnet;
 mod nearest;
 mod node;
@@ -35,7 +36,7 @@ use crate::args::{Cli, Command};
 use crate::failure::Failure;
 
 fn main() -> ExitCode {
-    let cli: Cli = terminal::parse();
+    let cli: Cli = terminal::parse(&help::LAYOUT);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let done = match runtime {
         Ok(runtime) => {

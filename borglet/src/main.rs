@@ -52,6 +52,7 @@ mod folder;
 mod gpus;
 mod grants;
 mod health;
+mod help;
 mod hidden;
 mod journal;
 mod kept;
@@ -127,7 +128,7 @@ const SPARES_AFTER: Duration = Duration::from_millis(10);
 const SPARES_AGAIN: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    let cli: Cli = terminal::parse();
+    let cli: Cli = terminal::parse(&help::LAYOUT);
     let format = cli.run.log_format;
     // The proxy's standard error is a pipe to the borglet that started it, and a log line after that one's end
     // would panic. Its problems reach the borglet through the control socket.

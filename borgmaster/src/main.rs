@@ -31,6 +31,7 @@ mod checkpoints;
 mod config;
 mod convert;
 mod disk;
+mod help;
 mod identity;
 mod links;
 mod metrics;
@@ -96,7 +97,7 @@ const JOIN_MAX: Duration = Duration::from_secs(10);
 const WEB_THREAD_COUNT: usize = 2;
 
 fn main() -> ExitCode {
-    let args: Args = terminal::parse();
+    let args: Args = terminal::parse(&help::LAYOUT);
     let format = args.log_format;
     format.start();
     let fail = |error: &anyhow::Error, code: u8| {

@@ -179,5 +179,10 @@ pub fn replay(flags: ReplayFlags, report: &ReportArgs) -> anyhow::Result<()> {
 }
 
 pub fn replay_with(settings: ReplaySettings, report: &ReportArgs) -> anyhow::Result<()> {
-    run_replays(&ReplayPlan::of(settings)?, report, &Default::default())
+    run_replays(
+        &ReplayPlan::of(settings)?,
+        report,
+        &Default::default(),
+        fauxmaster::internal::Detail::Piped,
+    )
 }

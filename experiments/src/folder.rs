@@ -24,7 +24,7 @@ pub enum FolderError {
     NotAFolder(PathBuf),
     /// The folder holds something else than a report.
     #[error(
-        "`{0}` is not empty and holds no report (no {MANIFEST}, or that of a study); choose another folder"
+        "`{}` is not empty and holds no report of this command, but {}; choose another folder", .0.display(), contents(.0)
     )]
     Foreign(PathBuf),
     /// The folder cannot be read or written.
@@ -35,6 +35,17 @@ pub enum FolderError {
         /// Error of the operating system.
         source: io::Error,
     },
+}
+
+/// Says what a folder holds that a command refuses to write to.
+pub(crate) fn contents(folder: &Path) -> &'static str {
+    if crate::study::is_study(folder) {
+        "a study or a benchmark"
+    } else if folder.join(MANIFEST).is_file() {
+        "the report of `experiments compare`, `replay` or `gpu`"
+    } else {
+        "other files"
+    }
 }
 
 /// Checks that a report can be written to `folder`, without changing anything.

@@ -1,5 +1,7 @@
 //! What the other crates of this workspace need. Unstable: any version may change it.
 
+use fauxmaster::internal::DetailArgs;
+
 pub use crate::fidelity::play::{FidelityArgs, Serve, Served, fidelity};
 use crate::program::{ReportArgs, run_replays};
 use crate::replay::ReplayPlan;
@@ -9,6 +11,11 @@ pub use crate::replay::design::ReplayDesign;
 ///
 /// # Errors
 /// If an option is wrong, the trace cannot be read, or the report cannot be written.
-pub fn replay(design: ReplayDesign, report: &ReportArgs) -> anyhow::Result<()> {
-    run_replays(&ReplayPlan::of_design(design.resolved()?)?, report, &Default::default())
+pub fn replay(design: ReplayDesign, report: &ReportArgs, detail: DetailArgs) -> anyhow::Result<()> {
+    run_replays(
+        &ReplayPlan::of_design(design.resolved()?)?,
+        report,
+        &Default::default(),
+        detail.detail(report.json),
+    )
 }

@@ -7,17 +7,21 @@ use scheduler::{PassOptions, Policy, Snapshot, UnknownPolicy};
 use traces::Trace;
 
 use crate::compact::{self, CompactError, CompactOptions, CompactRules};
+pub use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed, shortened};
 pub use crate::focus::{AGAINST_RECORD, Focus, Measure};
 use crate::kube::config::policy_by_name;
 use crate::kube::scale_down::Drains;
 pub use crate::measure::names::title;
 use crate::measure::{Input, Setup};
 pub use crate::ordered::Ordered;
+pub use crate::program::help::option_groups;
 pub use crate::records::CsvFile;
 use crate::report::CompactReport;
 pub use crate::run::choices::RulesName;
 pub use crate::run::values::TimeArg;
 pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};
+pub use crate::units::{ColumnFormat, Units};
+pub use crate::warnings::MergedWarnings;
 use crate::workload;
 
 /// Does the same as [`policy_by_name`], for the released errors that hold an [`UnknownPolicy`].

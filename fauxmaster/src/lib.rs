@@ -60,6 +60,7 @@ mod bound;
 mod compact;
 #[doc(hidden)]
 mod compat;
+mod detail;
 mod focus;
 mod inflate;
 mod operations;
@@ -67,6 +68,8 @@ mod ordered;
 mod pack;
 mod placements;
 mod run;
+mod units;
+mod warnings;
 
 pub use compact::{
     CompactError, CompactOptions, CompactRules, Compaction, MachineOrder, PENDING_ALLOWANCE,

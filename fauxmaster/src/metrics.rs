@@ -6,6 +6,7 @@ use serde::Serialize;
 use terminal::table;
 
 use crate::records::defuse;
+use crate::units::{ColumnFormat, Units};
 
 /// A row of a long table of metrics.
 #[derive(Debug, Serialize)]
@@ -29,41 +30,35 @@ impl From<Row<'_>> for CsvRow {
 
 /// Formats a value with about three digits.
 #[must_use]
-#[expect(clippy::cast_possible_truncation, reason = "far below 2^63")]
 pub fn amount(value: f64, unit: Unit) -> String {
-    let (size, suffix) = match (unit, value.abs()) {
-        (Unit::Share, size) => (size * 100.0, " %"),
-        (Unit::Seconds, size @ ..1000.0) => (size, " s"),
-        (Unit::Seconds, size @ ..6000.0) => (size / 60.0, " min"),
-        (Unit::Seconds, size) => (size / 3600.0, " h"),
-        (_, size) => (size, ""),
-    };
-    let digits = match size {
-        _ if size.fract() == 0.0 || size >= 200.0 => terminal::grouped(size.round() as i64),
-        10.0.. => format!("{size:.1}"),
-        _ => format!("{size:.2}"),
-    };
-    format!("{}{digits}{suffix}", if value < 0.0 { "−" } else { "" })
+    ColumnFormat::default().amount(value, unit)
 }
 
 /// Formats the value of a row, with `≥` before a lower bound.
 #[must_use]
 pub fn shown(row: &Row<'_>) -> String {
-    format!("{}{}", if row.is_lower_bound { "≥ " } else { "" }, amount(row.value, row.metric.unit))
+    ColumnFormat::default().shown(row)
 }
 
 /// Formats all metrics for the cell and each band, and those of jobs by size and by width.
 #[must_use]
 pub fn tables(report: &Report) -> String {
+    tables_in(report, Units::PerValue)
+}
+
+/// Formats the tables of [`tables`] with a choice of units.
+pub(crate) fn tables_in(report: &Report, units: Units) -> String {
     let rows = report.metrics.rows();
     let of = |title: &str, groupings: &[&str]| {
         let rows: Vec<&Row<'_>> = rows.iter().filter(|row| groupings.contains(&row.by)).collect();
         let groups = distinct(rows.iter().map(|row| row.group));
+        // Readers compare along the rows too, so the columns share their unit.
+        let format = units.column_of(rows.iter().copied());
         let mut all = table([title].into_iter().chain(groups.iter().copied()));
         for label in distinct(rows.iter().map(|row| row.label())) {
             let find = |group| rows.iter().find(|row| row.group == group && row.label() == label);
             let values =
-                groups.iter().map(|&it| find(it).map(|row| shown(row)).unwrap_or_default());
+                groups.iter().map(|&it| find(it).map(|row| format.shown(row)).unwrap_or_default());
             all.add_row([label.clone()].into_iter().chain(values));
         }
         (groups.len() > 1 || groups.len() == 1 && groupings == ["class"]).then(|| all.to_string())

@@ -9,6 +9,7 @@ use crate::autoscaling::of_autoscaled;
 pub use crate::compat::ReplayArgs;
 pub use crate::run::choices::{AfterEvictionName, ChildrenName, NeverRanName, ReclaimName};
 pub use crate::run::values::{AwayArg, FactorArg, ShareArg, TimeArg};
+use crate::units::{ColumnFormat, Units};
 
 /// Formats a moment of a replay as a line.
 #[must_use]
@@ -25,6 +26,13 @@ pub fn of_point(point: &Point) -> String {
 /// Formats the figures of a replay.
 #[must_use]
 pub fn of_replay(report: &Report) -> String {
+    of_replay_in(report, Units::PerValue)
+}
+
+/// Formats the figures of a replay with a choice of units.
+pub(crate) fn of_replay_in(report: &Report, units: Units) -> String {
+    let quantiles = |band: &BandReport| [band.wait_s.p50, band.wait_s.p90, band.wait_s.p99];
+    let format = units.column(report.bands.iter().flat_map(quantiles).flatten());
     let mut waits = table([
         "band",
         "submitted",
@@ -52,9 +60,9 @@ pub fn of_replay(report: &Report) -> String {
             band.band.name().to_owned(),
             grouped(band.submitted),
             grouped(band.placed),
-            seconds(wait_s, wait_s.p50),
-            seconds(wait_s, wait_s.p90),
-            seconds(wait_s, wait_s.p99),
+            seconds(wait_s, wait_s.p50, format),
+            seconds(wait_s, wait_s.p90, format),
+            seconds(wait_s, wait_s.p99, format),
             format!("{:.1}", band.task_hours_pending),
             percent(band.placed_by_policy),
         ]);
@@ -83,7 +91,7 @@ pub fn of_replay(report: &Report) -> String {
             .autoscaling
             .map_or(String::new(), |both| format!("\n{}", of_autoscaled("metric", &both))),
         setting = crate::metrics::setting(report),
-        metrics = crate::metrics::tables(report),
+        metrics = crate::metrics::tables_in(report, units),
         policy = report.policy,
         accounting = match report.accounting {
             "usage" => "reservations that follow usage",
@@ -124,12 +132,10 @@ pub fn of_recorded(samples: &[Sample]) -> String {
 }
 
 /// Formats a quantile of waiting times.
-fn seconds(of: &Quantiles, value: Option<f64>) -> String {
+fn seconds(of: &Quantiles, value: Option<f64>, format: ColumnFormat) -> String {
     match value {
         None if of.count == 0 => "-".to_owned(),
         None => "not reached".to_owned(),
-        Some(value) if value < 100.0 => format!("{value:.1} s"),
-        Some(value) if value < 6000.0 => format!("{:.1} min", value / 60.0),
-        Some(value) => format!("{:.1} h", value / 3600.0),
+        Some(value) => format.quantile(value),
     }
 }

@@ -1,6 +1,8 @@
 //! The program `optimizer`: reads options, runs one of the library's searches, and prints its
 //! report.
 
+mod help;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::slice::from_ref;
@@ -127,6 +129,8 @@ struct ReplayArgs {
     design: ReplayDesign,
     #[command(flatten)]
     report: ReportArgs,
+    #[command(flatten)]
+    detail: fauxmaster::internal::DetailArgs,
 }
 
 #[derive(Args, Debug)]
@@ -503,7 +507,7 @@ fn main() -> ExitCode {
         }
     }
     traces::internal::use_cache();
-    terminal::run(NAME, |cli: Cli| match run(cli.command) {
+    terminal::run_with(NAME, &help::LAYOUT, |cli: Cli| match run(cli.command) {
         Err(error) if error.is::<WorkloadDoesNotFit>() => {
             complain(NAME, &error);
             Ok(ExitCode::from(1))
@@ -529,13 +533,13 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         #[cfg(target_os = "linux")]
         Command::Serve(args) => serve(&args).map(|()| ExitCode::SUCCESS),
         Command::Replay(args) => {
-            let ReplayArgs { mut design, report } = *args;
+            let ReplayArgs { mut design, report, detail } = *args;
             if let Some(name) = design.config.policy.take() {
                 design.policies =
                     vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];
                 design.policies.dedup();
             }
-            experiments::internal::replay(design, &report).map(|()| ExitCode::SUCCESS)
+            experiments::internal::replay(design, &report, detail).map(|()| ExitCode::SUCCESS)
         }
     }
 }

@@ -3,7 +3,9 @@
 //! `PROGRAM --write-docs DIR` writes these files below `DIR`, where programs look for them below
 //! `/usr/share` and `~/.local/share`. `make package` calls it; help texts do not mention it.
 
+mod layout;
 mod names;
+mod programs;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -13,26 +15,29 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, Parser};
 pub use clap_complete::Shell;
 
+use self::layout::Length;
+pub use self::layout::{Group, Layout};
+
 /// First argument that asks for man pages and completions.
 const WRITE_DOCS: &str = "--write-docs";
 
 /// Parses the command line like [`Parser::parse`]. With `--write-docs DIR`, writes the program's
 /// man pages and completions instead, and ends the program.
 #[must_use]
-pub fn parse<C: Parser>() -> C {
-    try_parse().unwrap_or_else(|error| error.exit())
+pub fn parse<C: Parser>(layout: &Layout) -> C {
+    try_parse(layout).unwrap_or_else(|error| error.exit())
 }
 
 /// Parses the command line like [`Parser::try_parse`], and otherwise does the same as [`parse`].
 ///
 /// # Errors
 /// If the command line is wrong or asks for help.
-pub fn try_parse<C: Parser>() -> Result<C, clap::Error> {
+pub fn try_parse<C: Parser>(layout: &Layout) -> Result<C, clap::Error> {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     if let [option, folder] = &arguments[..]
         && option == WRITE_DOCS
     {
-        let (mut command, folder) = (C::command(), Path::new(folder));
+        let (mut command, folder) = (layout.apply(C::command(), Length::Long), Path::new(folder));
         match write_docs(&command, folder) {
             Ok(()) => std::process::exit(0),
             Err(error) => {
@@ -41,7 +46,56 @@ pub fn try_parse<C: Parser>() -> Result<C, clap::Error> {
             }
         }
     }
-    C::try_parse().map_err(|error| with_hint(error, &C::command(), &arguments))
+    C::try_parse().map_err(|error| {
+        let command = C::command();
+        if is_help(&error) {
+            return arranged_help(command, layout, &arguments).unwrap_or(error);
+        }
+        let error = with_other_program(error, command.get_name(), &arguments);
+        with_hint(error, &command, &arguments)
+    })
+}
+
+/// Returns whether clap has answered with a help text.
+pub(crate) fn is_help(error: &clap::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+    )
+}
+
+/// Reads a command line that asks for help again, to get the help in the program's layout.
+fn arranged_help(command: Command, layout: &Layout, arguments: &[OsString]) -> Option<clap::Error> {
+    let request =
+        arguments.iter().find(|word| matches!(word.to_str(), Some("-h" | "--help" | "help")));
+    let length =
+        if request.is_some_and(|word| word != "-h") { Length::Long } else { Length::Short };
+    layout.apply(command, length).try_get_matches().err()
+}
+
+/// Names the right program, if an unknown command or option belongs to another one.
+fn with_other_program(
+    mut error: clap::Error,
+    program: &str,
+    arguments: &[OsString],
+) -> clap::Error {
+    if !matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument) {
+        return error;
+    }
+    let unknown = error.get(ContextKind::InvalidSubcommand).or(error.get(ContextKind::InvalidArg));
+    let unknown = unknown.map(ToString::to_string).unwrap_or_default();
+    let first = arguments.first().and_then(|word| word.to_str()).unwrap_or_default();
+    let hint = if first == unknown || first == "help" || first.starts_with('-') {
+        programs::hint_for_command(program, &unknown)
+    } else {
+        programs::hint_for_option(program, first, &unknown)
+    };
+    if let Some(hint) = hint {
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
+    }
+    error
 }
 
 /// Says how to write the value of an option that wants an equals sign, if a blank stands there.

@@ -9,7 +9,7 @@ pub mod number;
 pub mod output;
 pub mod table;
 
-pub use command_line::{parse, try_parse};
+pub use command_line::{Group, Layout, parse, try_parse};
 pub use number::{bytes, counted, grouped, percent};
-pub use output::{complain, json, note, run, say, usage_line};
+pub use output::{complain, json, note, run, run_with, say, usage_line};
 pub use table::{Column, Table, list, table};

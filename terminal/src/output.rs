@@ -7,23 +7,29 @@ use clap::Parser;
 use clap::error::ErrorKind as UsageKind;
 use serde::Serialize;
 
+use crate::command_line::{Layout, is_help};
+
 /// Parses the command line, runs `work`, and returns the exit code: 0 (done), 1 (the answer is no)
 /// or 2 (bad input). `name` begins each error line.
 pub fn run<C: Parser>(name: &str, work: impl FnOnce(C) -> anyhow::Result<ExitCode>) -> ExitCode {
-    let cli = match crate::try_parse::<C>() {
+    run_with(name, &Layout::PLAIN, work)
+}
+
+/// Runs a program like [`run`], and arranges its help by `layout`.
+pub fn run_with<C: Parser>(
+    name: &str,
+    layout: &Layout,
+    work: impl FnOnce(C) -> anyhow::Result<ExitCode>,
+) -> ExitCode {
+    let cli = match crate::try_parse::<C>(layout) {
         Ok(cli) => cli,
-        Err(error)
-            if matches!(
-                error.kind(),
-                UsageKind::DisplayHelp
-                    | UsageKind::DisplayVersion
-                    | UsageKind::DisplayHelpOnMissingArgumentOrSubcommand
-            ) =>
-        {
-            error.exit()
-        }
+        Err(error) if is_help(&error) || error.kind() == UsageKind::DisplayVersion => error.exit(),
         Err(error) => {
-            complain(name, &anyhow::anyhow!(usage_line(&error)));
+            let text = error.to_string();
+            let tip = text.lines().find_map(|line| line.trim().strip_prefix("tip: "));
+            // After `--` come the options of another program, so that tip would mislead.
+            let tip = tip.filter(|tip| !tip.contains("'-- ")).map(|tip| format!("; {tip}"));
+            note(name, &(usage_line(&error) + &tip.unwrap_or_default()));
             return ExitCode::from(2);
         }
     };

@@ -140,9 +140,11 @@ impl Format {
 
     /// Returns the format of a source, which has to take the source's options.
     pub(crate) fn of(source: &Source<'_>) -> Result<&'static Self, TraceError> {
+        if let Some(error) = crate::not_found::public_trace(source) {
+            return Err(error);
+        }
         let format = ALL.iter().find(|it| it.name == source.format);
-        let format =
-            format.ok_or_else(|| TraceError::UnknownFormat { given: source.given.to_owned() })?;
+        let format = format.ok_or_else(|| crate::not_found::without_format(source))?;
         let reading = &source.reading;
         if !reading.cluster.is_empty() && !format.takes[0] {
             return Err(source.error("it has machines of its own, so --cluster does not apply"));

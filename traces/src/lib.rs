@@ -46,6 +46,7 @@ pub mod history;
 mod input;
 mod jobs;
 pub mod manifests;
+mod not_found;
 mod openb;
 mod other_traces;
 mod part;
@@ -677,6 +678,7 @@ pub mod internal {
     pub use crate::export::replay::SavedExport;
     pub use crate::export::settings::ExportSettings;
     pub use crate::google_2011::write::{SavedTables, cut};
+    pub use crate::not_found::{PUBLIC_NAMES, PublicName};
     pub use crate::streamed::{Followed, follow_until};
     pub use crate::usage::curves::{UsagePeriod, UsageStep, usage_periods};
     pub use crate::usage::job_peaks::JobPeaks;

@@ -16,7 +16,13 @@ fn the_error_for_a_wrong_source_says_what_to_write() {
     };
     check("", r#"unknown trace format in ""; known are `google-2011-t0`, `google-2011`, "#);
     check("azure:x", r#"unknown trace format in "azure:x"; known are "#);
-    check("a\nb", r#"unknown trace format in "a\nb""#);
+    check("a\nb", "a b: cannot read: No such file");
+    check("jbos.csv --cluster 1:cpu=4", "jbos.csv: cannot read: No such file");
+    check("part:3:logs/12:00.csv", "logs/12:00.csv: cannot read: No such file");
+    check(
+        "huawei-east-1",
+        r#"trace "huawei-east-1": this public trace is not bundled; `experiments traces --download"#,
+    );
     check("cell", r#"trace "cell": write `cell:DIR`"#);
     check("google-2011", r#"trace "google-2011": write `google-2011:DIR`"#);
     check("google-2011-t0:", r#"trace "google-2011-t0:": write `google-2011-t0:DIR`"#);

@@ -45,8 +45,18 @@ enum What {
     Measure(measure::Args),
 }
 
+const LAYOUT: terminal::Layout = terminal::Layout {
+    examples: &[
+        "loadgen borglets --count 5 --listen 127.0.0.1:7300 --master 127.0.0.1:7100",
+        "loadgen clients --masters 127.0.0.1:7100 --clients 8 --seconds 10",
+        "loadgen flood --master 127.0.0.1:7100 --calls 100 --seconds 10",
+        "loadgen measure web --rounds 4",
+    ],
+    ..terminal::Layout::PLAIN
+};
+
 fn main() -> ExitCode {
-    match run(terminal::parse::<Args>().what) {
+    match run(terminal::parse::<Args>(&LAYOUT).what) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             #[allow(clippy::print_stderr, reason = "what a person at a terminal reads")]

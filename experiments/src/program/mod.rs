@@ -6,6 +6,8 @@
 #![expect(clippy::print_stderr, reason = "a program's output is its job")]
 
 mod gap;
+mod help;
+mod replay_summary;
 mod report;
 mod study;
 mod terminal;
@@ -21,6 +23,7 @@ use anyhow::Context;
 use clap::{Parser, Subcommand};
 use fauxmaster::Start;
 use fauxmaster::args::TraceArgs;
+use fauxmaster::internal::DetailArgs;
 use fauxmaster::kube::config::policy_by_name;
 use signal_hook::consts::{SIGHUP, SIGTERM};
 
@@ -193,6 +196,8 @@ struct ReplayCommand {
     #[command(flatten)]
     design: ReplayDesign,
     #[command(flatten)]
+    detail: DetailArgs,
+    #[command(flatten)]
     report: ReportArgs,
     #[command(flatten)]
     engine: EngineArgs,
@@ -254,7 +259,7 @@ struct VerifyCommand {
 #[must_use]
 pub fn main() -> ExitCode {
     ::traces::internal::use_cache();
-    ::terminal::run("experiments", |cli: Cli| {
+    ::terminal::run_with("experiments", &help::LAYOUT, |cli: Cli| {
         interrupt::listen().context("cannot listen for ctrl-c")?;
         run(cli.command).map(exit_code)
     })
@@ -274,8 +279,13 @@ fn run(command: Command) -> anyhow::Result<bool> {
             gpu(flags, &report, related.as_deref(), &engine)?;
         }
         Command::Replay(command) => {
-            let ReplayCommand { design, report, engine } = *command;
-            run_replays(&ReplayPlan::of_design(design.resolved()?)?, &report, &engine)?;
+            let ReplayCommand { design, detail, report, engine } = *command;
+            run_replays(
+                &ReplayPlan::of_design(design.resolved()?)?,
+                &report,
+                &engine,
+                detail.detail(report.json),
+            )?;
         }
         Command::Gap(command) => gap::run(&command)?,
         Command::Ablation(command) => run_ablation(&command)?,

@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 use std::time::Instant;
 
-use fauxmaster::internal::find_policy;
+use fauxmaster::internal::{BRIEF_LINES_MAX, Detail, find_policy};
 use fauxmaster::{Start, notes};
 use scheduler::Policy;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use traces::Trace;
 
+use super::replay_summary::ReplaySummary;
 use super::study::Program;
-use super::terminal::{Bar, RowPrinter, gpu_summary, print, replay_summary, summary};
+use super::terminal::{Bar, RowPrinter, gpu_summary, print, summary};
 use crate::compare::{CompareError, Laboratory};
 use crate::gpu::report::GpuReport;
 use crate::gpu::results::GpuResults;
@@ -274,19 +275,24 @@ pub(crate) fn run_replays(
     plan: &ReplayPlan,
     report: &ReportArgs,
     engine: &EngineArgs,
+    detail: Detail,
 ) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
     let (began, started) = (Instant::now(), utc_now());
     folder::check(out)?;
     let work = plan.shared().read()?;
-    if !*quiet && !traces::is_bundled(&work.recording.source) {
-        let lines = work.recording.doctor.lines(|_| true);
-        lines.iter().for_each(|line| eprintln!("experiments: {line}"));
+    let has_notes = !*quiet && !traces::is_bundled(&work.recording.source);
+    let notes = detail.notes(work.recording.doctor.lines(|_| true));
+    let mut lines_left = BRIEF_LINES_MAX;
+    for line in notes.iter().filter(|_| has_notes) {
+        eprintln!("experiments: {line}");
+        lines_left = lines_left.saturating_sub(1);
     }
     plan.check(&work)?;
     let (begin_us, end_us) = work.window_us();
     let sample_count = end_us.saturating_sub(begin_us) / plan.shared().sample_every.micros().max(1);
     if sample_count > SAMPLE_COUNT_LARGE {
+        lines_left = lines_left.saturating_sub(1);
         let hours = (end_us - begin_us).div_ceil(SAMPLE_COUNT_LARGE / 10 * 3_600_000_000);
         eprintln!(
             "experiments: each row gets {sample_count} samples, which makes the files large; --sample-every {hours}h is enough for the figures"
@@ -311,8 +317,15 @@ pub(crate) fn run_replays(
             let seconds = write(out, outputs, manifest, began, |manifest, folder| {
                 replay::page::page_of(&results, &figures, plan.design(), manifest, folder)
             })?;
-            results.warnings().iter().for_each(|line| eprintln!("experiments: warning: {line}"));
-            answer(*json, &results, || replay_summary(&results, plan.shared(), out, seconds))
+            let summary = ReplaySummary { results: &results, shared: plan.shared(), out, seconds };
+            let printed = match detail {
+                Detail::Brief => summary.brief(lines_left),
+                Detail::Full | Detail::Piped => summary.full(detail.units()),
+            };
+            for warning in &printed.warnings {
+                eprintln!("experiments: {warning}");
+            }
+            answer(*json, &results, || printed.text)
         },
     )
 }

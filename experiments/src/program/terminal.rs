@@ -11,8 +11,6 @@ use std::time::Duration;
 
 use ::terminal::Table;
 use anyhow::Context;
-use fauxmaster::autoscaling::of_autoscaled;
-use fauxmaster::internal::Run as Replay;
 use indicatif::{HumanDuration, ProgressBar, ProgressState, ProgressStyle};
 
 use crate::answer::detail_of;
@@ -21,7 +19,6 @@ use crate::number;
 use crate::output::PAGE;
 use crate::plan::TableKind;
 use crate::plot::row_name;
-use crate::replay::results::ReplayResults;
 use crate::results::{self, Results};
 use crate::run::{Progress, RowDone, Run, TableRun};
 
@@ -173,35 +170,6 @@ pub(crate) fn gpu_summary(results: &GpuResults, out: &Path, seconds: f64) -> Str
     format!(
         "{shown}\n\nMean over {} (lowest to highest), {} s; the page: {}\n",
         number::counted(results.method.seeds, "seed"),
-        number::decimal(seconds, 1),
-        out.join(PAGE).display()
-    )
-}
-
-/// Writes the summary of the replay experiment.
-pub(crate) fn replay_summary(
-    results: &ReplayResults,
-    shared: &Replay,
-    out: &Path,
-    seconds: f64,
-) -> String {
-    let mut parts = Vec::new();
-    parts.extend(results.loads.iter().map(|load| load.setting()));
-    parts.push(crate::replay::table::main(results).text());
-    for conclusion in &results.conclusions {
-        parts.push(conclusion.verdict.clone());
-        parts.extend(conclusion.evidence.iter().map(|line| format!("  {line}")));
-    }
-    parts.extend(results.highest().verdict.iter().chain(&results.highest().trust).cloned());
-    for report in &results.rows {
-        parts.extend(report.autoscaling.map(|both| of_autoscaled(&report.policy, &both)));
-    }
-    let accounting = results.rows.first().map_or("", |report| report.accounting);
-    parts.extend(shared.caveats(accounting).into_iter().map(str::to_owned));
-    let shown = parts.join("\n");
-    format!(
-        "{shown}\n\nWith the recorded arrivals; {} for the 95 % confidence intervals in brackets, {} s; the page: {}\n",
-        number::counted(results.draw_count, "resample"),
         number::decimal(seconds, 1),
         out.join(PAGE).display()
     )

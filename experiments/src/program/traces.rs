@@ -1,5 +1,8 @@
 //! `experiments traces`: lists the public traces, and downloads one.
 
+use std::path::Path;
+
+use ::traces::internal::PUBLIC_NAMES;
 use anyhow::Context;
 
 use super::terminal::print;
@@ -20,8 +23,7 @@ pub(super) struct Arguments {
 pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
     let folder = args.data.folder()?;
     let Some(name) = &args.download else {
-        let list: String =
-            PUBLIC_TRACES.iter().map(|it| described(it, it.paths_in(&folder).is_ok())).collect();
+        let list: String = PUBLIC_TRACES.iter().map(|it| described(it, &folder)).collect();
         return print(format!("{list}data folder: {}\n", folder.display()).as_bytes());
     };
     let known = || PUBLIC_TRACES.iter().map(|it| it.name).collect::<Vec<_>>().join(", ");
@@ -29,14 +31,28 @@ pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
     let trace = trace
         .with_context(|| format!("--download: unknown trace {name:?}; known are {}", known()))?;
     let paths = trace.download(args.mirror.as_deref().unwrap_or(ORIGIN), &folder)?;
+    if let Some(option) = trace_option(trace, &folder) {
+        ::terminal::note("experiments", &format!("to read this trace, write {option}"));
+    }
     let paths: String = paths.iter().map(|it| format!("{}\n", it.display())).collect();
     print(format!("{paths}licence: {}; see {}\n", trace.licence, trace.page).as_bytes())
 }
 
-fn described(trace: &PublicTrace, is_there: bool) -> String {
+fn described(trace: &PublicTrace, folder: &Path) -> String {
     let PublicTrace { name, about, licence, page, files, extracted_from } = trace;
-    let state = if is_there { "there" } else { "missing or damaged" };
+    let state = match trace.paths_in(folder) {
+        Ok(_) => "there",
+        Err(_) if folder.join(name).read_dir().is_ok_and(|mut files| files.next().is_some()) => {
+            "incomplete or damaged"
+        }
+        Err(_) => "not downloaded",
+    };
     let mut text = format!("{name} ({state}): {about}\n  licence  {licence}\n  page     {page}\n");
+    if let Some(option) = trace_option(trace, folder) {
+        text += &format!("  use      {option}\n");
+    } else if files.iter().all(|file| file.published.is_some()) {
+        text += &format!("  get      experiments traces --download {name}\n");
+    }
     if let Some(source) = extracted_from {
         return format!("{text}  convert  scripts/extract-usage.py {name} {source}\n\n");
     }
@@ -50,4 +66,41 @@ fn described(trace: &PublicTrace, is_there: bool) -> String {
         };
     }
     text + "\n"
+}
+
+/// Returns the option that reads a trace, if its files are in the data folder.
+fn trace_option(trace: &PublicTrace, folder: &Path) -> Option<String> {
+    let public = PUBLIC_NAMES.iter().find(|public| public.name == trace.name)?;
+    Some(format!("--trace {}:{}", public.format, trace.paths_in(folder).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_trace_reader_knows_each_public_trace_and_whether_it_can_be_downloaded() {
+        assert_eq!(PUBLIC_NAMES.len(), PUBLIC_TRACES.len());
+        for (public, trace) in PUBLIC_NAMES.iter().zip(PUBLIC_TRACES) {
+            assert_eq!(public.name, trace.name);
+            assert_eq!(
+                public.is_downloadable,
+                trace.files.iter().all(|file| file.published.is_some())
+            );
+            let in_suite = format!("{}:${{{}}}", public.format, public.name);
+            assert!(include_str!("../../suite-v2.yaml").contains(&in_suite), "{in_suite}");
+        }
+    }
+
+    #[test]
+    fn a_trace_that_was_never_downloaded_is_not_called_damaged() {
+        let folder = tempfile::tempdir().unwrap();
+        let trace = &PUBLIC_TRACES[0];
+        let text = described(trace, folder.path());
+        assert!(text.contains("(not downloaded)") && text.contains("traces --download"), "{text}");
+
+        let file = folder.path().join(trace.name).join(trace.files[0].names[0]);
+        crate::folder::replace(&file, b"cut off").unwrap();
+        assert!(described(trace, folder.path()).contains("(incomplete or damaged)"));
+    }
 }

@@ -1,5 +1,6 @@
 //! How each policy differs from the first in every metric, and the conclusion that follows.
 
+use fauxmaster::internal::ColumnFormat;
 use fauxmaster::metrics::{amount, distinct};
 use fauxmaster::stats::{Interval, difference_of};
 use replay::metrics::{Row, Unit};
@@ -120,11 +121,16 @@ impl Effect {
 
     /// Formats the difference with its interval. Differences of shares are in percentage points.
     pub(crate) fn shown(&self) -> String {
+        self.shown_in(ColumnFormat::default())
+    }
+
+    /// Formats the difference with its interval, in the unit of a table's column.
+    pub(crate) fn shown_in(&self, format: ColumnFormat) -> String {
         let signed = |value: f64| {
             format!(
                 "{}{}",
                 if value > 0.0 { "+" } else { "" },
-                amount(value, self.unit).trim_end_matches(" %")
+                format.amount(value, self.unit).trim_end_matches(" %")
             )
         };
         let interval =

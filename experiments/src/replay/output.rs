@@ -94,7 +94,14 @@ pub(crate) fn all(run: &ReplayRun, results: &ReplayResults) -> (Vec<Figure>, Vec
     let charts = over_time::charts(results);
     let figures = charts.figures();
     let outputs = deterministic(run, results, &figures).into_iter().chain(charts.other_files());
-    (figures, outputs.chain([super::table::main(results).latex("replay")]).collect())
+    (
+        figures,
+        outputs
+            .chain([
+                super::table::main(results, fauxmaster::internal::Units::PerColumn).latex("replay")
+            ])
+            .collect(),
+    )
 }
 
 fn csv_rows(run: &ReplayRun) -> Vec<CsvRow<'_>> {

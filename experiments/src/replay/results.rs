@@ -311,10 +311,12 @@ impl ReplayResults {
         let rows = rows.chain(
             self.recorded.iter().filter(|_| last.trust.is_some()).map(|it| (last.name(), it)),
         );
-        rows.flat_map(|(load, row)| {
-            row.warnings.iter().map(move |it| format!("{} at {load}: {it}", row.policy))
-        })
-        .collect()
+        let mut merged = fauxmaster::internal::MergedWarnings::default();
+        for (load, row) in rows {
+            let at_load = if self.loads.len() > 1 { format!(" at {load}") } else { String::new() };
+            merged.add(&format!("{}{at_load}", row.policy), &row.warnings);
+        }
+        merged.lines()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The tables of metrics on the page and in the terminal: a row for each policy.
 
-use fauxmaster::internal::{AGAINST_RECORD, title};
-use fauxmaster::metrics::{distinct, shown};
+use fauxmaster::internal::{AGAINST_RECORD, ColumnFormat, Units, title};
+use fauxmaster::metrics::distinct;
 use replay::Report;
 use replay::metrics::Row;
 use serde::Serialize;
@@ -30,11 +30,14 @@ pub(crate) struct Entry {
 const COLUMN_COUNT: usize = 4;
 
 /// Makes one table of these metrics at all offered loads.
-pub(crate) fn main(results: &ReplayResults) -> Table {
+pub(crate) fn main(results: &ReplayResults, units: Units) -> Table {
+    let reports = results.loads.iter().flat_map(|load| results.shown(load));
+    let format_of = column_formats(reports, |row| row.by == "all", units);
     let mut all =
         Table::new(2, ["Offered load".to_owned(), title(results.highest().heading(), "")]);
     for load in &results.loads {
-        let parts = tables(&results.shown(load), &load.effects, |row| load.is_main(row));
+        let parts =
+            tables_in(&results.shown(load), &load.effects, |row| load.is_main(row), &format_of);
         all.columns =
             distinct(all.columns.iter().chain(parts.iter().flat_map(|it| &it.columns)).cloned());
         for (at, report) in results.shown(load).into_iter().enumerate() {
@@ -72,6 +75,27 @@ pub(crate) fn tables(
     effects: &[Effect],
     is_wanted: impl Fn(&Row<'_>) -> bool,
 ) -> Vec<MetricTable> {
+    let format_of = column_formats(reports.iter().copied(), &is_wanted, Units::PerColumn);
+    tables_in(reports, effects, &is_wanted, format_of)
+}
+
+/// Returns a function from the title of a column to its format.
+fn column_formats<'r>(
+    reports: impl Iterator<Item = &'r Report>,
+    is_wanted: impl Fn(&Row<'_>) -> bool,
+    units: Units,
+) -> impl Fn(&str) -> ColumnFormat {
+    let rows: Vec<Row<'r>> =
+        reports.flat_map(|report| report.metrics.rows()).filter(is_wanted).collect();
+    move |title| units.column_of(rows.iter().filter(|row| title_of(row) == title))
+}
+
+fn tables_in(
+    reports: &[&Report],
+    effects: &[Effect],
+    is_wanted: impl Fn(&Row<'_>) -> bool,
+    format_of: impl Fn(&str) -> ColumnFormat,
+) -> Vec<MetricTable> {
     let wanted =
         reports.iter().map(|it| it.metrics.rows().into_iter().filter(&is_wanted).collect());
     let wanted: Vec<Vec<Row<'_>>> = wanted.collect();
@@ -94,9 +118,10 @@ pub(crate) fn tables(
                     row.value = value.unwrap_or(row.value);
                     row
                 });
+                let format = format_of(label);
                 Entry {
-                    value: row.as_ref().map_or("–".to_owned(), shown),
-                    difference: effect.map(Effect::shown),
+                    value: row.as_ref().map_or("–".to_owned(), |row| format.shown(row)),
+                    difference: effect.map(|effect| effect.shown_in(format)),
                     matters: effect.is_some_and(|effect| effect.matters),
                 }
             };

@@ -135,7 +135,8 @@ pub(super) fn check(folder: &Path, plan: &Plan) -> anyhow::Result<()> {
     if !keys.is_some_and(is_plan) {
         ensure!(
             names_in(folder).is_empty(),
-            "`{shown}` is not empty and holds no study; choose another folder"
+            "`{shown}` is not empty and holds no study, but {}; choose another folder",
+            crate::folder::contents(folder)
         );
         return Ok(());
     }
@@ -198,11 +199,12 @@ impl Files {
         for metric in study.study.metrics.iter().filter(|it| !results.has(it)) {
             self.text += &format!("NO VALUES: no run has the metric {metric} with these options\n");
         }
-        let mut warnings = Vec::new();
+        let mut merged = fauxmaster::internal::MergedWarnings::default();
         for configuration in 0..study.requests.len() {
             let first = results.records(configuration).next().map(|it| it.header().warnings);
-            warnings.extend(first.into_iter().flatten().map(|it| (design.name(configuration), it)));
+            merged.add(&design.name(configuration), &first.unwrap_or_default());
         }
+        let warnings = merged.lines();
         let longest_waits = (0..study.requests.len()).flat_map(|it| results.records(it));
         let longest_s = longest_waits.filter_map(|it| it.number("wait_s.max")).reduce(f64::max);
         let is_idle = longest_s.is_some_and(|it| it <= QUEUED_S_MIN);

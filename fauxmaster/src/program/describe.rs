@@ -16,8 +16,10 @@ use traces::history::HistoryOptions;
 
 use super::NAME;
 use crate::cli::{complain, json, say};
+use crate::detail::DetailArgs;
 use crate::reading::WindowArgs;
 use crate::replay::TimeArg;
+use crate::units::ColumnFormat;
 use crate::work::Work;
 
 #[derive(Args, Debug)]
@@ -223,12 +225,14 @@ fn runs(of: &Description) -> terminal::Table {
         "memory with run length",
         "size with run length",
     ]);
+    let lengths = bands(of).flat_map(|(_, band)| [band.run_s.p25, band.run_s.p50, band.run_s.p75]);
+    let format = DetailArgs::default().detail(false).units().column(lengths.flatten());
     for (name, band) in bands(of) {
         let RunQuantiles { count, p25, p50, p75 } = band.run_s;
         let length = |length: Option<f64>| match length {
             None if count == 0 => none(),
             None => "not reached".to_owned(),
-            Some(length) => seconds(length),
+            Some(length) => format.quantile(length),
         };
         let correlations = &band.correlations;
         rows.add_row([
@@ -358,9 +362,5 @@ fn percent(share: Option<f64>) -> String {
 }
 
 fn seconds(value: f64) -> String {
-    match value {
-        value if value < 100.0 => format!("{value:.1} s"),
-        value if value < 6000.0 => format!("{:.1} min", value / 60.0),
-        value => format!("{:.1} h", value / 3600.0),
-    }
+    ColumnFormat::default().quantile(value)
 }

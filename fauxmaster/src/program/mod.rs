@@ -1,8 +1,10 @@
 //! The program `fauxmaster`: packs a trace's workload, compacts its cell, and explains why a task
 //! is pending. `load` answers the same questions about a live cell from its cell file.
 
+mod brief;
 mod cluster;
 mod describe;
+pub(crate) mod help;
 mod load;
 pub(crate) mod outputs;
 mod replay;
@@ -19,7 +21,7 @@ use serde::Serialize;
 use traces::Trace;
 
 use crate::args::{CompactShape, PackShape, up_to};
-use crate::cli::{self, complain, json, say};
+use crate::cli::{complain, json, say};
 use crate::kube::real::RealScheduler;
 use crate::ordered::Ordered;
 use crate::records::CsvFile;
@@ -178,7 +180,7 @@ const NAME: &str = "fauxmaster";
 #[must_use]
 pub fn main() -> ExitCode {
     traces::internal::use_cache();
-    cli::run(NAME, |cli: Cli| run(cli.command))
+    terminal::run_with(NAME, &help::LAYOUT, |cli: Cli| run(cli.command))
 }
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {

@@ -24,14 +24,19 @@ use traces::recorded::Recorded;
 use traces::sample::Sample;
 
 use super::NAME;
+use super::brief::Summary;
 use super::outputs::{OutputArgs, Outputs};
 use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
+use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed};
+use crate::focus::Focus;
 use crate::kube::real::RealScheduler;
 use crate::metrics::CsvRow;
 use crate::records::CsvFile;
-use crate::replay::{of_point, of_replay};
+use crate::replay::{of_point, of_replay_in};
 use crate::run::{Feature, Run, RunConfig};
+use crate::units::Units;
+use crate::warnings::readable;
 use crate::work::Work;
 
 #[derive(Args, Clone, Debug)]
@@ -55,6 +60,8 @@ pub(crate) struct Arguments {
     /// Print JSON instead of tables.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    detail: DetailArgs,
 }
 
 /// Resolves the options.
@@ -99,14 +106,10 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let run = resolve(args, checkpoint.as_ref())?;
     outputs.describe(&run)?;
     let (work, replay_options, real) = prepare(args, &run)?;
-    for line in notes(&work.recording).into_iter().filter(|_| !args.quiet) {
-        complain(NAME, &anyhow::Error::msg(line));
-    }
-    if let Some(usage) = work.recording.usage.as_ref().filter(|usage| !usage.has_curves()) {
-        let table =
-            if traces::is_google_2011(&run.trace) { "the table `task_usage`" } else { "the trace" };
-        let count = grouped(usage.task_count() as u64);
-        complain(NAME, &anyhow!("{table} says what {count} tasks use"));
+    let detail = args.detail.detail(args.json);
+    let opening = detail.notes(opening_notes(args, &run, &work.recording));
+    for line in &opening {
+        terminal::note(NAME, line);
     }
     let paused = match &mut checkpoint {
         Some(checkpoint) => checkpoint.read_of(&run, &work.recording.sha256)?,
@@ -120,7 +123,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let mut onlooker = Onlooker {
         outputs,
         is_generated: work.generator().is_some(),
-        is_silent: args.json || args.config.recorded,
+        is_silent: args.json || args.config.recorded || detail == Detail::Brief,
         samples_a_line: {
             let sample_count = (end_us - begin_us) / replay_options.sample_every_us;
             sample_count / LINES_MAX + 1
@@ -167,25 +170,26 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             .filter(|_| args.outputs.paths().count() > 0)
             .try_for_each(Checkpoint::remove)?;
     }
-    let changes = run.changes();
-    let notes = notes(&work.recording);
-    let text = match args.json {
-        _ if args.config.recorded && work.recording.log.starts.is_empty() => {
-            of_recorded(&run, Noted { report: &report, notes }, args.json)?
+    let mut caveats = run.caveats(report.accounting);
+    caveats.extend(run.spreading_caveat(&work.recording, &replay_options));
+    let warnings =
+        report.warnings.iter().map(|warning| format!("warning: {}", readable(warning))).collect();
+    let printed = if detail == Detail::Brief {
+        let focus = Focus::of(&work.recording);
+        let summary =
+            Summary { report: &report, focus, changes: &run.changes(), caveats: &caveats };
+        let checkpoint_lines = usize::from(is_resumed) + usize::from(is_interrupted);
+        summary.fitted(warnings, BRIEF_LINES_MAX - opening.len() - checkpoint_lines)
+    } else {
+        let mut text = in_full(args, &run, &report, &work.recording)?;
+        if !args.json {
+            text.extend(caveats.iter().flat_map(|caveat| ["\n", caveat]));
         }
-        true => json(&Noted { report: &report, notes })?,
-        false if changes.is_empty() => of_replay(&report),
-        false => format!("changed by{changes}\n{}", of_replay(&report)),
+        Printed { text, warnings }
     };
-    say(NAME, &text);
-    if !args.json {
-        run.caveats(report.accounting).into_iter().for_each(|line| say(NAME, line));
-        if let Some(line) = run.spreading_caveat(&work.recording, &replay_options) {
-            say(NAME, line);
-        }
-    }
-    for warning in &report.warnings {
-        complain(NAME, &anyhow!("warning: {warning}"));
+    say(NAME, &printed.text);
+    for warning in &printed.warnings {
+        terminal::note(NAME, warning);
     }
     match checkpoint {
         Some(checkpoint) if !is_interrupted => checkpoint.remove()?,
@@ -196,6 +200,37 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         None => {}
     }
     Ok(if is_interrupted { ExitCode::from(INTERRUPTED) } else { ExitCode::SUCCESS })
+}
+
+/// Returns what is said about the trace before the replay starts.
+fn opening_notes(args: &Arguments, run: &Run, history: &History) -> Vec<String> {
+    let mut lines = if args.quiet { Vec::new() } else { notes(history) };
+    if let Some(usage) = history.usage.as_ref().filter(|usage| !usage.has_curves()) {
+        let table =
+            if traces::is_google_2011(&run.trace) { "the table `task_usage`" } else { "the trace" };
+        lines.push(format!("{table} says what {} tasks use", grouped(usage.task_count())));
+    }
+    lines
+}
+
+/// Formats the whole report, as tables or as JSON.
+fn in_full(
+    args: &Arguments,
+    run: &Run,
+    report: &Report,
+    history: &History,
+) -> anyhow::Result<String> {
+    let noted = Noted { report, notes: notes(history) };
+    let units = args.detail.detail(args.json).units();
+    if args.config.recorded && history.log.starts.is_empty() {
+        return of_recorded(run, noted, args.json, units);
+    }
+    if args.json {
+        return json(&noted);
+    }
+    let changes = run.changes();
+    let tables = of_replay_in(report, units);
+    Ok(if changes.is_empty() { tables } else { format!("changed by{changes}\n{tables}") })
 }
 
 /// A report with what the reader says about its trace.
@@ -327,7 +362,7 @@ impl Watch for Onlooker<'_> {
 
 /// Formats the recorded cell. Its hourly samples count every row of the tables, also those of tasks that
 /// a replay holds back.
-fn of_recorded(run: &Run, noted: Noted<'_>, is_json: bool) -> anyhow::Result<String> {
+fn of_recorded(run: &Run, noted: Noted<'_>, is_json: bool, units: Units) -> anyhow::Result<String> {
     let (report, mut all) = (noted.report, serde_json::to_value(noted)?);
     let mut samples = report.samples.iter().map(|point| point.sample.clone()).collect();
     if traces::has_rows(&run.trace) && run.sample_every.micros() == Options::SAMPLE_EVERY_US {
@@ -337,7 +372,7 @@ fn of_recorded(run: &Run, noted: Noted<'_>, is_json: bool) -> anyhow::Result<Str
     if is_json {
         return json(&all);
     }
-    Ok(format!("{}\n{}", crate::replay::of_recorded(&samples), of_replay(report)))
+    Ok(format!("{}\n{}", crate::replay::of_recorded(&samples), of_replay_in(report, units)))
 }
 
 fn hourly_samples(run: &Run) -> anyhow::Result<Vec<Sample>> {

@@ -49,7 +49,7 @@ const OPTIONS: [(&str, &[&str]); 30] = [
 
 /// Options that say what is read or written, that must not change the result, or that the tests of
 /// `replay` try on the traces that they need.
-const ELSEWHERE: &str = "--trace --lenient --quiet --policy --recorded --events --checkpoint --jobs \
+const ELSEWHERE: &str = "--trace --lenient --quiet --brief --full --policy --recorded --events --checkpoint --jobs \
     --tasks --metrics --json --warm-up --no-equivalence --no-cache --no-index --never-ran --children --back-off \
     --schedulers --service-decision-time --conflicts --commit --cluster --columns --from --for --export --hash-names \
     --oracle --preemption-cost --weights --half-life --thresholds --gang-rack --per-processor \

@@ -222,6 +222,9 @@ pub(super) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result
     Ok(())
 }
 
+const CLUSTER_FORM: &str = "write COUNT:cpu=C,ram=R,gpu=G, optionally with disk=, type=, partition=, feature=, price=, \
+    idle=, peak=, max=, boot= and spot=";
+
 /// Returns the machines of `--cluster` and `--catalogue`; `None` if neither is given. Notes the rows that it leaves bare.
 pub(crate) fn of_cluster(
     source: &Source<'_>,
@@ -233,11 +236,7 @@ pub(crate) fn of_cluster(
         if option == INFER {
             return Err(wrong("that is for a table of jobs, and goes with no other machines"));
         }
-        let form = || {
-            wrong(
-                "write COUNT:cpu=C,ram=R,gpu=G, with disk=, type=, partition=, feature=, price=, idle=, peak=, max=, boot= and spot= if you like",
-            )
-        };
+        let form = || wrong(CLUSTER_FORM);
         for (at, mut part) in option.split(',').enumerate() {
             if let Some((count, rest)) = part.split_once(':') {
                 let count = count
@@ -272,7 +271,7 @@ pub(crate) fn of_cluster(
                 key if offer::KEYS.contains(&key) => {
                     offer.set(key, value).map_err(|it| wrong(&format!("{part} {it}")))?
                 }
-                _ => return Err(form()),
+                key => return Err(wrong(&format!("unknown key `{key}`; {CLUSTER_FORM}"))),
             }
         }
     }

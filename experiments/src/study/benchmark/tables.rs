@@ -1,5 +1,6 @@
 //! The files, tables and sentences of a scorecard. A case with a [flaw](Row::flaw) counts in none of its figures.
 
+use fauxmaster::internal::Units;
 use fauxmaster::metrics::{amount, distinct};
 use replay::metrics::Unit;
 use serde_json::{Value, json};
@@ -195,16 +196,21 @@ fn of_costs<'r>(
         1,
         ["policy", "longest wait of a large task"].into_iter().chain(costs.iter().map(|it| it.0)),
     );
-    for (name, entries) in rows.filter(|it| !it.1.is_empty()) {
+    let longest_wait = |entries: &[&Entry<'_>]| {
+        let runs = entries.iter().flat_map(|entry| &entry.runs).flatten();
+        runs.filter_map(|run| run.large_wait_s)
+            .max_by(|(left, _), (right, _)| left.total_cmp(right))
+    };
+    let rows: Vec<_> = rows.filter(|(_, entries)| !entries.is_empty()).collect();
+    let waits = rows.iter().filter_map(|(_, entries)| longest_wait(entries));
+    let format = Units::PerColumn.column(waits.map(|(seconds, _)| seconds));
+    for (name, entries) in rows {
         let cell = |&(_, unit, of): &Cost| {
             mean(entries.iter().filter_map(|it| it.mean(of)))
                 .map_or("–".to_owned(), |it| amount(it, unit))
         };
-        let waits =
-            entries.iter().flat_map(|it| &it.runs).flatten().filter_map(|it| it.large_wait_s);
-        let longest = waits.max_by(|a, b| a.0.total_cmp(&b.0));
-        let wait = longest.map_or("–".to_owned(), |it| {
-            format!("{}{}", at_least(it.1), amount(it.0, Unit::Seconds))
+        let wait = longest_wait(&entries).map_or("–".to_owned(), |it| {
+            format!("{}{}", at_least(it.1), format.amount(it.0, Unit::Seconds))
         });
         table
             .rows

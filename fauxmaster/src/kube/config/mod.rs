@@ -91,6 +91,11 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
             policy.is_ok() || scheduler::queue::DISCIPLINES.iter().all(|it| it.name != name),
             "{name} is a queue discipline, and no placement policy: write --queue {name}"
         );
+        anyhow::ensure!(
+            policy.is_ok() || !name.contains(".py"),
+            "{name}: a policy in Python runs from Python: import the package `fauxmaster`, and pass the policy to \
+             `fauxmaster.replay` or `fauxmaster.benchmark` (see docs/own-scheduler.md)"
+        );
         return Ok(policy?);
     };
     let prefix = name.split(':').next().unwrap_or_default();

@@ -1,6 +1,6 @@
 //! The tables for people.
 
-use fauxmaster::metrics::amount;
+use fauxmaster::internal::Units;
 use replay::metrics::Unit;
 
 use super::answers::{Answers, Measure, SAFETY_MEASURES};
@@ -77,11 +77,12 @@ impl Cell {
     }
 
     fn of_measure(field: &Field<'_>, entrant: &Entrant, measure: &Measure) -> Self {
+        let format = Units::PerColumn.column(field.0.iter().map(|standing| standing.center.value));
         Self::of(field, entrant, measure.is_harm, |value| {
             if measure.unit == Unit::Share {
                 percent(value, if value < 0.05 { 2 } else { 1 })
             } else {
-                amount(value, measure.unit)
+                format.amount(value, measure.unit)
             }
         })
     }

@@ -1,0 +1,121 @@
+//! The units in which tables show durations.
+
+use replay::metrics::{Row, Unit};
+
+/// A unit of time.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct TimeUnit {
+    seconds: f64,
+    suffix: &'static str,
+}
+
+const SECONDS: TimeUnit = TimeUnit { seconds: 1.0, suffix: " s" };
+const MINUTES: TimeUnit = TimeUnit { seconds: 60.0, suffix: " min" };
+const HOURS: TimeUnit = TimeUnit { seconds: 3600.0, suffix: " h" };
+
+impl TimeUnit {
+    /// Returns the unit for a duration that stands alone.
+    fn of(seconds: f64) -> Self {
+        match seconds.abs() {
+            ..1000.0 => SECONDS,
+            1000.0..6000.0 => MINUTES,
+            _ => HOURS,
+        }
+    }
+}
+
+/// How a table chooses the units of its durations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Units {
+    /// All durations of a column have one unit, so that a reader can compare them.
+    PerColumn,
+    /// Each duration has the unit that suits its size. Piped output was released like this.
+    PerValue,
+}
+
+impl Units {
+    /// Returns the format of a column with these durations, which are in seconds.
+    ///
+    /// A shared unit is small enough that the shortest duration keeps three digits.
+    pub fn column(self, durations: impl IntoIterator<Item = f64>) -> ColumnFormat {
+        if self == Self::PerValue {
+            return ColumnFormat::default();
+        }
+        let sizes: Vec<f64> =
+            durations.into_iter().map(f64::abs).filter(|&size| size > 0.0).collect();
+        let shortest = sizes.iter().copied().fold(f64::INFINITY, f64::min);
+        let longest = sizes.iter().copied().fold(0.0, f64::max);
+        let largest_unit_s = shortest.min(TimeUnit::of(longest).seconds);
+        let unit = [HOURS, MINUTES].into_iter().find(|unit| unit.seconds <= largest_unit_s);
+        ColumnFormat { time_unit: Some(unit.unwrap_or(SECONDS)) }
+    }
+
+    /// Returns the format of a column that shows these metrics.
+    pub fn column_of<'r, 'm: 'r>(
+        self,
+        rows: impl IntoIterator<Item = &'r Row<'m>>,
+    ) -> ColumnFormat {
+        let durations = rows.into_iter().filter(|row| row.metric.unit == Unit::Seconds);
+        self.column(durations.map(|row| row.value))
+    }
+}
+
+/// Formats the values of one column. By default, each duration has its own unit.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct ColumnFormat {
+    time_unit: Option<TimeUnit>,
+}
+
+impl ColumnFormat {
+    /// Formats a value with about three digits.
+    #[must_use]
+    #[expect(clippy::cast_possible_truncation, reason = "far below 2^63")]
+    pub fn amount(self, value: f64, unit: Unit) -> String {
+        let time_unit = self.time_unit.unwrap_or(TimeUnit::of(value));
+        let (size, suffix) = match (unit, value.abs()) {
+            (Unit::Share, size) => (size * 100.0, " %"),
+            (Unit::Seconds, size) => (size / time_unit.seconds, time_unit.suffix),
+            (_, size) => (size, ""),
+        };
+        let digits = match size {
+            _ if size.fract() == 0.0 || size >= 200.0 => terminal::grouped(size.round() as i64),
+            10.0.. => format!("{size:.1}"),
+            _ => format!("{size:.2}"),
+        };
+        format!("{}{digits}{suffix}", if value < 0.0 { "−" } else { "" })
+    }
+
+    /// Formats the value of a metric, with `≥` before a lower bound.
+    #[must_use]
+    pub fn shown(self, row: &Row<'_>) -> String {
+        let bound = if row.is_lower_bound { "≥ " } else { "" };
+        format!("{bound}{}", self.amount(row.value, row.metric.unit))
+    }
+
+    /// Formats a duration with one decimal, as tables of quantiles show it.
+    pub(crate) fn quantile(self, seconds: f64) -> String {
+        let own_unit =
+            if (100.0..1000.0).contains(&seconds) { MINUTES } else { TimeUnit::of(seconds) };
+        let unit = self.time_unit.unwrap_or(own_unit);
+        format!("{:.1}{}", seconds / unit.seconds, unit.suffix)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn column(units: Units, durations: [f64; 2]) -> [String; 2] {
+        durations.map(|seconds| units.column(durations).amount(seconds, Unit::Seconds))
+    }
+
+    #[test]
+    fn a_column_has_one_unit_in_which_its_shortest_duration_keeps_its_digits() {
+        assert_eq!(column(Units::PerValue, [1788.0, 895.0]), ["29.8 min", "895 s"]);
+        assert_eq!(column(Units::PerColumn, [1788.0, 895.0]), ["29.8 min", "14.9 min"]);
+        assert_eq!(column(Units::PerColumn, [0.5, 8280.0]), ["0.50 s", "8,280 s"]);
+        assert_eq!(column(Units::PerColumn, [0.0, 8280.0]), ["0 h", "2.30 h"]);
+        assert_eq!(column(Units::PerColumn, [411.0, -500.0]), ["411 s", "−500 s"]);
+        assert_eq!(column(Units::PerColumn, [0.0, 0.0]), ["0 s", "0 s"]);
+    }
+}

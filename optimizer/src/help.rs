@@ -1,0 +1,18 @@
+//! The headings in the help of `optimizer`.
+
+use terminal::{Group, Layout};
+
+pub(crate) const LAYOUT: Layout = Layout {
+    commands: &[
+        Group {
+            heading: "Find the fewest machines",
+            common: "compact bound verify pareto",
+            other: "",
+        },
+        Group { heading: "Place or move tasks", common: "pack batch preempt repack", other: "" },
+        Group { heading: "Optimize over time", common: "replay serve", other: "" },
+    ],
+    options: fauxmaster::internal::option_groups,
+    examples: &["optimizer compact --trace part:100:google-2011-t0 --budget 1s"],
+    see_also: "To run a placement policy without the optimizer, use `fauxmaster`.",
+};
