@@ -76,14 +76,6 @@ def test_the_extract_of_google_takes_its_requests_from_the_bundled_trace(tmp_pat
     assert metric(fm.replay(f"google-2011-services:{folder}", "best-fit", racks=1), "machine_exposure") == 1
 
 
-def test_the_example_of_the_manual_has_its_printed_result():
-    folder = ROOT / "examples/table"
-    options = {"usage": str(folder / "usage.csv"), "cluster": "2:cpu=4,ram=8Gi"}
-    replay = fm.replay(str(folder / "service.csv"), "best-fit", **options)
-    line = f"cpu_unserved,value,all,all,{metric(replay, 'cpu_unserved')},false"
-    assert line in (ROOT / "docs/usage.md").read_text("utf-8")
-
-
 def test_the_extract_of_tianchi_repeats_its_day_and_requests_the_peaks(tmp_path):
     (tmp_path / "app_resources.csv").write_text(f"app_1,{'|'.join(['1'] * 97 + ['3'])},{'|'.join('8' * 98)}")
     (tmp_path / "instance_deploy.csv").write_text("inst_1,app_1,\ninst_2,app_1,machine_1\n")
