@@ -26,8 +26,9 @@ impl Collector for Allocation {
             label: "CPU allocated",
             unit: Unit::Share,
             negligible: 0.005,
-            definition: "∫ CPU limits of running tasks dt / ∫ capacity dt; above 1 where resources \
-            are reclaimed",
+            definition: "The share of CPU capacity that is allocated to running tasks: ∫ CPU \
+                limits of running tasks dt / ∫ CPU capacity dt. The share can exceed 1 if unused \
+                resources are reclaimed.",
             scope: Scope::Bands,
             compute: |of| share(of, |it| it.milli_cpu_us),
         },
@@ -36,7 +37,9 @@ impl Collector for Allocation {
             label: "memory allocated",
             unit: Unit::Share,
             negligible: 0.005,
-            definition: "the same for memory",
+            definition: "The share of memory capacity that is allocated to running tasks: ∫ memory \
+                limits of running tasks dt / ∫ memory capacity dt. The share can exceed 1 if \
+                unused resources are reclaimed.",
             scope: Scope::Bands,
             compute: |of| share(of, |it| it.byte_us),
         },
@@ -45,7 +48,8 @@ impl Collector for Allocation {
             label: "GPUs allocated",
             unit: Unit::Share,
             negligible: 0.005,
-            definition: "the same for GPUs",
+            definition: "The share of GPU capacity that is allocated to running tasks: ∫ GPU \
+                limits of running tasks dt / ∫ GPU capacity dt.",
             scope: Scope::Bands,
             compute: |of| share(of, |it| it.milli_gpu_us),
         },

@@ -16,7 +16,8 @@ impl Collector for Carbon {
         label: "carbon, kg CO₂",
         unit: Unit::Number,
         negligible: 0.01,
-        definition: "with a series of intensities: ∫ power × intensity dt",
+        definition: "The carbon emissions of the energy used: ∫ power × carbon intensity dt. Needs \
+            a time series of carbon intensity.",
         scope: Scope::Cell,
         compute: |of| cell(Some(of.all.carbon.sum as f64 / (1e15 * HOUR_US))),
     }];

@@ -18,7 +18,8 @@ impl Collector for Cost {
             label: "cost",
             unit: Unit::Number,
             negligible: 0.01,
-            definition: "with prices: Σ price × hours for which a machine is up or boots",
+            definition: "The total cost of the machines: Σ (hourly price × hours that the machine \
+                is up or booting). Needs machine prices.",
             scope: Scope::Cell,
             compute: |of| cell(Some(of.all.cost.price_us as f64 / (1e9 * HOUR_US))),
         },
@@ -27,7 +28,11 @@ impl Collector for Cost {
             label: "cost, lower bound",
             unit: Unit::Number,
             negligible: 0.01,
-            definition: "the least price of machine-hours, in any fractions and numbers, that have the core-, memory- and GPU-hours charged to running tasks beyond those of machines without a price; lost work is left out, and with speeds work counts as on its fastest type",
+            definition: "The lowest price of any mix of machine-hours that covers the core-hours, \
+                memory-hours and GPU-hours charged to running tasks, after subtracting what \
+                machines without a price provide. The mix may use any number or fraction of \
+                machines. Lost work is excluded. With a speed model, work counts as if it ran on \
+                its fastest machine type.",
             scope: Scope::Cell,
             compute: |of| cell(Some(lower_bound(of))),
         },

@@ -15,7 +15,9 @@ impl Collector for Energy {
         label: "energy, kWh",
         unit: Unit::Number,
         negligible: 0.01,
-        definition: "with power: ∫ Σ idle + (peak − idle) × f(CPU load) dt over the machines that are up or boot",
+        definition: "The energy used by the machines that are up or booting: ∫ Σ (idle power + \
+            (peak power − idle power) × f(CPU load)) dt, where f is the power curve. Needs \
+            machines with power figures.",
         scope: Scope::Cell,
         compute: |of| cell(Some(of.all.energy.microwatt_us as f64 / (1e9 * HOUR_US))),
     }];

@@ -34,7 +34,8 @@ impl Collector for Evictions {
             label: "preemptions",
             unit: Unit::Number,
             negligible: 10.0,
-            definition: "evictions for a task of higher priority, by the queue discipline, or with the rest of a gang",
+            definition: "The number of times that a task was evicted for a higher-priority task, \
+                by the queue discipline, or together with the rest of its gang.",
             scope: Scope::Bands,
             compute: |of| of.bands(1.0, |band| of.all.evictions.0[band].preempted.into()),
         },
@@ -43,7 +44,8 @@ impl Collector for Evictions {
             label: "evictions per task-week",
             unit: Unit::Number,
             negligible: 0.1,
-            definition: "evictions for any cause / ∫ number of running tasks dt, in weeks",
+            definition: "The number of evictions, for any cause, per week of task run time: \
+                evictions / ∫ number of running tasks dt, with time in weeks.",
             scope: Scope::Bands,
             compute: |of| {
                 of.ratio(168.0 * HOUR_US, |band| {
@@ -59,7 +61,7 @@ impl Collector for Evictions {
             label: "lost work, core-hours",
             unit: Unit::Number,
             negligible: 1.0,
-            definition: "Σ CPU limit × running time that evictions threw away",
+            definition: "The work that evictions discarded: Σ (CPU limit × discarded run time).",
             scope: Scope::Bands,
             compute: |of| {
                 of.bands(1e3 * HOUR_US, |band| of.all.evictions.0[band].wasted_milli_cpu_us)

@@ -26,8 +26,9 @@ impl Collector for Averages {
             label: "share of a service that a machine failure takes",
             unit: Unit::Share,
             negligible: 0.01,
-            definition: "with random failures, --racks or --spread-services: the largest share of a service's running replicas on one \
-                machine, averaged over time and over the services that run two or more",
+            definition: "The largest share of a service's running replicas that are on one \
+                machine, averaged over time and over the services that run at least two replicas. \
+                Needs random failures, `--racks` or `--spread-services`.",
             scope: Scope::Cell,
             compute: |of| cell(of.all.exposure.mean(of.all.exposure.machine_billionths_us)),
         },
@@ -36,7 +37,9 @@ impl Collector for Averages {
             label: "share of a service that a rack failure takes",
             unit: Unit::Share,
             negligible: 0.01,
-            definition: "`machine_exposure` for racks, if machines have racks",
+            definition: "The largest share of a service's running replicas that are in one rack, \
+                averaged over time and over the services that run at least two replicas. Needs \
+                machines with racks, and one of random failures, `--racks` or `--spread-services`.",
             scope: Scope::Cell,
             compute: |of| cell(of.all.exposure.mean(of.all.exposure.rack_billionths_us)),
         },

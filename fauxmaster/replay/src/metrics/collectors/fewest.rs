@@ -34,8 +34,10 @@ impl Collector for Fewest {
             label: "longest wait of a large task",
             unit: Unit::Seconds,
             negligible: 60.0,
-            definition: "over the waits that end after the warm-up, of tasks that ask for a quarter or more of the mean \
-                machine's CPU, memory or GPUs, and for more than one GPU if these decide",
+            definition: "The longest wait of a large task, among the waits that end after the \
+                warm-up. A task is large if it requests at least a quarter of the average \
+                machine's CPU, memory or GPUs. To count as large because of its GPUs, a task must \
+                also request more than one GPU.",
             scope: Scope::Cell,
             compute: |of| match of.all.fewest.large_wait_us.filter(|_| of.knows_jobs && !of.is_pool)
             {
@@ -50,7 +52,8 @@ impl Collector for Fewest {
             label: "machines needed",
             unit: Unit::Number,
             negligible: 1.0,
-            definition: "with `--fewest-machines`: the result of the search, on which all other metrics are measured",
+            definition: "The number of machines that the `--fewest-machines` search found to be \
+                sufficient. All other metrics are measured on these machines.",
             scope: Scope::Cell,
             compute: |of| {
                 of_probe(of, |_| crate::offered_load::count_machines(of.cell) as f64, true)
@@ -61,8 +64,9 @@ impl Collector for Fewest {
             label: "lower bound, for machines drawn at random",
             unit: Unit::Number,
             negligible: 1.0,
-            definition: "there: the fewest of the same machines with which the demand above their capacity is within the \
-                share",
+            definition: "A lower bound for the `--fewest-machines` search: the smallest number of \
+                machines, drawn as in the search, for which the demand above their total capacity \
+                stays within the share that is allowed to wait.",
             scope: Scope::Cell,
             compute: |of| of_probe(of, |it| it.lower_bound as f64, false),
         },
@@ -71,8 +75,9 @@ impl Collector for Fewest {
             label: "demand waiting, of the worst resource",
             unit: Unit::Share,
             negligible: 0.001,
-            definition: "there: the most, over CPU, memory and GPUs, of ∫ limits of waiting or migrating tasks dt / ∫ limits of the \
-                tasks that run if nobody waits dt",
+            definition: "The share of demand that waits, for the resource (CPU, memory or GPUs) \
+                with the highest share: ∫ limits of waiting or migrating tasks dt / ∫ limits of \
+                the tasks that would run if no task waited dt. Needs `--fewest-machines`.",
             scope: Scope::Cell,
             compute: |of| of_probe(of, |it| it.share(of.all), false),
         },

@@ -18,7 +18,9 @@ impl Collector for Shares {
             label: "CPU demand unserved",
             unit: Unit::Share,
             negligible: 0.001,
-            definition: "with usage or --reclaim: Σ over machines of ∫ CPU usage above the capacity dt / ∫ CPU usage of running tasks dt",
+            definition: "The share of CPU usage that exceeded the capacity of its machine: Σ over \
+                machines of ∫ CPU usage above capacity dt / ∫ CPU usage of running tasks dt. Needs \
+                usage data or `--reclaim`.",
             scope: Scope::Cell,
             compute: |of| {
                 let total = of.all.harm.total;
@@ -30,7 +32,9 @@ impl Collector for Shares {
             label: "share of windows short of memory",
             unit: Unit::Share,
             negligible: 0.001,
-            definition: "with usage or --reclaim: `memory_shortages` / five-minute windows of the machines that are up, including empty ones",
+            definition: "The share of five-minute windows in which a machine ran out of memory: \
+                `memory_shortages` / five-minute windows of all machines that are up, including \
+                empty machines. Needs usage data or `--reclaim`.",
             scope: Scope::Cell,
             compute: |of| {
                 let total = of.all.harm.total;

@@ -31,7 +31,7 @@ impl Collector for Jobs {
             label: "job wait",
             unit: Unit::Seconds,
             negligible: 2.0,
-            definition: "first start of any of its tasks − submission",
+            definition: "The time from a job's submission to the first start of any of its tasks.",
             scope: Scope::Jobs(WAIT),
             compute: |of| of.all.jobs.distribution(of.cell, WAIT),
         },
@@ -40,7 +40,7 @@ impl Collector for Jobs {
             label: "job completion time",
             unit: Unit::Seconds,
             negligible: 10.0,
-            definition: "end of its last task − submission",
+            definition: "The time from a job's submission to the end of its last task.",
             scope: Scope::Jobs(COMPLETION),
             compute: |of| of.all.jobs.distribution(of.cell, COMPLETION),
         },
@@ -49,8 +49,8 @@ impl Collector for Jobs {
             label: "bounded slowdown",
             unit: Unit::Number,
             negligible: 0.05,
-            definition: "max(1, completion time / max(T, 10 s)), where T is the completion time if no \
-            task waited or lost work",
+            definition: "A job's completion time relative to T, its completion time if no task \
+                waited or lost work: max(1, completion time / max(T, 10 s)).",
             scope: Scope::Jobs(SLOWDOWN),
             compute: |of| of.all.jobs.distribution(of.cell, SLOWDOWN),
         },
@@ -59,7 +59,8 @@ impl Collector for Jobs {
             label: "censored jobs",
             unit: Unit::Share,
             negligible: 0.01,
-            definition: "jobs that were killed or had not ended / jobs",
+            definition: "The share of jobs that were killed or had not ended when the replay \
+                stopped.",
             scope: Scope::Cell,
             compute: |of| cell(of.all.jobs.censored()),
         },
@@ -68,7 +69,8 @@ impl Collector for Jobs {
             label: "jobs ended at their time limit",
             unit: Unit::Number,
             negligible: 1.0,
-            definition: "under a queue discipline or the master's rules: jobs that overran their requested time",
+            definition: "The number of jobs that were stopped for exceeding their requested time. \
+                Needs a queue discipline or `--rules master`.",
             scope: Scope::Cell,
             compute: |of| cell(of.has_time_limits.then_some(of.all.jobs.timeout_count as f64)),
         },
@@ -77,8 +79,9 @@ impl Collector for Jobs {
             label: "makespan",
             unit: Unit::Seconds,
             negligible: 10.0,
-            definition: "last end − first submission, the warm-up included; a lower bound while \
-            finite tasks are left",
+            definition: "The time from the first submission to the last task end, including the \
+                warm-up. The value is a lower bound if tasks with a finite run time are \
+                unfinished.",
             scope: Scope::Cell,
             compute: |of| Value::Cell {
                 value: of
@@ -95,9 +98,10 @@ impl Collector for Jobs {
             label: "fairness among users",
             unit: Unit::Number,
             negligible: 0.02,
-            definition: "Jain's index (Σ x)² / (n Σ x²) of the users' mean bounded slowdowns, \
-            censored ones as observed: 1 if \
-            all are equal",
+            definition: "How evenly slowdown is distributed among the n users, as Jain's index: (Σ \
+                x)² / (n Σ x²), where x is a user's mean bounded slowdown. The index is 1 if all \
+                users have equal means. Killed and unfinished jobs count with the slowdown \
+                observed so far.",
             scope: Scope::Cell,
             compute: |of| cell(of.all.jobs.fairness()),
         },

@@ -14,7 +14,8 @@ impl Collector for Migrations {
         label: "migrations",
         unit: Unit::Number,
         negligible: 10.0,
-        definition: "with `--migrate`, or if the policy has a timer: moves of a running task to another machine",
+        definition: "The number of times that a running task was moved to another machine. Needs \
+            `--migrate` or a policy with a timer.",
         scope: Scope::Cell,
         compute: |of| {
             let migrates = of.has_timer || of.scenario.migration.is_some();

@@ -20,8 +20,10 @@ impl Collector for Averages {
             label: "stranded CPU",
             unit: Unit::Share,
             negligible: 0.005,
-            definition: "time average of Σ (free share of CPU − free share of the machine's scarcest \
-            resource) × its CPU / capacity, by what tasks are charged",
+            definition: "The share of CPU capacity that is free but hard to use, because another \
+                resource on the machine is scarcer: the time average of Σ over machines of (free \
+                CPU share − free share of the scarcest resource) × the machine's CPU capacity / \
+                total CPU capacity. Free means not charged to a task.",
             scope: Scope::Cell,
             compute: |of| cell(average(of).map(|it| it.stranded_cpu)),
         },
@@ -30,7 +32,10 @@ impl Collector for Averages {
             label: "stranded memory",
             unit: Unit::Share,
             negligible: 0.005,
-            definition: "the same for memory",
+            definition: "The share of memory capacity that is free but hard to use, because \
+                another resource on the machine is scarcer: the time average of Σ over machines of \
+                (free memory share − free share of the scarcest resource) × the machine's memory \
+                capacity / total memory capacity. Free means not charged to a task.",
             scope: Scope::Cell,
             compute: |of| cell(average(of).map(|it| it.stranded_memory)),
         },
@@ -39,7 +44,10 @@ impl Collector for Averages {
             label: "stranded GPUs",
             unit: Unit::Share,
             negligible: 0.005,
-            definition: "the same for GPUs",
+            definition: "The share of GPU capacity that is free but hard to use, because another \
+                resource on the machine is scarcer: the time average of Σ over machines of (free \
+                GPU share − free share of the scarcest resource) × the machine's GPU capacity / \
+                total GPU capacity. Free means not charged to a task.",
             scope: Scope::Cell,
             compute: |of| {
                 cell(
@@ -54,9 +62,11 @@ impl Collector for Averages {
             label: "fragmentation",
             unit: Unit::Share,
             negligible: 0.02,
-            definition: "time average of 1 − large tasks that fit on the machines / those that would \
-            fit if all free resources were on one; a large task is charged the 90th \
-            percentile of each resource",
+            definition: "The share of the room for large tasks that is lost because free resources \
+                are split across machines: the time average of 1 − (large tasks that fit on the \
+                machines / large tasks that would fit if all free resources were on one machine). \
+                A large task needs the 90th percentile of what tasks are charged for each \
+                resource.",
             scope: Scope::Cell,
             compute: |of| cell(average(of).map(|it| it.fragmentation)),
         },
@@ -65,7 +75,8 @@ impl Collector for Averages {
             label: "empty machines",
             unit: Unit::Share,
             negligible: 0.005,
-            definition: "time average of machines without a task, pinned ones aside / machines",
+            definition: "The share of machines that run no task, averaged over time. Tasks that \
+                are pinned to their machine are ignored.",
             scope: Scope::Cell,
             compute: |of| cell(average(of).map(|it| it.empty_machines)),
         },

@@ -19,7 +19,8 @@ impl Collector for Record {
             label: "recorded job wait, mean",
             unit: Unit::Seconds,
             negligible: 2.0,
-            definition: "in a log that has starts, with its own arrivals: the mean of start − submission there",
+            definition: "The mean time from submission to start that the job log records. Needs a \
+                log with start times that is replayed with its original arrival times.",
             scope: Scope::Cell,
             compute: |of| {
                 let (count, [_, recorded], _) = sums(of);
@@ -31,7 +32,8 @@ impl Collector for Record {
             label: "mean wait over the recorded one",
             unit: Unit::Number,
             negligible: 0.05,
-            definition: "mean job wait / that, for the jobs that have both",
+            definition: "The mean job wait in the replay divided by the mean job wait that the log \
+                records, over the jobs that have both waits.",
             scope: Scope::Cell,
             compute: |of| {
                 let (_, [replayed, recorded], lower_bound) = sums(of);
@@ -43,7 +45,9 @@ impl Collector for Record {
             label: "rank correlation with recorded waits",
             unit: Unit::Number,
             negligible: 0.05,
-            definition: "Spearman's ρ of these jobs' waits: 1 if the same jobs wait longest, 0 if the record says nothing about the replay",
+            definition: "The rank correlation (Spearman's ρ) between replayed and recorded waits, \
+                over the jobs that have both. It is 1 if both put the jobs in the same order, and \
+                0 if the orders are unrelated.",
             scope: Scope::Cell,
             compute: |of| cell(rank_correlation(&pairs(of).map(|it| it.0).collect::<Vec<_>>())),
         },

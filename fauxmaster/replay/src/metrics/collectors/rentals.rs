@@ -18,7 +18,7 @@ impl Collector for Rentals {
             label: "machines rented",
             unit: Unit::Number,
             negligible: 10.0,
-            definition: "with a cluster autoscaler: the times that it asked for a machine",
+            definition: "The number of times that the cluster autoscaler requested a machine.",
             scope: Scope::Cell,
             compute: |of| cell(Some(of.all.rentals.rented_count as f64)),
         },
@@ -27,7 +27,8 @@ impl Collector for Rentals {
             label: "tasks disrupted",
             unit: Unit::Number,
             negligible: 10.0,
-            definition: "evictions from the machines that it drained",
+            definition: "The number of task evictions from machines that the cluster autoscaler \
+                drained.",
             scope: Scope::Cell,
             compute: |of| cell(Some(of.all.rentals.task_counts[0] as f64)),
         },
@@ -36,7 +37,8 @@ impl Collector for Rentals {
             label: "tasks interrupted",
             unit: Unit::Number,
             negligible: 10.0,
-            definition: "evictions from spot machines that were taken away",
+            definition: "The number of task evictions from spot machines that the provider took \
+                back.",
             scope: Scope::Cell,
             compute: |of| cell(Some(of.all.rentals.task_counts[1] as f64)),
         },

@@ -33,7 +33,8 @@ impl Collector for Schedulers {
             label: "wait for the first attempt",
             unit: Unit::Seconds,
             negligible: 0.1,
-            definition: "with --schedulers: mean of the beginning of a job's first attempt − submission",
+            definition: "The mean time from a job's submission until a scheduler first tries to \
+                place it. Needs `--schedulers`.",
             scope: Scope::Classes,
             compute: |of| {
                 by_class(
@@ -48,8 +49,8 @@ impl Collector for Schedulers {
             label: "scheduler busyness",
             unit: Unit::Share,
             negligible: 0.01,
-            definition: "with --schedulers: time spent deciding / time, as a mean over the schedulers of \
-            the class",
+            definition: "The share of time that a scheduler spends making decisions, averaged over \
+                the schedulers of a class (batch or service). Needs `--schedulers`.",
             scope: Scope::Classes,
             compute: |of| by_class(of, |_| false, |it, count| (it.busy_us, count * of.window_us)),
         },
@@ -58,7 +59,8 @@ impl Collector for Schedulers {
             label: "conflict fraction",
             unit: Unit::Number,
             negligible: 0.01,
-            definition: "with --schedulers: transactions with a conflict / transactions without one",
+            definition: "How often schedulers conflict when they commit placements: transactions \
+                with a conflict / transactions without a conflict. Needs `--schedulers`.",
             scope: Scope::Classes,
             compute: |of| by_class(of, |_| false, |it, _| (it.conflict_count, it.success_count)),
         },
@@ -67,7 +69,8 @@ impl Collector for Schedulers {
             label: "unscheduled jobs",
             unit: Unit::Share,
             negligible: 0.01,
-            definition: "with --schedulers: jobs that had no attempt or were abandoned / jobs",
+            definition: "The share of jobs that no scheduler tried to place, or that a scheduler \
+                abandoned. Needs `--schedulers`.",
             scope: Scope::Classes,
             compute: |of| {
                 by_class(

@@ -15,7 +15,8 @@ impl Collector for Shortages {
             label: "five-minute windows of machines short of CPU",
             unit: Unit::Number,
             negligible: 10.0,
-            definition: "with usage or --reclaim: windows, over all machines, in which the tasks on one used more CPU than it has",
+            definition: "The number of five-minute windows in which a machine's tasks used more \
+                CPU than its capacity, summed over machines. Needs usage data or `--reclaim`.",
             scope: Scope::Cell,
             compute: |of| cell(of.measures_harm.then_some(of.all.shortages.0[0] as f64)),
         },
@@ -24,7 +25,9 @@ impl Collector for Shortages {
             label: "five-minute windows of machines short of memory",
             unit: Unit::Number,
             negligible: 10.0,
-            definition: "the same for memory: the OOM events of machines",
+            definition: "The number of five-minute windows in which a machine's tasks used more \
+                memory than its capacity (a machine-level out-of-memory event), summed over \
+                machines. Needs usage data or `--reclaim`.",
             scope: Scope::Cell,
             compute: |of| cell(of.measures_harm.then_some(of.all.shortages.0[1] as f64)),
         },

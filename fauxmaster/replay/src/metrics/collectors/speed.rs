@@ -26,8 +26,9 @@ impl Collector for Speed {
             label: "slowdown by placement",
             unit: Unit::Number,
             negligible: 0.01,
-            definition: "with speeds: the running time of tasks without pauses, over what the same work takes alone on one machine of \
-                their fastest type",
+            definition: "How much longer tasks run because of where they are placed: run time \
+                excluding pauses / the time that the same work takes alone on one machine of the \
+                task's fastest machine type. Needs a speed model.",
             scope: Scope::Bands,
             compute: |of| {
                 of.ratio(1.0, |band| {
@@ -40,8 +41,9 @@ impl Collector for Speed {
             label: "work for each core-hour",
             unit: Unit::Number,
             negligible: 0.01,
-            definition: "with speeds: the work that was done and not lost, in core-hours at speed 1 and the submitted size, over the \
-                core-hours of running tasks' limits",
+            definition: "The useful work per allocated core-hour: work done and not lost / \
+                core-hours of the limits of running tasks. Work is measured in core-hours at speed \
+                1 and at the job's submitted size. Needs a speed model.",
             scope: Scope::Bands,
             compute: |of| of.ratio(1.0, |band| of.all.speed.sums[band].by_resource[0]),
         },
@@ -50,7 +52,9 @@ impl Collector for Speed {
             label: "work for each GPU-hour",
             unit: Unit::Number,
             negligible: 0.01,
-            definition: "the same for GPUs",
+            definition: "The useful work per allocated GPU-hour: work done and not lost / \
+                GPU-hours of the limits of running tasks. Work is measured in GPU-hours at speed 1 \
+                and at the job's submitted size. Needs a speed model.",
             scope: Scope::Bands,
             compute: |of| of.ratio(1.0, |band| of.all.speed.sums[band].by_resource[1]),
         },
@@ -59,7 +63,8 @@ impl Collector for Speed {
             label: "resizes",
             unit: Unit::Number,
             negligible: 10.0,
-            definition: "with speeds and elastic jobs: changes of a running job's number of tasks",
+            definition: "The number of times that a running job's task count changed. Needs a \
+                speed model and elastic jobs.",
             scope: Scope::Cell,
             compute: |of| {
                 let is_elastic = of.log.profiles.values().any(|it| it.task_counts.is_some());

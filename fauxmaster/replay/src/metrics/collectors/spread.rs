@@ -16,9 +16,9 @@ impl Collector for Spread {
         label: "share of a job on one machine",
         unit: Unit::Share,
         negligible: 0.02,
-        definition: "mean of most tasks on one machine / most tasks running at once, over jobs \
-            that the policy placed and that ran two or more at once: what one machine's \
-            failure can take",
+        definition: "The share of a job that one machine failure can stop: the job's peak number \
+            of tasks on one machine / its peak number of running tasks. The value is the mean over \
+            the jobs that the policy placed and that ran at least two tasks at once.",
         scope: Scope::Bands,
         compute: |of| {
             of.ratio(1e-6, |band| {

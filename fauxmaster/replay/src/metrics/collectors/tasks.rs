@@ -47,8 +47,9 @@ impl Collector for Tasks {
         label: "goodput",
         unit: Unit::Share,
         negligible: 0.005,
-        definition: "CPU time of attempts that finished / (that of all attempts that ended + lost \
-            work)",
+        definition: "The share of CPU time that went into task attempts that finished \
+            successfully: CPU time of finished attempts / (CPU time of all ended attempts + lost \
+            work).",
         scope: Scope::Bands,
         compute: |of| of.ratio(1.0, |band| goodput(of.all, band)),
     }];

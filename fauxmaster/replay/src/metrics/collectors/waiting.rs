@@ -21,8 +21,9 @@ impl Collector for Waiting {
             label: "task-hours waited by arriving and evicted tasks",
             unit: Unit::Number,
             negligible: 1.0,
-            definition: "∫ number of waiting tasks dt, without the first waits of initial tasks after \
-            an empty start",
+            definition: "The total time that tasks spent waiting: ∫ number of waiting tasks dt. If \
+                the replay starts with empty machines, this excludes the first wait of each task \
+                that exists at the start.",
             scope: Scope::Bands,
             compute: |of| {
                 let it = &of.all.waiting;
@@ -34,7 +35,8 @@ impl Collector for Waiting {
             label: "task-hours waited by initial tasks",
             unit: Unit::Number,
             negligible: 1.0,
-            definition: "the same for those first waits alone",
+            definition: "The total time that initial tasks (the tasks that exist at the start) \
+                waited for their first placement, in a replay that starts with empty machines.",
             scope: Scope::Bands,
             compute: |of| {
                 of.bands(initial(of, HOUR_US), |band| of.all.waiting.initial_waited_us[band])
@@ -45,7 +47,8 @@ impl Collector for Waiting {
             label: "initial tasks left waiting",
             unit: Unit::Number,
             negligible: 1.0,
-            definition: "initial tasks that the first pass of an empty start does not place",
+            definition: "The number of initial tasks (the tasks that exist at the start) that the \
+                first scheduling pass does not place, in a replay that starts with empty machines.",
             scope: Scope::Bands,
             compute: |of| {
                 of.bands(initial(of, 1.0), |band| of.all.waiting.initial_left[band].into())
@@ -56,8 +59,9 @@ impl Collector for Waiting {
             label: "CPU demand waiting",
             unit: Unit::Share,
             negligible: 0.001,
-            definition: "∫ CPU limits of waiting tasks dt / ∫ CPU limits of waiting and running tasks \
-            dt, initial ones included",
+            definition: "The share of CPU demand that waits: ∫ CPU limits of waiting tasks dt / ∫ \
+                CPU limits of waiting and running tasks dt. Tasks that exist at the start are \
+                included.",
             scope: Scope::Bands,
             compute: |of| share(of, |it| it.milli_cpu_us),
         },
@@ -66,7 +70,9 @@ impl Collector for Waiting {
             label: "memory demand waiting",
             unit: Unit::Share,
             negligible: 0.001,
-            definition: "the same for memory",
+            definition: "The share of memory demand that waits: ∫ memory limits of waiting tasks \
+                dt / ∫ memory limits of waiting and running tasks dt. Tasks that exist at the \
+                start are included.",
             scope: Scope::Bands,
             compute: |of| share(of, |it| it.byte_us),
         },
@@ -75,7 +81,9 @@ impl Collector for Waiting {
             label: "GPU demand waiting",
             unit: Unit::Share,
             negligible: 0.001,
-            definition: "the same for GPUs",
+            definition: "The share of GPU demand that waits: ∫ GPU limits of waiting tasks dt / ∫ \
+                GPU limits of waiting and running tasks dt. Tasks that exist at the start are \
+                included.",
             scope: Scope::Bands,
             compute: |of| share(of, |it| it.milli_gpu_us),
         },
