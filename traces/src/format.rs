@@ -131,7 +131,7 @@ impl Format {
     #[must_use]
     pub fn help() -> String {
         let mut help =
-            "The trace: a path whose format is recognised, or one of these. A file named - is \
+            "The trace: a path (its format is detected), or one of the forms below. A file named - is \
             standard input.\n"
                 .to_owned();
         ALL.iter().for_each(|it| _ = write!(help, "\n{}\n    {}", it.syntax, it.about));

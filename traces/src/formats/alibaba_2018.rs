@@ -24,7 +24,7 @@ pub(super) const FORMAT: Format = Format {
         [
             "alibaba-2018",
             "alibaba-2018:DIR",
-            "Alibaba's trace of 2018: batch_task.csv, and optionally container_meta.csv and machine_meta.csv",
+            "Alibaba's 2018 trace: batch_task.csv, and optionally container_meta.csv and machine_meta.csv",
         ],
         |it| it.has_entry("batch_task") && !it.has_entry("server_event"),
         history,

@@ -7,13 +7,13 @@ use crate::format::{Format, Probe};
 use crate::jobs::{self, Preset};
 
 pub(super) const FORMAT: Format = Format::of_jobs(
-    ["azure-2017", "azure-2017:[MACHINES,]VMS", "the virtual machines of Azure's trace of 2017"],
+    ["azure-2017", "azure-2017:[MACHINES,]VMS", "the virtual machines in Azure's 2017 trace"],
     |it| it.has_columns(&["created", "lifetime_min"]) || is_vm_table(it) && !is_of_2019(it),
     |reader| jobs::history(reader, &PRESET),
 );
 
 pub(super) const FORMAT_2019: Format = Format::of_jobs(
-    ["azure-2019", "azure-2019:[MACHINES,]VMS", "the virtual machines of Azure's trace of 2019"],
+    ["azure-2019", "azure-2019:[MACHINES,]VMS", "the virtual machines in Azure's 2019 trace"],
     |it| is_vm_table(it) && is_of_2019(it),
     |reader| jobs::history(reader, &PRESET),
 );

@@ -16,7 +16,7 @@ use crate::records::{parse_json, rounded};
 pub(super) const FORMAT: Format = Format {
     takes: [true, false],
     ..Format::of_jobs(
-        ["batsim", "batsim:FILE", "a workload of Batsim whose profiles are delays"],
+        ["batsim", "batsim:FILE", "a Batsim workload that uses delay profiles"],
         |it| it.start.contains("\"subtime\"") && it.start.contains("\"profile\""),
         history,
     )

@@ -19,7 +19,7 @@ pub(super) const GOOGLE_2011_T0: Format = Format {
     ..Format::new(
         "google-2011-t0",
         "google-2011-t0[:DIR]",
-        "Google's cell of May 2011 at time 0: bundled, or from cell_t0_machines.csv and cell_t0_tasks.csv",
+        "a snapshot of Google's May 2011 cell at time 0: bundled, or read from cell_t0_machines.csv and cell_t0_tasks.csv",
     )
 };
 
@@ -43,15 +43,14 @@ pub(super) const GOOGLE_2011: Format = Format {
     ..Format::new(
         "google-2011",
         "google-2011:DIR",
-        "the tables of clusterdata-2011-2, each a folder of parts: machine_events, task_events, and optionally \
-         job_events and task_usage",
+        "Google's clusterdata-2011-2, with one folder of part files per table: machine_events, task_events, and optionally job_events and task_usage",
     )
 };
 
 pub(super) const GOOGLE_2011_4H: Format = Format {
     name: "google-2011-4h",
     syntax: "google-2011-4h",
-    about: "the first four hours of Google's cell of May 2011, bundled",
+    about: "the bundled Google trace: the first four hours of Google's May 2011 trace",
     recognises: |_| false,
     ..GOOGLE_2011
 };
@@ -68,7 +67,7 @@ pub(super) const OPENB: Format = Format {
     ..Format::new(
         "openb",
         "openb:NODES,PODS",
-        "Alibaba's GPU cluster of 2023: a node list and a pod list",
+        "Alibaba's 2023 GPU cluster trace: a node list and a pod list",
     )
 };
 
@@ -87,7 +86,7 @@ pub(super) const CELL: Format = Format {
     ..Format::new(
         "cell",
         "cell:PATH",
-        "your own machines, alloc sets and jobs: a YAML or JSON file, or all those of a folder",
+        "your own machines, alloc sets and jobs: a YAML or JSON file, or a folder of such files",
     )
 };
 
@@ -99,20 +98,20 @@ pub(super) const MANIFESTS: Format = Format {
     ..Format::new(
         "manifests",
         "manifests:PATH",
-        "a Kubernetes cluster as `kubectl get -o yaml` writes it: a file, or all those in and below a folder",
+        "a Kubernetes cluster exported with `kubectl get -o yaml`: a file, or a folder that is read recursively",
     )
 };
 
 pub(super) const SCALED: Format = Format::new(
     "scaled",
     "scaled:N:TRACE",
-    "N copies of another trace's cell as one, with the copies' limits perturbed; not for replays",
+    "N copies of another trace's cell merged into one cell, with task limits perturbed in the copies; cannot be replayed",
 );
 
 pub(super) const PART: Format = Format::new(
     "part",
     "part:N[,seed=S]:TRACE",
-    "N machines of another trace's cell, drawn at random, with their share of its tasks",
+    "a random sample of N machines from another trace, with their share of the tasks",
 );
 
 pub(super) const SWF: Format = Format {
@@ -138,7 +137,7 @@ pub(super) const ALIBABA_2017: Format = Format {
     ..Format::new(
         "alibaba-2017",
         "alibaba-2017:DIR",
-        "the batch jobs of Alibaba's trace of 2017: server_event.csv and batch_task.csv",
+        "the batch jobs in Alibaba's 2017 trace: server_event.csv and batch_task.csv",
     )
 };
 
@@ -146,20 +145,20 @@ pub(super) const ALIBABA_2017: Format = Format {
 pub(super) const SYNTHETIC: Format = Format::new(
     "synthetic",
     "synthetic:DAYS[,seed=N][,load=FACTOR][,from=TRACE]",
-    "days or months of a workload like that of a trace",
+    "a synthetic workload of DAYS days, modelled on another trace",
 );
 
 pub(super) const STEADY: Format = Format::new(
     "steady",
     "steady:MACHINES[,fill=SHARE][,rate=N][,seed=N][,from=TRACE]",
-    "a steady state with Poisson arrivals",
+    "a synthetic steady-state workload with Poisson arrivals",
 );
 
 pub(super) const JOBS: Format = Format::of_jobs(
     [
         "jobs",
         "jobs:[MACHINES,]JOBS",
-        "any table with a row for each job: CSV, JSON Lines or Parquet",
+        "a job table with one row per job: CSV, JSON Lines or Parquet",
     ],
     |it| {
         it.path_count <= 2

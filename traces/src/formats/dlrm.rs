@@ -12,7 +12,7 @@ pub(super) const FORMAT: Format = Format::of_jobs(
     [
         "alibaba-dlrm",
         "alibaba-dlrm:[MACHINES,]INSTANCES",
-        "the instances of Alibaba's recommendation services of 2025",
+        "the instances in Alibaba's 2025 trace of recommendation services",
     ],
     |it| it.has_columns(&["instance_sn", "app_name"]),
     |reader| jobs::history(reader, &PRESET),

@@ -12,7 +12,7 @@ use crate::jobs::{self, Extra, JobRow, Jobs, Preset};
 use crate::submissions::Run;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
-    ["huawei", "huawei:[MACHINES,]VMS", "the virtual machines of Huawei-East-1"],
+    ["huawei", "huawei:[MACHINES,]VMS", "the virtual machines in the Huawei-East-1 trace"],
     |it| it.has_columns(&["vmid", "at", "lt"]) || it.has_columns(&["vmid", "time", "type"]),
     history,
 );

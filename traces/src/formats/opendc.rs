@@ -21,7 +21,7 @@ pub(super) const FORMAT: Format = Format::of_jobs(
     [
         "opendc",
         "opendc:[TOPOLOGY,]DIR",
-        "a workload of OpenDC with CPU usage over time: tasks.parquet, and optionally fragments.parquet",
+        "an OpenDC workload with CPU usage over time: tasks.parquet, and optionally fragments.parquet",
     ],
     |it| it.has_entry("tasks.parquet"),
     history,

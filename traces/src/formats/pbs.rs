@@ -16,7 +16,7 @@ pub(super) const FORMAT: Format = Format::of_jobs(
     [
         "pbs",
         "pbs:[NODES,]JOBS",
-        "the accounting log of PBS or Torque: a file, or the folder of all days",
+        "a PBS or Torque accounting log: one file, or a folder of daily files",
     ],
     |it| it.start.lines().find(|it| !it.trim().is_empty()).and_then(record).is_some(),
     |reader| jobs::history(reader, &PRESET),

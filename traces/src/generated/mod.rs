@@ -34,7 +34,7 @@ pub(crate) const FORMAT: Format = Format {
     ..Format::new(
         "generated",
         "generated:KIND[,seed=S][,scale=F]",
-        "a workload like a published one: vm, gpu, large or services; daily, with usage; drift or anti-affine; or a control: unit or small",
+        "a synthetic workload; KIND is vm, gpu, large or services (modelled on published workloads), daily (with usage data), drift, anti-affine, or one of the experimental controls unit and small",
     )
 };
 

@@ -42,7 +42,7 @@ pub(crate) const FORMAT: Format = Format {
     ..Format::new(
         "google-2019",
         "google-2019:DIR",
-        "the tables of clusterdata-2019 as JSON Lines, Parquet or CSV, or an export of a cell or a replay",
+        "Google's clusterdata-2019 tables as JSON Lines, Parquet or CSV, or tables exported from a live cell or a replay",
     )
 };
 
