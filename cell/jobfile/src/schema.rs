@@ -120,12 +120,12 @@ fn table(object: &Object<'_>, all: &[Object<'_>]) -> String {
     let Object { path, schema, examples } = object;
     let title = if path.is_empty() { "The job".to_owned() } else { format!("`{path}`") };
     let mut text =
-        format!("### {title}\n\n| field | value | if left out | example |\n|---|---|---|---|\n");
+        format!("### {title}\n\n| field | value | default | example |\n|---|---|---|---|\n");
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         let is_needed = schema["required"].as_array().is_some_and(|it| it.contains(&json!(name)));
         let part = parts(field);
         let left_out = match field.get("default") {
-            _ if is_needed => "needed".to_owned(),
+            _ if is_needed => "required".to_owned(),
             _ if part.is_some() => String::new(),
             Some(default) if !is_empty(default) => format!("`{}`", flow(default)),
             _ => String::new(),
@@ -195,7 +195,7 @@ fn kind(field: &Value) -> String {
             of if of.starts_with('`') => format!("List of {of}"),
             _ => "List.".to_owned(),
         },
-        Some("object") => "By name.".to_owned(),
+        Some("object") => "Map.".to_owned(),
         _ => String::new(),
     }
 }
@@ -297,7 +297,7 @@ mod tests {
         } else {
             assert_eq!(
                 present, tables,
-                "UPDATE_DOCS=1 with this test writes docs/reference/job-file.md anew"
+                "run this test with UPDATE_DOCS=1 to regenerate docs/reference/job-file.md"
             );
         }
     }
