@@ -32,7 +32,7 @@ impl Cell {
         &self.trace.source
     }
 
-    /// Oddities of the trace, a line for each kind; nothing for a bundled one.
+    /// Anomalies found in the trace, one line per kind; empty for a bundled trace.
     #[getter]
     fn notes(&self) -> Vec<String> {
         fauxmaster::notes::notes(&self.trace, &[], fauxmaster::Start::Empty)

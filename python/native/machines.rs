@@ -100,10 +100,11 @@ pub(crate) enum Asker {
 // SAFETY: everything but `scene.fitting` may be shared, and `fits` calls that on its own thread only.
 unsafe impl Send for Source {}
 
-/// Machines to choose from, as read-only numpy arrays with one value for each machine.
+/// The candidate machines, as read-only numpy arrays with one value per machine.
 ///
-/// A function that scores gets the machines on which the task fits; a function that plans gets all
-/// that are open. A column is made when it is first asked for, so what you do not read costs nothing.
+/// A score function receives the machines on which the task fits. A plan function receives all
+/// machines that accept tasks. Each column is computed on first access, so unused columns cost
+/// nothing.
 #[pyclass(frozen, module = "fauxmaster")]
 pub(crate) struct Machines {
     /// Present while the function runs.
@@ -340,7 +341,7 @@ impl Machines {
         format!("<fauxmaster.Machines: {}>", self.len)
     }
 
-    /// Free CPU in cores: what the accounting leaves for the task, 0 to `cpu`.
+    /// CPU available to the task under the run's accounting mode, in cores, 0 to `cpu`.
     #[getter]
     fn free_cpu(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Free(0))
@@ -358,25 +359,25 @@ impl Machines {
         self.column(py, Column::Free(2))
     }
 
-    /// Free GPUs in devices, 0 to `gpu`, with the free parts of shared ones: 1.5 is one and a half.
+    /// Number of free GPUs, 0 to `gpu`. Free fractions of shared devices count, as in 1.5.
     #[getter]
     fn free_gpu(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Free(3))
     }
 
-    /// CPU of the empty machine in cores.
+    /// CPU capacity in cores.
     #[getter]
     fn cpu(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Capacity(0))
     }
 
-    /// RAM of the empty machine in GiB; 0 if the trace does not state it, as most job logs do not.
+    /// RAM capacity in GiB; 0 if the trace does not state it, which is usual for job logs.
     #[getter]
     fn ram(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Capacity(1))
     }
 
-    /// Disk of the empty machine in GiB; 0 if the trace does not state it.
+    /// Disk capacity in GiB; 0 if the trace does not state it.
     #[getter]
     fn disk(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Capacity(2))
@@ -388,107 +389,107 @@ impl Machines {
         self.column(py, Column::Capacity(3))
     }
 
-    /// `free_cpu` over `cpu`, 0 to 1; 0 on a machine without CPU.
+    /// `free_cpu` divided by `cpu`, 0 to 1; 0 on a machine without CPU.
     #[getter]
     fn free_cpu_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::FreeShare(0))
     }
 
-    /// `free_ram` over `ram`, 0 to 1; 0 on a machine without RAM.
+    /// `free_ram` divided by `ram`, 0 to 1; 0 on a machine without RAM.
     #[getter]
     fn free_ram_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::FreeShare(1))
     }
 
-    /// `free_disk` over `disk`, 0 to 1; 0 on a machine without disk.
+    /// `free_disk` divided by `disk`, 0 to 1; 0 on a machine without disk.
     #[getter]
     fn free_disk_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::FreeShare(2))
     }
 
-    /// `free_gpu` over `gpu`, 0 to 1; 0 on a machine without GPUs.
+    /// `free_gpu` divided by `gpu`, 0 to 1; 0 on a machine without GPUs.
     #[getter]
     fn free_gpu_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::FreeShare(3))
     }
 
-    /// What `free_cpu_share` would be with the task on the machine. A plan cannot read this.
+    /// The value of `free_cpu_share` after placing the task. Not available to a plan function.
     #[getter]
     fn left_cpu_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::LeftShare(0))
     }
 
-    /// What `free_ram_share` would be with the task on the machine. A plan cannot read this.
+    /// The value of `free_ram_share` after placing the task. Not available to a plan function.
     #[getter]
     fn left_ram_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::LeftShare(1))
     }
 
-    /// What `free_disk_share` would be with the task on the machine. A plan cannot read this.
+    /// The value of `free_disk_share` after placing the task. Not available to a plan function.
     #[getter]
     fn left_disk_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::LeftShare(2))
     }
 
-    /// What `free_gpu_share` would be with the task on the machine. A plan cannot read this.
+    /// The value of `free_gpu_share` after placing the task. Not available to a plan function.
     #[getter]
     fn left_gpu_share(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::LeftShare(3))
     }
 
-    /// Free share of each GPU device, 0 to 1: a row for each machine and a column for each of 16
-    /// devices, 0 beyond the existing ones.
+    /// Free share of each GPU device, 0 to 1, with one row per machine and 16 columns. The value is
+    /// 0 for devices that the machine does not have.
     #[getter]
     fn device_free(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::DeviceFree)
     }
 
-    /// Number of tasks that run on the machine, of all jobs.
+    /// Total number of tasks that run on the machine.
     #[getter]
     fn tasks(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::TaskCount)
     }
 
-    /// Number of tasks of the task's own job that run on the machine; 0 for a queue. A function that
-    /// is asked by class cannot read this.
+    /// Number of tasks on the machine that belong to the job being placed; 0 in a plan function.
+    /// Not available to a function that is called once per class of identical tasks.
     #[getter]
     fn tasks_of_job(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::OfJob)
     }
 
-    /// Number of the machine's rack, from 0; -1 if the trace names none.
+    /// Index of the machine's rack, from 0; -1 if the trace names no rack.
     #[getter]
     fn rack(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Rack)
     }
 
-    /// Number of the machine's power domain, from 0; -1 if the trace names none.
+    /// Index of the machine's power domain, from 0; -1 if the trace names no power domain.
     #[getter]
     fn power(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Power)
     }
 
-    /// Price of an hour; 0 if it is not stated.
+    /// Price per hour; 0 if the machine has no price.
     #[getter]
     fn price(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Term(0))
     }
 
-    /// Power without load; 0 if it is not stated.
+    /// Power draw when idle, in watts; 0 if it is not stated.
     #[getter]
     fn idle_watts(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Term(1))
     }
 
-    /// Power at full load.
+    /// Power draw at full load, in watts.
     #[getter]
     fn peak_watts(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Term(2))
     }
 
-    /// Where each task of a queue fits now, by its room and by all hard rules: an array of truth
-    /// values with a row for each task and a column for each machine. What a plan places itself is not
-    /// in it. Read it before the function returns.
+    /// Whether each queued task fits on each machine, given the free resources and all hard
+    /// constraints. This Boolean array has one row per task and one column per machine. It does not
+    /// reflect the placements of the plan being built. Read it before the plan function returns.
     #[getter]
     fn fits(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         if let Some(array) = self.fits.get() {
@@ -506,7 +507,7 @@ impl Machines {
         Ok(self.fits.get_or_init(|| fits).clone_ref(py))
     }
 
-    /// Number of the machine, from 0, which is the same in all calls of a run.
+    /// Index of the machine, from 0. A machine keeps its index throughout a run.
     #[getter]
     fn row(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Row)

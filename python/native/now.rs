@@ -88,12 +88,12 @@ pub(crate) fn name(kind: TaskEventKind) -> &'static str {
     }
 }
 
-/// The moment of a replay at which a function is called.
+/// The current time and recent events of a replay, as passed to a policy function.
 #[pyclass(frozen, get_all, module = "fauxmaster")]
 pub(crate) struct Now {
-    /// Time on the trace's clock in seconds.
+    /// Simulated time in seconds, on the trace's clock.
     seconds: f64,
-    /// Events of tasks since the function was last called.
+    /// Task events since the function was last called.
     events: Py<Events>,
 }
 
@@ -104,7 +104,7 @@ impl Now {
     }
 }
 
-/// Events of tasks, oldest first, as read-only numpy arrays with one value for each event.
+/// Task events, oldest first, as read-only numpy arrays with one value per event.
 #[pyclass(frozen, module = "fauxmaster")]
 pub(crate) struct Events {
     events: Vec<Event>,
@@ -152,7 +152,7 @@ impl Events {
         format!("<fauxmaster.Events: {}>", self.events.len())
     }
 
-    /// Time on the trace's clock in seconds.
+    /// Simulated time in seconds, on the trace's clock.
     #[getter]
     fn seconds(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, 0, |events| array(py, events.iter().map(|event| event.seconds).collect()))
@@ -171,7 +171,7 @@ impl Events {
         self.column(py, 2, |events| names(py, events.iter().map(|event| event.job.as_str())))
     }
 
-    /// Number of the task in its job.
+    /// Index of the task within its job.
     #[getter]
     fn index(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         let indices =
@@ -179,7 +179,7 @@ impl Events {
         self.column(py, 3, |events| array(py, indices(events)))
     }
 
-    /// Number of the machine, as in `machines.row`; -1 if the task had none.
+    /// Index of the machine, as in `machines.row`; -1 if the task had no machine.
     #[getter]
     fn row(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, 4, |events| array(py, events.iter().map(|event| event.row).collect()))

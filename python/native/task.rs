@@ -11,10 +11,10 @@ use crate::now::names;
 
 const GIB: f64 = (1_u64 << 30) as f64;
 
-/// A task that wants a place. Amounts are what the accounting charges.
+/// A task to be placed. Its resource amounts are what the run's accounting mode charges for it.
 ///
-/// A function that is asked by class answers for all tasks that ask for the same. So it knows the amounts
-/// and `different_machines`, and nothing that tells these tasks apart.
+/// If a function is called once per class of identical tasks, its result applies to the whole
+/// class. Such a function can read only the resource amounts and `different_machines`.
 #[pyclass(frozen, module = "fauxmaster")]
 #[derive(Clone, Debug)]
 pub(crate) struct Task {
@@ -29,7 +29,7 @@ pub(crate) struct Task {
     /// Disk in GiB.
     #[pyo3(get)]
     disk: f64,
-    /// GPUs in devices over all of them: 0.5 is half of one.
+    /// Total GPU request, in devices: 0.5 is half of one GPU.
     #[pyo3(get)]
     gpu: f64,
     /// Number of GPU devices, 0 to 16.
@@ -106,7 +106,7 @@ impl Task {
         self.own("job", &self.job)
     }
 
-    /// Number of the task in its job, from 0 in most traces.
+    /// Index of the task within its job, from 0 in most traces.
     #[getter]
     fn index(&self) -> PyResult<u32> {
         self.own("index", self.index)
@@ -137,8 +137,8 @@ impl Task {
     }
 }
 
-/// Tasks that want places, in the order of the queue, as read-only numpy arrays with one value for each
-/// task. Amounts are what the accounting charges.
+/// The tasks to be placed, in queue order, as read-only numpy arrays with one value per task.
+/// Resource amounts are what the run's accounting mode charges for each task.
 #[pyclass(frozen, module = "fauxmaster")]
 pub(crate) struct Queue {
     tasks: Vec<Task>,
@@ -215,7 +215,7 @@ impl Queue {
         self.numbers(py, 2, |task| task.disk)
     }
 
-    /// GPUs in devices over all of them: 0.5 is half of one.
+    /// Total GPU request, in devices: 0.5 is half of one GPU.
     #[getter]
     fn gpu(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.numbers(py, 3, |task| task.gpu)
@@ -233,7 +233,7 @@ impl Queue {
         self.names(py, 5, |task| &task.job)
     }
 
-    /// Number of the task in its job.
+    /// Index of the task within its job.
     #[getter]
     fn index(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.numbers(py, 6, |task| i64::from(task.index))

@@ -17,20 +17,20 @@ class OptionError(ValueError): ...
 
 @final
 class Machines:
-    """Machines to choose from, as read-only columns with one value for each machine."""
+    """The candidate machines, as read-only columns with one value per machine."""
 
     @property
     def free_cpu(self) -> _Floats:
         """Free CPU in cores."""
     @property
     def price(self) -> _Floats:
-        """Price of an hour; 0 if it is not stated."""
+        """Price per hour; 0 if the machine has no price."""
     @property
     def idle_watts(self) -> _Floats:
-        """Power without load; 0 if it is not stated."""
+        """Power draw when idle, in watts; 0 if it is not stated."""
     @property
     def peak_watts(self) -> _Floats:
-        """Power at full load."""
+        """Power draw at full load, in watts."""
     @property
     def free_ram(self) -> _Floats:
         """Free RAM in GiB."""
@@ -39,69 +39,69 @@ class Machines:
         """Free disk in GiB; 0 if the trace does not state it."""
     @property
     def free_gpu(self) -> _Floats:
-        """Free GPUs in devices."""
+        """Number of free GPUs, including free fractions of shared devices."""
     @property
     def cpu(self) -> _Floats:
-        """CPU of the empty machine in cores."""
+        """CPU capacity in cores."""
     @property
     def ram(self) -> _Floats:
-        """RAM of the empty machine in GiB; 0 if the trace does not state it."""
+        """RAM capacity in GiB; 0 if the trace does not state it."""
     @property
     def disk(self) -> _Floats:
-        """Disk of the empty machine in GiB; 0 if the trace does not state it."""
+        """Disk capacity in GiB; 0 if the trace does not state it."""
     @property
     def gpu(self) -> _Floats:
         """Number of GPU devices."""
     @property
     def free_cpu_share(self) -> _Floats:
-        """Free CPU over the capacity; 0 without any."""
+        """Free CPU as a fraction of capacity; 0 if the capacity is 0."""
     @property
     def free_ram_share(self) -> _Floats:
-        """Free RAM over the capacity; 0 without any."""
+        """Free RAM as a fraction of capacity; 0 if the capacity is 0."""
     @property
     def free_disk_share(self) -> _Floats:
-        """Free disk over the capacity; 0 without any."""
+        """Free disk as a fraction of capacity; 0 if the capacity is 0."""
     @property
     def free_gpu_share(self) -> _Floats:
-        """Free GPUs over the capacity; 0 without any."""
+        """Free GPUs as a fraction of capacity; 0 if the capacity is 0."""
     @property
     def left_cpu_share(self) -> _Floats:
-        """The same as `free_cpu_share` with the task on the machine."""
+        """The value of `free_cpu_share` after placing the task."""
     @property
     def left_ram_share(self) -> _Floats:
-        """The same as `free_ram_share` with the task on the machine."""
+        """The value of `free_ram_share` after placing the task."""
     @property
     def left_disk_share(self) -> _Floats:
-        """The same as `free_disk_share` with the task on the machine."""
+        """The value of `free_disk_share` after placing the task."""
     @property
     def left_gpu_share(self) -> _Floats:
-        """The same as `free_gpu_share` with the task on the machine."""
+        """The value of `free_gpu_share` after placing the task."""
     @property
     def device_free(self) -> _Floats:
-        """Free share of each GPU device: machines x 16."""
+        """Free share of each GPU device, with one row per machine and 16 columns."""
     @property
     def tasks(self) -> _Floats:
         """Number of tasks on the machine."""
     @property
     def tasks_of_job(self) -> _Ints:
-        """Number of tasks of the task's own job on the machine."""
+        """Number of tasks on the machine that belong to the job being placed."""
     @property
     def rack(self) -> _Ints:
-        """Number of the rack, or -1."""
+        """Index of the rack, or -1."""
     @property
     def power(self) -> _Ints:
-        """Number of the power domain, or -1."""
+        """Index of the power domain, or -1."""
     @property
     def row(self) -> _Ints:
-        """Number of the machine."""
+        """Index of the machine."""
     @property
     def fits(self) -> npt.NDArray[np.bool_]:
-        """Where each task of a queue fits now: tasks x machines."""
+        """Whether each queued task (row) fits on each machine (column)."""
     def __len__(self) -> int: ...
 
 @final
 class Task:
-    """A task that wants a place."""
+    """A task to be placed."""
 
     @property
     def cpu(self) -> float:
@@ -114,7 +114,7 @@ class Task:
         """Disk in GiB."""
     @property
     def gpu(self) -> float:
-        """GPUs in devices."""
+        """Total GPU request, in devices: 0.5 is half of one GPU."""
     @property
     def gpu_devices(self) -> int:
         """Number of GPU devices."""
@@ -123,7 +123,7 @@ class Task:
         """Name of the job."""
     @property
     def index(self) -> int:
-        """Number of the task in its job."""
+        """Index of the task within its job."""
     @property
     def user(self) -> str:
         """Name of the user."""
@@ -142,7 +142,7 @@ class Task:
 
 @final
 class Queue:
-    """Tasks that want places, as read-only columns with one value for each task."""
+    """The tasks to be placed, as read-only columns with one value per task."""
 
     @property
     def cpu(self) -> _Floats:
@@ -155,7 +155,7 @@ class Queue:
         """Disk in GiB."""
     @property
     def gpu(self) -> _Floats:
-        """GPUs in devices."""
+        """Total GPU request, in devices: 0.5 is half of one GPU."""
     @property
     def gpu_devices(self) -> _Ints:
         """Number of GPU devices."""
@@ -164,7 +164,7 @@ class Queue:
         """Name of the job."""
     @property
     def index(self) -> _Ints:
-        """Number of the task in its job."""
+        """Index of the task within its job."""
     @property
     def user(self) -> _Names:
         """Name of the user."""
@@ -185,11 +185,11 @@ class Queue:
 
 @final
 class Events:
-    """What happened to tasks, oldest first, as read-only columns with one value for each event."""
+    """Task events, oldest first, as read-only columns with one value per event."""
 
     @property
     def seconds(self) -> _Floats:
-        """Time on the trace's clock in seconds."""
+        """Simulated time in seconds, on the trace's clock."""
     @property
     def kind(self) -> _Names:
         """What happened, such as `submit`, `schedule`, `evict`, `fail`, `finish` or `kill`."""
@@ -198,22 +198,22 @@ class Events:
         """Name of the task's job."""
     @property
     def index(self) -> _Ints:
-        """Number of the task in its job."""
+        """Index of the task within its job."""
     @property
     def row(self) -> _Ints:
-        """Number of the machine, or -1."""
+        """Index of the machine, or -1."""
     def __len__(self) -> int: ...
 
 @final
 class Now:
-    """The moment of a replay at which a function is called."""
+    """The current time and recent events of a replay, as passed to a policy function."""
 
     @property
     def seconds(self) -> float:
-        """Time on the trace's clock in seconds."""
+        """Simulated time in seconds, on the trace's clock."""
     @property
     def events(self) -> Events:
-        """What happened to tasks since the function was last called."""
+        """Task events since the function was last called."""
 
 @final
 class Lens:
