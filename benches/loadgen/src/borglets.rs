@@ -34,14 +34,16 @@ pub(crate) struct Args {
     /// Number of machines
     #[arg(long)]
     count: usize,
-    /// Address at which all their borglets listen, IP:PORT
+    /// Address at which all fake borglets listen, IP:PORT
     #[arg(long)]
     listen: SocketAddr,
-    /// Address of the first machine; each has its own, and counts up. They have to lead to --listen
-    /// [default: all have that of --listen]
+    /// IP address of the first machine; the others get consecutive addresses
+    ///
+    /// Every address must reach the --listen socket. By default, all machines use the --listen
+    /// address.
     #[arg(long)]
     first: Option<Ipv4Addr>,
-    /// Addresses of the masters to register the machines with, HOST:PORT separated by commas
+    /// Masters to register the machines with, HOST:PORT separated by commas
     #[arg(long, value_delimiter = ',')]
     master: Vec<String>,
     /// User who registers the machines; needs the permission `machines`
@@ -50,17 +52,18 @@ pub(crate) struct Args {
     /// Prefix of the machines' names: PREFIX-0 and so on
     #[arg(long, default_value = "m")]
     prefix: String,
-    /// Number of CPUs of each machine
+    /// Number of CPUs per machine
     #[arg(long, default_value_t = 32)]
     cpus: u32,
     /// RAM of each machine, in GiB
     #[arg(long, default_value_t = 128)]
     ram_gib: u32,
-    /// Listen beyond this machine, although borglets authenticate nobody
+    /// Allow a non-loopback address, although callers are not authenticated
     #[arg(long)]
     insecure: bool,
-    /// Milliseconds after which tasks end [default: never]; a job called NAME-500ms has its own
-    /// time
+    /// Run time of each task, in milliseconds; by default tasks never end
+    ///
+    /// A job name can override the run time: the tasks of a job named NAME-500ms run for 500 ms.
     #[arg(long)]
     runtime_ms: Option<u64>,
 }

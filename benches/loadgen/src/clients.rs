@@ -15,28 +15,30 @@ pub(crate) struct Args {
     /// Addresses of the masters, HOST:PORT separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
     masters: Vec<String>,
-    /// Number of clients that ask at the same time, each one request after the other
+    /// Number of concurrent clients; each sends one request at a time
     #[arg(long, default_value_t = 64)]
     clients: u32,
     /// Duration of the load, in seconds
     #[arg(long, default_value_t = 30)]
     seconds: u64,
-    /// Kind of change that clients ask for
+    /// Kind of change that the clients request
     #[arg(long, value_enum, default_value_t = What::Quota)]
     op: What,
     /// Number of tasks in each submitted job
     #[arg(long, default_value_t = 1)]
     tasks: u32,
-    /// Prefix of jobs and users: jobs are called PREFIX-CLIENT-NUMBER
+    /// Prefix of job and user names; jobs are named PREFIX-CLIENT-NUMBER
     #[arg(long, default_value = "load")]
     prefix: String,
-    /// User who asks; needs the permissions for the changes
+    /// User who sends the requests; needs permission to make the changes
     #[arg(long, default_value = "admin")]
     user: String,
-    /// Spread the clients over all masters; by default all ask the leader
+    /// Distribute the clients over all masters instead of using the leader
     #[arg(long)]
     any: bool,
-    /// Let each client ask at this interval, in milliseconds; times count from when a request was due
+    /// Interval between each client's requests, in milliseconds
+    ///
+    /// Latency is measured from the time at which a request was due.
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=60_000))]
     every_ms: Option<u64>,
 }
@@ -44,7 +46,7 @@ pub(crate) struct Args {
 /// Kind of change that clients ask for.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 pub(crate) enum What {
-    /// Grant quota, which does not let the state grow
+    /// Grant quota, which keeps the size of the master's state constant
     Quota,
     /// Submit a job in the free band
     Submit,

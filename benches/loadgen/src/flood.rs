@@ -29,10 +29,10 @@ pub(crate) struct Args {
     /// Address of the master, HOST:PORT
     #[arg(long)]
     master: String,
-    /// User who asks
+    /// User who sends the requests
     #[arg(long)]
     user: String,
-    /// Number of calls that are open at the same time
+    /// Number of concurrent calls
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     calls: u32,
     /// Number of connections that the calls share
@@ -41,7 +41,7 @@ pub(crate) struct Args {
     /// Duration of the flood, in seconds
     #[arg(long, default_value_t = 30)]
     seconds: u64,
-    /// Ask for the cell's status; by default each call submits a job in the free band
+    /// Request the cell's status instead of submitting free-band jobs
     #[arg(long)]
     status: bool,
 }

@@ -37,9 +37,9 @@ struct Args {
 enum What {
     /// Serve fake machines, and register them with a master
     Borglets(borglets::Args),
-    /// Ask for changes as fast as they are answered, and measure
+    /// Send changes back to back, and measure throughput and latency
     Clients(clients::Args),
-    /// Keep thousands of calls of one user open, and count how they end
+    /// Send thousands of concurrent calls as one user, and count the outcomes
     Flood(flood::Args),
     /// Start a cell of real processes, measure it, and print a table
     Measure(measure::Args),

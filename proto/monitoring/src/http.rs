@@ -51,14 +51,19 @@ pub type Response = hyper::Response<Full<Bytes>>;
 #[derive(Clone, Debug, Default, clap::Args)]
 #[group(id = "http-options")]
 pub struct Options {
-    /// Name by which browsers and Prometheus reach this program; may be repeated, and links use the first. Requests
-    /// for other names than these, localhost and IP addresses are refused
+    /// Host name at which browsers and Prometheus reach this program
+    ///
+    /// May be repeated; links use the first name. The server accepts requests only for these names,
+    /// localhost and IP addresses.
     #[arg(long, value_name = "NAME", requires = "http", value_parser = host)]
     http_host: Vec<String>,
-    /// Certificate chain for HTTPS, in PEM; needed beyond loopback, and read again when it changes
+    /// HTTPS certificate chain, in PEM format
+    ///
+    /// Required unless the server listens on a loopback address. The file is reloaded when it
+    /// changes.
     #[arg(long, value_name = "FILE", requires_all = ["http", "http_key"])]
     http_certificate: Option<PathBuf>,
-    /// Private key of that certificate, in PEM
+    /// Private key of the HTTPS certificate, in PEM format
     #[arg(long, value_name = "FILE", requires = "http_certificate")]
     http_key: Option<PathBuf>,
 }

@@ -9,9 +9,9 @@ use clap::ValueEnum;
 /// Whether callers have to be known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Security {
-    /// No authentication: believe the name that a caller states, unless the cell requires authentication (`borgcfg security`)
+    /// Trust the caller's stated name, unless `borgcfg security` requires authentication
     Warn,
-    /// Require authentication: members of the cell (mutual TLS), and programs of this machine
+    /// Accept only authenticated cell members (mutual TLS) and local programs
     Required,
 }
 

@@ -28,11 +28,12 @@ use self::report::Report;
 /// Options of `loadgen measure`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Experiments to run; by default rate, submit and sustain
+    /// Experiments to run; by default only rate, submit and sustain
     #[arg(value_enum)]
     what: Vec<What>,
-    /// Folder for the replicas' data, on a real disk; by default the system's folder for temporary
-    /// files
+    /// Folder for the replicas' data, on a real disk
+    ///
+    /// The default is the system's temporary folder.
     #[arg(long)]
     folder: Option<PathBuf>,
     /// Number of machines
@@ -41,13 +42,15 @@ pub(crate) struct Args {
     /// Number of tasks in the large job of `submit`
     #[arg(long, default_value_t = 10_000)]
     tasks: u32,
-    /// Number of clients that ask at the same time
+    /// Number of concurrent clients
     #[arg(long, default_value_t = 64)]
     clients: u32,
     /// Number of rounds of `rate`, `submit` and `web`
     #[arg(long, default_value_t = 5)]
     rounds: u32,
-    /// Duration of the steady load, in seconds; a round of `rate` takes at most ten
+    /// Duration of the steady load, in seconds
+    ///
+    /// A round of `rate` lasts at most ten seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
     /// Number of tasks that run during the steady load
@@ -76,14 +79,13 @@ enum What {
     Submit,
     /// Full cell under a steady load: reads, memory, failover and restart
     Sustain,
-    /// Real borglet: starts of tasks, its own cost, and how exactly limits hold. Needs root, and
-    /// runs only if it is named
+    /// Task starts, overhead and limit accuracy of a real borglet; needs root
     Borglet,
-    /// News of a ready task to 1,000 proxies, and a plan for 1,000 jobs. Runs only if it is named
+    /// Time until 1,000 proxies use a ready task, and time to plan 1,000 jobs
     Services,
-    /// A nearly full cell without the optimizer and with it. Runs only if it is named
+    /// A nearly full cell, with and without the optimizer
     Optimizer,
-    /// The web page of a cell with 100,000 tasks, and what eight viewers cost. Runs only if it is named
+    /// Web page of a cell with 100,000 tasks, and the load of eight viewers
     Web,
 }
 
