@@ -253,7 +253,7 @@ def test_specs_and_logs_are_for_their_owner_and_for_who_may_read_all(cell):
     ann, ben = cell.token("ann"), cell.token("ben")
     until(lambda: sees(ann) == ["/job/web", "/task/web/0"])
     assert sees(ben) == []
-    assert "The logs are for <bdi>ann</bdi>" in fetch(f"{cell.origin}/task/web/0", ben)[1]
+    assert "logs are visible only to <bdi>ann</bdi>" in fetch(f"{cell.origin}/task/web/0", ben)[1]
     cell("permissions", "ben", "read-all")
     until(lambda: sees(ben) == ["/job/web", "/task/web/0"])
     audit = [json.loads(line) for it in cell.state.glob("**/audit.jsonl") for line in it.open()]

@@ -26,7 +26,7 @@ pub(crate) fn shell(others: &[String]) -> Markup {
         template #login {
             h1 { "Log in" }
             p { "Run " code.command { "borgcfg web" } " in a terminal, and open the link that it prints." }
-            p.no { "The page then shows what you may see with borgcfg. A link works once." }
+            p.no { "You have the same read permissions here as in borgcfg. Each link works only once." }
         }
     };
     document("Cell manager", others, &html! { span.brand { "Cell manager" } }, &main)
@@ -61,7 +61,7 @@ pub(crate) fn whole(
 fn notice(leadership: Leadership, now: Timestamp) -> String {
     match (leadership.leader, leadership.changed_at) {
         (None, _) => {
-            "This replica knows no leader. Tasks run on; the page shows the last known state."
+            "This replica knows no leader. Tasks keep running; the page shows the last known state."
                 .to_owned()
         }
         (Some(leader), Some(at)) if now.since_ms(at) < FAILOVER_TOLD_MS => {

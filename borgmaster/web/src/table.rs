@@ -82,7 +82,7 @@ pub(crate) fn paged<T>(
     let (title, is_descending) = sort.strip_prefix('-').map_or((sort, false), |it| (it, true));
     let key = columns.iter().find(|it| it.title == title).and_then(|it| it.key.as_ref());
     let key =
-        key.ok_or_else(|| Problem::of_parameter("sort", "no column can be sorted by that"))?;
+        key.ok_or_else(|| Problem::of_parameter("sort", "no sortable column has that name"))?;
     let page_count = items.len().div_ceil(ROW_COUNT).max(1);
     // The list may have shrunk since its link was made.
     let page = page_number(query)?.min(page_count);

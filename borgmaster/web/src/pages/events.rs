@@ -108,7 +108,7 @@ pub(super) fn latest(
 fn kept(view: &View<'_>) -> Markup {
     html! {
         @if let Some(oldest) = view.snapshot.events.oldest() {
-            p.no.note { "This replica has the events since " (time(oldest.at)) " UTC." }
+            p.no.note { "This replica's event history begins at " (time(oldest.at)) " UTC." }
         }
     }
 }

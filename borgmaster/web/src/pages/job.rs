@@ -87,7 +87,7 @@ fn quota(view: &View<'_>, job: &JobStatus) -> Markup {
 fn spec(view: &View<'_>, name: &str, owner: &str) -> Markup {
     let job = view.snapshot.state.job(name).filter(|_| view.snapshot.may_read(view.user, owner));
     let Some(job) = job else {
-        return html! { p.no { "The spec is for " bdi { (owner) } " and for users with the permission read-all or any-job." } };
+        return html! { p.no { "The spec is visible only to " bdi { (owner) } " and to users with the permission read-all or any-job." } };
     };
     let text =
         serde_json::to_string_pretty(&*job.spec).ok().filter(|it| it.len() <= SPEC_BYTES_MAX);

@@ -37,7 +37,7 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
     let body = html! {
         div.heading { h1 { "Machine " bdi { (name) } } (badge(&show::machine_state(&machine, view.now))) }
         @if findings.is_empty() {
-            p.no { "It reports to the master and takes tasks; none has failed here " (view.snapshot.events.recent_span(view.now)) "." }
+            p.no { "The machine reports to the master and accepts tasks. No task has failed here " (view.snapshot.events.recent_span(view.now)) "." }
         } @else {
             ul.findings aria-label="Needs attention" { @for it in findings { li { (it) } } }
         }
@@ -81,16 +81,16 @@ fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Mark
         Health::Up => {}
         Health::Unknown => all.push(html! { "No borglet has answered at " (machine.address) " since the machine was added." }),
         Health::Down { since } => all.push(html! {
-            "Its borglet at " (machine.address) " fell silent, and was declared down " (show::since(since, view.now))
+            "Its borglet at " (machine.address) " stopped responding, and was declared down " (show::since(since, view.now))
             " ago: the machine, the borglet or the network is down. "
             @if summary.cell.is_mass_loss { "So many machines are down that no task is moved." }
-            @else { "Its tasks are placed elsewhere where they can be." }
+            @else { "Its tasks are moved to other machines where possible." }
         }),
     }
     if machine.is_drained {
         all.push(html! {
             "It is drained, and takes no tasks. "
-            @for job in &machine.held_by { (job_link(job)) " keeps tasks here by its max_disrupted. " }
+            @for job in &machine.held_by { (job_link(job)) " still has tasks here, because moving them would exceed its max_disrupted. " }
         });
     }
     let (load, capacity) =

@@ -111,7 +111,7 @@ fn map(view: &View<'_>, measure: &Measure, ids: &[MachineId]) -> Result<Markup, 
             span role="status" {
                 @match &status {
                     Some(it) => (machine_link(&it.name)),
-                    None => span.no.note { "Choose a machine by a click or the arrow keys." },
+                    None => span.no.note { "Choose a machine with the mouse or the arrow keys." },
                 }
             }
             @if let Some((it, &id)) = status.as_ref().zip(chosen) {

@@ -31,7 +31,7 @@ pub(super) async fn page(view: &View<'_>) -> Result<Page, Problem> {
                 Some(name) => { "The queue discipline is " b { (name) } ". " },
                 None => { "There is no queue discipline, so only gangs queue: " (command("settings queue=easy", &[])) " sets one. " },
             }
-            "Services do not queue, but are among the " a href="/jobs?phase=pending" { "jobs with pending tasks" } "."
+            "Services bypass the batch queue. Waiting services are listed under " a href="/jobs?phase=pending" { "jobs with pending tasks" } "."
         }
         (list.unwrap_or_else(coming))
     };
@@ -73,13 +73,13 @@ fn list(view: &View<'_>, queue: &Queue) -> Result<Markup, Problem> {
 
 fn meaning(reason: &str) -> &'static str {
     match reason {
-        "resources" => ": it finds too little room",
-        "reservation" => ": it would delay a reserved job",
-        "order" => ": it may not overtake",
-        "too-large" => ": not even empty machines would hold it",
-        "quota" => ": its owner's other jobs use it",
+        "resources" => ": not enough resources are free",
+        "reservation" => ": it would delay a job that has a reservation",
+        "order" => ": it may not overtake the jobs ahead of it",
+        "too-large" => ": it would not fit even if the machines were empty",
+        "quota" => ": the owner's other jobs are using the quota",
         "dependency" => ": another job has to finish",
-        "back-off" => ": it pauses after a failure",
+        "back-off" => ": it is waiting to retry after a failure",
         _ => "",
     }
 }

@@ -203,7 +203,7 @@ fn runs(view: &View<'_>, id: TaskId) -> Vec<Run> {
             TaskStep::Evicted(cause) => format!("evicted: {}", cause.name()),
             TaskStep::Exited(cause) => describe_exit(cause),
             TaskStep::Died(cause) => describe_death(cause),
-            TaskStep::Unassigned => "lost the place before it started".to_owned(),
+            TaskStep::Unassigned => "was unassigned from its machine before it started".to_owned(),
         };
         run.end.get_or_insert((event.at, cause));
     }
@@ -251,7 +251,7 @@ async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
     let state = &view.snapshot.state;
     let (name, key, owner) = (state.task_name(id), state.key(id), &state.job_at(id.job).spec.user);
     if !view.snapshot.may_read(view.user, owner) {
-        return html! { p.no { "The logs are for " bdi { (owner) } " and for users with the permission read-all or any-job." } };
+        return html! { p.no { "The logs are visible only to " bdi { (owner) } " and to users with the permission read-all or any-job." } };
     }
     let machine = run.and_then(|run| state.machine_status(&state.cell().machine(run.machine).name));
     if run.is_some() && machine.is_none() {
@@ -260,7 +260,7 @@ async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
     let Some((run, machine)) = run.zip(machine) else {
         return match state.record(id).placed_count > u32::from(state.task_place(id).is_some()) {
             true => {
-                html! { p.no { "This replica knows no machine with its logs: " (command("logs", &[&name])) " asks all." } }
+                html! { p.no { "This replica does not know which machine has the task's logs: " (command("logs", &[&name])) " searches all machines." } }
             }
             false => html! { p.no { "It has not run yet." } },
         };
