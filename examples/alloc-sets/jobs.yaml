@@ -17,7 +17,7 @@ jobs:
     priority: 200
     limit: { cpu: 6, ram: 2GiB }
     alloc_set: envelope
-  - name: batch # beside the envelopes: they leave 16 - 2 · 4 = 8 cores, wherever they are placed
+  - name: batch # runs outside the allocs, which leave 16 - 2 · 4 = 8 cores, wherever they are placed
     user: bob
     priority: 100
     count: 3

@@ -1,7 +1,7 @@
 # Alloc sets: an alloc (`envelope`) is placed like a task and reserves room on its machine, which
 # tasks of other jobs then use.
 # Outcome: both allocs are placed. Of the tasks 6 are placed and 2 are pending: `too-large`, which
-# fits no empty alloc, and one of `batch`, because beside the allocs the machines have room for two
+# fits no empty alloc, and one of `batch`, because outside the allocs the machines have room for two
 # only.
 version: 1
 machines:

@@ -1,4 +1,4 @@
-# Run it beside the folder `bitbrains-small` of OpenDC's test resources: a month of 50 virtual machines with 194 cores.
+# Run this study in the folder that contains `bitbrains-small` from OpenDC's test resources: a month of 50 virtual machines with 194 cores.
 #   experiments run overcommit.yaml --out out/overcommit
 title: What overcommitment costs in run time
 run: replay

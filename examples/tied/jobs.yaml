@@ -11,7 +11,7 @@ jobs:
       - { index: 0, machine: m-0 }
       - { index: 1, machine: m-1 }
       - { index: 2, machine: m-2 }
-  - name: web # one task on each machine, beside the daemon
+  - name: web # one task on each machine, alongside the daemon
     user: ann
     priority: 200
     count: 3

@@ -46,9 +46,12 @@ impl Paper {
             Self::Borg => (
                 "The Borg paper on a public cell",
                 "Figures 3 to 10 of Verma and others, “Large-scale cluster management at Google with Borg” (EuroSys 2015), \
-                 on the cell of Google’s trace of 2011. The paper’s curves are over 15 other cells of 2014, read off its \
-                 graphs; one cell is one mark beside them. borg-hybrid is our reconstruction of Borg’s score. Figures 11 to 13 are not repeated: they need reservations, weeks of \
-                 usage and the latencies of a kernel’s scheduler, none of which this trace has.",
+                 reproduced on the cell in Google’s 2011 trace. The paper’s curves cover 15 other \
+                 cells from 2014, and their values were read from its graphs. The 2011 trace has \
+                 only one cell, so each result appears as a single mark next to the paper’s curve. \
+                 borg-hybrid is our reconstruction of Borg’s scoring function. Figures 11 to 13 \
+                 are not reproduced, because the trace lacks the data that they need: resource \
+                 reservations, weeks of usage and kernel scheduling latencies.",
             ),
             Self::Omega => (
                 "The Omega paper on its cluster C",
@@ -122,7 +125,8 @@ pub(crate) fn run(
     let (title, about) = paper.heading();
     let coarse = match (paper, curves) {
         (Paper::Borg, None) => {
-            " Of each curve only least, median and most are drawn; --published adds the other cells."
+            " Only the minimum, median and maximum of each published curve are drawn; \
+             --published adds the other cells."
         }
         (Paper::Borg | Paper::Omega, _) => "",
     };

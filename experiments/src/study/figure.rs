@@ -228,7 +228,10 @@ impl Layout {
         if series.len() > SERIES_MAX {
             return mistake(
                 fields[1],
-                format!("nobody can tell {} series apart: use `panels` or `only`", series.len()),
+                format!(
+                    "{} series are too many for one plot: use `panels` or `only`",
+                    series.len()
+                ),
             );
         }
         let mut references = Vec::new();

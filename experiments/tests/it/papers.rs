@@ -21,7 +21,7 @@ fn the_borg_paper_marks_our_cell_on_the_published_curves() {
     let [x, y] = ["x", "y"].map(|column| rows[15][column].parse::<f64>().unwrap());
     assert!((29.0..43.0).contains(&x) && (50.0..79.0).contains(&y), "{x} {y}");
     let page = site.read("out/index.html").replace('\u{a0}', " ");
-    assert!(page.contains("Figures 11 to 13 are not repeated"));
+    assert!(page.contains("Figures 11 to 13 are not reproduced"));
     assert!(
         page.contains("borg-hybrid. Reservations are assumed to be 27 % of the CPU limit and 79 %")
     );

@@ -44,9 +44,9 @@ pub enum Feature {
     ProvisionHook,
 }
 
-const ONE_ORDER: &str = "each decides alone whose turn it is";
+const ONE_ORDER: &str = "both set the order in which waiting work is scheduled";
 const ONE_SIZE: &str = "each sets the number of machines";
-const FIXED_DEMAND: &str = "the lower bound needs a demand that no scheduler changes";
+const FIXED_DEMAND: &str = "the lower bound needs a demand that does not depend on scheduling";
 
 const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::Schedulers, F::Discipline, ONE_ORDER),
@@ -55,25 +55,29 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::ScheduleHook, F::Discipline, ONE_ORDER),
     (F::OrderHook, F::LargestFirst, ONE_ORDER),
     (F::ScheduleHook, F::LargestFirst, ONE_ORDER),
-    (F::Migration, F::Schedulers, "it would start tasks that no scheduler has taken up yet"),
+    (F::Migration, F::Schedulers, "tasks would start before any scheduler has processed them"),
     (F::FewestMachines, F::OfferedLoad, ONE_SIZE),
     (F::Renting, F::OfferedLoad, ONE_SIZE),
     (F::Renting, F::FewestMachines, ONE_SIZE),
     (F::Renting, F::ProvisionHook, ONE_SIZE),
     (F::ProvisionHook, F::OfferedLoad, ONE_SIZE),
     (F::ProvisionHook, F::FewestMachines, ONE_SIZE),
-    (F::Dedicated, F::Schedulers, "it would start tasks that no scheduler has taken up yet"),
+    (F::Dedicated, F::Schedulers, "tasks would start before any scheduler has processed them"),
     (F::Real, F::Dedicated, DECIDES_ALONE),
     (F::FewestMachines, F::Autoscaling, FIXED_DEMAND),
     (F::FewestMachines, F::Speeds, FIXED_DEMAND),
     (F::Kubernetes, F::ReserveHook, NO_RECLAMATION),
-    (F::Kubernetes, F::PlanHook, "kube-scheduler decides about one pod at a time"),
-    (F::Checkpoint, F::HookState, "the state is an object of your program, which cannot be saved"),
-    (F::Real, F::Checkpoint, "it is an outside program, whose state cannot be saved"),
+    (F::Kubernetes, F::PlanHook, "kube-scheduler places one pod at a time"),
+    (
+        F::Checkpoint,
+        F::HookState,
+        "the hook state is an object in your program and cannot be saved",
+    ),
+    (F::Real, F::Checkpoint, "kube-scheduler is an outside program whose state cannot be saved"),
     (
         F::Real,
         F::Autoscaling,
-        "it is an outside program, whose state cannot be saved when limits change",
+        "kube-scheduler is an outside program whose state cannot be saved when limits change",
     ),
     (F::Real, F::Reclamation, NO_RECLAMATION),
     (F::Real, F::Queue, DECIDES_ALONE),
@@ -82,7 +86,11 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::Real, F::Schedulers, DECIDES_ALONE),
     (F::Real, F::Optimizer, DECIDES_ALONE),
     (F::Real, F::Migration, DECIDES_ALONE),
-    (F::Real, F::FewestMachines, "it is an outside program, which serves one replay"),
+    (
+        F::Real,
+        F::FewestMachines,
+        "the search needs many replays, but a kube-scheduler process serves only one",
+    ),
 ];
 
 impl Feature {
