@@ -91,16 +91,17 @@ pub struct MachineSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LimitSpec {
-    /// CPU: cores or milli-cores; left out: no limit is stated.
+    /// CPU limit of a task. By default, the task has no stated CPU limit.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "write_stated_cpu")]
     pub cpu: Option<MilliCpu>,
-    /// RAM in bytes, or a size; left out: no limit is stated.
+    /// RAM limit of a task. By default, the task has no stated RAM limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ram: Option<Bytes>,
-    /// Disk for what the task writes to `/tmp`; left out or 0: best effort.
+    /// Disk space for the files that a task writes to `/tmp`. With 0, no space is set aside (best
+    /// effort).
     #[serde(default)]
     pub disk: Bytes,
-    /// GPUs; none if left out.
+    /// GPUs that a task requests. By default, the task gets no GPU.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpu: Option<GpuSpec>,
 }
@@ -109,9 +110,9 @@ pub struct LimitSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct GpuSpec {
-    /// Number of devices, 1..=16.
+    /// Number of GPUs per task, 1..=16.
     pub count: u32,
-    /// Share of the device in thousandths, 1..=1000; below 1000 only where `count` is 1.
+    /// Share of a GPU in thousandths, 1..=1000. A share below 1000 requires a GPU `count` of 1.
     #[serde(default = "whole_device")]
     pub milli: u32,
 }
@@ -147,18 +148,20 @@ pub enum OperatorSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConstraintSpec {
-    /// Name of the attribute.
+    /// Name of the machine attribute that the constraint tests.
     pub attribute: String,
-    /// Comparison. `<` and `>` compare integers.
+    /// Operator that tests the attribute. `<` and `>` compare integers.
     pub op: OperatorSpec,
-    /// Value to compare with; not for `exists` and `in`.
+    /// Value to compare the attribute with. The operators `exists` and `in` do not accept this
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Scalar>,
-    /// Allowed values, at least one; only for `in`.
+    /// Attribute values that the operator `in` accepts, at least one. Other operators do not accept
+    /// this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<Scalar>,
-    /// Weight that makes the constraint soft, 1..=1000, relative to the job's other soft
-    /// constraints.
+    /// Turns the constraint into a preference with this weight, 1..=1000. The weight is relative to
+    /// the job's other soft constraints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub soft: Option<u32>,
 }
@@ -167,10 +170,10 @@ pub struct ConstraintSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SpreadSpec {
-    /// Kind of failure domain.
+    /// Kind of failure domain across which the job's tasks are spread.
     pub domain: DomainKind,
-    /// Maximum number of the job's tasks in one domain, at least 1; left out: only a preference for
-    /// few.
+    /// Maximum number of the job's tasks per failure domain, at least 1. By default, spreading is
+    /// only a preference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_per_domain: Option<u32>,
 }
@@ -179,9 +182,10 @@ pub struct SpreadSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TaskSpec {
-    /// Index of the task, below the job's `count`; each index at most once.
+    /// Index of the task that this entry describes. The index must be below the job's `count`, and
+    /// may appear only once.
     pub index: u32,
-    /// Limit of this task; left out: the job's limit.
+    /// Resource limits of this task. The default is the job's `limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<LimitSpec>,
     /// Machine that the task runs on now.
@@ -190,7 +194,8 @@ pub struct TaskSpec {
     /// Index of the alloc that the task runs in now; only for a job in an alloc set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alloc: Option<u32>,
-    /// Seconds that the task has run; only for a running task.
+    /// Number of seconds for which the task has already run. Only a running task may have this
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ran_seconds: Option<u64>,
 }
@@ -199,21 +204,22 @@ pub struct TaskSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobSpec {
-    /// Name, unique among the cell's jobs and alloc sets; without white space and `/`.
+    /// Name of the job, unique among the cell's jobs and alloc sets. The name must not contain
+    /// white space or `/`.
     pub name: String,
-    /// Owner. May be left out of a job that is submitted to a live cell: the submitter owns it.
+    /// User who owns the job. In a live cell, the default is the user who submits the job.
     #[serde(default)]
     pub user: String,
-    /// Priority, 0..=450: free 0–99, batch 100–115, mid 116–119, production 120–359, monitoring
-    /// 360–450.
+    /// Priority of the job, 0..=450. The priority bands are free (0–99), batch (100–115), mid
+    /// (116–119), production (120–359) and monitoring (360–450).
     pub priority: u16,
-    /// Number of tasks, 0..=1000000; left out: 1. A job without tasks waits for an update that gives it
-    /// some.
+    /// Number of tasks, 0..=1000000. The default is 1. A job with 0 tasks stays idle until an
+    /// update raises the count.
     #[serde(default = "one")]
     pub count: u32,
-    /// The limit of each task.
+    /// Resource limits of each task.
     pub limit: LimitSpec,
-    /// Constraints on the machine.
+    /// Conditions on machine attributes that determine where the job's tasks may run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub constraints: Vec<ConstraintSpec>,
     /// Whether each machine may run at most one of the job's tasks.
@@ -228,32 +234,37 @@ pub struct JobSpec {
     /// Alloc set that the tasks run in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alloc_set: Option<String>,
-    /// Whether each task belongs to its machine, as a daemon does; such jobs are left out of
-    /// compaction.
+    /// Whether each task is tied to its machine, like a daemon. Compaction ignores jobs with tied
+    /// tasks.
     #[serde(default, deserialize_with = "truth")]
     pub tied_to_machines: bool,
-    /// Maximum number of tasks that may be disrupted at once, 0 for none; left out: no limit.
+    /// Disruption budget: the maximum number of the job's tasks that the cell may deliberately take
+    /// down at once. 0 allows no disruption. By default, there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_disrupted: Option<u32>,
-    /// Tasks that differ from the others, or that run already.
+    /// Entries for individual tasks that have their own limits or are already running.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<TaskSpec>,
     /// Settings for running the tasks; used only by a live cell.
     #[serde(default)]
     pub run: RunSpec,
-    /// Environment of the program; used only by a live cell.
+    /// Container settings, such as the image, ports and health checks. Only a live cell uses these
+    /// settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<Arc<ContainerSpec>>,
-    /// Name and ports by which others reach the tasks; a job with ports is a service without it, too.
+    /// Name and ports through which clients reach the job's tasks. A job with `container.ports` is
+    /// a service even without this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<Box<ServiceSpec>>,
-    /// Lets the number of tasks follow the load; `count` then holds only at submission.
+    /// Horizontal autoscaling, which adjusts the number of tasks to the load. With `scale`, `count`
+    /// is only the initial number of tasks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale: Option<Box<ScaleSpec>>,
-    /// Limits that follow what the tasks use; their values in `limit` then hold only at submission.
+    /// Vertical autoscaling, which adjusts the CPU limit, the RAM limit or both (`limits`) to the
+    /// tasks' usage. For an autoscaled resource, `limit` gives only the initial value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto: Option<Auto>,
-    /// Bounds and interval of `auto`.
+    /// Settings for vertical autoscaling (`auto`), such as the minimum and maximum limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_rules: Option<Box<AutoRules>>,
     /// Group of jobs that are applied and pruned together; `borgcfg apply --group` sets it.

@@ -23,15 +23,22 @@ pub enum Auto {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AutoRules {
-    /// Lowest limits; left out: the least that a machine can enforce.
+    /// Minimum limits that the autoscaler may set. The defaults are the smallest limits that a
+    /// machine can enforce.
     pub min: AutoBound,
-    /// Highest limits; left out: the size of the largest machine.
+    /// Maximum limits that the autoscaler may set. The default for each resource is the largest
+    /// capacity of any machine.
     pub max: AutoBound,
-    /// How well the job bears running out of memory.
+    /// How much risk of running out of memory the job accepts in return for a lower RAM limit.
+    /// `minimal` bases the limit on peak usage, and `low` on the load-weighted 98th percentile of
+    /// usage. `intermediate` uses the load-weighted 60th percentile or half of the peak, whichever
+    /// is greater.
     pub tolerance: Tolerance,
-    /// Time between two decisions in seconds, 1..=3600. A limit falls after twelve of them at the earliest.
+    /// Seconds between the autoscaler's decisions about limits, 1..=3600. The autoscaler waits at
+    /// least twelve intervals before it lowers a limit.
     pub every_seconds: u32,
-    /// Whether the cell only says what it would do, in `borgcfg why-scale`.
+    /// Whether the autoscaler only recommends changes instead of applying them. `borgcfg why-scale`
+    /// shows the recommendations.
     #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
     pub advise_only: bool,
 }
@@ -47,15 +54,15 @@ impl Default for AutoRules {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AutoBound {
-    /// Bound of the CPU limit.
+    /// Lower bound (in `min`) or upper bound (in `max`) on the autoscaled CPU limit.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "write_stated_cpu")]
     pub cpu: Option<MilliCpu>,
-    /// Bound of the RAM limit.
+    /// Lower bound (in `min`) or upper bound (in `max`) on the autoscaled RAM limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ram: Option<Bytes>,
 }
 
-/// How well a job bears running out of memory (Autopilot, EuroSys '20).
+/// How much risk of running out of memory a job accepts (Autopilot, EuroSys '20).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Tolerance {

@@ -16,93 +16,108 @@ run_types! {
         pub command: Vec<String>,
         /// Whether a task that ended is started again.
         pub restart: RestartPolicy,
-        /// Number of failures after which a task is not started again; left out: no limit.
+        /// Number of failures after which a task is no longer restarted. By default, there is no
+        /// limit.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub failures_max: Option<u32>,
-        /// Time limit: time after which a run of a task is stopped and fails for good, in seconds, 1..=31536000; left out:
-        /// none. A cron job runs again at its next time.
+        /// Maximum duration of one run of a task in seconds, 1..=31536000. A task that exceeds the
+        /// time limit is stopped and fails without a restart. A cron job still runs at its next
+        /// scheduled time. By default, there is no time limit.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub time_limit_seconds: Option<u32>,
-        /// Whether the tasks form a gang: they start together or not at all, and if one is evicted or fails, all start again.
+        /// Whether the tasks form a gang, which starts together or not at all. If one task of a
+        /// gang is evicted or fails, the whole gang restarts.
         #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
         pub gang: bool,
-        /// Number of a gang's tasks that is enough to start, 1..=count; left out: all.
+        /// Minimum number of tasks with which a gang can start, from 1 to `count`. By default, a
+        /// gang needs all of its tasks.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub gang_min: Option<u32>,
-        /// Whether one rack is `required` or `preferred` for a gang; left out: any machines.
+        /// Whether placing the whole gang in a single rack is `required` or only `preferred`. By
+        /// default, a gang may span any racks.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub gang_rack: Option<Rack>,
-        /// Whether the job waits until its owner's other jobs leave it enough quota, instead of being refused. One that
-        /// is larger than the whole quota, and no gang, is admitted task by task.
+        /// Whether a job that exceeds its owner's remaining quota waits instead of being refused. A
+        /// job that exceeds the owner's entire quota is admitted task by task, unless the job is a
+        /// gang.
         #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
         pub wait_for_quota: bool,
-        /// Time from the notice (SIGTERM) to the kill (SIGKILL) of a task that is preempted, updated or
-        /// killed, in seconds, 0..=3600.
+        /// Seconds between SIGTERM and SIGKILL when a task is preempted, updated or killed,
+        /// 0..=3600.
         pub grace_seconds: u32,
-        /// Time in which a task gets no new connections before its notice, when it is updated, drained or scaled
-        /// away, in seconds, 0..=3600; left out: none.
+        /// Seconds for which a task receives no new connections before it gets SIGTERM, 0..=3600.
+        /// The delay applies to updates, machine drains and scaling down. By default, there is no
+        /// delay.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub drain_seconds: Option<u32>,
-        /// Times at which the tasks run; left out: once, as soon as there is room. A task that is still
-        /// running at the next time goes on, and that time is left out. A time at which the cell could not
-        /// start the task is made up for, once.
+        /// Cron schedule of the job. If a task is still running at its next scheduled time, the
+        /// task continues and the new run is skipped. If the cell could not start a task on time,
+        /// the task runs once to catch up. Without a schedule, the tasks run once, as soon as there
+        /// is room.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub schedule: Option<ScheduleSpec>,
-        /// Whether the job has one task on each machine that its constraints allow, which comes and goes with the
-        /// machine; the job's `count` does not matter then.
+        /// Whether the job runs one task on every machine that satisfies its constraints,
+        /// regardless of `count`. Tasks are added and removed as machines join and leave the cell.
         #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
         pub every_machine: bool,
-        /// Jobs that must finish before this job's tasks may start (Borg §2.3).
+        /// Jobs that must finish successfully before this job's tasks may start (Borg §2.3).
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub start_after: Vec<String>,
-        /// Maximum number of tasks that a rolling update may have down at once, at least 1; `max_disrupted`
-        /// limits an update too.
+        /// Maximum number of tasks that may be unavailable at once during a rolling update, at
+        /// least 1. Updates also respect `max_disrupted`.
         #[serde(alias = "max_unavailable")]
         pub update_max_down: u32,
-        /// Number of extra tasks that a rolling update starts before it stops as many old ones, 1..=1000; left out: it
-        /// stops a task first.
+        /// Number of extra tasks that a rolling update starts before it stops an equal number of
+        /// old tasks, 1..=1000. By default, an update stops each task before starting its
+        /// replacement.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub max_surge: Option<u32>,
-        /// Time that a task must run well before an update continues with the next, in seconds,
-        /// 0..=86400.
+        /// Seconds for which an updated task must stay healthy before a rolling update moves on to
+        /// the next task, 0..=86400.
         pub healthy_seconds: u32,
-        /// Number of tasks that an update restarts before it waits for `borgcfg promote`, at least 1; left out: it
-        /// does not wait.
+        /// Number of tasks that get the new version before the update pauses for `borgcfg promote`,
+        /// at least 1. By default, an update does not pause.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub canary: Option<u32>,
-        /// Progress deadline: time without progress after which an update is rolled back, in seconds, 1..=86400; left out:
-        /// never.
+        /// Seconds without progress after which an update is rolled back, 1..=86400. By default, an
+        /// update has no deadline.
         #[serde(alias = "progress_deadline_seconds", skip_serializing_if = "Option::is_none")]
         pub give_up_seconds: Option<u32>,
-        /// Whether the tasks are latency-sensitive: their threads run before those of batch tasks.
+        /// Whether the tasks are latency-sensitive, which gives their threads CPU priority over
+        /// batch tasks.
         #[serde(deserialize_with = "truth")]
         pub latency_sensitive: bool,
-        /// Seconds without a message from any master after which a machine stops the task by itself,
-        /// 1..=86400, and at least two poll intervals of the cell; left out: the task runs on.
+        /// Seconds without a message from any master after which a machine stops the task,
+        /// 1..=86400. The value must be at least twice the cell's poll interval. By default, a task
+        /// on a disconnected machine keeps running.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub stop_after_disconnect_seconds: Option<u32>,
     }
 
     /// The settings that [`RunSpec`] has no members for.
     pub struct ExtendedRun {
-        /// Maximum number of tasks that run at once, 1..=1000000; left out: all. The others use no quota while they wait.
+        /// Maximum number of the job's tasks that run at once, 1..=1000000. Tasks that wait for
+        /// their turn use no quota. By default, all tasks may run at once.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub max_running: Option<u32>,
-        /// Whether a task fails instead of running a second time, after its machine was lost or it was evicted; needs
-        /// `restart: never`.
+        /// Whether a task that is evicted or loses its machine fails instead of running again. This
+        /// setting requires `restart: never`.
         #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
         pub at_most_once: bool,
         /// Jobs that must have ended before this job's tasks may start, even if they failed or were killed.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub start_after_end: Vec<String>,
-        /// Absolute path of the directory in which the program starts; left out: its own `/tmp`.
+        /// Absolute path of the directory in which the program starts. The default is the task's
+        /// private `/tmp`.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub working_directory: Option<String>,
-        /// File for the program's output in place of its log, which each start empties. A relative path begins at
-        /// `working_directory`, and `${BORG_INDEX}` and the like stand for their values.
+        /// File to which standard output is written instead of the task's log. The file is
+        /// truncated each time the task starts. A relative path is resolved against
+        /// `working_directory`. Variables such as `${BORG_INDEX}` are expanded in the path.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub output: Option<String>,
-        /// The same for standard error; left out: it goes where the output goes.
+        /// File to which standard error is written, with the same path rules as `output`. By
+        /// default, standard error goes to the same place as standard output.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub error_output: Option<String>,
     }
@@ -141,7 +156,7 @@ impl Default for RunSpec {
 pub struct ScheduleSpec {
     /// Cron expression: minute, hour, day of the month, month and day of the week, such as `30 3 * * 1-5`.
     pub cron: String,
-    /// Time zone of the expression, such as `Europe/Berlin`; left out: UTC.
+    /// Time zone of the cron expression, such as `Europe/Berlin`. The default is UTC.
     #[serde(default = "utc", skip_serializing_if = "is_utc")]
     pub zone: String,
 }

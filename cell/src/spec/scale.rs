@@ -12,34 +12,40 @@ use crate::resources::{Bytes, MilliCpu};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ScaleSpec {
-    /// Fewest tasks, 1..=1000000.
+    /// Minimum number of tasks that the autoscaler may choose, 1..=1000000.
     #[serde(default = "super::one")]
     pub min: u32,
-    /// Most tasks, 1..=1000000.
+    /// Maximum number of tasks that the autoscaler may choose, 1..=1000000.
     pub max: u32,
-    /// CPU that a task should use on average: an amount, or a share of its limit such as `60%`.
+    /// Target for the average CPU usage per task, as an amount or as a percentage of the CPU limit,
+    /// such as `60%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "write_cpu", deserialize_with = "read_cpu")]
     #[schemars(with = "Option<MilliCpu>")]
     pub cpu: Option<UseTarget>,
-    /// RAM that a task should use on average: an amount, or a share of its limit such as `80%`.
+    /// Target for the average RAM usage per task, as an amount or as a percentage of the RAM limit,
+    /// such as `80%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "write_ram", deserialize_with = "read_ram")]
     #[schemars(with = "Option<Bytes>")]
     pub ram: Option<UseTarget>,
-    /// Number that a task should serve on average at `container.metric`, at least 1.
+    /// Target for the average value that the tasks report at their `container.metric` endpoint, at
+    /// least 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metric: Option<u32>,
-    /// Time between two decisions in seconds, 1..=3600.
+    /// Seconds between the autoscaler's decisions about the number of tasks, 1..=3600.
     #[serde(default = "usual_period")]
     pub every_seconds: u32,
-    /// Scaling policy for adding tasks; left out: at once, and 4 tasks or 100 % in a period.
+    /// How fast the autoscaler may add tasks. By default, the autoscaler reacts immediately, and
+    /// adds up to 4 tasks or 100 % per period, whichever is more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up: Option<PaceSpec>,
-    /// Scaling policy for removing tasks; left out: after 300 seconds, and any number.
+    /// How fast the autoscaler may remove tasks. By default, the autoscaler waits 300 seconds, and
+    /// may then remove any number of tasks at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub down: Option<PaceSpec>,
-    /// Whether the cell only says what it would do, in `borgcfg why-scale`.
+    /// Whether the autoscaler only recommends changes instead of applying them. `borgcfg why-scale`
+    /// shows the recommendations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
     pub advise_only: bool,
 }
@@ -48,16 +54,18 @@ pub struct ScaleSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PaceSpec {
-    /// Time for which all proposals have to agree on a change, in seconds, 0..=3600.
+    /// Stabilization window in seconds, 0..=3600. The autoscaler changes the number of tasks only
+    /// as far as all of its recommendations within the window agree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_seconds: Option<u32>,
-    /// Largest change in a period, in tasks; 0 allows none. With `percent`, the greater of both holds.
+    /// Maximum number of tasks added or removed per period. 0 allows no change. If `percent` is
+    /// also set, the field that allows the larger change applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<u32>,
-    /// Largest change in a period, in percent of the tasks.
+    /// Maximum change per period, as a percentage of the job's number of tasks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<u32>,
-    /// Length of the period in seconds, 1..=3600.
+    /// Length in seconds of the period to which `tasks` and `percent` apply, 1..=3600.
     #[serde(default = "usual_period")]
     pub period_seconds: u32,
 }

@@ -13,24 +13,28 @@ use crate::directory::ServicePort;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ServiceSpec {
-    /// Second name of the job, a DNS label. Jobs of one user with the same `service` share its traffic.
+    /// Additional name under which clients reach the job. The name must be a DNS label. If several
+    /// jobs of one user have the same service name, they share the service's traffic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Ports that clients connect to, by the names of the container's ports; left out: a fixed port's own
-    /// number, 443 for `https`, and 80 for `http` or the only port.
+    /// Port numbers that clients connect to, keyed by container port name. By default, a fixed
+    /// container port keeps its number. Otherwise, the default is 443 for a port named `https`, and
+    /// 80 for a port named `http` or for a job's only port.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ports: BTreeMap<String, u16>,
-    /// Ports from 1024 on at which every machine takes connections from outside of the cell, by the names of
-    /// the container's ports. Opening one needs the permission `machines`.
+    /// Port numbers (1024 or higher) on which every machine accepts connections from outside the
+    /// cell, keyed by container port name. Opening a public port requires the `machines`
+    /// permission.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub public: BTreeMap<String, u16>,
     /// Whether all connections of one client machine go to the same task.
     #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
     pub affinity: bool,
-    /// Whether running tasks get traffic although they do not pass their checks.
+    /// Whether running tasks receive traffic even while they fail their health checks.
     #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
     pub with_unready: bool,
-    /// Whether the name stands for the machines of the tasks, with no proxy between.
+    /// Whether the service name resolves directly to the addresses of the tasks' machines,
+    /// bypassing the proxy.
     #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
     pub headless: bool,
 }
