@@ -47,6 +47,8 @@ def sections(text: str) -> tuple[str, str, dict[str, str]]:
     lists = {}
     for heading, body in zip(parts[1::2], parts[2::2], strict=True):
         lists[heading], *after = re.split(r"(?m)^(?=\S)", body, maxsplit=1)
+        if heading.startswith("Example"):
+            about += f"\n\n{heading}:\n{lists.pop(heading)}"
         about += "".join(after)
     return about, usage, lists
 
@@ -74,17 +76,20 @@ def command(program: Path, words: list[str], seen: dict[tuple[str, str], str]) -
         is_code = paragraph.startswith("Example") or "\n " in paragraph
         yield f"```text\n{paragraph.strip()}\n```" if is_code else plain(paragraph.strip())
     yield "```text\n" + "\n".join(it.strip() for it in usage.splitlines()) + "\n```"
-    rows, repeated = [], dict[str, list[str]]()
-    for head, meaning in (it for body in lists.values() for it in options(body)):
-        first = seen.setdefault((head, meaning), name)
-        if first == name:
-            rows.append(f"| {cell(f'`{head}`')} | {meaning} |")
-        elif first != program.name:
-            repeated.setdefault(first, []).append(re.findall(r"--[\w-]+|^[<\[]\S+", head)[0])
-    if rows:
-        yield "\n".join(["| option | meaning |", "|---|---|", *rows])
+    repeated = dict[str, list[str]]()
+    for heading, body in lists.items():
+        rows = []
+        for head, meaning in options(body):
+            first = seen.setdefault((head, meaning), name)
+            if first == name:
+                rows.append(f"| {cell(f'`{head}`')} | {meaning} |")
+            elif first != program.name:
+                repeated.setdefault(first, []).append(re.findall(r"--[\w-]+|^[<\[]\S+", head)[0])
+        if rows:
+            yield "\n".join([f"| {heading} | Meaning |", "|---|---|", *rows])
     for first, names in repeated.items():
-        yield f"As for [`{first}`](#{first.replace(' ', '-')}): " + ", ".join(f"`{it}`" for it in names) + "."
+        link = f"[`{first}`](#{first.replace(' ', '-')})"
+        yield f"It also takes these options of {link}: " + ", ".join(f"`{it}`" for it in names) + "."
     for word in below:
         if word != "help":
             yield from command(program, [*words, word], seen)
@@ -113,7 +118,7 @@ def fields(schema: Schema) -> Iterator[str]:
         if "properties" in it:
             rows = ["| field | value | meaning |", "|---|---|---|"]
             for field, about in it["properties"].items():
-                needed = " (needed)" if field in it.get("required", []) else ""
+                needed = " (required)" if field in it.get("required", []) else ""
                 default = (
                     f" By default `{about['default']}`."
                     if isinstance(about.get("default"), str) and about["default"]
