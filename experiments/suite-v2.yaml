@@ -1,4 +1,4 @@
-# Version 2 of the cases of `experiments benchmark`; docs/benchmark.md describes the fields.
+# Version 2 of the cases of `experiments benchmark`; docs/reference/benchmark.md describes the fields.
 # After its release, a change to a case raises the version: only scorecards of one version can be compared.
 title: Placement scores without reclamation
 about: >-

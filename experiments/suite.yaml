@@ -1,4 +1,4 @@
-# The cases of `experiments benchmark`; docs/benchmark.md describes the fields.
+# The cases of `experiments benchmark`; docs/reference/benchmark.md describes the fields.
 # A change to a case raises the version: only scorecards of one version can be compared.
 title: Placement quality
 version: 1

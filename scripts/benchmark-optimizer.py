@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Measure `optimizer` on public benchmarks, beside first fit decreasing and OR-Tools' CP-SAT.
 
-Prints CSV with a row for each instance, and then the sums of docs/optimizer.md, which says where the files
-are published. Each packing and plan is checked here, from the CSV file that `optimizer` writes.
+Prints CSV with a row for each instance, and then the sums of docs/reference/optimizer-results.md, which
+says where the files are published.
+Each packing and plan is checked here, from the CSV file that `optimizer` writes.
 """
 
 import argparse

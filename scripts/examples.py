@@ -7,6 +7,7 @@
 import argparse
 import difflib
 import os
+import re
 import sys
 import tempfile
 from contextlib import ExitStack
@@ -14,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from manual.clone import ROOT, Clone, machine_prefix
-from manual.markup import Block, ExampleError, blocks
+from manual.markup import Block, ExampleError, blocks, first_stray_line
 
 
 @dataclass
@@ -74,6 +75,10 @@ def pictures(block: Block, clone: Clone, with_screenshots: bool) -> dict[str, by
 def run_page(page: Path, programs: Path, cache: Path, with_screenshots: bool = False) -> Result:
     """Run the examples of a page from top to bottom, in a clone of its own."""
     text = page.read_text("utf-8")
+    if line := first_stray_line(text):
+        problem = "a block must begin in column 0, directly below its directives"
+        raise ExampleError(f"{page.name}:{line}: {problem}")
+
     result = Result()
     current = ""
     copied_until = 0
@@ -94,7 +99,7 @@ def run_page(page: Path, programs: Path, cache: Path, with_screenshots: bool = F
                     body = transcript(block, clone)
                     for target, data in pictures(block, clone, with_screenshots).items():
                         result.files[page.parent / target] = data
-            except (ExampleError, OSError) as error:
+            except (ExampleError, OSError, re.error) as error:
                 raise ExampleError(f"{page.name}:{block.line}: {error}") from error
             current += text[copied_until : block.span.start] + body
             copied_until = block.span.stop

@@ -38,8 +38,8 @@ pub(crate) struct Options {
     cell: Option<Vec<String>>,
     /// User to act as
     ///
-    /// You can act as another user only if the cell does not require authentication. The default is the user from
-    /// `borgcfg login`, or else $USER.
+    /// If the cell requires authentication, only root, the cell's own user and administrators can act as another user.
+    /// The default is the user from `borgcfg login`, or else $USER.
     #[arg(long, global = true, value_name = "NAME")]
     user: Option<String>,
     /// The user's name on this machine

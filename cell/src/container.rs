@@ -49,10 +49,10 @@ pub struct ContainerSpec {
     /// installed on the machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bundle: Option<String>,
-    /// Image, by the name under which the machine's container runtime (CRI) has or pulls it.
+    /// Name of the container image. The machine's container runtime (CRI) pulls the image if necessary.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Arguments for the image's own entry point, in place of those that the image has.
+    /// Arguments for the image's entry point. They replace the image's default arguments.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub arguments: Vec<String>,
     /// Environment variables, in addition to those that every task has.
@@ -62,8 +62,8 @@ pub struct ContainerSpec {
     /// port `web` in the variable `PORT_WEB`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ports: BTreeMap<String, u16>,
-    /// More host names for the program, each with the service that it stands for: `NAME`, or `NAME.USER` for
-    /// that of another user. The user's own services are known by their names anyway.
+    /// Extra host names, each mapped to a service: `NAME`, or `NAME.USER` for another user's service. The
+    /// names of the user's own services resolve without an entry.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub hosts: BTreeMap<String, String>,
     /// HTTP GET that a task answers with one number, for `scale.metric`.
@@ -72,16 +72,17 @@ pub struct ContainerSpec {
     /// Packages by name. The program finds the folder of the package `tools` in `PACKAGE_TOOLS`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub packages: BTreeMap<String, PackageSpec>,
-    /// Local persistent volumes by name, with their sizes: directories that outlive the task, which returns
-    /// to them. The program finds the directory `db` in `KEPT_DB`. The sizes count as disk, in addition to
+    /// Local persistent volumes by name, with their sizes: directories that outlive the task. A restarted task
+    /// returns to the machine that holds them.
+    /// The program finds the directory `db` in `KEPT_DB`. The sizes count as disk, in addition to
     /// the limit.
     #[serde(alias = "volumes", skip_serializing_if = "BTreeMap::is_empty")]
     pub kept: BTreeMap<String, Bytes>,
-    /// Absolute paths in a bundle or an image at which directories of `kept` appear too, by their names.
+    /// Mount points for the volumes of `kept`: a map from a volume's name to an absolute path in the bundle or image.
     #[serde(alias = "volume_mounts", skip_serializing_if = "BTreeMap::is_empty")]
     pub kept_at: BTreeMap<String, String>,
-    /// Small text files that appear read-only in a bundle or an image, by their absolute paths; 128 KiB together. One
-    /// that begins with `#!` is executable.
+    /// Small text files that appear read-only in a bundle or an image, by their absolute paths; at most 128 KiB in
+    /// total. A file that begins with `#!` is executable.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
     /// Secrets by name. The program finds the path of a file with the secret `db` in `SECRET_DB`; no other
@@ -97,7 +98,7 @@ pub struct ContainerSpec {
     /// Maximum number of open files of each process, 8..=1000000; left out: 4096.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files_max: Option<u32>,
-    /// RAM above which the task is slowed down and its memory reclaimed, before its limit kills it.
+    /// Soft RAM limit, above which the kernel slows the task down and reclaims its memory without killing it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ram_high: Option<Bytes>,
     /// Amount of the task's RAM that is reclaimed last.
@@ -107,10 +108,10 @@ pub struct ContainerSpec {
     /// tasks.
     #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "truth")]
     pub own_cpus: bool,
-    /// Share of the machine's disks.
+    /// Weight and rate limits for the task's disk I/O.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub io: Option<IoSpec>,
-    /// Controls without which the task must not run; all others are best effort.
+    /// Kernel controls that the machine must support for the task to run. Other controls are best effort.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub require: BTreeSet<Control>,
 }
@@ -143,7 +144,7 @@ pub struct HealthSpec {
     /// and is killed if the check fails too often.
     #[serde(alias = "startup", skip_serializing_if = "Option::is_none")]
     pub start_up: Option<ProbeSpec>,
-    /// Liveness probe: repeated from then on, as long as the task runs.
+    /// Liveness probe: starts once the startup probe has passed, and repeats as long as the task runs.
     #[serde(alias = "liveness", skip_serializing_if = "Option::is_none")]
     pub live: Option<ProbeSpec>,
     /// Readiness probe, which never kills: the task gets traffic once it passes, and none after too many failures in a
@@ -159,7 +160,7 @@ pub struct ProbeSpec {
     /// HTTP GET that passes if the status of the answer is 200..=399.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpProbeSpec>,
-    /// Port of the task, by name, that passes if it accepts a connection.
+    /// Name of one of the task's ports. The check passes if the port accepts a connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tcp: Option<String>,
     /// Command that passes if it ends with exit code 0, run inside the container.
@@ -171,7 +172,7 @@ pub struct ProbeSpec {
     /// Time after which a try has failed, in milliseconds, 1..=3600000.
     #[serde(default = "timeout_ms")]
     pub timeout_ms: u32,
-    /// Number of failures in a row that kill the task, or for `ready` take it out of traffic, 1..=1000000.
+    /// Consecutive failures after which the task is killed (or, for `ready`, gets no traffic), 1..=1000000.
     #[serde(default = "failures_max")]
     pub failures_max: u32,
 }
@@ -207,7 +208,7 @@ fn root() -> String {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct IoSpec {
-    /// Weight against other tasks, 1..=10000; 100 is usual.
+    /// Relative share of disk I/O when tasks compete, 1..=10000; 100 is usual.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u16>,
     /// Maximum rate of reading from each disk, in bytes per second.

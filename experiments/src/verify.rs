@@ -84,7 +84,7 @@ pub fn check_trace<F>(manifest: &Manifest<F>, found: &str) -> Result<(), TraceCh
 pub enum Outcome {
     /// What comparing the bytes has found.
     Bytes(Finding),
-    /// A figure or LaTeX table is as it was written, and all data is the same, but this version draws it
+    /// A figure, LaTeX table or the explorer is as it was written, and all data is the same, but this version draws it
     /// differently.
     Redrawn,
     /// The file is as it was written. It was not made again: this build writes no PDF, or only a sample of the
@@ -128,8 +128,10 @@ pub fn outcomes(
     outputs: &[Output],
 ) -> Vec<(String, Outcome)> {
     let made: BTreeSet<&str> = outputs.iter().map(|output| output.name.as_str()).collect();
-    let is_drawing =
-        |name: &str| [".svg", ".pdf", ".tex"].iter().any(|ending| name.ends_with(ending));
+    let is_drawing = |name: &str| {
+        [".svg", ".pdf", ".tex"].iter().any(|ending| name.ends_with(ending))
+            || outputs.iter().any(|output| output.name == name && embeds_same_data(folder, output))
+    };
     // Earlier versions wrote a figure as SVG alone, and no LaTeX.
     let is_newer = |name: &str| {
         let is_of_figure =
@@ -151,6 +153,18 @@ pub fn outcomes(
         differing.for_each(|it| it.1 = Outcome::Redrawn);
     }
     all
+}
+
+/// Returns whether an output is a page with embedded data, like the explorer, and the stored page has the same data.
+fn embeds_same_data(folder: &Path, output: &Output) -> bool {
+    fn data(page: &[u8]) -> Option<&str> {
+        let (_, rest) = str::from_utf8(page).ok()?.split_once(r#"<script id="data""#)?;
+        rest.split("</script>").next()
+    }
+    output.name.ends_with(".html")
+        && data(&output.bytes).is_some_and(|made| {
+            fs::read(folder.join(&output.name)).is_ok_and(|stored| data(&stored) == Some(made))
+        })
 }
 
 /// Compares a file with its hash in the manifest.
@@ -236,6 +250,20 @@ mod tests {
         assert_eq!(found("2"), [Outcome::Bytes(Finding::Differs); 2]);
         fs::write(folder.path().join("f.svg"), "edited").unwrap();
         assert_eq!(found("1")[1], Outcome::Bytes(Finding::Changed));
+    }
+
+    #[test]
+    fn the_explorer_may_differ_in_its_words_but_not_in_its_data() {
+        let page = |words: &str, data: &str| {
+            output("explore.html", &format!(r#"{words}<script id="data">{data}</script>"#))
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let stored = page("old", "[1]");
+        fs::write(folder.path().join(&stored.name), &stored.bytes).unwrap();
+        let outcome =
+            |again| outcomes(folder.path(), &[OutputEntry::from(&stored)], &[again]).remove(0).1;
+        assert_eq!(outcome(page("new", "[1]")), Outcome::Redrawn);
+        assert_eq!(outcome(page("old", "[2]")), Outcome::Bytes(Finding::Differs));
     }
 
     #[test]

@@ -79,7 +79,7 @@ class Side {
     const tasks = machine.tasks.filter(([, first, last]) => first <= this.at && this.at <= last);
     const cells = ([[job, index, priority, ...size]]) => [`${texts[job]}/${index}`, priority, ...inUnits(size).map(number)];
     const columns = ["task", "priority", ...units.slice(0, resources.length)];
-    this.part(".tasks").replaceChildren(table(`Its tasks, with their limits: ${tasks.length}`, columns, tasks.map(cells)));
+    this.part(".tasks").replaceChildren(table(`Tasks on this machine, with their limits: ${tasks.length}`, columns, tasks.map(cells)));
   }
 
   describe(machine) {
@@ -110,7 +110,9 @@ class Side {
         item.classList.toggle("fits", need > 0 && bins[at][bin] >= need);
         return item;
       });
-      const wanted = need ? `; green holds the first waiting task's ${number(need)}` : "";
+      const hasGreen = counts.some((count, bin) => count > 0 && bins[at][bin] >= need);
+      const legend = hasGreen ? " Green bars show machines with at least that much free." : "";
+      const wanted = need ? `. The first waiting task needs ${number(need)}.${legend}` : "";
       return element("figure", element("figcaption", `Machines by free ${resources[at]} (${units[at]})${wanted}`), element("ol", ...bars));
     });
     this.part(".room").replaceChildren(...figures.filter((_, at) => bins[at].length));
@@ -125,7 +127,7 @@ class Side {
       return [why, priority, number(count), ...inUnits(size).map(number), clock(seconds)];
     });
     const caption = counted("Waiting tasks", waiting, queue.map((it) => it[2]));
-    this.part(".queue").replaceChildren(table(caption, ["job, and why", "priority", "tasks", ...units.slice(0, resources.length), "waited"], rows));
+    this.part(".queue").replaceChildren(table(caption, ["job (click for the reason)", "priority", "tasks", ...units.slice(0, resources.length), "waited"], rows));
   }
 
   showPreemptions({ preemptions, preempted }) {
@@ -133,10 +135,10 @@ class Side {
     const rows = preemptions.map(([[job, by, row], count]) => {
       const button = element("button", machines[row].name);
       button.addEventListener("click", () => choose(row));
-      return [texts[job], texts[by] ?? "its gang or discipline", button, count];
+      return [texts[job], texts[by] ?? "its gang or the queue discipline", button, count];
     });
     const caption = counted("Preemptions since the last sample", preempted, preemptions.map((it) => it[1]));
-    this.part(".preemptions").replaceChildren(table(caption, ["job", "for", "machine", "tasks"], rows));
+    this.part(".preemptions").replaceChildren(table(caption, ["job", "preempted by", "machine", "tasks"], rows));
   }
 }
 
@@ -163,7 +165,7 @@ function showLengths() {
   byId("lengths").replaceChildren(...paths);
   byId("lengths").ariaLabel = `Waiting tasks over time, from 0 to ${number(most)}`;
   const keys = lengths.map((counts, side) => {
-    const key = element("span", `${number(counts[slider.value])} wait, at most ${number(Math.max(...counts))}: ${sides[side].run.policy}`);
+    const key = element("span", `${number(counts[slider.value])} waiting (peak ${number(Math.max(...counts))}): ${sides[side].run.policy}`);
     key.classList.add(`c${side}`);
     return key;
   });

@@ -59,7 +59,7 @@ impl MergedWarnings {
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let line = |kind: &Kind| {
-            if kind.runs.len() == self.run_count {
+            if kind.runs.len() == self.run_count || kind.is_led_by_its_runs() {
                 return kind.text();
             }
             let (named, others) = kind.runs.split_at(kind.runs.len().min(NAMED_RUNS_MAX));
@@ -74,6 +74,11 @@ impl MergedWarnings {
 }
 
 impl Kind {
+    /// Returns whether the warning itself begins with the name of each run.
+    fn is_led_by_its_runs(&self) -> bool {
+        self.runs.iter().zip(&self.wordings).all(|(run, words)| words[0] == *run)
+    }
+
     /// Returns the warning, with a range in place of each number that differs between the runs.
     fn text(&self) -> String {
         let merged = |position: usize| {

@@ -113,8 +113,10 @@ enum Command {
     ///
     /// Example: optimizer replay --usage-ratio cpu=0.92,ram=0.92 --seeds 0
     #[command(
-        mut_arg("policies", |arg| arg.default_value("borg-hybrid+optimizer,borg-hybrid,kube-default")),
-        mut_arg("policy", |arg| arg.hide(false).value_name("NAME").conflicts_with("policies").help(
+        mut_arg("policies", |arg| arg.default_value("borg-hybrid+optimizer,borg-hybrid,kube-default").long_help(None).help(
+            "Policies to compare; NAME+optimizer adds the optimizer to a policy"
+        )),
+        mut_arg("policy", |arg| arg.hide(false).value_name("NAME").conflicts_with("policies").long_help(None).help(
             "Replay this policy with and without the optimizer, instead of --policies"
         )),
         mut_arg("out", |arg| arg.required(false).default_value("out/optimizer-replay")),

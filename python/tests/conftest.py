@@ -58,3 +58,10 @@ def shared():
     if not folder.is_dir():
         pytest.skip("needs data in ../shared, which is not part of the repository")
     return folder
+
+
+@pytest.fixture
+def script(monkeypatch):
+    """Return a function that imports a module of `scripts`."""
+    monkeypatch.syspath_prepend(Path(__file__).parents[2] / "scripts")
+    return importlib.import_module

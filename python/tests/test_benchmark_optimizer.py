@@ -1,4 +1,4 @@
-"""The script behind the table of docs/optimizer.md, on instances with known answers."""
+"""The script behind the table of docs/reference/optimizer-results.md, on instances with known answers."""
 
 import csv
 import json

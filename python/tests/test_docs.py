@@ -1,6 +1,5 @@
 """The commands of the README and the tutorial run, the references are current, and the book builds."""
 
-import importlib
 import os
 import re
 import subprocess
@@ -85,10 +84,11 @@ def test_the_commands_of_the_readme_run(shell, tmp_path):
 def test_the_tutorial_leads_to_a_paper_with_intervals_that_fits_its_columns(shell, tmp_path):
     for name in ["pdflatex", "pdffonts"]:
         installed(name)
-    assert blocks("docs/tutorial.md", "yaml") == [(ROOT / "examples/tutorial.yaml").read_text()]
     paper = (ROOT / "examples/paper.tex").read_text()
     assert all(it in paper for it in blocks("docs/tutorial.md", "latex"))
-    for line in commands("docs/tutorial.md"):
+    study = "experiments run examples/tutorial.yaml --out out/tutorial"
+    assert f"$ {study}\n" in "".join(blocks("docs/tutorial.md", "console"))
+    for line in [study, *commands("docs/tutorial.md")]:
         shell(line)
     assert "Overfull" not in (tmp_path / "out/paper.log").read_text(errors="replace")
     assert "Type 3" not in shell("pdffonts out/paper.pdf")
@@ -97,12 +97,6 @@ def test_the_tutorial_leads_to_a_paper_with_intervals_that_fits_its_columns(shel
     assert ">0.95</text>" in (tmp_path / "out/tutorial/waiting.svg").read_text()
     # Each note is there once: in the captions.
     assert text.count("Mean of 2 seeds.") == 2 and text.count("Bands:") == 1
-
-
-@pytest.fixture
-def script(monkeypatch):
-    monkeypatch.syspath_prepend(ROOT / "scripts")
-    return importlib.import_module
 
 
 def test_the_references_are_those_of_the_programs_and_the_package(script):

@@ -61,11 +61,12 @@ def test_keys_lead_to_machines_reasons_and_preemptions(replay, page, tmp_path):
     assert "1 cores less CPU" in right.get_by_role("group").inner_text()
     # The job waits for three cores, and each machine has two free.
     expect(right.get_by_role("row", name=" 100 1 3 1 0:03:20")).to_have_count(1)
-    cpu = right.get_by_role("figure", name="free CPU (cores); green holds the first waiting task's 3")
+    cpu = right.get_by_role("figure", name="free CPU (cores). The first waiting task needs 3.")
+    expect(cpu).not_to_contain_text("Green")
     expect(cpu.get_by_role("listitem", name="from 2 cores: 2")).to_have_count(1)
     expect(left.get_by_role("listitem", name="from 1 cores: 1")).to_have_count(1)
     expect(page.get_by_role("img", name="Waiting tasks over time, from 0 to")).to_be_visible()
-    expect(page.get_by_text("1 wait, at most 1: e-pvm")).to_be_visible()
+    expect(page.get_by_text("1 waiting (peak 1): e-pvm")).to_be_visible()
     first = right.get_by_role("status").inner_text()
     right.get_by_role("application").click(position={"x": 70, "y": 10})
     assert right.get_by_role("status").inner_text() != first
@@ -77,7 +78,7 @@ def test_keys_lead_to_machines_reasons_and_preemptions(replay, page, tmp_path):
     preemptions = left.get_by_role("table", name="Preemptions since the last sample: 1")
     expect(preemptions).to_contain_text(NAME)
     preemptions.get_by_role("button").press("Enter")
-    expect(left.get_by_role("table", name="Its tasks")).to_contain_text("urgent/0")
+    expect(left.get_by_role("table", name="Tasks on this machine")).to_contain_text("urgent/0")
 
 
 def test_the_page_is_verified_and_goes_with_its_report(replay, tmp_path):

@@ -16,7 +16,7 @@ use crate::state::feasible::HardRules;
 use crate::state::job_state::{JobState, has_own_rules};
 use crate::state::snapshot::{Gpus, Placement, Snapshot};
 
-/// Our choices, by `docs/benchmark.md`: the most moves for one task, the machines that are looked at for it, and those
+/// Our choices, by `docs/reference/benchmark.md`: the most moves for one task, the machines that are looked at for it, and those
 /// of them on which the policy is asked.
 const MOVES_FOR_A_TASK_MAX: usize = 8;
 const MACHINE_COUNT_MAX: usize = 32;

@@ -1,1 +1,1 @@
-"""The examples of the manual: how a page marks them, and how they run. `scripts/examples.py` is the command."""
+"""How a page of the manual marks its examples, and how they run. `scripts/examples.py` is the command."""

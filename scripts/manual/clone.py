@@ -22,7 +22,15 @@ from manual.markup import ExampleError
 
 ROOT = Path(__file__).parents[2]
 # The parts of the repository that an example may read.
-INPUTS = ["examples", "python/examples", "cases/kubernetes", "docs/scorecard", "experiments/*.yaml", "deploy"]
+INPUTS = [
+    "examples",
+    "python/examples",
+    "cases/kubernetes",
+    "docs/scorecard",
+    "experiments/*.yaml",
+    "experiments/papers",
+    "deploy",
+]
 DEFAULT_PORT = 7100
 # The ports that `borgcfg dev up` uses, counted from its `--port`.
 PORT_OFFSETS = [first + number for first in (0, 10, 53, 100, 120, 200) for number in range(5)]
@@ -41,8 +49,8 @@ class Outcome:
 
 
 def free_port() -> int:
-    """Return a first port for a local cell, below the ports that the kernel hands out."""
-    for port in random.sample(range(17_000, 19_000), 200):
+    """Return a first port for a local cell. It has four digits, so that tables keep their width."""
+    for port in random.sample(range(8_100, 9_700), 200):
         with ExitStack() as sockets, suppress(OSError):
             for offset in PORT_OFFSETS:
                 sockets.enter_context(socket.socket()).bind(("127.0.0.1", port + offset))
@@ -175,7 +183,7 @@ class Clone:
         port = free_port()
         for offset in PORT_OFFSETS:
             self.usual_names[f"127.0.0.1:{port + offset}"] = f"127.0.0.1:{DEFAULT_PORT + offset}"
-        self.usual_names |= {f"{prefix}-{number}": f"m-{number}" for number in range(1, 5)}
+        self.usual_names |= {f"{prefix}-{number}": f"m-{number}" for number in range(4)}
         try:
             self.output_of(f"borgcfg dev up --web --cpu=2 --ram=4GiB --port={port} --prefix={prefix}")
             # On a busy host a healthy borglet can miss the default timeout.

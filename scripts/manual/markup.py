@@ -85,3 +85,11 @@ def blocks(text: str) -> list[Block]:
             block.directives.setdefault(name, []).append(value)
         found.append(block)
     return found
+
+
+def first_stray_line(text: str) -> int | None:
+    """Return the first line with example markup that `blocks` does not find, so that nothing checks it."""
+    outside = BLOCK.sub(lambda block: "\n" * block[0].count("\n"), text)
+    # Four blanks make an indented code block, which quotes the markup.
+    stray = re.search(r"^ {0,3}(```console|<!-- [a-z]+: )", outside, re.MULTILINE)
+    return outside.count("\n", 0, stray.start()) + 1 if stray else None

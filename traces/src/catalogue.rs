@@ -1,4 +1,4 @@
-//! A catalogue: a table of the machine types that can be rented. `docs/cost.md` has the columns.
+//! A catalogue: a table of the machine types that can be rented. `docs/reference/cost-rules.md` has the columns.
 
 use std::ops::Range;
 

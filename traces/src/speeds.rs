@@ -1,4 +1,4 @@
-//! Tables of speeds, and what a trace says about its jobs for them. `docs/speeds.md` has the columns.
+//! Tables of speeds, and what a trace says about its jobs for them. `docs/reference/speed-rules.md` has the columns.
 
 use std::collections::BTreeMap;
 

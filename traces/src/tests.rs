@@ -76,6 +76,7 @@ fn the_examples_load_without_a_finding() {
             "table",
             "cost",
             "fidelity",
+            "manual",
             "speeds",
         ];
         let is_cell =

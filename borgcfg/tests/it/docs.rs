@@ -40,16 +40,24 @@ fn pages() -> Vec<Page> {
 
 /// Returns the pages that are not generated from the code.
 fn written_pages() -> impl Iterator<Item = Page> {
-    pages().into_iter().filter(|page| !page.path.starts_with(root().join("docs/reference")))
+    let generated = ["exclusions", "formats", "job-file", "metrics", "python", "study"];
+    pages().into_iter().filter(move |page| {
+        let mut names = generated.iter().chain(&PROGRAMS);
+        !names.any(|name| page.path.ends_with(format!("docs/reference/{name}.md")))
+    })
 }
 
 impl Page {
     fn read(path: PathBuf) -> Self {
         let text = fs::read_to_string(&path).unwrap();
         let (mut prose, mut code, mut is_code) = (String::new(), Vec::new(), false);
+        let mut is_transcript = false;
         for line in text.lines() {
             if line.trim_start().starts_with("```") {
                 is_code = !is_code;
+                is_transcript = line == "```console";
+            } else if is_transcript || line.starts_with("<!--") {
+                // `python/tests/test_manual.py` runs these.
             } else if is_code {
                 code.push(line.split(" #").next().unwrap().to_owned());
             } else {
@@ -154,13 +162,19 @@ fn links_and_paths_lead_to_files() {
 }
 
 /// Words that nobody searches for, each with the field's term.
-const TERMS: [(&str, &str); 9] = [
+const TERMS: [(&str, &str); 15] = [
     ("control group", "cgroup"),
     ("% interval", "% confidence interval"),
     ("needs proof", "requires authentication"),
     ("an invitation", "a join token"),
     ("data that stays", "local persistent volume"),
     ("parallel computer", "HPC job log"),
+    (" anew", "again"),
+    ("made-up", "synthetic"),
+    ("bundled hours", "bundled Google trace"),
+    ("papers repeated", "reproduced papers"),
+    ("over ties and machines", "tie-breaking and machine sampling"),
+    ("be told from", "significantly different from"),
     ("oddit", "warning"),
     ("optimiser", "optimizer"),
     ("weighted work", "weighted waiting time"),

@@ -3,15 +3,17 @@
 use std::path::Path;
 
 use fauxmaster::autoscaling::of_autoscaled;
-use fauxmaster::internal::{Printed, Run, Units, shortened};
+use fauxmaster::internal::{Detail, Printed, Run, Units, shortened};
 
+use crate::chart::table::Table;
 use crate::number;
 use crate::output::PAGE;
 use crate::replay::results::ReplayResults;
 use crate::replay::table;
+use crate::replay::verdict::for_display;
 
-/// Lines of a table that are not rows: its heading and three rules.
-const TABLE_FRAME_LINES: usize = 4;
+/// Lines of a table that are not rows: two lines of headings and three rules.
+const TABLE_FRAME_LINES: usize = 5;
 
 /// Maximum number of lines that brief output spends on warnings.
 const BRIEF_WARNINGS_MAX: usize = 5;
@@ -27,10 +29,10 @@ pub(super) struct ReplaySummary<'a> {
 
 impl ReplaySummary<'_> {
     /// Returns the main table, and each conclusion with its evidence.
-    pub(super) fn full(&self, units: Units) -> Printed {
+    pub(super) fn full(&self, detail: Detail) -> Printed {
         let results = self.results;
         let mut parts: Vec<String> = results.loads.iter().map(|load| load.setting()).collect();
-        parts.push(table::main(results, units).text());
+        parts.push(table::main(results, detail.units()).text());
         for conclusion in &results.conclusions {
             parts.push(conclusion.verdict.clone());
             parts.extend(conclusion.evidence.iter().map(|line| format!("  {line}")));
@@ -47,6 +49,7 @@ impl ReplaySummary<'_> {
             number::decimal(self.seconds, 1),
             self.out.join(PAGE).display()
         );
+        let text = if detail == Detail::Piped { text } else { for_display(&text) };
         Printed { text, warnings: self.warnings() }
     }
 
@@ -85,8 +88,8 @@ impl ReplaySummary<'_> {
         if results.loads.len() > 1 {
             setting += &format!(" This is the highest of {} loads.", results.loads.len());
         }
-        let lines = [vec![setting, main.text()], remarks, closing].concat();
-        Printed { text: lines.join("\n") + "\n", warnings }
+        let lines = [vec![setting, narrow(&main)], remarks, closing].concat();
+        Printed { text: for_display(&lines.join("\n")) + "\n", warnings }
     }
 
     /// Returns which row is best, and how far the replay can be trusted, if the workload allows either.
@@ -102,4 +105,22 @@ impl ReplaySummary<'_> {
     fn warnings(&self) -> Vec<String> {
         self.results.warnings().iter().map(|warning| format!("warning: {warning}")).collect()
     }
+}
+
+/// Draws the main table for a narrow screen: headings take two lines, and a load that all rows share is left out.
+fn narrow(main: &Table) -> String {
+    let has_one_load = main.rows.iter().all(|row| row[0] == main.rows[0][0]);
+    let first_column = usize::from(has_one_load);
+    let in_two_lines = |heading: &String| {
+        let blanks = heading.match_indices(' ').map(|(position, _)| position);
+        match blanks.min_by_key(|position| position.abs_diff(heading.len() / 2)) {
+            Some(middle) => format!("{}\n{}", &heading[..middle], &heading[middle + 1..]),
+            None => heading.clone(),
+        }
+    };
+    let mut table = ::terminal::table(main.columns[first_column..].iter().map(in_two_lines));
+    for row in &main.rows {
+        table.add_row(row[first_column..].iter().map(|cell| cell.replace(char::is_control, " ")));
+    }
+    table.to_string()
 }

@@ -320,7 +320,7 @@ pub(crate) fn run_replays(
             let summary = ReplaySummary { results: &results, shared: plan.shared(), out, seconds };
             let printed = match detail {
                 Detail::Brief => summary.brief(lines_left),
-                Detail::Full | Detail::Piped => summary.full(detail.units()),
+                Detail::Full | Detail::Piped => summary.full(detail),
             };
             for warning in &printed.warnings {
                 eprintln!("experiments: {warning}");

@@ -127,7 +127,9 @@ impl Known {
     /// Returns the JSON Schema of each option's value.
     pub(super) fn schemas(&self) -> impl Iterator<Item = (String, Value)> {
         self.all().map(|(name, arg)| {
-            let mut schema = json!({ "description": arg.get_help().map(ToString::to_string) });
+            // The long help of `--trace` is the list of all formats.
+            let help = arg.get_long_help().filter(|_| name != "trace").or(arg.get_help());
+            let mut schema = json!({ "description": help.map(ToString::to_string) });
             let choices: Vec<String> =
                 arg.get_possible_values().iter().map(|it| it.get_name().to_owned()).collect();
             if !arg.get_action().takes_values() {

@@ -24,7 +24,7 @@ const RETRIES: u32 = 2;
 
 /// Where the runs of a preset are done. [`StudyArgs`] has the same options among its released fields.
 #[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "Where the runs are done")]
+#[command(next_help_heading = "Parallel runs")]
 pub(crate) struct EngineArgs {
     /// Where to execute the runs [default: local]
     #[arg(long, value_enum, value_name = "ENGINE", requires = "out")]

@@ -27,10 +27,12 @@ fn having<'r>(rows: &'r [Row], wanted: &[(&str, &str)]) -> Vec<&'r Row> {
 #[test]
 fn the_example_of_the_manual_gives_the_numbers_of_single_replays() {
     let manual = include_str!("../../../docs/studies.md");
-    let site = Site::new(manual.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap());
+    let study = manual.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
+    // Without a choice of metrics, the results have all of them.
+    let site = Site::new(&study.replace("metrics: [cpu_waiting]", ""));
     assert!(site.run("run study.yaml --out out").contains("18 runs, 0 of them done before"));
     assert!(site.read("out/results.csv").starts_with("policy,offered-load,seed,metric,value\n"));
-    let line = "--trace=part:500:google-2011-4h --start=empty --policy=random-fit --offered-load=0.95 --seed=2";
+    let line = "--trace=part:100:google-2011-4h --start=empty --policy=random-fit --offered-load=0.95 --seed=2";
     let matches = fauxmaster::measure::Command::Replay.parser().get_matches_from(line.split(' '));
     let mut shape: fauxmaster::scenario::ReplayShape =
         clap::FromArgMatches::from_arg_matches(&matches).unwrap();

@@ -78,11 +78,11 @@ impl Summary<'_> {
     fn heading(&self) -> Vec<String> {
         let report = self.report;
         let duration = |seconds| amount(seconds, Unit::Seconds);
-        let mut what = format!(
-            "Replayed {} of {}",
-            duration(report.end_s - report.begin_s),
-            traces::Reading::split(&report.trace).0
-        );
+        let (trace, reading) = traces::Reading::split(&report.trace);
+        let mut what = format!("Replayed {} of {trace}", duration(report.end_s - report.begin_s));
+        for (option, time) in [("--from", reading.from), ("--for", reading.length)] {
+            what.extend(time.map(|time| format!(" {option} {time}")));
+        }
         if !self.changes.is_empty() {
             what += &format!(" with{}", self.changes);
         }

@@ -81,8 +81,8 @@ fn every_example_is_tested() {
         .filter(|entry| !entry.path().join("Cargo.toml").exists())
         .map(|entry| entry.file_name().into_string().unwrap())
         .collect();
-    // These are for studies and live runs, which the Python package tests.
-    names.retain(|it| !["cost", "fidelity", "speeds"].contains(&it.as_str()));
+    // These are for studies, live runs and the manual, which the Python package tests.
+    names.retain(|it| !["cost", "fidelity", "manual", "speeds"].contains(&it.as_str()));
     names.sort();
     let tested = [
         "alloc-sets",

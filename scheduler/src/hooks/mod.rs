@@ -355,7 +355,7 @@ pub const NO_RECLAMATION: &str = "Kubernetes charges a pod its requests, and rec
 
 /// Why a real kube-scheduler takes no other stage that orders or places.
 pub const DECIDES_ALONE: &str =
-    "it is an outside program, which binds pod by pod from its own queue";
+    "kube-scheduler is an outside program that places pods one at a time from its own queue";
 
 /// The error for hooks that a policy cannot honour.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

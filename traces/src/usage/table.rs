@@ -1,4 +1,4 @@
-//! The table of `--usage`, which `docs/usage.md` describes.
+//! The table of `--usage`, which `docs/reference/usage-rules.md` describes.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Recordings of whole Kubernetes objects, in one JSON file. `docs/kubernetes.md` has the format.
+//! Recordings of whole Kubernetes objects, in one JSON file. `docs/reference/kubernetes-model.md` has the format.
 //!
 //! The objects go through the reader of dumps, so a recording checks that too.
 

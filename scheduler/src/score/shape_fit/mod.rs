@@ -23,7 +23,7 @@
 //! `shape-fit-2` changes these prices a little and adds terms to the cost, which the file `safety.rs` describes.
 //!
 //! Source: it extends fragmentation gradient descent (Weng et al., ATC '23) from whether a shape fits to how many fit,
-//! and how scarce that room is. `docs/shape-fit.md` says how the constants were chosen.
+//! and how scarce that room is. `docs/reference/shape-fit.md` says how the constants were chosen.
 
 pub(crate) mod safety;
 mod typical;

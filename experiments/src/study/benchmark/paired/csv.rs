@@ -1,4 +1,4 @@
-//! The tables for programs. `docs/benchmark.md` describes their columns.
+//! The tables for programs. `docs/reference/benchmark.md` describes their columns.
 
 use super::answers::{Answers, MACHINES, SAFETY_MEASURES, observe};
 use super::contest::{Contest, Samples, Standing};

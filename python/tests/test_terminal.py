@@ -1,0 +1,142 @@
+"""What the programs print for a person: brief replays, help, and the errors of a first try."""
+
+import re
+import subprocess
+
+import pytest
+from support import ROOT, program
+
+PROGRAMS = ["fauxmaster", "experiments", "optimizer", "borgcfg", "borgmaster", "borglet"]
+GOOGLE = "--trace part:40:google-2011-4h --start empty --accounting limits"
+TABLE = "--trace examples/table/jobs.csv --cluster 3:cpu=48,gpu=8"
+
+
+@pytest.fixture
+def clone(script, tmp_path):
+    """Return a folder in which commands run on a terminal."""
+    return script("manual.clone").Clone(tmp_path, program("optimizer").parent, tmp_path.parent / "cache")
+
+
+def run(name, *words):
+    return subprocess.run([program(name), *words], capture_output=True, text=True, cwd=ROOT)
+
+
+def commands_of(*words):
+    listed = run(*words, "--help").stdout.partition("\nCommands:\n")[2].partition("\n\n")[0]
+    return [name for name in re.findall(r"(?m)^  (\S+)", listed) if name != "help"]
+
+
+def command_lines(*words):
+    yield words
+    for name in commands_of(*words):
+        yield from command_lines(*words, name)
+
+
+def mixed_columns(text):
+    """Return the columns of a text's tables that have more than one unit of time."""
+    mixed = []
+    for table in text.split("┌")[1:]:
+        rows = [line.strip("│").split("┆") for line in table.splitlines() if line.startswith("│")]
+        for column in zip(*rows, strict=True):
+            if len(set(re.findall(r"\d (s|min|h)\b", " ".join(column)))) > 1:
+                mixed.append(column)
+    return mixed
+
+
+@pytest.mark.parametrize(
+    ("options", "shown", "left_out"),
+    [
+        (GOOGLE, "CPU demand waiting", "GPU"),
+        (f"{GOOGLE} --fewest-machines", "machines needed", "cost"),
+        (f"{GOOGLE} --auto-limits --scale", "without autoscaling", "cost"),
+        ("--trace part:40:google-2011-4h --recorded", "CPU allocated", "cost"),
+        ("--trace examples/table/jobs.swf --queue easy", "bounded slowdown", "stranded"),
+        (f"{TABLE},price=25,idle=900W,peak=3kW", "energy", "stranded CPU"),
+        (
+            f"{TABLE},price=1,idle=1W,peak=2W --queue sjf --machine-mtbf 5h --racks 2 --redeploy 1h "
+            "--spread-services --until 14h",
+            "machine failures",
+            "stranded CPU",
+        ),
+    ],
+)
+def test_a_terminal_gets_at_most_25_lines_with_the_metrics_of_the_workload(clone, options, shown, left_out):
+    text = clone.output_of(f"fauxmaster replay {options}")
+    assert len(text.splitlines()) <= 25 and "--full" in text, text
+    assert shown in text and left_out not in text, text
+    assert clone.output_of(f"fauxmaster replay {options} --brief 2>&1 | cat") == text
+
+
+def test_a_pipe_and_json_keep_everything_and_full_output_has_one_unit_per_column(clone):
+    command = f"fauxmaster replay {TABLE}"
+    piped = clone.output_of(f"{command} 2>&1 | cat")
+    full = clone.output_of(f"{command} --full")
+    assert len(full.splitlines()) == len(piped.splitlines()) > 60
+    assert mixed_columns(piped) != [] and mixed_columns(full) == []
+    assert clone.output_of(f"{command} --json") == clone.output_of(f"{command} --json 2>&1 | cat")
+    allocated = re.search(r"GPUs allocated +(\S+ %)", clone.output_of(command))[1]
+    assert re.search(rf"GPUs allocated +┆ +{allocated}", full)
+
+
+@pytest.mark.parametrize("name", ["experiments", "optimizer"])
+def test_a_comparison_is_brief_and_gives_each_warning_once(clone, name):
+    policies = "--policies borg-hybrid,best-fit,kube-default,random-fit,e-pvm"
+    text = clone.output_of(
+        f"{name} replay {GOOGLE} {policies} --offered-load 1,1.1,1.2 --seeds 0 --out out/a"
+    )
+    assert len(text.splitlines()) <= 25 and "6 of 18 rows" in text and "--full" in text, text
+    assert text.count("add --drain") == 1
+    assert (clone.folder / "out/a/index.html").read_text().count("add --drain") == 1
+
+
+def test_a_comparison_has_one_unit_per_column(clone):
+    command = f"experiments replay {TABLE} --queue fcfs,sjf --offered-load 0.5,1.2 --seeds 0 --out out/a"
+    assert mixed_columns(clone.output_of(f"{command} | cat")) != []
+    assert mixed_columns(clone.output_of(command) + clone.output_of(f"{command} --full")) == []
+
+
+@pytest.mark.parametrize("name", [*PROGRAMS, "loadgen"])
+def test_short_help_fits_60_lines_with_an_example_and_long_help_has_headings(name):
+    for words in command_lines(name):
+        short = run(*words, "-h").stdout
+        assert len(short.splitlines()) <= 60 and "Example" in short, words
+        for section in re.split(r"(?m)^\S.*:$", run(*words, "--help").stdout):
+            assert len(re.findall(r"(?m)^ {6}--", section)) <= 15, f"{words}: add options to help.rs"
+    mentioned = re.findall(r"[\w-]+", run(name, "-h").stdout)
+    assert [command for command in commands_of(name) if command not in mentioned] == []
+
+
+def test_a_command_typed_into_the_wrong_program_names_the_right_one():
+    commands = {name: commands_of(name) for name in PROGRAMS}
+    for wrong in PROGRAMS:
+        for right in PROGRAMS:
+            for command in set(commands[right]) - set(commands[wrong]):
+                done = run(wrong, command)
+                assert done.returncode == 2 and f"`{right} {command}`" in done.stderr, done
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("fauxmaster replay --trace jbos.csv --cluster 1:cpu=4", "jbos.csv: cannot read: No such file"),
+        ("fauxmaster describe jbos.csv", "jbos.csv: cannot read: No such file"),
+        ("optimizer pack --trace jbos.csv", "jbos.csv: cannot read: No such file"),
+        ("fauxmaster pack --trace alibaba-openb-2023", "`experiments traces --download alibaba-openb-2023`"),
+        ("fauxmaster replay --trace part:9:helios-venus", "`experiments traces` says where"),
+        ("fauxmaster replay --policy mine.py", "runs from Python"),
+        ("fauxmaster replay --policies a,b", "`experiments replay`"),
+        ("fauxmaster replay --polcy a", "'--policy'"),
+        (f"fauxmaster replay {TABLE},mem=4Gi", "unknown key `mem`"),
+    ],
+)
+def test_a_first_mistake_gets_one_line_that_says_what_to_do(line, expected):
+    done = run(*line.split())
+    assert done.returncode == 2 and expected in done.stderr and done.stderr.count("\n") == 1, done
+
+
+def test_a_refused_folder_says_what_it_holds(clone):
+    replay = f"experiments replay {TABLE} --seeds 0 --out"
+    study = "experiments benchmark --policies best-fit --cases small --seeds 1 --quick --out"
+    clone.output_of(f"{replay} out/report && {study} out/study")
+    assert "but a study or a benchmark" in clone.run(f"{replay} out/study").output
+    assert "but the report of" in clone.run(f"{study} out/report").output
