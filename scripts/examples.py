@@ -51,12 +51,25 @@ def transcript(block: Block, clone: Clone) -> str:
     """Run the commands of a `console` block, and return them with their output."""
     for condition in block.values("until"):
         clone.repeat_until_success(condition)
-    statuses = frozenset({0, *map(int, block.values("exit"))})
+    expected_statuses = set(map(int, block.values("exit")))
+    unused_statuses = set(expected_statuses)
+    all_lines = []
     text = ""
     for step in block.steps():
-        output = block.excerpt(clone.with_usual_names(clone.output_of(step.command, statuses)))
+        outcome = clone.run(step.command)
+        if outcome.status not in {0, *expected_statuses}:
+            raise outcome.as_error(step.command)
+        unused_statuses.discard(outcome.status)
+        output = block.excerpt(clone.with_usual_names(outcome.output))
+        all_lines += output.splitlines()
         is_current = block.stable_part(output) == block.stable_part(step.output)
         text += f"$ {step.command}\n{step.output if is_current else output}"
+
+    if unused_statuses:
+        raise ExampleError(f"no command exited with status {min(unused_statuses)}")
+    for pattern in block.values("show"):
+        if not any(re.search(pattern, line) for line in all_lines):
+            raise ExampleError(f"`show: {pattern}` matches no line")
     return text
 
 

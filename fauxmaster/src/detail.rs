@@ -3,14 +3,20 @@
 use std::io::{self, IsTerminal};
 
 use terminal::counted;
+use traces::{Doctor, FindingKind};
 
 use crate::units::Units;
+use crate::warnings::readable;
 
 /// Maximum number of lines of brief output, including the notes and warnings on standard error.
 pub const BRIEF_LINES_MAX: usize = 25;
 
 /// Maximum number of lines that brief output spends on the notes of the trace reader.
 const BRIEF_NOTES_MAX: usize = 6;
+
+/// Phrases of the notes that even a flawless table gets, from the most to the least useful.
+const ROUTINE_NOTES: [&str; 4] =
+    [": columns ", ": unread columns", "clock begins at", "read in the format"];
 
 /// The options that choose the [`Detail`].
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
@@ -59,9 +65,21 @@ impl Detail {
     }
 
     /// Returns the notes of the trace reader that are printed before the replay starts.
+    ///
+    /// If brief output has no room for all notes, it keeps the most important ones.
     #[must_use]
-    pub fn notes(self, notes: Vec<String>) -> Vec<String> {
-        if self == Self::Brief { shortened(notes, BRIEF_NOTES_MAX, "more note") } else { notes }
+    pub fn notes(self, doctor: &Doctor) -> Vec<String> {
+        let mut notes = doctor.lines(|_| true);
+        if self == Self::Brief && notes.len() > BRIEF_NOTES_MAX {
+            let lost_rows = doctor
+                .lines(|kind| matches!(kind, FindingKind::SkippedRow | FindingKind::BrokenOffFile));
+            notes.sort_by_key(|note| {
+                let routine = ROUTINE_NOTES.iter().position(|phrase| note.contains(phrase));
+                (!lost_rows.contains(note), !note.contains("left out"), routine)
+            });
+            notes = shortened(notes, BRIEF_NOTES_MAX, "more note");
+        }
+        if self == Self::Piped { notes } else { notes.iter().map(|note| readable(note)).collect() }
     }
 }
 

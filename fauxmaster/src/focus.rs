@@ -21,6 +21,24 @@ pub type Measure = [&'static str; 2];
 pub const AGAINST_RECORD: [Measure; 2] =
     [["wait_over_recorded", "value"], ["wait_rank_correlation", "value"]];
 
+/// Metrics that a replay has only if its options or its input ask for them, so that they are what the user came for.
+pub const ASKED_FOR: &[&str] = &[
+    "machines",
+    "cost",
+    "energy_kwh",
+    "carbon_kg",
+    "cpu_unserved",
+    "memory_shortage_share",
+    "placement_slowdown",
+    "machine_failures",
+    "task_recovery_s",
+    "machine_exposure",
+    "migrations",
+    "scheduler_busyness",
+    "conflict_fraction",
+    "recorded_wait_s",
+];
+
 impl Focus {
     /// Returns the kind of a history.
     #[must_use]

@@ -8,7 +8,7 @@ use traces::Trace;
 
 use crate::compact::{self, CompactError, CompactOptions, CompactRules};
 pub use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed, shortened};
-pub use crate::focus::{AGAINST_RECORD, Focus, Measure};
+pub use crate::focus::{AGAINST_RECORD, ASKED_FOR, Focus, Measure};
 use crate::kube::config::policy_by_name;
 use crate::kube::scale_down::Drains;
 pub use crate::measure::names::title;
@@ -21,7 +21,7 @@ pub use crate::run::choices::RulesName;
 pub use crate::run::values::TimeArg;
 pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};
 pub use crate::units::{ColumnFormat, Units};
-pub use crate::warnings::MergedWarnings;
+pub use crate::warnings::{MergedWarnings, readable};
 use crate::workload;
 
 /// Does the same as [`policy_by_name`], for the released errors that hold an [`UnknownPolicy`].

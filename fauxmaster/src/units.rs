@@ -13,6 +13,9 @@ const SECONDS: TimeUnit = TimeUnit { seconds: 1.0, suffix: " s" };
 const MINUTES: TimeUnit = TimeUnit { seconds: 60.0, suffix: " min" };
 const HOURS: TimeUnit = TimeUnit { seconds: 3600.0, suffix: " h" };
 
+/// A duration that is this many times shorter than the longest one in its column may lose digits. Our choice.
+const SPAN_MAX: f64 = 1000.0;
+
 impl TimeUnit {
     /// Returns the unit for a duration that stands alone.
     fn of(seconds: f64) -> Self {
@@ -36,7 +39,8 @@ pub enum Units {
 impl Units {
     /// Returns the format of a column with these durations, which are in seconds.
     ///
-    /// A shared unit is small enough that the shortest duration keeps three digits.
+    /// A shared unit is small enough that the shortest duration keeps three digits, unless that duration is
+    /// negligible compared with the longest one.
     pub fn column(self, durations: impl IntoIterator<Item = f64>) -> ColumnFormat {
         if self == Self::PerValue {
             return ColumnFormat::default();
@@ -45,7 +49,7 @@ impl Units {
             durations.into_iter().map(f64::abs).filter(|&size| size > 0.0).collect();
         let shortest = sizes.iter().copied().fold(f64::INFINITY, f64::min);
         let longest = sizes.iter().copied().fold(0.0, f64::max);
-        let largest_unit_s = shortest.min(TimeUnit::of(longest).seconds);
+        let largest_unit_s = shortest.max(longest / SPAN_MAX).min(TimeUnit::of(longest).seconds);
         let unit = [HOURS, MINUTES].into_iter().find(|unit| unit.seconds <= largest_unit_s);
         ColumnFormat { time_unit: Some(unit.unwrap_or(SECONDS)) }
     }
@@ -114,6 +118,7 @@ mod tests {
         assert_eq!(column(Units::PerValue, [1788.0, 895.0]), ["29.8 min", "895 s"]);
         assert_eq!(column(Units::PerColumn, [1788.0, 895.0]), ["29.8 min", "14.9 min"]);
         assert_eq!(column(Units::PerColumn, [0.5, 8280.0]), ["0.50 s", "8,280 s"]);
+        assert_eq!(column(Units::PerColumn, [6.0, 172_800.0]), ["0.10 min", "2,880 min"]);
         assert_eq!(column(Units::PerColumn, [0.0, 8280.0]), ["0 h", "2.30 h"]);
         assert_eq!(column(Units::PerColumn, [411.0, -500.0]), ["411 s", "−500 s"]);
         assert_eq!(column(Units::PerColumn, [0.0, 0.0]), ["0 s", "0 s"]);

@@ -7,11 +7,30 @@ use crate::metrics::distinct;
 /// Maximum number of runs that a warning names. It counts the others.
 const NAMED_RUNS_MAX: usize = 4;
 
-/// Returns a warning of a report as terminals and pages show it.
+/// Phrases of released messages, each with the wording that people are shown.
+const REWORDINGS: [(&str, &str); 6] = [
+    ("--drain runs on", "add --drain to keep running after the last arrival"),
+    (
+        "overload decides here, not placement",
+        "the cell is overloaded, which matters more than placement",
+    ),
+    ("values that no row gives, set by the reader", "missing values, filled in with defaults"),
+    ("unless --never-ran offers them", "unless you add --never-ran offer"),
+    (
+        "Use is a model unless the trace has a table of it",
+        "Usage is modelled unless the trace records it",
+    ),
+    ("machines that limits fill", "total limits, in machines"),
+];
+
+/// Returns a warning or a note as terminals and pages show it.
 ///
-/// The report itself keeps the released words, because `experiments verify` compares its bytes.
-pub(crate) fn readable(warning: &str) -> String {
-    warning.replace("--drain runs on", "add --drain to continue until they finish")
+/// JSON and result files keep the released words, because `experiments verify` compares their bytes.
+#[must_use]
+pub fn readable(message: &str) -> String {
+    REWORDINGS
+        .iter()
+        .fold(message.to_owned(), |text, (released, plain)| text.replace(released, plain))
 }
 
 /// The warnings of several runs. Warnings that differ only in their numbers count as one.
@@ -89,12 +108,16 @@ impl Kind {
                 [minimum, .., maximum] if number(minimum).is_some() => {
                     format!("{} to {maximum}", minimum.trim_end_matches(PUNCTUATION))
                 }
-                [_, _, ..] if position == 0 => format!("each of {}", words.join(", ")),
+                [_, _, ..] if position == 0 => words.join(" and "),
                 // A noun after a number: the plural is the longer word.
                 _ => words[words.len() - 1].to_owned(),
             }
         };
-        (0..self.wordings[0].len()).map(merged).collect::<Vec<_>>().join(" ")
+        let text = (0..self.wordings[0].len()).map(merged).collect::<Vec<_>>().join(" ");
+        if self.wordings.iter().all(|words| words[0] == self.wordings[0][0]) {
+            return text;
+        }
+        text.replace("is an oracle", "are oracles").replace(": it saw", ": they saw")
     }
 }
 
@@ -139,7 +162,7 @@ mod tests {
         let lines = merged(&[&["left 1,200 tasks"], &["left 1 task"], &["left 30 tasks"]]);
         assert_eq!(lines, ["left 1 to 1,200 tasks"]);
         let lines = merged(&[&["sjf is an oracle here"], &["easy is an oracle here"]]);
-        assert_eq!(lines, ["each of sjf, easy is an oracle here"]);
+        assert_eq!(lines, ["sjf and easy are oracles here"]);
     }
 
     #[test]

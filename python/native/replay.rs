@@ -276,7 +276,16 @@ fn replayed(
         ]
     });
     let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
-    let warnings: String = report.warnings.iter().map(|it| format!("\nwarning: {it}")).collect();
+    let warnings: String = report
+        .warnings
+        .iter()
+        .map(|warning| {
+            format!(
+                "\nwarning: {}",
+                fauxmaster::internal::readable(warning).replace("add --drain", "add drain=True")
+            )
+        })
+        .collect();
     let caveats: String =
         run.caveats(report.accounting).iter().map(|it| format!("\n{it}")).collect();
     Ok(Replayed {

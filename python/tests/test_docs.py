@@ -96,7 +96,7 @@ def test_the_tutorial_leads_to_a_paper_with_intervals_that_fits_its_columns(shel
     assert "CPU demand waiting (%)" in text and "Kubernetes" in text
     assert ">0.95</text>" in (tmp_path / "out/tutorial/waiting.svg").read_text()
     # Each note is there once: in the captions.
-    assert text.count("Mean of 2 seeds.") == 2 and text.count("Bands:") == 1
+    assert text.count("Mean of 2 seeds.") == 2 and text.count("Shading:") == 1
 
 
 def test_the_references_are_those_of_the_programs_and_the_package(script):

@@ -109,6 +109,8 @@ def test_an_excerpt_marks_its_gaps(regenerated):
         (console("typed by hand"), "page.md:1: a console block must begin"),
         (console("$ seq 5", "show: 9"), "page.md:2: `show` matches no line"),
         (console("$ seq 5", "show: ("), "page.md:2: missing"),
+        (console("$ seq 5", "show: 1", "show: 9"), "page.md:3: `show: 9` matches no line"),
+        (console("$ true", "exit: 1"), "page.md:2: no command exited with status 1"),
         (console("$ true", "vary: 9"), "page.md:2: unknown directive `vary`"),
         ("- item\n  ```console\n  $ true\n  ```\n", "page.md:2: .* column 0"),
         ("<!-- show: 3 -->\nText\n", "page.md:1: .* column 0"),

@@ -53,7 +53,7 @@ def mixed_columns(text):
         ("--trace examples/table/jobs.swf --queue easy", "bounded slowdown", "stranded"),
         (f"{TABLE},price=25,idle=900W,peak=3kW", "energy", "stranded CPU"),
         (
-            f"{TABLE},price=1,idle=1W,peak=2W --queue sjf --machine-mtbf 5h --racks 2 --redeploy 1h "
+            f"{TABLE},price=1,idle=1W,peak=2W --queue sjf --machine-mtbf 5h --racks 2 "
             "--spread-services --until 14h",
             "machine failures",
             "stranded CPU",
@@ -125,6 +125,8 @@ def test_a_command_typed_into_the_wrong_program_names_the_right_one():
         ("fauxmaster replay --trace part:9:helios-venus", "`experiments traces` says where"),
         ("fauxmaster replay --policy mine.py", "runs from Python"),
         ("fauxmaster replay --policies a,b", "`experiments replay`"),
+        ("fauxmaster replay --policy best-fit,e-pvm", "`experiments replay --policies`"),
+        ("fauxmaster why --trace cell:examples/constraints --task where --quiet", "such as nowhere/0"),
         ("fauxmaster replay --polcy a", "'--policy'"),
         (f"fauxmaster replay {TABLE},mem=4Gi", "unknown key `mem`"),
     ],
@@ -140,3 +142,25 @@ def test_a_refused_folder_says_what_it_holds(clone):
     clone.output_of(f"{replay} out/report && {study} out/study")
     assert "but a study or a benchmark" in clone.run(f"{replay} out/study").output
     assert "but the report of" in clone.run(f"{study} out/report").output
+
+
+def test_brief_output_reports_skipped_rows_before_routine_notes(clone):
+    rows = [f"j{job},2026-03-02 08:0{job},60,{cpu},1Gi,x" for job, cpu in enumerate(["1", "many", "9", "1"])]
+    (clone.folder / "jobs.csv").write_text("\n".join(["id,submit,duration,cpu,memory,colour", *rows]))
+    text = clone.output_of("fauxmaster replay --trace jobs.csv --cluster 3:cpu=4 --lenient")
+    assert "wrong rows" in text.splitlines()[0] and "more notes" in text, text
+    assert "state no memory" in text and "read in the format" not in text
+
+
+def test_a_shortened_comparison_keeps_the_baseline_the_winner_and_what_was_asked_for(clone):
+    queues = "fcfs,sjf,drf,fair-share,conservative,tiresias,easy-sjbf,easy,fifo,round-robin,srtf"
+    command = f"experiments replay {TABLE},price=25 --queue {queues} --seeds 0 --until 14h --out out/a"
+    text = clone.output_of(command)
+    assert len(text.splitlines()) <= 25 and "of 11 rows" in text and "srtf does best" in text, text
+    assert "│ fcfs" in text and "│ srtf" in text and "Cost" in text
+
+
+def test_a_sentence_that_compares_durations_has_one_unit(clone):
+    text = clone.output_of(f"experiments replay {TABLE} --queue fcfs,sjf --out out/a --full")
+    sentences = [line for line in text.splitlines() if re.search("mean.* against|does best", line)]
+    assert [len(set(re.findall(r"\d (s|min|h)\b", line))) for line in sentences] == [1, 1, 1], text

@@ -47,6 +47,10 @@ class Outcome:
     output: str
     status: int
 
+    def as_error(self, command: str) -> ExampleError:
+        """Return the error for a command that should have ended otherwise."""
+        return ExampleError(f"`{command}` exited with status {self.status}:\n{self.output}")
+
 
 def free_port() -> int:
     """Return a first port for a local cell. It has four digits, so that tables keep their width."""
@@ -162,11 +166,11 @@ class Clone:
             output = output.replace(name, usual)
         return output
 
-    def output_of(self, command: str, allowed_statuses: frozenset[int] = frozenset({0})) -> str:
+    def output_of(self, command: str) -> str:
         """Run a command that must succeed."""
         outcome = self.run(command)
-        if outcome.status not in allowed_statuses:
-            raise ExampleError(f"`{command}` exited with status {outcome.status}:\n{outcome.output}")
+        if outcome.status != 0:
+            raise outcome.as_error(command)
         return outcome.output
 
     def repeat_until_success(self, command: str) -> None:

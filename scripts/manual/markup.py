@@ -91,5 +91,6 @@ def first_stray_line(text: str) -> int | None:
     """Return the first line with example markup that `blocks` does not find, so that nothing checks it."""
     outside = BLOCK.sub(lambda block: "\n" * block[0].count("\n"), text)
     # Four blanks make an indented code block, which quotes the markup.
-    stray = re.search(r"^ {0,3}(```console|<!-- [a-z]+: )", outside, re.MULTILINE)
+    names = "|".join(["file", *sorted(CONSOLE_DIRECTIVES)])
+    stray = re.search(rf"^ {{0,3}}(```console|<!-- ({names}): )", outside, re.MULTILINE)
     return outside.count("\n", 0, stray.start()) + 1 if stray else None

@@ -31,7 +31,9 @@ fn text(queue: &Queue) -> String {
             .to_owned(),
     };
     if queue.jobs.is_empty() {
-        return format!("{head}\nno job waits");
+        return format!(
+            "{head}\nno job waits in the batch queue; `borgcfg status` shows other pending jobs"
+        );
     }
     let now = show::now();
     let row = |job: &QueuedJob| {

@@ -255,7 +255,7 @@ impl Report {
         }
         let (moves, gain) = (counted(self.moves().count(), "move"), self.gain(self.stages.iter()));
         format!(
-            "{}\n{moves} would free {gain}; --apply moves the tasks, each of which starts anew",
+            "{}\n{moves} would free {gain}; --apply moves the tasks, each of which starts again",
             lines.join("\n")
         )
     }

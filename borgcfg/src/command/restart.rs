@@ -33,8 +33,9 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let wish = |(name, indexes): (String, Option<BTreeSet<u32>>)| {
         let said = match &indexes {
-            None => "its tasks start again: running ones in turn, those of an ended job at once"
-                .to_owned(),
+            None => {
+                "its tasks start again, in a rolling restart if the job is still running".to_owned()
+            }
             Some(indexes) => {
                 let count = u64::try_from(indexes.len()).unwrap_or(u64::MAX);
                 format!("{} started again", show::count(count, "task"))

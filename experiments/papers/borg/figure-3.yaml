@@ -30,7 +30,7 @@ figures:
           out of resources: eviction_rate.out-of-resources.non-prod
         reference: [{ name: "published, all causes", value: 8.5 }]
     caption: >-
-      Eviction rates in the last three hours of the four-hour trace, as recorded and as simulated with ${policy}.
+      Eviction rates in the last three hours of the four-hour trace, as recorded and as simulated with borg-hybrid.
       The simulation assumes that reservations are the stated fixed shares of the CPU and memory limits, so no machine
       runs out of resources. The trace does not record why a task was evicted. A recorded eviction therefore counts as
       a preemption unless its machine was removed, and machine shutdowns cannot be distinguished from failures.

@@ -115,7 +115,7 @@ fn chart(results: &GpuResults, measure: Measure) -> Chart {
     let ideal = [from, 100, until].map(|at| (at as f64, 100_usize.saturating_sub(at) as f64));
     let ideal = Series::new("ideal", Mark::Line, ideal).coloured(Colour::Muted);
     Chart {
-        note: "Lines: mean over the seeds. Bands: minimum to maximum.".to_owned(),
+        note: "Lines: mean over the seeds. Shading: minimum to maximum.".to_owned(),
         ..Chart::single(
             Axis::linear("GPU demand that has arrived (% of capacity)"),
             Axis::linear(measure.axis_name()),

@@ -139,7 +139,7 @@ fn sweep(results: &Results, table: &Table, palette: &Palette) -> Chart {
         .iter()
         .map(|it| format!("{}, {}", share(it.usage_ratio_cpu), share(it.usage_ratio_ram)));
     Chart {
-        note: "90th percentile. Bands: range of the trials.".to_owned(),
+        note: "90th percentile. Shading: range of the trials.".to_owned(),
         ..Chart::single(
             Axis::of("Reservation / limit (CPU, RAM)", ratios),
             Axis::linear("Machines needed"),

@@ -3,20 +3,23 @@
 use std::path::Path;
 
 use fauxmaster::autoscaling::of_autoscaled;
-use fauxmaster::internal::{Detail, Printed, Run, Units, shortened};
+use fauxmaster::internal::{ASKED_FOR, Detail, Measure, Printed, Run, Units, readable, shortened};
 
 use crate::chart::table::Table;
 use crate::number;
 use crate::output::PAGE;
 use crate::replay::results::ReplayResults;
 use crate::replay::table;
-use crate::replay::verdict::for_display;
+use crate::replay::verdict::{decisive, for_display, row_of};
 
 /// Lines of a table that are not rows: two lines of headings and three rules.
 const TABLE_FRAME_LINES: usize = 5;
 
 /// Maximum number of lines that brief output spends on warnings.
-const BRIEF_WARNINGS_MAX: usize = 5;
+const BRIEF_WARNINGS_MAX: usize = 4;
+
+/// Maximum number of columns that brief output adds for the metrics that options ask for.
+const ASKED_COLUMNS_MAX: usize = 3;
 
 /// A finished comparison of replays.
 pub(super) struct ReplaySummary<'a> {
@@ -49,7 +52,7 @@ impl ReplaySummary<'_> {
             number::decimal(self.seconds, 1),
             self.out.join(PAGE).display()
         );
-        let text = if detail == Detail::Piped { text } else { for_display(&text) };
+        let text = if detail == Detail::Piped { text } else { for_display(&text, &results.loads) };
         Printed { text, warnings: self.warnings() }
     }
 
@@ -57,7 +60,7 @@ impl ReplaySummary<'_> {
     pub(super) fn brief(&self, line_count: usize) -> Printed {
         let results = self.results;
         let mut warnings = self.warnings();
-        warnings.extend(self.caveats().iter().map(|caveat| format!("note: {caveat}")));
+        warnings.extend(self.caveats().iter().map(|caveat| format!("note: {}", readable(caveat))));
         let warnings = shortened(warnings, BRIEF_WARNINGS_MAX, "more warning");
 
         let mut closing = self.verdict();
@@ -65,21 +68,20 @@ impl ReplaySummary<'_> {
             "Add --full to see the differences with confidence intervals, or open {}",
             self.out.join(PAGE).display()
         ));
-        // One line stands above the table.
+        // Two lines stand above the table.
         let room =
-            line_count.saturating_sub(1 + TABLE_FRAME_LINES + closing.len() + warnings.len());
+            line_count.saturating_sub(2 + TABLE_FRAME_LINES + closing.len() + warnings.len());
 
-        let mut main = table::main(results, Units::PerColumn);
+        let mut main = self.brief_table();
         let row_count = main.rows.len();
         let mut remarks = Vec::new();
         if row_count > room {
-            // Policies differ most at the highest load, which is the last one.
-            main.rows.drain(..row_count - results.shown(results.highest()).len());
-            main.rows.truncate(room.saturating_sub(1));
+            main.rows = self.leading_rows(&main, room.saturating_sub(1));
             remarks.push(format!("The table shows {} of {row_count} rows.", main.rows.len()));
         }
         let room = room.saturating_sub(main.rows.len() + remarks.len());
-        if room > 0 {
+        // Verdicts that go through several loads are long, and the closing verdict sums them up.
+        if room > 0 && (results.loads.len() == 1 || results.highest().verdict.is_none()) {
             let verdicts = results.conclusions.iter().map(|conclusion| conclusion.verdict.clone());
             remarks.extend(shortened(verdicts.collect(), room, "more comparison"));
         }
@@ -88,8 +90,53 @@ impl ReplaySummary<'_> {
         if results.loads.len() > 1 {
             setting += &format!(" This is the highest of {} loads.", results.loads.len());
         }
-        let lines = [vec![setting, narrow(&main)], remarks, closing].concat();
-        Printed { text: for_display(&lines.join("\n")) + "\n", warnings }
+        let what = format!("Replayed {}.", results.trace.source.replace(char::is_control, " "));
+        let lines = [vec![what, setting, narrow(&main)], remarks, closing].concat();
+        Printed { text: for_display(&lines.join("\n"), &results.loads) + "\n", warnings }
+    }
+
+    fn deciding_metric(&self) -> Measure {
+        decisive(self.results.highest().focus, &self.results.loads)
+    }
+
+    /// Returns the main table, with the metric of the verdict and with what the options asked for.
+    fn brief_table(&self) -> Table {
+        let results = self.results;
+        let metrics = &results.highest().rows[0].metrics;
+        // The recorded schedule has a row of its own.
+        let asked = ASKED_FOR
+            .iter()
+            .filter(|&&key| key != "recorded_wait_s" && metrics.value(key).is_some());
+        let mut extra: Vec<Measure> =
+            asked.take(ASKED_COLUMNS_MAX).map(|&key| [key, "value"]).collect();
+        extra.push(self.deciding_metric());
+        let mut main = table::main_with(results, Units::PerColumn, &extra);
+
+        if results.rows.iter().any(|report| report.autoscaling.is_some()) {
+            let reports = results.loads.iter().flat_map(|load| results.shown(load));
+            for (row, report) in main.rows.iter_mut().zip(reports) {
+                let saved = report.autoscaling.map(|both| number::decimal(both.machines_saved, 1));
+                row.resize(main.columns.len(), String::new());
+                row.push(saved.unwrap_or("–".to_owned()));
+            }
+            main.columns.push("Machines saved by autoscaling".to_owned());
+        }
+        main
+    }
+
+    /// Chooses `count` rows of the highest load, where policies differ most: the baseline, and the best other rows.
+    fn leading_rows(&self, main: &Table, count: usize) -> Vec<Vec<String>> {
+        let reports = self.results.shown(self.results.highest());
+        let rows = &main.rows[main.rows.len() - reports.len()..];
+        let measure = self.deciding_metric();
+        let value =
+            |index: usize| row_of(reports[index], measure).map_or(f64::INFINITY, |row| row.value);
+
+        let mut chosen: Vec<usize> = (0..rows.len()).collect();
+        chosen[1..].sort_by(|&left, &right| value(left).total_cmp(&value(right)));
+        chosen.truncate(count);
+        chosen.sort_unstable();
+        chosen.into_iter().map(|index| rows[index].clone()).collect()
     }
 
     /// Returns which row is best, and how far the replay can be trusted, if the workload allows either.

@@ -282,7 +282,7 @@ pub(crate) fn run_replays(
     folder::check(out)?;
     let work = plan.shared().read()?;
     let has_notes = !*quiet && !traces::is_bundled(&work.recording.source);
-    let notes = detail.notes(work.recording.doctor.lines(|_| true));
+    let notes = detail.notes(&work.recording.doctor);
     let mut lines_left = BRIEF_LINES_MAX;
     for line in notes.iter().filter(|_| has_notes) {
         eprintln!("experiments: {line}");

@@ -1,7 +1,7 @@
 //! How each policy differs from the first in every metric, and the conclusion that follows.
 
-use fauxmaster::internal::ColumnFormat;
-use fauxmaster::metrics::{amount, distinct};
+use fauxmaster::internal::{ColumnFormat, Units};
+use fauxmaster::metrics::distinct;
 use fauxmaster::stats::{Interval, difference_of};
 use replay::metrics::{Row, Unit};
 use serde::Serialize;
@@ -53,7 +53,7 @@ pub struct Effect {
     #[serde(skip)]
     pub(super) label: String,
     #[serde(skip)]
-    unit: Unit,
+    pub(super) unit: Unit,
     /// Whether the difference is not negligible.
     #[serde(skip)]
     pub(super) is_large: bool,
@@ -119,11 +119,6 @@ impl Effect {
         self.policy == policy && [self.metric, self.statistic, &self.group] == id
     }
 
-    /// Formats the difference with its interval. Differences of shares are in percentage points.
-    pub(crate) fn shown(&self) -> String {
-        self.shown_in(ColumnFormat::default())
-    }
-
     /// Formats the difference with its interval, in the unit of a table's column.
     pub(crate) fn shown_in(&self, format: ColumnFormat) -> String {
         let signed = |value: f64| {
@@ -140,8 +135,29 @@ impl Effect {
     }
 
     pub(super) fn against(&self) -> String {
-        let [first, own] = self.values.map(|value| amount(value, self.unit));
-        format!("{own} against {first}, {}", self.shown())
+        self.against_in(ColumnFormat::default())
+    }
+
+    fn against_in(&self, format: ColumnFormat) -> String {
+        let [first, own] = self.values.map(|value| format.amount(value, self.unit));
+        format!("{own} against {first}, {}", self.shown_in(format))
+    }
+
+    /// Gives the durations of this effect one unit, where a stored sentence compares them.
+    pub(super) fn with_one_unit(&self, sentence: &str) -> String {
+        let format = Units::PerColumn.column(self.values);
+        let phrases = |format: ColumnFormat| {
+            let [first, own] = self.values.map(|value| format.amount(value, self.unit));
+            [format!("is {own}, "), format!("less than the {first} of")]
+        };
+        let mut sentence = sentence.replace(&self.against(), &self.against_in(format));
+        let stored = phrases(ColumnFormat::default());
+        if stored.iter().all(|phrase| sentence.contains(phrase)) {
+            for (stored, shown) in stored.iter().zip(phrases(format)) {
+                sentence = sentence.replace(stored, &shown);
+            }
+        }
+        sentence
     }
 }
 

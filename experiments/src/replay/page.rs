@@ -71,7 +71,9 @@ pub(crate) fn page_of(
         .map(|it| json!({ "knows_machines": it.samples[0].packing.is_some() }));
     let mut conclusions = results.conclusions.clone();
     for conclusion in &mut conclusions {
-        conclusion.verdict = for_display(&conclusion.verdict);
+        for sentence in conclusion.evidence.iter_mut().chain([&mut conclusion.verdict]) {
+            *sentence = for_display(sentence, &results.loads);
+        }
     }
     let context = json!({
         "style": format!("{}\n{STYLE}", colour_variables()),
@@ -113,8 +115,8 @@ fn load_view(results: &ReplayResults, load: &LoadResults) -> Value {
         (by, group, tables(&reports, &load.effects, |row| (row.by, row.group) == (by, group)))
     });
     let main = tables(&reports, &load.effects, |row| load.is_main(row));
-    let verdict = load.verdict.as_deref().map(for_display);
-    let trust = load.trust.as_deref().map(for_display);
+    let verdict = load.verdict.as_deref().map(|stored| for_display(stored, &results.loads));
+    let trust = load.trust.as_deref().map(|stored| for_display(stored, &results.loads));
     json!({ "verdict": verdict, "trust": trust, "name": load.name(), "setting": load.setting(), "main": main, "groups": groups.collect::<Vec<_>>() })
 }
 

@@ -1,6 +1,6 @@
 //! The tables of metrics on the page and in the terminal: a row for each policy.
 
-use fauxmaster::internal::{AGAINST_RECORD, ColumnFormat, Units, title};
+use fauxmaster::internal::{AGAINST_RECORD, ColumnFormat, Measure, Units, title};
 use fauxmaster::metrics::distinct;
 use replay::Report;
 use replay::metrics::Row;
@@ -31,13 +31,24 @@ const COLUMN_COUNT: usize = 4;
 
 /// Makes one table of these metrics at all offered loads.
 pub(crate) fn main(results: &ReplayResults, units: Units) -> Table {
+    main_with(results, units, &[])
+}
+
+/// Makes the table of [`main`] with columns for more metrics.
+pub(crate) fn main_with(results: &ReplayResults, units: Units, extra: &[Measure]) -> Table {
+    let is_extra =
+        |row: &Row<'_>| row.by == "all" && extra.contains(&[row.metric.key, row.statistic]);
     let reports = results.loads.iter().flat_map(|load| results.shown(load));
     let format_of = column_formats(reports, |row| row.by == "all", units);
     let mut all =
         Table::new(2, ["Offered load".to_owned(), title(results.highest().heading(), "")]);
     for load in &results.loads {
-        let parts =
-            tables_in(&results.shown(load), &load.effects, |row| load.is_main(row), &format_of);
+        let parts = tables_in(
+            &results.shown(load),
+            &load.effects,
+            |row| load.is_main(row) || is_extra(row),
+            &format_of,
+        );
         all.columns =
             distinct(all.columns.iter().chain(parts.iter().flat_map(|it| &it.columns)).cloned());
         for (at, report) in results.shown(load).into_iter().enumerate() {

@@ -50,8 +50,13 @@ const REWORDINGS: [(&str, &str); 12] = [
 ];
 
 /// Rewords a verdict for people. `results.json` keeps the released wording, because `verify` compares its bytes.
-pub(crate) fn for_display(stored: &str) -> String {
+pub(crate) fn for_display(stored: &str, loads: &[LoadResults]) -> String {
     let mut text = stored.to_owned();
+    for effect in
+        loads.iter().flat_map(|load| &load.effects).filter(|effect| effect.unit == Unit::Seconds)
+    {
+        text = effect.with_one_unit(&text);
+    }
     for (released, plain) in REWORDINGS {
         text = text.replace(released, plain);
     }

@@ -82,7 +82,7 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
     let (errors, error) = match (kind, layout.panels[0].metrics[0].quantity.form) {
         (Kind::Scatter | Kind::Gantt, _) | (Kind::Cdf, Form::Number) => ("", Error::None),
         (Kind::Heatmap, _) => ("Shades", Error::None),
-        (Kind::Lines | Kind::Cdf, _) => ("Bands", layout.summary.error),
+        (Kind::Lines | Kind::Cdf, _) => ("Shading", layout.summary.error),
         (Kind::Bars | Kind::Rank | Kind::Strip, _) => ("Whiskers", layout.summary.error),
     };
     let summary = Summary { error, ..layout.summary };

@@ -280,7 +280,7 @@ impl Summary {
         sample
     }
 
-    /// Says what is shown. `errors` names what shows the errors, such as `Bands`; empty if each run is shown.
+    /// Says what is shown. `errors` names what shows the errors, such as `Shading`; empty if each run is shown.
     pub(super) fn note(
         &self,
         (study, labels): (&Planned, &Labels<'_>),

@@ -38,7 +38,7 @@ fn a_suite_gives_a_scorecard_that_resumes_and_verifies() {
         "16 runs, 0 of them",
         "random-fit loses",
         "pods (+",
-        "All policies tie in the control case `alike`",
+        "All policies tie in the control case “alike”",
         "SKIPPED real: ",
         "--download huawei-east-1",
     ] {
@@ -130,7 +130,7 @@ fn a_failed_control_is_an_error_and_an_unsolved_case_no_tie() {
     let site = Site::new(&SUITE.replace("pods:\n", "pods:\n    control: true\n"));
     for option in ["", "--brief"] {
         let (said, _) = site.ends(1, &format!("{RUN} --cases pods --out out {option}"));
-        assert!(said.contains("The control case `pods` FAILS"), "{said}");
+        assert!(said.contains("The control case “pods” FAILS"), "{said}");
     }
 }
 

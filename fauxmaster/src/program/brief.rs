@@ -5,31 +5,14 @@ use replay::metrics::{Row, Unit};
 use terminal::{counted, grouped};
 
 use crate::detail::{Printed, shortened};
-use crate::focus::{Focus, Measure};
+use crate::focus::{ASKED_FOR, Focus, Measure};
 use crate::metrics::{accounting, amount, distinct};
 use crate::units::Units;
+use crate::warnings::readable;
 
 /// The range of the number of metrics. Warnings displace metrics down to the minimum.
 const METRIC_COUNT_MIN: usize = 6;
 const METRIC_COUNT_MAX: usize = 12;
-
-/// Metrics that a replay has only if its options or its input ask for them, so that they are what the user came for.
-const ASKED_FOR: &[&str] = &[
-    "machines",
-    "cost",
-    "energy_kwh",
-    "carbon_kg",
-    "cpu_unserved",
-    "memory_shortage_share",
-    "placement_slowdown",
-    "machine_failures",
-    "task_recovery_s",
-    "machine_exposure",
-    "migrations",
-    "scheduler_busyness",
-    "conflict_fraction",
-    "recorded_wait_s",
-];
 
 /// Metrics that are worth a line only if they are not zero.
 const UNLESS_ZERO: &[&str] = &[
@@ -52,6 +35,7 @@ pub(super) struct Summary<'a> {
     /// The options that changed the workload or the cell, each after a blank.
     pub(super) changes: &'a str,
     pub(super) caveats: &'a [&'a str],
+    pub(super) is_interrupted: bool,
 }
 
 impl Summary<'_> {
@@ -61,7 +45,7 @@ impl Summary<'_> {
         // Two blank lines surround the metrics, and two lines follow.
         let room = line_count.saturating_sub(heading.len() + 4);
 
-        let caveats = self.caveats.iter().map(|caveat| format!("note: {caveat}"));
+        let caveats = self.caveats.iter().map(|caveat| format!("note: {}", readable(caveat)));
         let messages = warnings.into_iter().chain(caveats).collect();
         let warnings = shortened(messages, room.saturating_sub(METRIC_COUNT_MIN), "more warning");
 
@@ -98,6 +82,9 @@ impl Summary<'_> {
             report.start,
             report.seed
         );
+        if self.is_interrupted {
+            what += ", and was then interrupted";
+        }
         let mut lines = vec![what + ".", how];
         if report.warm_up_s > 0.0 {
             lines.push(format!(
@@ -131,6 +118,8 @@ impl Summary<'_> {
 
         let autoscaling = self.autoscaling();
         let mut chosen = distinct(by_importance);
+        // A trace without users is trivially fair.
+        chosen.retain(|&index| all[index].metric.key != "fairness" || all[index].value < 1.0);
         chosen.truncate(count.saturating_sub(autoscaling.len()));
         // The report's own order keeps related metrics together.
         chosen.sort_unstable();
@@ -153,7 +142,7 @@ impl Summary<'_> {
         let rows = self.report.autoscaling.iter().flat_map(crate::autoscaling::rows);
         rows.filter(|[label, ..]| wanted.contains(&label.as_str()))
             .map(|[label, as_submitted, value]| Line {
-                label,
+                label: readable(&label),
                 value,
                 remark: format!("without autoscaling: {as_submitted}"),
             })

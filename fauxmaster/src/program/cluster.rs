@@ -90,7 +90,10 @@ fn of_pending(count: usize) -> String {
     if count == 0 {
         String::new()
     } else {
-        format!("\nnot placed for this answer: {}", counted(count, "pending pod"))
+        format!(
+            "\nnot placed for this answer: {}; `fauxmaster compact` counts the nodes that all pods need",
+            counted(count, "pending pod")
+        )
     }
 }
 

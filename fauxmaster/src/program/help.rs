@@ -63,8 +63,8 @@ const REPLAY: &[Group] = &[
     },
     Group {
         heading: "Simulated time",
-        common: "start until drain",
-        other: "from for warm-up sample-every",
+        common: "start for until drain",
+        other: "from warm-up sample-every",
     },
     Group {
         heading: "Output",
@@ -110,12 +110,12 @@ const PACKING: &[Group] = &[
     Group {
         heading: "Input",
         common: "trace manifests cluster at",
-        other: "columns slurm-conf lenient machines clone transform",
+        other: "columns slurm-conf lenient machines clone transform kube-cases kube-decisions gpu-report",
     },
     Group {
         heading: "Scheduling",
         common: "policy policies systems accounting start seed seeds",
-        other: "queue usage-ratio spread spread-services racks taint-gpu-nodes whole-gpus",
+        other: "queue usage-ratio sweep spread spread-services racks taint-gpu-nodes whole-gpus",
     },
     Group {
         heading: "Search for the fewest machines",

@@ -31,7 +31,7 @@ use crate::{CompactOptions, kube, pack, placements, table};
 
 /// Simulate the scheduler on a trace or on a saved live cell.
 ///
-/// Exit codes: 0 success, 1 negative answer (such as a workload that does not fit), 2 invalid input.
+/// Exit codes: 0 success, 1 negative answer (such as `compact` finding no cell that fits), 2 invalid input.
 #[derive(Debug, Parser)]
 #[command(name = "fauxmaster", version)]
 struct Cli {
@@ -310,7 +310,13 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
                 .map(|it| it.0)
                 .find(|&it| kube::pod_name(&trace.cell, it).as_ref() == Some(&args.task))
         })
-        .with_context(|| format!("the trace has no task {:?}; a task is JOB/INDEX", args.task))?;
+        .with_context(|| {
+            let wanted = args.task.rsplit_once('/').map_or(args.task.as_str(), |(job, _)| job);
+            let mut jobs = trace.cell.tasks().map(|(_, job, _)| &job.name);
+            let similar = jobs.find(|job| job.ends_with(wanted));
+            let example = similar.map(|job| format!(", such as {job}/0")).unwrap_or_default();
+            format!("the trace has no task {:?}; a task is JOB/INDEX{example}", args.task)
+        })?;
     let packing = pack(&trace, &options)?;
     let end = &packing.plan.end;
     if let Some(placement) = end.placement(task) {

@@ -107,7 +107,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     outputs.describe(&run)?;
     let (work, replay_options, real) = prepare(args, &run)?;
     let detail = args.detail.detail(args.json);
-    let opening = detail.notes(opening_notes(args, &run, &work.recording));
+    let opening = opening_notes(args, &run, &work.recording);
     for line in &opening {
         terminal::note(NAME, line);
     }
@@ -176,8 +176,13 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         report.warnings.iter().map(|warning| format!("warning: {}", readable(warning))).collect();
     let printed = if detail == Detail::Brief {
         let focus = Focus::of(&work.recording);
-        let summary =
-            Summary { report: &report, focus, changes: &run.changes(), caveats: &caveats };
+        let summary = Summary {
+            report: &report,
+            focus,
+            changes: &run.changes(),
+            caveats: &caveats,
+            is_interrupted,
+        };
         let checkpoint_lines = usize::from(is_resumed) + usize::from(is_interrupted);
         summary.fitted(warnings, BRIEF_LINES_MAX - opening.len() - checkpoint_lines)
     } else {
@@ -204,7 +209,10 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
 
 /// Returns what is said about the trace before the replay starts.
 fn opening_notes(args: &Arguments, run: &Run, history: &History) -> Vec<String> {
-    let mut lines = if args.quiet { Vec::new() } else { notes(history) };
+    let mut lines = Vec::new();
+    if !args.quiet && !traces::is_bundled(&history.source) {
+        lines = args.detail.detail(args.json).notes(&history.doctor);
+    }
     if let Some(usage) = history.usage.as_ref().filter(|usage| !usage.has_curves()) {
         let table =
             if traces::is_google_2011(&run.trace) { "the table `task_usage`" } else { "the trace" };

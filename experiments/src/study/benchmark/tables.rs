@@ -249,10 +249,10 @@ fn findings(benchmark: &Benchmark, rows: &[Row<'_>], headlines: &[Headline<'_>])
             .collect();
         all.push(match behind.is_empty() {
             true => {
-                format!("All policies tie in the control case `{}`, as expected.", row.case.name)
+                format!("All policies tie in the control case “{}”, as expected.", row.case.name)
             }
             false => format!(
-                "The control case `{}` FAILS: {} should tie with {}.",
+                "The control case “{}” FAILS: {} should tie with {}.",
                 row.case.name,
                 behind.join(", "),
                 best.entrant.name
@@ -262,7 +262,7 @@ fn findings(benchmark: &Benchmark, rows: &[Row<'_>], headlines: &[Headline<'_>])
     let fixed = rows.iter().filter(|it| !it.case.is_sampled);
     all.extend(fixed.map(|it| {
         format!(
-            "The samples of `{}` differ only in machines and tie-breaking, not in the workload.",
+            "The samples of “{}” differ only in machines and tie-breaking, not in the workload.",
             it.case.name
         )
     }));
@@ -504,7 +504,7 @@ pub(super) fn add_files(
         let controls = files
             .failed_controls
             .iter()
-            .map(|name| format!("The control case `{name}` FAILS: all policies should tie."));
+            .map(|name| format!("The control case “{name}” FAILS: all policies should tie."));
         let caveats = legend.into_iter().chain(controls).chain(caveats);
         files.text = brief::text(
             benchmark,

@@ -96,6 +96,10 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
             "{name}: a policy in Python runs from Python: import the package `fauxmaster`, and pass the policy to \
              `fauxmaster.replay` or `fauxmaster.benchmark` (see docs/own-scheduler.md)"
         );
+        anyhow::ensure!(
+            policy.is_ok() || !name.contains(','),
+            "{name}: one run takes one policy; `experiments replay --policies` compares several"
+        );
         return Ok(policy?);
     };
     let prefix = name.split(':').next().unwrap_or_default();
