@@ -79,7 +79,7 @@ impl Detail {
             });
             notes = shortened(notes, BRIEF_NOTES_MAX, "more note");
         }
-        if self == Self::Piped { notes } else { notes.iter().map(|note| readable(note)).collect() }
+        notes.iter().map(|note| readable(note)).collect()
     }
 }
 

@@ -55,6 +55,6 @@ pub(crate) fn version_hint(trace: &Trace, policy: &Policy) -> Option<String> {
 /// Prints the notes to stderr, under the name `program`.
 pub fn tell(program: &str, trace: &Trace, policies: &[&Policy], start: Start) {
     for line in notes(trace, policies, start) {
-        complain(program, &anyhow::Error::msg(line));
+        complain(program, &anyhow::Error::msg(crate::warnings::readable(&line)));
     }
 }

@@ -8,7 +8,16 @@ use crate::metrics::distinct;
 const NAMED_RUNS_MAX: usize = 4;
 
 /// Phrases of released messages, each with the wording that people are shown.
-const REWORDINGS: [(&str, &str); 6] = [
+const REWORDINGS: [(&str, &str); 9] = [
+    ("amounts that are hardly meant, read as written", "implausible values, kept as written"),
+    (
+        "the series of carbon, whose last value holds on",
+        "the carbon table, so the table's last value is used from then on",
+    ),
+    (
+        "Where only processors count, they are one pool and a job takes the first free ones; with --per-processor the policy chooses",
+        "The jobs request only processors, so the placement policy is not used; add --per-processor to use it",
+    ),
     ("--drain runs on", "add --drain to keep running after the last arrival"),
     (
         "overload decides here, not placement",

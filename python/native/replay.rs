@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::Args;
-use fauxmaster::internal::{Run, RunConfig};
+use fauxmaster::internal::{Run, RunConfig, readable};
 use fauxmaster::kube::real::RealScheduler;
 use fauxmaster::metrics::CsvRow;
 use fauxmaster::replay::of_replay;
@@ -280,19 +280,17 @@ fn replayed(
         .warnings
         .iter()
         .map(|warning| {
-            format!(
-                "\nwarning: {}",
-                fauxmaster::internal::readable(warning).replace("add --drain", "add drain=True")
-            )
+            format!("\nwarning: {}", readable(warning).replace("add --drain", "add drain=True"))
         })
         .collect();
     let caveats: String =
         run.caveats(report.accounting).iter().map(|it| format!("\n{it}")).collect();
+    let notes = work.recording.doctor.lines(|_| !traces::is_bundled(&work.recording.source));
     Ok(Replayed {
         tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
         report: serde_json::to_string(&report).map_err(wrong)?,
         summary: of_replay(&report) + &caveats + &warnings,
-        notes: work.recording.doctor.lines(|_| !traces::is_bundled(&work.recording.source)),
+        notes: notes.iter().map(|note| readable(note)).collect(),
         refused_count: 0,
         refused: Vec::new(),
     })

@@ -15,9 +15,13 @@ def test_every_page_shows_current_output_and_the_pages_run_in_any_order(script, 
     def run(page):
         return examples.run_page(page, programs, tmp_path)
 
-    # Pages with a live cell mostly wait.
-    with ThreadPoolExecutor(3) as pool:
-        results = dict(zip(examples.pages(), pool.map(run, examples.pages()), strict=True))
+    # Two live cells at once could choose the same ports for their tasks and services.
+    with ThreadPoolExecutor(1) as live, ThreadPoolExecutor(1) as laboratory:
+        started = {
+            page: (live if "borgcfg " in page.read_text("utf-8") else laboratory).submit(run, page)
+            for page in examples.pages()
+        }
+    results = {page: future.result() for page, future in started.items()}
     differences = "\n".join(filter(None, (result.differences() for result in results.values())))
     assert not differences, differences
 

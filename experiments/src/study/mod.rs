@@ -293,7 +293,7 @@ fn finish(
         let (missing, first) =
             (count(status.failures.len()), format!("{name}: {why}").replace(char::is_control, " "));
         status.text += &format!(
-            "{missing} MISSING, and no figure or table that needs them is made. The first is {first}\n"
+            "{missing} MISSING: these runs have no result, so the figures and tables that need them were skipped. The first is {first}\n"
         );
     }
     status.text += &format!("{all}, {before} of them done before; the page: {}\n", page.display());

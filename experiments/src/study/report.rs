@@ -197,7 +197,7 @@ impl Files {
         let (figures, tables) =
             (self.add_figures(&results, &labels), self.add_tables(&results, &labels));
         for metric in study.study.metrics.iter().filter(|it| !results.has(it)) {
-            self.text += &format!("NO VALUES: no run has the metric {metric} with these options\n");
+            self.text += &format!("NO VALUES: no finished run has the metric {metric}\n");
         }
         let mut merged = fauxmaster::internal::MergedWarnings::default();
         for configuration in 0..study.requests.len() {

@@ -46,6 +46,8 @@ fn an_oracle_is_named_wherever_people_read_and_the_csv_files_keep_their_names() 
     let files = ["summary.tex", "differences.tex", "wait_s-mean.svg"];
     for text in files.map(|it| site.read(&format!("out/{it}"))).into_iter().chain([said]) {
         assert!(text.contains("sjf (oracle)") && text.contains("Discipline"), "{text}");
+        // LaTeX notes are broken into lines.
+        let text = text.replace("} \\\\\n\\multicolumn{2}{@{}l@{}}{\\footnotesize ", " ");
         assert!(text.contains("First come") && !text.contains("come (oracle)"), "{text}");
     }
     assert!(texts(&site, "out/wait_s-mean.svg").contains(&"Mean job wait (s)".to_owned()));

@@ -128,7 +128,7 @@ fn options_are_honoured_or_refused_and_no_file_is_lost() {
     assert!(
         site.ends(2, "compare --trace cell:cell.yaml --policies e-pvm --out out")
             .1
-            .contains("that of a study")
+            .contains("but a study")
     );
     site.write("out/study.yaml", &format!("{PACK}seeds: 6"));
     assert!(site.ends(2, "run study.yaml --out out").1.contains("was edited"));

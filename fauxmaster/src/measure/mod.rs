@@ -130,7 +130,7 @@ impl Input {
     pub fn notes(&self) -> Vec<String> {
         match &self.0 {
             Read::History(work) if traces::is_bundled(&work.recording.source) => Vec::new(),
-            Read::History(work) => work.recording.doctor.lines(|_| true),
+            Read::History(work) => crate::detail::Detail::Full.notes(&work.recording.doctor),
             Read::Moment(trace) => notes::notes(trace, &[], Start::Empty),
         }
     }

@@ -123,8 +123,8 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             }
         };
     let notes = doctor.lines(|_| !traces::is_bundled(&recording));
-    if !args.quiet {
-        notes.iter().for_each(|line| complain(NAME, &anyhow::Error::msg(line.clone())));
+    for note in notes.iter().filter(|_| !args.quiet) {
+        complain(NAME, &anyhow::Error::msg(crate::warnings::readable(note)));
     }
     let description = description
         .with_context(|| format!("{trace}: nothing happens after the trace's beginning"))?;

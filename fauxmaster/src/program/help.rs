@@ -63,8 +63,8 @@ const REPLAY: &[Group] = &[
     },
     Group {
         heading: "Simulated time",
-        common: "start for until drain",
-        other: "from warm-up sample-every",
+        common: "start from for until drain",
+        other: "warm-up sample-every",
     },
     Group {
         heading: "Output",

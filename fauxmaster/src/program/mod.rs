@@ -312,8 +312,8 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
         })
         .with_context(|| {
             let wanted = args.task.rsplit_once('/').map_or(args.task.as_str(), |(job, _)| job);
-            let mut jobs = trace.cell.tasks().map(|(_, job, _)| &job.name);
-            let similar = jobs.find(|job| job.ends_with(wanted));
+            let jobs = trace.cell.tasks().map(|(_, job, _)| &job.name);
+            let similar = jobs.filter(|job| job.ends_with(wanted)).min_by_key(|job| job.len());
             let example = similar.map(|job| format!(", such as {job}/0")).unwrap_or_default();
             format!("the trace has no task {:?}; a task is JOB/INDEX{example}", args.task)
         })?;

@@ -64,7 +64,7 @@ pub enum ReclaimName {
     Baseline,
     /// Reserve 15 % more than the task uses.
     Medium,
-    /// Reserve 5 % more than the task uses.
+    /// Reserve 5 % more than the task uses, the most aggressive setting.
     Aggressive,
 }
 

@@ -149,7 +149,7 @@ pub struct RunConfig {
     #[serde(skip)]
     pub preset: Option<Preset>,
 
-    /// How tasks count against a machine's capacity [default: reclaimed]
+    /// How tasks count against capacity; non-Google traces default to `limits` [default: reclaimed]
     ///
     /// For traces other than Google's, and with a real kube-scheduler, the default is `limits`, unless you give
     /// --usage-ratio, --band-ratio, --preset or --reclaim.
@@ -199,7 +199,7 @@ pub struct RunConfig {
     #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "autopilot")]
     pub auto_limits: Option<LimitsName>,
 
-    /// Queue discipline, which decides what starts next [default: policy]
+    /// Queue discipline, or `policy` for the placement policy's own order [default: policy]
     ///
     /// `policy`, `round-robin`, `fifo` and `largest-first` order the tasks within each priority, and start every task
     /// that fits. The other values are disciplines of the batch queue.

@@ -230,7 +230,7 @@ fn what_is_odd_is_said_one_line_a_kind_unless_told_to_be_quiet() {
     let trace = format!("cell:{}", folder.path().display());
     let pack = ["pack", "--trace", &trace];
     let [amount, file] = &said(&run(&pack))[..] else { panic!("two lines") };
-    assert!(amount.starts_with("fauxmaster: 1 amounts that are hardly meant"), "{amount}");
+    assert!(amount.starts_with("fauxmaster: 1 implausible values"), "{amount}");
     assert!(amount.contains("cell.yaml:3: job j: 512 is 512 bytes"), "{amount}");
     assert!(file.contains("1 files that are not read: ") && file.ends_with("more.yaml.txt"));
     assert_eq!(said(&run(&[&pack[..], &["--quiet"]].concat())), [""; 0]);

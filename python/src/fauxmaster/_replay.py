@@ -24,14 +24,17 @@ class Replay:
     """A finished replay."""
 
     report: dict[str, Any]
-    """The metrics, with the keys of `fauxmaster replay --json`."""
+    """The metrics, with the keys of `fauxmaster replay --json`.
+
+    For example, `report["metrics"]["cost"]["value"]` is the cost, and `report["warnings"]` has the warnings.
+    """
     refused: Refused
     """The placements of a plan that were refused because the task did not fit."""
     _text: str = field(compare=False)
     _rows: dict[str, bytes] = field(compare=False, default_factory=dict)
 
     def summary(self) -> str:
-        """Return the metrics as tables to print."""
+        """Return the metrics as tables to print, followed by the warnings."""
         return self._text + self.refused.line()
 
     @cached_property

@@ -62,7 +62,9 @@ pub fn fidelity(
     report::check_folder(&args.out)?;
     let site = Site::of(args)?;
     let (run, history) = read(args, &site)?;
-    history.doctor.lines(|_| !traces::is_bundled(&run.trace)).iter().for_each(|it| host.note(it));
+    for note in history.doctor.lines(|_| !traces::is_bundled(&run.trace)) {
+        host.note(&fauxmaster::internal::readable(&note));
+    }
     let mut workload = Workload::of(&history, args)?;
     site.adapt(&mut workload)?;
     let (policy, queue) = site.defaults(&run, workload.speed_up)?;
