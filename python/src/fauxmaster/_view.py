@@ -213,7 +213,9 @@ class FinishedJobs(_Table):
     user = _Column("Name of the user.")
     logical_name = _Column("A number shared by jobs that run the same program; -1 if unknown.")
     submitted = _Column("Time of its submission.")
-    started = _Column("First start of a task. It is NaN if no task started, and can be NaN for a job older than the replay.")
+    started = _Column(
+        "First start of a task. It is NaN if no task started, and can be NaN for a job older than the replay."
+    )
     finished = _Column("End of its last task.")
     requested = _Column("The user's estimate of the run time; NaN without one.")
     success = _Column("Whether the job finished successfully.")
