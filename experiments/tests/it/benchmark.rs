@@ -242,7 +242,7 @@ fn a_download_is_kept_only_with_the_published_checksum() {
     let site = Site { environment: vec![("no_proxy", "*".into())], ..Site::new(SUITE) };
     let line = format!("traces --data data --mirror {address} --download");
     assert!(site.ends(2, &format!("{line} huawei-east-1")).1.contains("is not kept"));
-    assert!(site.run("traces --data data").contains("huawei-east-1 (incomplete or damaged)"));
+    assert!(site.run("traces --data data").contains("huawei-east-1 (not downloaded)"));
     assert!(site.run(&format!("{line} huawei-east-1")).contains("not for commercial use"));
     let (list, paths) = (site.run("traces --data data"), server.join().unwrap());
     assert!(list.contains("huawei-east-1 (there)") && list.contains(&paths[1]), "{list}");
