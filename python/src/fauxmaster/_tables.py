@@ -117,8 +117,13 @@ def read(rows: bytes, schema: pa.Schema) -> pa.Table:
     text = gzip.GzipFile(fileobj=io.BytesIO(rows))
     if not text.peek(1):
         return schema.empty_table()
+
+    # One of Arrow's threads may release the input after `read_csv` has returned. Releasing a Python object
+    # needs the interpreter, and aborts the process if Python is exiting. So Arrow gets a copy of its own.
+    copy = pa.BufferOutputStream()
+    copy.write(rows)
     return csv.read_csv(
-        pa.CompressedInputStream(pa.BufferReader(rows), "gzip"),
+        pa.CompressedInputStream(pa.BufferReader(copy.getvalue()), "gzip"),
         parse_options=csv.ParseOptions(newlines_in_values=True),
         convert_options=csv.ConvertOptions(column_types=schema, null_values=[""], strings_can_be_null=True),
     )
