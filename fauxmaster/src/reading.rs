@@ -2,6 +2,14 @@
 
 use clap::Args;
 use traces::Reading;
+use traces::internal::{input_path, note_input};
+
+/// Reads a file that an option names, so that a study can list the file and substitute its stored copy.
+pub(crate) fn read_input(path: &str) -> std::io::Result<Vec<u8>> {
+    let file = input_path(path);
+    note_input(&file);
+    std::fs::read(file)
+}
 
 /// What a table of jobs does not say itself.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::events::TaskKey;
 use crate::history::{Decision, DecisionKind, History};
+use crate::jobs::extra_columns::ExtraColumns;
 use crate::speeds::Profile;
 use crate::usage::curves::TaskRange;
 
@@ -63,6 +64,10 @@ pub struct BatchLog {
     /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
     #[serde(skip)]
     pub(crate) bare_rows: Arc<[Range<usize>]>,
+    /// The extra columns of a job table. A history that is written to a file has none. This is unstable.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub extra_columns: Arc<ExtraColumns>,
 }
 
 /// The tasks that one row of a job table adds to its service.

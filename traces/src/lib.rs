@@ -469,22 +469,28 @@ fn whole_history(
         history.log.slurm = slurm.map(Into::into).or(history.log.slurm);
         let (doctor, sha256) = (reader.examiner.finish(), reader.hash.finish());
         Ok(ParsedHistory {
+            extra_columns: std::mem::take(&mut history.log.extra_columns),
             history: History { doctor, sha256, ..history },
             parents: reader.parents,
             bare_rows: reader.bare_rows,
         })
     };
-    let shared = format!("any parents {:?}", HistoryOptions { follows_parents: true, ..of });
-    let as_asked = format!("{of:?}");
+    let has_extra_columns = jobs::extra_columns::are_kept();
+    let shared = format!(
+        "{has_extra_columns} any parents {:?}",
+        HistoryOptions { follows_parents: true, ..of }
+    );
+    let as_asked = format!("{has_extra_columns} {of:?}");
     let variant_of = |parsed: &ParsedHistory| match parsed.parents {
         Parents::AsAsked => as_asked.clone(),
         Parents::None | Parents::Followed(_) => shared.clone(),
     };
     let cache = Cache::of(source, options)?;
     let cached = cache.get(&shared).or_else(|| cache.get(&as_asked));
-    let ParsedHistory { mut history, parents, bare_rows } =
+    let ParsedHistory { mut history, parents, bare_rows, extra_columns } =
         cached.map_or_else(|| cache.fill(parse, variant_of), Ok)?;
     history.log.bare_rows = bare_rows.into();
+    history.log.extra_columns = extra_columns;
     if let (Parents::Followed(of_children), false) = (parents, of.follows_parents) {
         history.forget_parents(of_children);
     }
@@ -678,6 +684,8 @@ pub mod internal {
     pub use crate::export::replay::SavedExport;
     pub use crate::export::settings::ExportSettings;
     pub use crate::google_2011::write::{SavedTables, cut};
+    pub use crate::input::scope::{Substitute, note_input, path as input_path, with_inputs};
+    pub use crate::jobs::extra_columns::{ExtraColumn, ExtraColumns, keep_extra_columns};
     pub use crate::not_found::{PUBLIC_NAMES, PublicName};
     pub use crate::streamed::{Followed, follow_until};
     pub use crate::usage::curves::{UsagePeriod, UsageStep, usage_periods};

@@ -210,7 +210,12 @@ impl Conf {
         }
         let folder = by.parent().unwrap_or(Path::new(""));
         let beside = named.file_name().filter(|_| named.is_absolute()).map(|it| folder.join(it));
-        match beside.into_iter().chain([folder.join(named)]).find(|it| it.is_file()) {
+        let as_named = if named.is_absolute() {
+            input::path(&named.to_string_lossy())
+        } else {
+            folder.join(named)
+        };
+        match beside.into_iter().chain([as_named]).find(|it| it.is_file()) {
             Some(path) => self.add_file(reader, &path),
             None => Err(place.field(
                 "Include",

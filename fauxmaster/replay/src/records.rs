@@ -233,6 +233,10 @@ pub struct JobRecord {
     pub bounded_slowdown: Option<f64>,
     /// Most tasks on one machine over most tasks running at once, if that is at least two.
     pub spread: Option<f64>,
+    /// The job's id in the history. This is unstable.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub job_key: u64,
 }
 
 /// The life of a task.
@@ -277,6 +281,10 @@ pub struct TaskRecord {
     pub evictions: u32,
     /// Seconds of work that evictions threw away.
     pub lost_work: f64,
+    /// The job's id in the history. This is unstable.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub job_key: u64,
 }
 
 /// One run of a task on one machine. This is unstable; the columns of the table are not.

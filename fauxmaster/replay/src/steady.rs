@@ -156,6 +156,7 @@ impl Steady {
             Default::default();
         (history.kinship, history.usage, history.gangs) = (Kinship::default(), None, false);
         history.dependencies.clear();
+        history.log.extra_columns = Default::default();
         // Oddities of the recorded events are none of this history.
         history.doctor.findings.clear();
         history.cell.machines = self.machines(recording).into();

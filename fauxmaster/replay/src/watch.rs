@@ -9,7 +9,7 @@ use traces::internal::RunEnd;
 
 use crate::Paused;
 use crate::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
-use crate::report::Point;
+use crate::report::{Point, Report};
 
 /// An observer of a replay.
 pub trait Watch {
@@ -96,6 +96,10 @@ pub trait Watch {
     /// Is called before that.
     #[doc(hidden)]
     fn baseline_begins(&mut self) {}
+
+    /// Is called with the report of a replay in a study.
+    #[doc(hidden)]
+    fn reported(&mut self, _report: &Report) {}
 
     /// Is called for each sample. To break ends the replay there.
     fn sampled(&mut self, _point: &Point) -> ControlFlow<()> {

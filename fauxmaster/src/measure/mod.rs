@@ -18,8 +18,8 @@ use anyhow::{Context, ensure};
 use cell::{Cell, JobKind};
 use clap::{ArgMatches, Args, FromArgMatches};
 use rand::RngExt;
-use replay::Watch;
 use replay::offered_load::machine_count;
+use replay::{Options, Report, Watch};
 use scheduler::Policy;
 use traces::Trace;
 use xxhash_rust::xxh3::Xxh3;
@@ -352,7 +352,7 @@ impl Setup {
                 let report = kept.insert(work.try_replay(&options, watch, false, None)?);
                 let decision_s = Some((cpu_seconds() - began) / report.tasks.begun.max(1) as f64);
                 ensure!(!watch.is_over(), "stopped");
-                Ok(Measured { decision_s, ..values::of_replay(report) })
+                Ok(Measured { decision_s, ..measure_replay(report, work, &options, watch) })
             })?;
             let report = kept.context("the host did not run the policy")?;
             if is_enough(&report) || is_last {
@@ -417,7 +417,8 @@ impl Setup {
             (Shape::Replay(run), Read::History(work)) => {
                 let (run, mut work) = (run.with_seed(seed), self.drawn(work, seed));
                 let options = run.prepare(&mut work, run.options(custom)?)?;
-                Ok(values::of_replay(&work.try_replay(&options, watch, false, None)?))
+                let report = work.try_replay(&options, watch, false, None)?;
+                Ok(measure_replay(&report, &work, &options, watch))
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = crate::PackOptions { seed, ..shape.options_with(custom)? };
@@ -444,6 +445,18 @@ impl Setup {
             _ => panic!("the trace was read for another command"),
         }
     }
+}
+
+/// Returns the numbers of a report, which the observer gets too.
+fn measure_replay(
+    report: &Report,
+    work: &Work,
+    options: &Options,
+    watch: &mut dyn Watch,
+) -> Measured {
+    watch.reported(report);
+    let metered_s = work.has_standing_costs(options).then_some(report.end_s - report.begin_s);
+    Measured { metered_s, ..values::of_replay(report) }
 }
 
 /// Returns a hash of a program's file, which tells builds apart. It is XXH3 with 128 bits, because SHA-256 would

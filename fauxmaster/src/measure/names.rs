@@ -141,6 +141,31 @@ pub const fn main_metrics(command: Command) -> &'static [&'static str] {
     }
 }
 
+/// Describes a metric that the user computes. The ending `_s` or `_share` states its unit, as in built-in metrics.
+#[must_use]
+pub fn custom_quantity(name: &str) -> Quantity {
+    let (words, unit, range) = match (name.strip_suffix("_s"), name.strip_suffix("_share")) {
+        (Some(words), _) => (words, Unit::Seconds, [None; 2]),
+        (_, Some(words)) => (words, Unit::Share, [Some(0), Some(1)]),
+        _ => (name, Unit::Number, [None; 2]),
+    };
+    let label = words.replace('_', " ").replace('.', ", ");
+    Quantity {
+        title: title(&label, ""),
+        label,
+        range,
+        key_label: "value",
+        unit,
+        form: Form::Number,
+    }
+}
+
+/// Whether the names of some built-in metrics of a replay begin with this key.
+#[must_use]
+pub fn is_replay_metric(key: &str) -> bool {
+    METRICS.iter().any(|metric| metric.key == key) || OF_REPLAY.iter().any(|entry| entry.0 == key)
+}
+
 /// Returns what a name stands for in the runs of a command.
 ///
 /// # Errors

@@ -23,6 +23,9 @@ pub struct Measured {
     pub decisions: Option<String>,
     /// After a search by shares of the demand: the CPU time of the run on the fewest machines, for each placement.
     pub decision_s: Option<f64>,
+    /// The length of a replay in which idle machines cost money or energy. This is unstable.
+    #[doc(hidden)]
+    pub metered_s: Option<f64>,
 }
 
 /// The value of a metric.
@@ -48,7 +51,9 @@ pub struct Curve {
 }
 
 impl Measured {
-    fn add(&mut self, name: impl Into<String>, value: f64) {
+    /// Adds a number. This is unstable.
+    #[doc(hidden)]
+    pub fn add(&mut self, name: impl Into<String>, value: f64) {
         self.numbers.push(Number { name: name.into(), value, is_lower_bound: false });
     }
 

@@ -1,7 +1,5 @@
 //! The options about cluster autoscalers, spot machines, power and carbon.
 
-use std::path::Path;
-
 use anyhow::{Context, bail, ensure};
 use cell::Machine;
 use cell::cost::Terms;
@@ -10,11 +8,13 @@ use replay::Options;
 use scheduler::ClusterAutoscaler;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use traces::internal::input_path;
 use traces::series;
 
 use super::Run;
 use super::exclusions::Feature;
 use super::values::TimeArg;
+use crate::reading::read_input;
 use crate::work::Work;
 
 /// A cluster autoscaler.
@@ -63,6 +63,14 @@ impl Work {
         self.scenario.autoscaler.is_some() || self.provision_hook(options).is_some()
     }
 
+    /// Whether some machine costs money or energy until the replay ends, however little it is used.
+    pub(crate) fn has_standing_costs(&self, options: &Options) -> bool {
+        let rents = self.rents(options);
+        self.distinct_terms().iter().any(|terms| {
+            (terms.price.is_some() || terms.power.is_some()) && !(rents && terms.is_for_rent)
+        })
+    }
+
     /// Returns the terms of the machines, once for each run of machines with equal terms.
     fn distinct_terms(&self) -> Vec<Terms> {
         let mut distinct = Vec::new();
@@ -106,7 +114,7 @@ impl Run {
 
     fn carbon_source(&self) -> Option<(&str, Option<&str>)> {
         let whole = self.carbon.as_deref()?;
-        let parts = whole.rsplit_once(':').filter(|_| !Path::new(whole).exists());
+        let parts = whole.rsplit_once(':').filter(|_| !input_path(whole).exists());
         Some(parts.map_or((whole, None), |(path, column)| (path, Some(column))))
     }
 
@@ -117,7 +125,7 @@ impl Run {
             self.carbon_source().map(|it| it.0).into_iter().chain(self.spot_series.as_deref())
         {
             hash.get_or_insert_with(Sha256::new)
-                .update(std::fs::read(path).with_context(|| format!("cannot read {path}"))?);
+                .update(read_input(path).with_context(|| format!("cannot read {path}"))?);
         }
         Ok(hash.map(|it| it.finalize().iter().map(|byte| format!("{byte:02x}")).collect()))
     }

@@ -69,6 +69,7 @@ impl Folder {
         (hasher.digest128() ^ name == u128::from_le_bytes(*checksum)).then_some(())?;
         let (seen, value) = postcard::take_from_bytes::<Vec<Seen>>(bytes).ok()?;
         seen.iter().all(Seen::is_unchanged).then_some(())?;
+        seen.iter().for_each(Seen::note_as_input);
         // Eviction goes by the time of the last use.
         let _ = file.set_modified(SystemTime::now());
         Some((postcard::from_bytes(value).ok()?, files))

@@ -52,7 +52,12 @@ impl Cache {
     /// Returns the entries of a source. Windows and moments are cut out later, so they share them.
     pub(crate) fn of(source: &Source<'_>, options: ReadOptions) -> Result<Self, TraceError> {
         let reading = Reading { from: None, length: None, at: None, ..source.reading.clone() };
-        let key = format!("{:?} {reading:?} {options:?}", source.name);
+        // A study may read stored copies instead of the files that the source names.
+        let tables = source.path.into_iter().flat_map(|paths| paths.split(','));
+        let others = [&reading.catalogue, &reading.slurm_conf].into_iter().flatten();
+        let files: Vec<PathBuf> =
+            tables.chain(others.map(String::as_str)).map(input::path).collect();
+        let key = format!("{:?} {reading:?} {options:?} {files:?}", source.name);
         Self::new(&key, source.path.map(input::path)).map_err(|problem| source.error(problem))
     }
 

@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::events::{Kinship, Usage};
 use crate::format::Parents;
 use crate::history::{Act, BatchLog, Decision, Family, History, Life, Outside, TaskNumber};
+use crate::jobs::extra_columns::ExtraColumns;
 use crate::{Doctor, Example, FileRows, Finding, FindingKind, Trace, Workload};
 
 #[derive(Serialize, Deserialize)]
@@ -26,6 +27,8 @@ pub(crate) struct ParsedHistory {
     pub(crate) parents: Parents,
     /// The [bare rows](History::bare_rows), which the stored form of a history leaves out.
     pub(crate) bare_rows: Vec<Range<usize>>,
+    /// The stored form leaves these out too.
+    pub(crate) extra_columns: Arc<ExtraColumns>,
 }
 
 #[derive(Serialize, Deserialize)]

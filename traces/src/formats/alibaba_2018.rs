@@ -164,6 +164,8 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
 /// Reads each container by its earliest row. Later ones report on it.
 pub(crate) fn containers(reader: &mut Reader<'_>, path: &Path) -> Result<Jobs, TraceError> {
     let mut containers = Jobs::read(reader, path, &CONTAINERS)?;
+    // These rows join a table with other extra columns.
+    containers.rows.iter_mut().for_each(|row| row.extra_row = None);
     containers.rows.sort_by(|a, b| (&a.name, a.submit).cmp(&(&b.name, b.submit)));
     containers.rows.dedup_by(|later, first| later.name == first.name);
     Ok(containers)

@@ -8,10 +8,11 @@ mod foreign;
 mod hash;
 mod listing;
 mod packing;
+pub(crate) mod scope;
 pub(crate) mod watch;
 mod workbook;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::error::{TraceError, one_line};
@@ -20,6 +21,7 @@ pub(crate) use file::{InputFile, PIECE_BYTES, Text};
 pub(crate) use hash::InputHash;
 pub(crate) use listing::{Reach, documents, files_in, find_table, listed};
 pub(crate) use packing::unpacked;
+pub(crate) use scope::path;
 
 /// A line of a file. The default is no line of any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,20 +65,6 @@ pub(crate) fn odd_blank(text: &str, line: u64) -> String {
         Some((line, _)) => {
             format!("; line {line} has a no-break space (U+00A0) where YAML wants a plain one")
         }
-    }
-}
-
-/// Converts a path as a user wrote it, and expands a leading `~/`. Shells expand it only at the
-/// beginning of a word, not after `cell:` or a comma. Nothing else in this crate looks up the home
-/// folder.
-pub(crate) fn path(text: &str) -> PathBuf {
-    let below_home = match text {
-        "~" => Some(""),
-        _ => text.strip_prefix("~/"),
-    };
-    match (below_home, std::env::home_dir()) {
-        (Some(below), Some(home)) => home.join(below),
-        _ => PathBuf::from(text),
     }
 }
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
-use super::foreign;
+use super::{foreign, scope};
 
 thread_local! {
     /// `None` if nobody watches, or if the reader has met something that cannot be read a second time.
@@ -41,6 +41,13 @@ impl Seen {
     pub(crate) fn is_unchanged(&self) -> bool {
         hash_of(&self.path, self.aspect) == Some(self.hash)
     }
+
+    /// Tells a study about a file whose content comes from the cache.
+    pub(crate) fn note_as_input(&self) {
+        if matches!(self.aspect, Aspect::Content) {
+            scope::note_input(&self.path);
+        }
+    }
 }
 
 /// Runs a reader, and returns what it saw; `None` if it read a stream or failed to read something.
@@ -51,11 +58,15 @@ pub(crate) fn watched<T>(read: impl FnOnce() -> T) -> (T, Option<Vec<Seen>>) {
 
 /// Notes a file or folder before it is read.
 pub(crate) fn note(path: &Path, aspect: Aspect) {
+    if matches!(aspect, Aspect::Content) {
+        scope::note_input(path);
+    }
     add(path, aspect, || hash_of(path, aspect));
 }
 
 /// Notes the bytes that a file had; `None` if it could not be read.
 pub(super) fn note_content(path: &Path, bytes: Option<&[u8]>) {
+    scope::note_input(path);
     let is_file = || path != Path::new("-") && path.is_file();
     add(path, Aspect::Content, || bytes.filter(|_| is_file()).map(xxh3_128));
 }

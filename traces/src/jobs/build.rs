@@ -176,6 +176,7 @@ pub(crate) fn build(
     let mut requested_us = Vec::new();
     let mut services = BTreeSet::new();
     let mut service_rows = Vec::new();
+    let mut extra_columns = std::mem::take(&mut jobs.extra_columns);
     for rows in groups {
         let number = leaders[rows[0]] as u64 + 1;
         let name = match jobs.rows[rows[0]].service as usize {
@@ -206,6 +207,9 @@ pub(crate) fn build(
                 job.priority,
                 submission(job, number, origin_us),
             );
+            if tasks.len() > before {
+                extra_columns.set_first_task(job, submissions.key(first_task));
+            }
             if job.service > 0 && !job.is_component && tasks.len() > before {
                 services.insert(number);
                 let tasks = TaskRange {
@@ -254,7 +258,12 @@ pub(crate) fn build(
     });
     let mut history = History {
         gangs: has_gangs,
-        log: BatchLog { services: services.into(), service_rows: service_rows.into(), ..log },
+        log: BatchLog {
+            services: services.into(),
+            service_rows: service_rows.into(),
+            extra_columns: extra_columns.finish(&jobs.rows, origin_us).into(),
+            ..log
+        },
         requested_us: BTreeMap::from_iter(requested_us).into(),
         dependencies: dependencies.collect(),
         ..submissions.finish(reader.source.given)?

@@ -6,6 +6,7 @@
 //! - `fields`, `units`, `mapping`: find the columns, and read their values. `preset`: what a named format adds.
 //! - `read`: the rows as [`JobRow`]s. `plausibility` warns of what they hardly mean.
 //! - `eligible`: delays the jobs that entered the queue after their submission.
+//! - `extra_columns`: the columns that only users' policies and metrics read.
 //! - `machines`: the machines. `infer` finds them from the jobs. `offer`: their prices and other terms.
 //! - `rooms`: which of them a job may use, by its partition and its `features`.
 //! - `build`: makes tasks of the jobs, and the history.
@@ -13,6 +14,7 @@
 
 mod build;
 mod eligible;
+pub(crate) mod extra_columns;
 pub(crate) mod features;
 pub(crate) mod fields;
 pub(crate) mod infer;

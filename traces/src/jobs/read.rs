@@ -9,6 +9,7 @@ use std::sync::Arc;
 use cell::{Band, Priority};
 
 use super::eligible::EligibleColumn;
+use super::extra_columns::ExtraColumns;
 use super::fields::{
     ACCOUNT, AFTER, CPU, DEFAULTS, DISK, DURATION, ELIGIBLE, END, FEATURES, FIELDS, GANG, GPU,
     HOSTS, ID, KIND, MAX_TASKS, MIN_TASKS, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM, REQUESTED,
@@ -77,6 +78,8 @@ pub(crate) struct JobRow {
     pub(crate) steps: Option<u64>,
     /// Least and greatest number of tasks of an elastic job.
     pub(crate) bounds: Option<[u32; 2]>,
+    /// The job's row in [`Jobs::extra_columns`].
+    pub(crate) extra_row: Option<u32>,
 }
 
 impl JobRow {
@@ -113,6 +116,7 @@ impl JobRow {
             kind: 0,
             steps: None,
             bounds: None,
+            extra_row: None,
         }
     }
 
@@ -160,6 +164,7 @@ pub(crate) struct Jobs {
     pub(crate) services: Names,
     pub(crate) hosts: Names,
     pub(crate) kinds: Names,
+    pub(crate) extra_columns: ExtraColumns,
     /// Whether the table tells submissions from starts.
     pub(crate) has_waits: bool,
     pub(crate) has_ids: bool,
@@ -206,6 +211,7 @@ impl Jobs {
             services: names(""),
             hosts: names(""),
             kinds: names(""),
+            extra_columns: ExtraColumns::default(),
             gpu_advice: Preset::PLAIN.gpu_advice,
             spans,
         }
@@ -363,6 +369,7 @@ impl Jobs {
             preset.extra.iter().map(|name| records.column(name)).collect::<Result<_, _>>()?;
         examiner.tell_once(&file.label, format!("columns {}", mapping.written(&records)));
         records.report_unread(examiner);
+        let unread = self.extra_columns.begin_file(&mut records);
         let named = |field, is_wanted: bool| {
             is_wanted.then(|| mapping.column_name(&records, field).to_owned())
         };
@@ -446,6 +453,7 @@ impl Jobs {
                 );
             }
             eligible.read(records, &mapping, &job, jobs.rows.len(), examiner)?;
+            job.extra_row = Some(jobs.extra_columns.add_row(records, &unread, stated.or(order)));
             jobs.rows.push(job);
             Ok(())
         })?;

@@ -157,6 +157,14 @@ impl<'a> Records<'a> {
         examiner.tell_unread(&self.file.label, unread.map(|it| it.1.as_str()));
     }
 
+    /// Makes the columns readable that nobody has asked for, and returns their positions.
+    pub(crate) fn want_unread(&mut self) -> Vec<usize> {
+        let all = 0..self.rows.names().len();
+        let unread: Vec<usize> = all.filter(|column| !self.wanted.contains(column)).collect();
+        unread.iter().for_each(|&column| self.rows.want(column));
+        unread
+    }
+
     /// Finds a column for reading. Letter case and signs matter only if they tell two columns apart.
     pub(crate) fn column(&mut self, name: &str) -> Result<Option<usize>, TraceError> {
         let names = self.rows.names();

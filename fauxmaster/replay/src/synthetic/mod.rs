@@ -64,7 +64,9 @@ struct Drawn {
 impl Synthetic {
     /// Begins a synthetic history.
     #[must_use]
-    pub fn new(recording: History, spec: &Spec) -> Self {
+    pub fn new(mut recording: History, spec: &Spec) -> Self {
+        // Synthetic jobs are no rows of a table.
+        recording.log.extra_columns = Default::default();
         let mut stretch = recording.clone();
         stretch.cell.jobs = CowChunks::default();
         stretch.end_us = stretch.begin_us.saturating_add(spec.duration_us);

@@ -27,6 +27,7 @@ use scheduler::kube::fit::{self, ResourceWeight};
 use scheduler::kube::profile::Backoff;
 use scheduler::kube::{Profile, Release};
 use serde_saphyr::UserMessageFormatter;
+use traces::internal::{input_path, note_input};
 
 use fault::{Fault, Read, check_distinct, each, in_range};
 
@@ -111,7 +112,9 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
             Release::default()
         );
     };
-    let profiles = load(Path::new(path))?;
+    let file = input_path(path);
+    note_input(&file);
+    let profiles = load(&file)?;
     let names = || {
         let names = profiles.iter().map(|profile| profile.scheduler_name.as_str());
         names.collect::<Vec<_>>().join(", ")
@@ -150,7 +153,7 @@ fn place_of(policy: &str) -> Option<(&str, Option<&str>)> {
         .filter(|(prefix, _)| *prefix == "kube" || prefix.starts_with("kube-1."))?;
     // A file whose name contains a `#` takes precedence over a scheduler's name after it.
     Some(match place.rsplit_once('#') {
-        Some((path, scheduler_name)) if !Path::new(place).exists() => (path, Some(scheduler_name)),
+        Some((path, scheduler_name)) if !input_path(place).exists() => (path, Some(scheduler_name)),
         _ => (place, None),
     })
 }
@@ -160,7 +163,7 @@ fn place_of(policy: &str) -> Option<(&str, Option<&str>)> {
 /// # Errors
 /// If the file cannot be read.
 pub fn text_of(policy: &str) -> std::io::Result<Option<String>> {
-    let file = place_of(policy).map(|(path, _)| fs::read(path)).transpose()?;
+    let file = place_of(policy).map(|(path, _)| crate::reading::read_input(path)).transpose()?;
     Ok(file.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 

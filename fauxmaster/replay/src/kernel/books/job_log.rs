@@ -115,6 +115,7 @@ impl JobLog {
             bounded_slowdown: outcome.is_complete.then(|| outcome.slowdown()),
             spread: self.spread().map(|millionths| millionths as f64 / 1e6),
             job_id: self.id,
+            job_key: key,
         }
     }
 }

@@ -145,6 +145,7 @@ impl Kernel<'_, '_> {
             preemptions: task.log.preemptions,
             evictions: task.log.evictions,
             lost_work: seconds(task.log.lost_us),
+            job_key: self.setup.life(number).key.job,
         }
     }
 }

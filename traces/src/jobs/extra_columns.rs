@@ -1,0 +1,214 @@
+//! The columns of a job table that the simulation does not use, such as a deadline.
+//!
+//! Policies and metrics in Python can read them. No value in such a column is an error: a column that holds anything but
+//! numbers or dates is text.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::{Deserialize, Serialize};
+
+use super::read::JobRow;
+use super::units::{self, DateOrder};
+use crate::batch_log::original_job;
+use crate::events::TaskKey;
+use crate::records::{LIST_SEPARATOR, Records, Value};
+
+/// Whole numbers from here on lose digits as floats. They are ids, and are kept as text.
+const EXACT_MAX: u128 = 1 << 53;
+
+static ARE_KEPT: AtomicBool = AtomicBool::new(false);
+
+/// Lets this process keep the extra columns of job tables. A program that cannot use them saves their time and memory.
+pub fn keep_extra_columns() {
+    ARE_KEPT.store(true, Ordering::Relaxed);
+}
+
+pub(crate) fn are_kept() -> bool {
+    ARE_KEPT.load(Ordering::Relaxed)
+}
+
+/// The extra columns of a job table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtraColumns {
+    /// The columns, in the order of the table.
+    pub columns: Vec<ExtraColumn>,
+    /// The first task of each row that has any, in ascending order.
+    rows: Vec<RowStart>,
+    row_count: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct RowStart {
+    task: TaskKey,
+    row: u32,
+}
+
+/// One extra column.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtraColumn {
+    /// The name in the table.
+    pub name: String,
+    /// Whether the values are dates, or numbers that follow the submission times.
+    pub looks_like_times: bool,
+    content: Content,
+    /// The bits of each row's number, which is NaN where the value is missing.
+    numbers: Vec<u64>,
+    /// The texts of all rows, and where each one ends.
+    texts: String,
+    text_ends: Vec<usize>,
+}
+
+/// What all values of a column have in common.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+enum Content {
+    #[default]
+    Nothing,
+    Numbers,
+    Dates,
+    Text,
+}
+
+impl ExtraColumns {
+    /// Returns the row of the table from which a task comes. A resampled copy of a job has its original's row.
+    #[must_use]
+    pub fn row_of(&self, task: TaskKey) -> Option<usize> {
+        let task = TaskKey { job: original_job(task.job), ..task };
+        let start = self.rows[..self.rows.partition_point(|start| start.task <= task)].last()?;
+        (start.task.job == task.job).then_some(start.row as usize)
+    }
+
+    /// Begins a file of the table. Returns the position of each extra column in that file, which may lack some.
+    pub(super) fn begin_file(&mut self, records: &mut Records<'_>) -> Vec<Option<usize>> {
+        let unread = if are_kept() { records.want_unread() } else { Vec::new() };
+        let names = records.rows.names();
+        for name in unread.iter().map(|&position| &names[position]) {
+            if !name.is_empty() && self.columns.iter().all(|column| column.name != *name) {
+                self.columns.push(ExtraColumn {
+                    name: name.clone(),
+                    numbers: vec![f64::NAN.to_bits(); self.row_count as usize],
+                    text_ends: vec![0; self.row_count as usize],
+                    ..ExtraColumn::default()
+                });
+            }
+        }
+
+        let position_of = |column: &ExtraColumn| {
+            unread.iter().copied().find(|&position| names[position] == column.name)
+        };
+        self.columns.iter().map(position_of).collect()
+    }
+
+    /// Adds the values of the current row, and returns the row's number.
+    pub(super) fn add_row(
+        &mut self,
+        records: &Records<'_>,
+        positions: &[Option<usize>],
+        order: Option<DateOrder>,
+    ) -> u32 {
+        for (column, &position) in self.columns.iter_mut().zip(positions) {
+            column.add(records.value(position), records, order);
+        }
+        self.row_count += 1;
+        self.row_count - 1
+    }
+
+    /// Notes the first task that was made of a row.
+    pub(super) fn set_first_task(&mut self, job: &JobRow, task: TaskKey) {
+        if let Some(row) = job.extra_row.filter(|_| !self.columns.is_empty()) {
+            self.rows.push(RowStart { task, row });
+        }
+    }
+
+    /// Settles the type of each column, and puts dates on the trace's clock, which begins at `origin_us`.
+    pub(super) fn finish(mut self, jobs: &[JobRow], origin_us: u64) -> Self {
+        if self.columns.is_empty() {
+            return Self::default();
+        }
+        self.rows.sort_by_key(|start| start.task);
+        self.columns.iter_mut().for_each(|column| column.finish(jobs, origin_us));
+        self
+    }
+}
+
+impl ExtraColumn {
+    /// Whether the column has texts instead of numbers.
+    #[must_use]
+    pub fn is_text(&self) -> bool {
+        self.content == Content::Text
+    }
+
+    /// Returns the number in a row, or NaN if there is none.
+    #[must_use]
+    pub fn number(&self, row: Option<usize>) -> f64 {
+        row.and_then(|row| self.numbers.get(row)).map_or(f64::NAN, |&bits| f64::from_bits(bits))
+    }
+
+    /// Returns the text in a row, which is empty if there is none.
+    #[must_use]
+    pub fn text(&self, row: Option<usize>) -> &str {
+        let Some(row) = row.filter(|&row| row < self.text_ends.len()) else { return "" };
+        let start = row.checked_sub(1).map_or(0, |previous| self.text_ends[previous]);
+        &self.texts[start..self.text_ends[row]]
+    }
+
+    fn add(&mut self, value: Value<'_>, records: &Records<'_>, order: Option<DateOrder>) {
+        let text = value.text().unwrap_or_default();
+        if text.contains(LIST_SEPARATOR) {
+            self.texts.push_str(&text.replace(LIST_SEPARATOR, ","));
+        } else {
+            self.texts.push_str(&text);
+        }
+        self.text_ends.push(self.texts.len());
+        if self.is_text() {
+            return;
+        }
+
+        let is_id = text.parse::<i128>().is_ok_and(|whole| whole.unsigned_abs() > EXACT_MAX);
+        let (content, number) = match value.stated() {
+            Value::Missing => (self.content, f64::NAN),
+            Value::Instant(us) => (Content::Dates, us as f64),
+            Value::Float(number) | Value::Duration(number) => (Content::Numbers, number),
+            Value::Int(number) if !is_id => (Content::Numbers, number as f64),
+            Value::Text(text) if !is_id && let Some(number) = number_in(text, records) => {
+                (Content::Numbers, number)
+            }
+            Value::Text(text) if let Ok(us) = units::instant(text, order) => {
+                (Content::Dates, us as f64)
+            }
+            Value::Int(_) | Value::Text(_) => (Content::Text, f64::NAN),
+        };
+        let is_uniform = [Content::Nothing, content].contains(&self.content);
+        self.content = if is_uniform { content } else { Content::Text };
+        self.numbers.push(number.to_bits());
+    }
+
+    fn finish(&mut self, jobs: &[JobRow], origin_us: u64) {
+        if self.is_text() {
+            self.numbers = Vec::new();
+            return;
+        }
+
+        (self.texts, self.text_ends) = Default::default();
+        if self.content == Content::Dates {
+            for bits in &mut self.numbers {
+                *bits = ((f64::from_bits(*bits) - origin_us as f64) / 1e6).to_bits();
+            }
+        }
+        self.looks_like_times = self.content == Content::Dates || self.follows_submissions(jobs);
+    }
+
+    /// Whether no value precedes its own job's submission, although some value precedes the last submission.
+    fn follows_submissions(&self, jobs: &[JobRow]) -> bool {
+        let submitted = |job: &JobRow| job.submit.unwrap_or(0) as f64 / 1e6;
+        let value = |job: &JobRow| self.number(job.extra_row.map(|row| row as usize));
+        let last = jobs.iter().map(submitted).fold(0.0, f64::max);
+        !jobs.iter().any(|job| value(job) < submitted(job))
+            && jobs.iter().any(|job| value(job) < last)
+    }
+}
+
+/// Parses a number in the file's notation. Truth values are 0 and 1, as they are in JSON and Parquet tables.
+fn number_in(text: &str, records: &Records<'_>) -> Option<f64> {
+    let truth = ["false", "true"].iter().position(|word| text.eq_ignore_ascii_case(word));
+    truth.map(|value| value as f64).or_else(|| records.rows.number(text))
+}
