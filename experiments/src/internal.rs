@@ -6,6 +6,8 @@ pub use crate::fidelity::play::{FidelityArgs, Serve, Served, fidelity};
 use crate::program::{ReportArgs, run_replays};
 use crate::replay::ReplayPlan;
 pub use crate::replay::design::ReplayDesign;
+pub use crate::study::code::{Call, Code};
+pub use crate::study::reads::Reads;
 
 /// Replays a trace under each policy and writes a report, as `experiments replay` does. Progress and results are printed.
 ///

@@ -156,6 +156,7 @@ impl Unfinished {
             plan: preset.hash(),
             program,
             own_policies: None,
+            code: None,
             preset: Some(preset.inputs().0),
         };
         Ok((Self { path: path.clone(), above }, Folder::open(&path, origin, args.clone(), host)?))

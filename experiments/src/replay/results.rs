@@ -2,7 +2,7 @@
 
 use cell::Band;
 use clap::builder::TypedValueParser;
-use fauxmaster::internal::{AGAINST_RECORD, Focus, queues};
+use fauxmaster::internal::{AGAINST_RECORD, Focus, METERED, queues, unequal_times};
 use fauxmaster::metrics::{accounting, distinct};
 use fauxmaster::stats::{Interval, difference_of};
 use replay::metrics::Row;
@@ -316,7 +316,16 @@ impl ReplayResults {
             let at_load = if self.loads.len() > 1 { format!(" at {load}") } else { String::new() };
             merged.add(&format!("{}{at_load}", row.policy), &row.warnings);
         }
-        merged.lines()
+
+        // Only a replay on a fixed set of machines has an offered load.
+        let length_s = |row: &Report| {
+            let is_metered = METERED.iter().any(|key| row.metrics.value(key).is_some());
+            (is_metered && row.offered_load.is_some()).then_some(row.end_s - row.begin_s)
+        };
+        let lengths = self.loads.iter().flat_map(|load| {
+            load.rows.iter().filter_map(|row| Some([length_s(&load.rows[0])?, length_s(row)?]))
+        });
+        unequal_times(lengths).into_iter().chain(merged.lines()).collect()
     }
 }
 

@@ -118,7 +118,7 @@ impl Bundle {
     /// # Errors
     /// If results cannot be written.
     pub fn run(&self, host: &dyn Host) -> anyhow::Result<bool> {
-        let (lab, store) = (Lab::new(host)?, Store { folder: self.folder.clone() });
+        let (lab, store) = (Lab::new(host, &self.folder)?, Store { folder: self.folder.clone() });
         let is_there = std::env::set_current_dir(&self.directory);
         let preset = OnceLock::new();
         let run = |what: &What| {

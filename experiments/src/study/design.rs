@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::code::parameter_name;
 use super::file::{Map, Mistake, Quick, Seeds, Study, hint, mistake};
 use super::options::{Known, written};
 
@@ -42,7 +43,7 @@ pub(super) struct Design {
 /// An option of a configuration.
 #[derive(Clone, Debug)]
 pub(super) struct Setting {
-    /// Its name on the command line, without `--`.
+    /// Its name on the command line, without `--`; or `policy.NAME` for a parameter of the policy.
     pub name: String,
     pub value: Value,
     /// The field that it comes from.
@@ -166,11 +167,18 @@ fn seeds(seeds: &Seeds, field: &str) -> Result<Vec<u64>, Mistake> {
     }
 }
 
+/// Returns the usual name of an option or of a policy's parameter, and `None` for any other name.
+fn setting_name<'a>(name: &'a str, known: &'a Known) -> Option<&'a str> {
+    parameter_name(name).map(|_| name).or_else(|| known.find(name).map(|(usual, _)| usual))
+}
+
 fn settings(options: &Map, field: &str, known: &Known) -> Result<Vec<Setting>, Mistake> {
     let mut all: Vec<Setting> = Vec::new();
     for (name, value) in options {
         let field = format!("{field}.{name}");
-        let Some((name, _)) = known.find(name) else { return mistake(field, known.unknown(name)) };
+        let Some(name) = setting_name(name, known) else {
+            return mistake(field, known.unknown(name));
+        };
         if all.iter().any(|it| it.name == name) {
             return mistake(field, format!("`{name}` is set twice"));
         }
@@ -187,7 +195,7 @@ fn levels_of(
     field: &str,
     known: &Known,
 ) -> Result<Vec<(String, Vec<Setting>)>, Mistake> {
-    let option = known.find(name).map(|it| it.0);
+    let option = setting_name(name, known);
     let is_used = || {
         let quick = study.quick.iter().flat_map(|it| [&it.options, &it.vary]);
         let mut values =

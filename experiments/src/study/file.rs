@@ -29,7 +29,8 @@ pub(super) struct Study {
     pub options: Map,
     /// The factors to vary, each with its levels (values). A factor can be a command option with a list of values, or
     /// a variable with a list of values that `options` uses as ${NAME}. It can also be a name of your choice with
-    /// named levels, each of which sets several options.
+    /// named levels, each of which sets several options. In Python, the factor `policy.NAME` varies a parameter of the
+    /// custom policies.
     #[serde(default)]
     pub vary: Map,
     /// Combinations of levels to skip. Each entry maps one or more factors to a level or a list of levels.
@@ -45,7 +46,7 @@ pub(super) struct Study {
     #[serde(default)]
     pub resample: bool,
     /// The metrics to include in the CSV files and in the default figures and tables. By default, the CSV files
-    /// include all metrics.
+    /// include all metrics. In Python, a metric can also be a function of a replay.
     #[serde(default)]
     pub metrics: Vec<String>,
     /// The figures to draw. By default, each main metric gets one figure.

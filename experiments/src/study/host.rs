@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use fauxmaster::measure::Measured;
 pub use fauxmaster::measure::WithPolicy;
 
+use super::code::{Call, Code};
 use crate::manifest::OwnPolicies;
 use crate::run::Progress;
 
@@ -40,6 +41,30 @@ pub trait Host: Debug + Sync {
         run: WithPolicy<'_>,
     ) -> anyhow::Result<Measured> {
         run(None, &mut ())
+    }
+
+    /// Returns the user's code, if the host runs any. This is unstable.
+    #[doc(hidden)]
+    fn code(&self) -> Option<&Code> {
+        None
+    }
+
+    /// Returns a hash of all code and packages that a run of this policy uses, if the host runs code. This is unstable.
+    #[doc(hidden)]
+    fn code_key(&self, _policy: &str) -> Option<String> {
+        None
+    }
+
+    /// Returns the temporary folder to which the host has written data frames. This is unstable.
+    #[doc(hidden)]
+    fn frame_folder(&self) -> Option<PathBuf> {
+        None
+    }
+
+    /// Does the same as [`Host::with_policy`], with the policy's parameters and the metric functions. This is unstable.
+    #[doc(hidden)]
+    fn with_code(&self, call: Call<'_>, run: WithPolicy<'_>) -> anyhow::Result<Measured> {
+        self.with_policy(call.policy, call.is_replay, run)
     }
 
     /// Shows how far the runs are.

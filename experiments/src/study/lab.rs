@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
@@ -9,9 +10,13 @@ use fauxmaster::internal::{Run as Replay, run_of};
 use fauxmaster::measure::{Input, Measured, Setup, program_hash};
 use scheduler::Policy;
 use serde::{Deserialize, Serialize};
+use traces::internal::{Substitute, with_inputs};
 
-use super::file::Run;
+use super::code::Call;
+use super::file::{Map, Run};
 use super::host::{Host, WithPolicy};
+use super::inputs::{FRAMES, frames_in};
+use super::reads::Reads;
 use crate::manifest::OwnPolicies;
 use crate::output::sha256;
 use crate::verify::TraceChanged;
@@ -29,7 +34,10 @@ pub(crate) struct Request {
     /// Whether the values of the arguments alone decide if a job log is a pool. In earlier plans, writing one did.
     #[serde(default)]
     pub pools_by_value: bool,
-    /// SHA-256 of the resolved options, the trace, the program and a custom policy's source.
+    /// The values that the study gives to parameters of a custom policy.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub parameters: Map,
+    /// SHA-256 of the resolved options, the trace, the program, and the user's code with its parameters.
     pub hash: String,
 }
 
@@ -99,7 +107,6 @@ const ONCE_PER_PROCESSOR: [&str; 4] =
 type Reading = Arc<OnceLock<Result<Arc<Input>, String>>>;
 
 /// The traces and options of this process.
-#[derive(Debug)]
 pub(super) struct Lab<'h> {
     pub host: &'h dyn Host,
     /// Hash of the program.
@@ -107,6 +114,10 @@ pub(super) struct Lab<'h> {
     pub own_policies: Option<OwnPolicies>,
     /// Whether recorded decisions take the place of a real kube-scheduler.
     pub follows_records: bool,
+    /// Where readers find the study's data frames and stored input files.
+    pub substitute: Substitute,
+    /// The input files of all requests.
+    files: Mutex<BTreeSet<PathBuf>>,
     parsers: [OnceLock<Mutex<clap::Command>>; 3],
     inputs: Mutex<BTreeMap<String, Reading>>,
     /// What readers have said, which parts of one trace repeat.
@@ -120,7 +131,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl<'h> Lab<'h> {
-    pub(super) fn new(host: &'h dyn Host) -> anyhow::Result<Self> {
+    pub(super) fn new(host: &'h dyn Host, folder: &Path) -> anyhow::Result<Self> {
         let path = host.program()?;
         let program =
             program_hash(&path).with_context(|| format!("cannot read `{}`", path.display()))?;
@@ -129,11 +140,26 @@ impl<'h> Lab<'h> {
             program,
             own_policies: host.own_policies(),
             follows_records: false,
+            substitute: frames_in(folder, host.frame_folder()),
+            files: Mutex::default(),
             parsers: Default::default(),
             inputs: Mutex::default(),
             told: Mutex::default(),
             setups: Mutex::default(),
         })
+    }
+
+    /// Does work that may read input files, and remembers these files.
+    pub(super) fn reading<T>(&self, work: impl FnOnce() -> T) -> T {
+        let mut files = BTreeSet::new();
+        let result = with_inputs(&self.substitute, &mut files, work);
+        lock(&self.files).append(&mut files);
+        result
+    }
+
+    /// Returns the input files that were read so far.
+    pub(super) fn files(&self) -> BTreeSet<PathBuf> {
+        lock(&self.files).clone()
     }
 
     fn setup(&self, run: Run, arguments: &[String], resample: bool) -> anyhow::Result<Setup> {
@@ -149,10 +175,20 @@ impl<'h> Lab<'h> {
         let read = || {
             let input = setup.read().map_err(|error| format!("{error:#}"))?;
             let is_new = |line: &&String| lock(&self.told).insert((*line).clone());
-            input.notes().iter().filter(is_new).for_each(|line| self.host.note(line));
+            self.notes(&input).iter().filter(is_new).for_each(|line| self.host.note(line));
             Ok(Arc::new(input))
         };
         reading.get_or_init(read).clone().map_err(anyhow::Error::msg)
+    }
+
+    /// Returns what the reader says about a trace. A data frame has its lasting name there, and not its temporary one.
+    pub(super) fn notes(&self, input: &Input) -> Vec<String> {
+        let Some(temporary) = self.host.frame_folder() else { return input.notes() };
+        input
+            .notes()
+            .iter()
+            .map(|note| note.replace(&*temporary.to_string_lossy(), FRAMES))
+            .collect()
     }
 
     /// Returns the traces of this process's requests, each once.
@@ -174,11 +210,13 @@ impl<'h> Lab<'h> {
         }
     }
 
-    /// Checks a configuration as far as that is possible without running it, and names it.
+    /// Checks a configuration as far as that is possible without running it, and names it. Call this within
+    /// [`Lab::reading`]. Parameters that the policy lacks are dropped, so all their levels share its runs.
     pub(super) fn request(
         &self,
         run: Run,
         arguments: Vec<String>,
+        mut parameters: Map,
         resample: bool,
     ) -> Result<Request, Refusal> {
         let setup = self.setup(run, &arguments, resample).map_err(Refusal::Options)?;
@@ -189,11 +227,16 @@ impl<'h> Lab<'h> {
             base = policy.as_ref().map(|it| format!("{:?}", it.base));
             setup.check(&input, policy).map(|()| Measured::default())
         };
-        self.host
-            .with_policy(setup.policy(), run == Run::Replay, check)
-            .map_err(Refusal::Options)?;
-        let own = self.own_policies.as_ref().and_then(|own| {
-            Some((&own.language, &own.packages, own.policies.get(setup.policy())?))
+        let policy = setup.policy();
+        parameters.retain(|name, _| {
+            self.host.code().is_some_and(|code| code.has_parameter(policy, name))
+        });
+        let reads = &Mutex::default();
+        let call = Call { policy, parameters: &parameters, is_replay: run == Run::Replay, reads };
+        self.host.with_code(call, check).map_err(Refusal::Options)?;
+        let code = self.host.code_key(policy).or_else(|| {
+            let own = self.own_policies.as_ref()?;
+            Some(format!("{} {:?} {:?}", own.language, own.packages, own.policies.get(policy)?))
         });
         let mut options = setup.fingerprint().map_err(Refusal::Options)?;
         options += input.usage_sha256();
@@ -201,7 +244,12 @@ impl<'h> Lab<'h> {
             options += &setup.scheduler_fingerprint().map_err(Refusal::Options)?;
         }
         let hash = sha256(
-            format!("{options}\n{}\n{}\n{own:?} {base:?}", input.sha256(), self.program).as_bytes(),
+            format!(
+                "{options}\n{}\n{}\n{code:?} {parameters:?} {base:?}",
+                input.sha256(),
+                self.program
+            )
+            .as_bytes(),
         );
         let (trace, trace_sha256) = (setup.trace(), input.sha256().to_owned());
         lock(&self.setups).insert(hash.clone(), Arc::new(setup));
@@ -213,6 +261,7 @@ impl<'h> Lab<'h> {
             trace_sha256,
             is_generated: input.is_generated(),
             pools_by_value: true,
+            parameters,
             hash,
         })
     }
@@ -228,7 +277,9 @@ impl<'h> Lab<'h> {
         {
             arguments.push(PER_PROCESSOR.to_owned());
         }
-        let request = self.request(stored.run, arguments, stored.resample);
+        let request = self.reading(|| {
+            self.request(stored.run, arguments, stored.parameters.clone(), stored.resample)
+        });
         let request = request.map_err(|(Refusal::Options(error) | Refusal::Trace(error))| error)?;
         let (trace, listed, found) =
             (request.trace.clone(), stored.trace_sha256.clone(), request.trace_sha256.clone());
@@ -242,13 +293,18 @@ impl<'h> Lab<'h> {
         request: &Request,
         seed: u64,
         decisions: Option<&str>,
+        reads: &Mutex<Reads>,
     ) -> anyhow::Result<Measured> {
         let setup = Arc::clone(&lock(&self.setups)[&request.hash]);
         let input = self.input(&setup)?;
         let follows = self.follows_records && fauxmaster::kube::real::is_named(setup.policy());
-        let afresh = |run: WithPolicy<'_>| {
-            self.host.with_policy(setup.policy(), request.run == Run::Replay, run)
+        let call = Call {
+            policy: setup.policy(),
+            parameters: &request.parameters,
+            is_replay: request.run == Run::Replay,
+            reads,
         };
+        let afresh = |run: WithPolicy<'_>| self.host.with_code(call, run);
         let ran = catch_unwind(AssertUnwindSafe(|| match follows {
             true => {
                 let decisions =

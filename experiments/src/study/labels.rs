@@ -1,9 +1,9 @@
 //! What figures and tables call factors, levels and metrics. A level that saw the future is named an oracle.
 
 use fauxmaster::internal::title;
-use fauxmaster::measure::quantity;
 use fauxmaster::metrics::distinct;
 
+use super::code::parameter_name;
 use super::design::is_bare;
 use super::file::{Compare, Mistake, hint, mistake};
 use super::options::written;
@@ -38,7 +38,7 @@ pub(super) fn check(study: &Planned) -> Result<(), Mistake> {
     }
     for (name, label) in &study.study.labels {
         let field = format!("labels.{name}");
-        if !known.contains(name) && quantity(study.study.run.command(), name).is_err() {
+        if !known.contains(name) && study.quantity(name).is_err() {
             let hint = hint(name, known.iter().map(String::as_str));
             return mistake(field, format!("this is no metric, factor or level; {hint}"));
         }
@@ -47,6 +47,10 @@ pub(super) fn check(study: &Planned) -> Result<(), Mistake> {
         }
     }
     Ok(())
+}
+
+fn in_words(factor: &str) -> String {
+    parameter_name(factor).map_or_else(|| factor.replace('-', " "), |name| name.replace('_', " "))
 }
 
 impl<'a> Labels<'a> {
@@ -78,7 +82,7 @@ impl<'a> Labels<'a> {
     /// Returns the label of a factor within a sentence.
     fn factor_within(&self, factor: usize) -> String {
         let name = &self.study.design.factors[factor].name;
-        self.own(name).unwrap_or_else(|| name.replace('-', " "))
+        self.own(name).unwrap_or_else(|| in_words(name))
     }
 
     /// Returns the label of a factor's axis or column.
@@ -86,7 +90,7 @@ impl<'a> Labels<'a> {
         let name = &self.study.design.factors[factor].name;
         // A name with an underscore is a symbol, such as t_job.
         let plain =
-            || if name.contains('_') { name.clone() } else { title(&name.replace('-', " "), "") };
+            || if in_words(name).contains('_') { name.clone() } else { title(&in_words(name), "") };
         self.own(name).unwrap_or_else(plain)
     }
 

@@ -7,25 +7,31 @@
 //! - `file`, `schema` and `options`: the format.
 //! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
+//! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
 //! - `runner`: does the runs of studies and of presets. `bundle` and `slurm`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
 //!   `labels` and `caption`: in which words.
-//! - `report` and `verify`: the folder, and its repetition.
+//! - `metrics`: which metrics there are. `traps`: warnings that belong next to them.
+//! - `report` and `verify`: the folder, and its repetition. `inputs`: the input files, and their copies in the folder.
 //! - `benchmark`: many studies with one scorecard.
 
 mod benchmark;
 mod bundle;
 mod caption;
+pub(crate) mod code;
 mod design;
 mod draw;
 mod figure;
 mod file;
 mod gantt;
 mod host;
+mod inputs;
 mod lab;
 mod labels;
+mod metrics;
 mod options;
 mod plan;
+pub(crate) mod reads;
 mod report;
 mod results;
 pub(crate) mod runner;
@@ -33,6 +39,7 @@ mod schema;
 mod slurm;
 mod store;
 mod table;
+mod traps;
 mod verify;
 mod view;
 
@@ -47,9 +54,11 @@ pub use self::benchmark::{BenchmarkArgs, benchmark};
 pub use self::bundle::Bundle;
 pub use self::file::Source;
 pub use self::host::{Host, WithPolicy};
+use self::inputs::{Copies, Input};
 use self::lab::Lab;
 use self::plan::{PLAN, Plan, Planned, VERSION};
-use self::report::Files;
+use self::reads::ToDo;
+use self::report::{Files, Manifest};
 use self::results::Records;
 use self::runner::{EngineArgs, Folder, Job, Pending, Runner, What};
 pub use self::schema::schema;
@@ -75,6 +84,12 @@ pub struct StudyArgs {
     /// Run the smaller version that the study's `quick` field defines
     #[arg(long)]
     pub quick: bool,
+    /// Store a copy of each input file in the output folder
+    ///
+    /// Others can then verify the folder without your traces. By default the folder has only the names and checksums
+    /// of the input files, because they may be private.
+    #[arg(long)]
+    pub with_inputs: bool,
     /// Check the study and list the remaining runs, but run and write nothing
     #[arg(long, conflicts_with_all = ["print_commands", "detach"])]
     pub dry_run: bool,
@@ -137,6 +152,9 @@ pub struct Status {
     pub commands: Vec<String>,
     /// Whether the page and all other files were written.
     pub is_written: bool,
+    /// The warnings without which the results would mislead. The text has them too. This is unstable.
+    #[doc(hidden)]
+    pub warnings: Vec<String>,
     /// What to tell the user.
     pub text: String,
 }
@@ -165,10 +183,15 @@ pub(crate) fn run_all(
 ) -> anyhow::Result<Status> {
     let engine = EngineArgs::from(args);
     engine.check(!args.dry_run)?;
-    let (lab, store) = (Lab::new(host)?, Store { folder: args.out.clone() });
+    let (lab, store) = (Lab::new(host, &args.out)?, Store { folder: args.out.clone() });
     let studies = sources
         .iter()
         .map(|(prefix, source)| Planned::new(prefix.clone(), source, args.quick, &lab));
+    let studies = studies.collect::<anyhow::Result<_>>()?;
+    let inputs = lab
+        .files()
+        .into_iter()
+        .map(|path| Input::of_option(&path, &lab.substitute, args.with_inputs));
     let plan = Plan {
         schema_version: VERSION,
         heading,
@@ -176,11 +199,17 @@ pub(crate) fn run_all(
         program: lab.program.clone(),
         commit: COMMIT.to_owned(),
         own_policies: lab.own_policies.clone(),
-        studies: studies.collect::<anyhow::Result<_>>()?,
+        code: host.code().cloned(),
+        inputs: inputs.collect::<anyhow::Result<_>>()?,
+        stores_inputs: args.with_inputs,
+        studies,
     };
     report::check(&args.out, &plan)?;
     let jobs = plan.jobs();
-    let missing: Vec<&Job> = jobs.iter().filter(|job| store.read(&job.id).is_none()).collect();
+    let to_do = ToDo::of(&jobs, &store);
+    to_do.notes().for_each(|note| host.note(&note));
+    let ToDo { missing, outdated } = to_do;
+    let earlier = Plan::read(&args.out).ok();
     let mut status = Status {
         run_count: jobs.len(),
         reused_count: jobs.len() - missing.len(),
@@ -188,7 +217,7 @@ pub(crate) fn run_all(
         ..Status::default()
     };
     if status.reused_count == 0
-        && Plan::read(&args.out).is_ok_and(|earlier| earlier.program != plan.program)
+        && earlier.as_ref().is_some_and(|earlier| earlier.program != plan.program)
     {
         host.note("the folder's runs are those of another build of the program, so none is reused");
     }
@@ -206,7 +235,15 @@ pub(crate) fn run_all(
         return Ok(status);
     }
     let folder = Folder::open(&args.out, plan.origin(), engine, host)?;
+    outdated.values().flatten().try_for_each(|job| store.remove(&job.id))?;
     replace(&args.out.join(PLAN), &plan.bytes())?;
+
+    // Other processes read the data frames from the folder, and `gather` may run where the originals are not.
+    let earlier = earlier.map(|plan| plan.inputs).unwrap_or_default();
+    let copies = Copies { folder: &args.out, earlier, note: &|text| host.note(text) };
+    plan.inputs.iter().try_for_each(|input| copies.store(input, &lab.substitute))?;
+    copies.remove_all_but(&plan.inputs)?;
+
     if args.print_commands && missing.is_empty() {
         return Ok(status);
     }
@@ -273,6 +310,36 @@ fn conclude(
     finish(plan, store, &records, Status { pending_count: 0, ..status }, host)
 }
 
+/// Returns all inputs of a study, and stores those that only its runs could tell: the files that the code has read.
+fn complete_inputs(
+    plan: &Plan,
+    folder: &Path,
+    records: &Records,
+    warnings: &mut Vec<String>,
+    host: &dyn Host,
+) -> anyhow::Result<Vec<Input>> {
+    let earlier = Manifest::read(folder).map(|manifest| manifest.inputs).unwrap_or_default();
+    let copies = Copies { folder, earlier, note: &|text| host.note(text) };
+    let mut of_code = inputs::read_by_code(plan, records);
+    for versions in of_code.chunk_by_mut(|left, right| left.path == right.path) {
+        let stored = match versions {
+            [only] => copies.store(only, &inputs::frames_in(folder, None)),
+            _ => Err(anyhow::anyhow!(
+                "`{}` has changed while the study ran, so its runs have read different contents",
+                versions[0].path
+            )),
+        };
+        if let Err(error) = stored {
+            warnings.push(format!("{error:#}"));
+            versions.iter_mut().for_each(|input| input.copy = None);
+        }
+    }
+
+    let all = [plan.inputs.clone(), of_code].concat();
+    copies.remove_all_but(&all)?;
+    Ok(all)
+}
+
 fn finish(
     plan: &Plan,
     store: &Store,
@@ -280,10 +347,16 @@ fn finish(
     mut status: Status,
     host: &dyn Host,
 ) -> anyhow::Result<Status> {
-    let mut files = Files::of(plan, records);
+    let mut files = Files::of(plan, records, &store.folder);
+    let inputs = complete_inputs(plan, &store.folder, records, &mut files.warnings, host)?;
     status.text = std::mem::take(&mut files.text);
     status.failed_controls = std::mem::take(&mut files.failed_controls);
-    files.write(&store.folder, plan, records, status.failures.clone(), &|it| host.note(it))?;
+    status.warnings =
+        files.warnings.iter().map(|warning| warning.replace(char::is_control, " ")).collect();
+    status.text.extend(status.warnings.iter().map(|warning| format!("warning: {warning}\n")));
+    files.write(&store.folder, plan, records, status.failures.clone(), &inputs, &|it| {
+        host.note(it)
+    })?;
     if !HAS_PDF && plan.benchmark.is_none() {
         host.note("this build writes no PDF: `make build` makes one that does, and `experiments gather` then adds them");
     }
@@ -295,6 +368,10 @@ fn finish(
         status.text += &format!(
             "{missing} MISSING: these runs have no result, so the figures and tables that need them were skipped. The first is {first}\n"
         );
+    }
+    let contents = inputs::contents(plan, &inputs);
+    if !contents.is_empty() {
+        status.text += &format!("{contents}\n");
     }
     status.text += &format!("{all}, {before} of them done before; the page: {}\n", page.display());
     Ok(Status { is_written: true, ..status })

@@ -10,8 +10,10 @@ use fauxmaster::metrics::distinct;
 use serde::{Deserialize, Serialize};
 
 use super::benchmark::Benchmark;
+use super::code::{Code, check_parameters, parameter_name, parameters_of};
 use super::design::{Design, Setting, design};
-use super::file::{Compare, Mistake, Notes, Source, Study, mistake};
+use super::file::{Compare, Mistake, Notes, Run, Source, Study, mistake};
+use super::inputs::Input;
 use super::lab::{Lab, Refusal, Request};
 use super::options::Known;
 use super::runner::{Job, Origin, What};
@@ -37,6 +39,13 @@ pub(super) struct Plan {
     pub program: String,
     pub commit: String,
     pub own_policies: Option<OwnPolicies>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<Code>,
+    /// The files that the options name, and whether the folder stores these and the files that the code reads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inputs: Vec<Input>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stores_inputs: bool,
     pub studies: Vec<Planned>,
 }
 
@@ -56,6 +65,12 @@ pub(super) struct Planned {
     pub suited: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// The names of the user's functions that compute metrics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub metric_functions: Vec<String>,
+    /// Whether default tables and figures include what the options ask to measure. Those of earlier plans do not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shows_asked_metrics: bool,
 }
 
 /// A run.
@@ -114,7 +129,13 @@ impl Plan {
 
     pub(super) fn origin(&self) -> Origin {
         let (program, own_policies) = (self.program.clone(), self.own_policies.clone());
-        Origin { plan: sha256(&self.bytes()), program, own_policies, preset: None }
+        Origin {
+            plan: sha256(&self.bytes()),
+            program,
+            own_policies,
+            code: self.code.clone(),
+            preset: None,
+        }
     }
 
     pub(super) fn bytes(&self) -> Vec<u8> {
@@ -142,6 +163,12 @@ impl Plan {
         ensure!(
             !plan.studies.is_empty()
                 && plan.studies.iter().all(is_whole)
+                && plan.inputs.iter().all(Input::is_sound)
+                && plan
+                    .code
+                    .iter()
+                    .flat_map(|code| code.files.keys())
+                    .all(|name| super::report::is_inside(name))
                 && plan.benchmark.as_ref().is_none_or(|it| it.has_studies(plan.studies.len())),
             "`{}` is damaged",
             folder.join(PLAN).display()
@@ -179,30 +206,51 @@ impl Planned {
         let plan = || {
             let (design, options) = design(&study, is_quick, &known)?;
             let (requests, suited, notes) = Default::default();
-            let mut planned =
-                Self { prefix, text: source.text.clone(), study, design, requests, suited, notes };
+            let mut planned = Self {
+                prefix,
+                text: source.text.clone(),
+                shows_asked_metrics: study.run == Run::Replay,
+                study,
+                design,
+                requests,
+                suited,
+                notes,
+                metric_functions: lab
+                    .host
+                    .code()
+                    .map(|code| code.metrics.clone())
+                    .unwrap_or_default(),
+            };
+            planned.check_metric_functions()?;
             planned.check()?;
             let written = |settings: &Vec<Setting>| {
-                let each =
-                    settings.iter().map(|it| known.arguments(&it.name, &it.value, &it.field));
+                let options =
+                    settings.iter().filter(|setting| parameter_name(&setting.name).is_none());
+                let each = options.map(|it| known.arguments(&it.name, &it.value, &it.field));
                 Ok(each.collect::<Result<Vec<_>, Mistake>>()?.concat())
             };
             let mut all = options.iter().map(written).collect::<Result<Vec<_>, Mistake>>()?;
             lab.share_machine_model(planned.study.run, &mut all);
             for (configuration, (settings, arguments)) in options.iter().zip(all).enumerate() {
-                let request = lab.request(planned.study.run, arguments, planned.study.resample);
+                let request = lab.request(
+                    planned.study.run,
+                    arguments,
+                    parameters_of(settings),
+                    planned.study.resample,
+                );
                 planned.requests.push(
                     request
                         .map_err(|it| blame(it, settings, &planned.design.name(configuration)))?,
                 );
             }
+            check_parameters(lab.host.code(), &options, &planned.requests)?;
             let inputs = lab.inputs_of(&planned.requests);
-            planned.notes = distinct(inputs.iter().flat_map(|it| it.notes()));
+            planned.notes = distinct(inputs.iter().flat_map(|input| lab.notes(input)));
             planned.suited =
                 distinct(inputs.iter().flat_map(|it| metrics_for(it, planned.study.resample)));
             Ok(planned)
         };
-        plan().map_err(|mistake| source.error(mistake))
+        lab.reading(plan).map_err(|mistake| source.error(mistake))
     }
 
     /// Says what the seeds of a configuration draw, with those of its baseline in a comparison.

@@ -14,14 +14,16 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::code::Code;
 use super::file::{Compare, Notes};
+use super::inputs::{self, Input};
 use super::lab::what_seeds_vary;
 use super::labels::Labels;
 use super::plan::{PLAN, Plan, Planned, VERSION, read_json};
 use super::results::{Records, Results};
 use super::store::names_in;
 use super::view::Note;
-use super::{benchmark, caption, draw, figure, table};
+use super::{benchmark, caption, draw, figure, table, traps};
 use crate::chart::table::{Table, caption_file};
 use crate::chart::{Chart, HAS_PDF};
 use crate::folder::{remove, replace};
@@ -33,6 +35,9 @@ use crate::page::{STYLE, colour_variables, quoted, render};
 use crate::replay::verdict::{NOBODY_QUEUED, QUEUED_S_MIN};
 
 const TEMPLATE: &str = include_str!("../../templates/study.html");
+
+/// The parts that the pages of studies and benchmarks share.
+const MACROS: &str = include_str!("../../templates/study-macros.html");
 
 const CHECKED: &str = "a plan is checked when it is made or read";
 
@@ -57,6 +62,9 @@ pub(super) struct Manifest {
     pub plan: String,
     /// SHA-256 of each trace.
     pub traces: Vec<(String, String)>,
+    /// The files that the runs have read.
+    #[serde(default)]
+    pub inputs: Vec<Input>,
     pub run_count: usize,
     /// The runs that are missing, each with the reason.
     pub failures: Vec<(String, String)>,
@@ -79,6 +87,8 @@ pub(super) struct Files {
     /// The tables for a terminal.
     pub text: String,
     pub failed_controls: Vec<String>,
+    /// The warnings without which the results would mislead.
+    pub warnings: Vec<String>,
 }
 
 /// Whether a name stays within the folder.
@@ -90,7 +100,8 @@ impl Manifest {
     pub(super) fn read(folder: &Path) -> anyhow::Result<Self> {
         let manifest: Self = read_json(&folder.join(MANIFEST))?;
         ensure!(
-            manifest.outputs.iter().all(|it| is_inside(&it.name)),
+            manifest.outputs.iter().all(|it| is_inside(&it.name))
+                && manifest.inputs.iter().all(Input::is_sound),
             "`{}` is damaged",
             folder.join(MANIFEST).display()
         );
@@ -118,10 +129,15 @@ fn back_up(
     if listed.is_some_and(|it| it.sha256 == sha256(found)) {
         return Ok(None);
     }
+    rename_to_backup(path).map(Some)
+}
+
+/// Gives a file the first free name of the form `NAME.~1~`, and returns that name.
+pub(super) fn rename_to_backup(path: &Path) -> anyhow::Result<String> {
     let mut names = (1..u32::MAX).map(|number| path.with_added_extension(format!("~{number}~")));
     let free = names.find(|it| !it.exists()).context("too many backups")?;
     fs::rename(path, &free).with_context(|| format!("cannot rename `{}`", path.display()))?;
-    Ok(Some(free.display().to_string()))
+    Ok(free.display().to_string())
 }
 
 /// Checks that writing a plan's files to a folder would lose nothing.
@@ -170,12 +186,18 @@ fn placed(
 }
 
 impl Files {
-    pub(super) fn of(plan: &Plan, records: &Records) -> Self {
-        let mut files = Self::default();
-        match &plan.benchmark {
+    pub(super) fn of(plan: &Plan, records: &Records, folder: &Path) -> Self {
+        let mut files = Self { warnings: traps::warnings(plan, records), ..Self::default() };
+        // Captions state defaults that depend on the format of the trace.
+        let copies = inputs::copies_in(folder, &plan.inputs);
+        traces::internal::with_inputs(&copies, &mut Default::default(), || match &plan.benchmark {
             Some(benchmark) => benchmark::add_files(&mut files, benchmark, &plan.studies, records),
-            None => plan.studies.iter().for_each(|study| files.add(study, records)),
-        }
+            None => plan
+                .studies
+                .iter()
+                .for_each(|study| files.add(&study.with_measured_metrics(records), records)),
+        });
+        files.outputs.extend(plan.code.iter().flat_map(Code::outputs));
         files
     }
 
@@ -202,7 +224,10 @@ impl Files {
         let mut merged = fauxmaster::internal::MergedWarnings::default();
         for configuration in 0..study.requests.len() {
             let first = results.records(configuration).next().map(|it| it.header().warnings);
-            merged.add(&design.name(configuration), &first.unwrap_or_default());
+            let mut warnings = first.unwrap_or_default();
+            // These stand at the top of the page.
+            warnings.retain(|warning| !fauxmaster::internal::is_about_custom_policy(warning));
+            merged.add(&design.name(configuration), &warnings);
         }
         let warnings = merged.lines();
         let longest_waits = (0..study.requests.len()).flat_map(|it| results.records(it));
@@ -305,9 +330,10 @@ impl Files {
         plan: &Plan,
         records: &Records,
         failures: Vec<(String, String)>,
+        inputs: &[Input],
         note: &dyn Fn(&str),
     ) -> anyhow::Result<()> {
-        let Self { mut outputs, timings, views, .. } = self;
+        let Self { mut outputs, timings, views, warnings, .. } = self;
         outputs.extend(timings);
         let traces =
             plan.studies.iter().flat_map(|it| &it.requests).map(|it| (&it.trace, &it.trace_sha256));
@@ -320,6 +346,7 @@ impl Files {
             written_by: COMMIT.to_owned(),
             plan: sha256(&plan.bytes()),
             traces: traces.into_iter().map(|(name, hash)| (name.clone(), hash.clone())).collect(),
+            inputs: inputs.to_vec(),
             run_count: records.len() + failures.len(),
             failures,
             run_seconds: rounded(records.values().map(|it| it.header().seconds).sum(), 3),
@@ -333,13 +360,16 @@ impl Files {
             "studies": views,
             "notes": distinct(plan.studies.iter().flat_map(|it| &it.notes)),
             "manifest": manifest,
+            "warnings": warnings,
+            "contents": inputs::contents(plan, inputs),
+            "code_files": plan.code.iter().flat_map(Code::outputs).map(|file| file.name).collect::<Vec<_>>(),
             "lines_max": LINES_MAX,
             "has_pdf": HAS_PDF,
             "is_python": plan.own_policies.is_some(),
             "folder": quoted(&folder.to_string_lossy()),
         });
         let template = if plan.benchmark.is_some() { benchmark::TEMPLATE } else { TEMPLATE };
-        let page = render("study.html", template, &context)
+        let page = render("study.html", &format!("{MACROS}{template}"), &context)
             .expect("the template fits its context, as every test of a study shows");
         let page = Output { name: PAGE.to_owned(), bytes: page.into_bytes(), deterministic: false };
         manifest.outputs.push(OutputEntry::from(&page));

@@ -219,10 +219,7 @@ impl<'a> Results<'a> {
 
     /// Returns the metrics of the CSV files.
     fn listed(&self) -> Vec<usize> {
-        let wanted = &self.study.study.metrics;
-        (0..self.metrics.len())
-            .filter(|&at| wanted.is_empty() || wanted.iter().any(|it| it == self.metrics[at]))
-            .collect()
+        (0..self.metrics.len()).filter(|&at| self.study.lists(self.metrics[at])).collect()
     }
 
     fn head(&self, columns: &str) -> String {
@@ -308,7 +305,7 @@ pub(super) fn rows(
     seed: u64,
     record: Option<&Record>,
 ) {
-    let (start, wanted) = (row_start(study, configuration, seed), &study.study.metrics);
+    let start = row_start(study, configuration, seed);
     let mut add = |metric: &str, value: &str| {
         // Millions of rows pass through here, in a crate that is built without optimisation.
         csv.push_str(&start);
@@ -319,7 +316,7 @@ pub(super) fn rows(
     };
     let Some(record) = record else { return add("failed", "1") };
     for (metric, (value, _)) in record.names().split(' ').zip(record.values()) {
-        if wanted.is_empty() || wanted.iter().any(|it| it == metric) {
+        if study.lists(metric) {
             add(metric, value);
         }
     }

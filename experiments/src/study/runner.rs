@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::bundle::Bundling;
+use super::code::Code;
 use super::lab::Request;
 use super::slurm::{self, Slurm};
 use super::store::{Record, Store};
@@ -107,6 +108,8 @@ pub(crate) struct Origin {
     /// Hash of the program.
     pub program: String,
     pub own_policies: Option<OwnPolicies>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<Code>,
     pub preset: Option<Spec>,
 }
 

@@ -19,7 +19,11 @@ pub fn schema() -> Value {
         let options: Map = Known::of(run).schemas().collect();
         json!({
             "if": { "properties": { "run": { "const": run.name() } } },
-            "then": { "properties": { "options": { "properties": options, "additionalProperties": false } } },
+            "then": { "properties": { "options": {
+                "properties": options,
+                "patternProperties": { "^policy[.]": {} },
+                "additionalProperties": false,
+            } } },
         })
     };
     schema["allOf"] = json!(Run::ALL.map(of_command));

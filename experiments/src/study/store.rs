@@ -9,12 +9,14 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use fauxmaster::measure::Measured;
 use serde::{Deserialize, Serialize};
 
 use super::lab::{Lab, Request};
+use super::reads::Reads;
 use crate::folder::{DRAFT, replace};
 use crate::number::rounded;
 
@@ -31,6 +33,11 @@ pub(super) struct Header {
     /// CPU time for a placement, after a search for the fewest machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decision_s: Option<f64>,
+    /// The length of a replay in which idle machines cost money or energy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metered_s: Option<f64>,
+    #[serde(default, skip_serializing_if = "Reads::is_empty")]
+    pub reads: Reads,
 }
 
 /// The file of a run.
@@ -53,15 +60,24 @@ impl Record {
         let recorded =
             earlier.and_then(|it| it.0.lines().find_map(|line| line.strip_prefix(DECISIONS)));
         let began = Instant::now();
-        let Measured { numbers, curves, warnings, decisions, decision_s, .. } =
-            lab.run(request, seed, recorded)?;
+        let reads = Mutex::default();
+        let Measured { numbers, curves, warnings, decisions, decision_s, metered_s, .. } =
+            lab.reading(|| lab.run(request, seed, recorded, &reads))?;
+        let reads = reads.into_inner().unwrap_or_else(PoisonError::into_inner);
         let seconds = rounded(began.elapsed().as_secs_f64(), 6);
         let command = format!(
             "fauxmaster {} {} --seed={seed}",
             request.run.name(),
             request.arguments.join(" ")
         );
-        let header = serde_json::to_string(&Header { command, seconds, warnings, decision_s })?;
+        let header = serde_json::to_string(&Header {
+            command,
+            seconds,
+            warnings,
+            decision_s,
+            metered_s,
+            reads,
+        })?;
         let names: Vec<&str> = numbers.iter().map(|it| it.name.as_str()).collect();
         let values = numbers
             .iter()
@@ -152,6 +168,12 @@ impl Store {
 
     pub(super) fn write(&self, id: &str, record: &Record) -> anyhow::Result<()> {
         Ok(replace(&self.runs().join(id), record.0.as_bytes())?)
+    }
+
+    /// Removes an outdated run, so that whoever does the study's runs finds it missing.
+    pub(super) fn remove(&self, id: &str) -> anyhow::Result<()> {
+        crate::folder::remove(&self.runs().join(id))?;
+        self.forget(id)
     }
 
     /// Returns why a run failed in another process.

@@ -8,6 +8,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 
 use super::host::Host;
+use super::inputs;
 use super::lab::Lab;
 use super::plan::{PLAN, Plan, Planned, Unit};
 use super::report::{Files, Manifest};
@@ -31,7 +32,7 @@ pub fn own_policies(folder: &Path) -> anyhow::Result<Option<OwnPolicies>> {
 /// Returns what came out for each file, and for each run that was sampled or differs.
 ///
 /// # Errors
-/// If the study is not finished, a trace has changed, or an option is not known any more.
+/// If the study is not finished, an input file is missing, a trace has changed, or an option is not known any more.
 pub fn verify(
     folder: &Path,
     sample: Option<NonZeroUsize>,
@@ -49,8 +50,9 @@ pub fn verify(
         "`{shown}` lacks {}: finish the study first",
         counted(manifest.failures.len(), "run")
     );
-    let (mut lab, store) = (Lab::new(host)?, Store { folder: folder.to_owned() });
+    let (mut lab, store) = (Lab::new(host, folder)?, Store { folder: folder.to_owned() });
     lab.follows_records = true;
+    lab.substitute = inputs::copies_in(folder, &manifest.inputs);
     ensure!(
         plan.own_policies.is_none() || lab.own_policies.is_some(),
         "the study has policies in Python: use `fauxmaster.verify` there"
@@ -67,6 +69,11 @@ pub fn verify(
         // Names are hashes, so the first ones are a random sample, and the same one each time.
         units.sort_by(|a, b| a.id.cmp(&b.id));
         units.truncate(sample.map_or(0, NonZeroUsize::get));
+    }
+    match inputs::check(folder, &manifest.inputs, &|text| host.note(text)) {
+        // The sampled runs may not need the missing files.
+        Err(missing) if is_sample => host.note(&format!("warning: {missing}")),
+        checked => checked?,
     }
     let mut requests = BTreeMap::new();
     for stored in units.iter().map(Unit::request) {
@@ -107,7 +114,7 @@ pub fn verify(
             .filter(|it| it.deterministic)
             .map(|it| (it.name.clone(), as_written(folder, it)))
             .collect(),
-        false => outcomes(folder, &manifest.outputs, &Files::of(&plan, &records).outputs),
+        false => outcomes(folder, &manifest.outputs, &Files::of(&plan, &records, folder).outputs),
     };
     if is_sample || !found.iter().all(|it| it.1.holds()) {
         found.extend(

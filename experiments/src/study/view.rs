@@ -1,6 +1,6 @@
 //! What figures and tables have in common: which runs and metrics they show, and as which statistic.
 
-use fauxmaster::measure::{Form, Quantity, main_metrics, quantity};
+use fauxmaster::measure::{Form, Quantity, main_metrics};
 use fauxmaster::metrics::distinct;
 use replay::metrics::Unit;
 
@@ -13,7 +13,7 @@ use super::results::{Results, Sample};
 use crate::number::counted;
 
 /// Names of a study's other files.
-const TAKEN: [&str; 3] = ["results", "summary", "differences"];
+pub(super) const TAKEN: [&str; 3] = ["results", "summary", "differences"];
 
 /// A metric that is shown.
 #[derive(Clone, Debug)]
@@ -107,8 +107,7 @@ pub(super) fn main(study: &Planned) -> Vec<String> {
 
 impl Metric {
     fn of(study: &Planned, name: &str, field: &str) -> Result<Self, Mistake> {
-        let quantity =
-            quantity(study.study.run.command(), name).or_else(|problem| mistake(field, problem))?;
+        let quantity = study.quantity(name).or_else(|problem| mistake(field, problem))?;
         Ok(Self { name: name.to_owned(), own_label: None, quantity })
     }
 

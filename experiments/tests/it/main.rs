@@ -15,3 +15,4 @@ mod site;
 mod slurm;
 mod study;
 mod study_errors;
+mod study_inputs;

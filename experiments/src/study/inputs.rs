@@ -1,0 +1,279 @@
+//! The input files of a study: their checksums, and their copies in the study's folder.
+//!
+//! Data frames are always stored, because they exist nowhere else. Other files may be private, so they are stored only
+//! with `--with-inputs`.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader};
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, ensure};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use traces::internal::{Substitute, input_path};
+
+use super::plan::Plan;
+use super::report::{is_inside, rename_to_backup};
+use super::results::Records;
+use crate::folder::{DRAFT, remove};
+use crate::number::counted;
+
+/// The subfolder with the copies of input files.
+const INPUTS: &str = "inputs";
+
+/// The subfolder with the data frames. A study's options name a data frame by its path from the study's folder.
+pub(super) const FRAMES: &str = "data-frames";
+
+/// Maximum number of files that a message names. The manifest lists all.
+const NAMED_MAX: usize = 20;
+
+/// A file that the runs of a study read.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Input {
+    /// The path as the study or its code has it.
+    pub path: String,
+    pub sha256: String,
+    pub kind: Kind,
+    /// The path of its copy within the study's folder, if it is stored.
+    pub copy: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Kind {
+    DataFrame,
+    /// A trace, or another file that an option names.
+    OfOption,
+    /// A file that a policy or a metric function opens.
+    OfCode,
+}
+
+/// Returns the SHA-256 of a regular file of any size.
+pub(super) fn sha256_of_file(path: &Path) -> io::Result<String> {
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::other("it is no regular file"));
+    }
+    let mut file = BufReader::with_capacity(1 << 16, File::open(path)?);
+    let mut hash = Sha256::new();
+    while let part @ [_, ..] = file.fill_buf()? {
+        hash.update(part);
+        let length = part.len();
+        file.consume(length);
+    }
+    Ok(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+}
+
+/// Returns the place of a file's copy. The copies keep the names and the folder structure, which readers depend on.
+fn copy_of(path: &Path) -> PathBuf {
+    let parts = path.components().filter_map(|part| match part {
+        Component::CurDir | Component::Prefix(_) => None,
+        Component::RootDir => Some("_root".as_ref()),
+        Component::ParentDir => Some("_parent".as_ref()),
+        Component::Normal(name) if name == "~" => Some("_home".as_ref()),
+        Component::Normal(name) => Some(name),
+    });
+    Path::new(INPUTS).join(parts.collect::<PathBuf>())
+}
+
+/// Lets readers find data frames: first in the folder where the host has written them, then in the study's folder.
+pub(super) fn frames_in(folder: &Path, of_host: Option<PathBuf>) -> Substitute {
+    let places: Vec<PathBuf> = of_host.into_iter().chain([folder.join(FRAMES)]).collect();
+    Arc::new(move |path| {
+        let name = path.strip_prefix(FRAMES).ok()?;
+        places.iter().map(|place| place.join(name)).find(|file| file.is_file())
+    })
+}
+
+/// Lets readers find the data frames and the copies in a study's folder, instead of the originals.
+pub(super) fn copies_in(folder: &Path, inputs: &[Input]) -> Substitute {
+    let frames = frames_in(folder, None);
+    let of_options = inputs.iter().filter(|input| input.kind == Kind::OfOption);
+    let copies: Vec<PathBuf> = of_options.filter_map(|input| input.existing_copy(folder)).collect();
+    let folder = folder.to_owned();
+    Arc::new(move |path| {
+        let place = folder.join(copy_of(path));
+        let is_stored =
+            !path.as_os_str().is_empty() && copies.iter().any(|copy| copy.starts_with(&place));
+        frames(path).or(is_stored.then_some(place))
+    })
+}
+
+impl Input {
+    /// Describes a file that the options of a study name.
+    pub(super) fn of_option(
+        path: &Path,
+        frames: &Substitute,
+        is_stored: bool,
+    ) -> anyhow::Result<Self> {
+        let name = path.to_string_lossy().into_owned();
+        let frame = frames(path);
+        let (kind, copy) = match frame {
+            Some(_) => (Kind::DataFrame, Some(name.clone())),
+            None => {
+                (Kind::OfOption, is_stored.then(|| copy_of(path).to_string_lossy().into_owned()))
+            }
+        };
+        let original =
+            frame.or_else(|| path.to_str().map(input_path)).unwrap_or_else(|| path.to_owned());
+        let sha256 = sha256_of_file(&original).with_context(|| format!("cannot read `{name}`"))?;
+        Ok(Self { path: name, sha256, kind, copy })
+    }
+
+    /// Whether the copy that a stored list names lies within the study's folder.
+    pub(super) fn is_sound(&self) -> bool {
+        self.copy.as_deref().is_none_or(is_inside)
+    }
+
+    fn existing_copy(&self, folder: &Path) -> Option<PathBuf> {
+        Some(folder.join(self.copy.as_ref()?)).filter(|copy| copy.is_file())
+    }
+
+    fn is_at(&self, path: &Path) -> bool {
+        sha256_of_file(path).is_ok_and(|found| found == self.sha256)
+    }
+}
+
+/// Returns the files that the code has read in these runs. A file that changed meanwhile appears once for each content.
+pub(super) fn read_by_code(plan: &Plan, records: &Records) -> Vec<Input> {
+    let files = records
+        .values()
+        .filter(|_| plan.code.is_some())
+        .flat_map(|record| record.header().reads.files);
+    let inputs = files.filter_map(|(path, sha256)| {
+        let copy =
+            plan.stores_inputs.then(|| copy_of(Path::new(&path)).to_string_lossy().into_owned());
+        Some(Input { path, sha256: sha256?, kind: Kind::OfCode, copy })
+    });
+    inputs.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// The copies of input files in a study's folder.
+pub(super) struct Copies<'a> {
+    pub folder: &'a Path,
+    /// The inputs of the study that the folder held before.
+    pub earlier: Vec<Input>,
+    pub note: &'a dyn Fn(&str),
+}
+
+impl Copies<'_> {
+    /// Copies a file into the folder, if it is to be stored and is not there yet.
+    pub(super) fn store(&self, input: &Input, frames: &Substitute) -> anyhow::Result<()> {
+        let Some(copy) = input.copy.as_ref().map(|name| self.folder.join(name)) else {
+            return Ok(());
+        };
+        if input.is_at(&copy) {
+            return Ok(());
+        }
+
+        let write = || {
+            let original =
+                frames(Path::new(&input.path)).unwrap_or_else(|| input_path(&input.path));
+            let draft = tempfile::Builder::new().prefix(DRAFT).tempfile_in(self.folder)?;
+            fs::copy(original, &draft)?;
+            ensure!(input.is_at(draft.path()), "it has changed since the study read it");
+
+            let is_ours = |earlier: &Input| earlier.copy == input.copy && earlier.is_at(&copy);
+            if copy.exists() && !self.earlier.iter().any(is_ours) {
+                let backup = rename_to_backup(&copy)?;
+                (self.note)(&format!(
+                    "`{}` is not as the study wrote it, and is kept as `{backup}`",
+                    copy.display()
+                ));
+            }
+            copy.parent().map_or(Ok(()), fs::create_dir_all)?;
+            draft.persist(&copy)?;
+            Ok(())
+        };
+        write().with_context(|| format!("cannot store `{}` in the study's folder", input.path))
+    }
+
+    /// Removes the earlier copies that the study does not store any more, unless they were edited or are now its originals.
+    pub(super) fn remove_all_but(&self, inputs: &[Input]) -> anyhow::Result<()> {
+        let originals: Vec<PathBuf> =
+            inputs.iter().filter_map(|input| input_path(&input.path).canonicalize().ok()).collect();
+        for earlier in &self.earlier {
+            if inputs.iter().all(|input| input.copy != earlier.copy)
+                && let Some(copy) = earlier.existing_copy(self.folder)
+                && earlier.is_at(&copy)
+                && !originals.contains(&copy.canonicalize()?)
+            {
+                remove(&copy)?;
+                let above = copy.ancestors().skip(1).take_while(|&above| above != self.folder);
+                // This stops at the first folder that is not empty.
+                let _ = above.into_iter().try_for_each(fs::remove_dir);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Says what the folder holds beside results, and what it lacks. The text is empty if the study needs nothing else.
+pub(super) fn contents(plan: &Plan, inputs: &[Input]) -> String {
+    let count = |is_counted: fn(&Input) -> bool| {
+        inputs
+            .iter()
+            .filter(|input| is_counted(input))
+            .map(|input| &input.path)
+            .collect::<BTreeSet<_>>()
+            .len()
+    };
+    let frame_count = count(|input| input.kind == Kind::DataFrame);
+    let copy_count = count(|input| input.kind != Kind::DataFrame && input.copy.is_some());
+    let lacking_count = count(|input| input.copy.is_none());
+
+    let held = [
+        plan.code.as_ref().map(|_| "the Python code".to_owned()),
+        (frame_count > 0).then(|| counted(frame_count, "data frame")),
+        (copy_count > 0).then(|| counted(copy_count, "input file")),
+    ];
+    let mut sentences = Vec::new();
+    match &held.into_iter().flatten().collect::<Vec<_>>()[..] {
+        [] => {}
+        [only] => sentences.push(format!("The folder holds {only}.")),
+        [first @ .., last] => {
+            sentences.push(format!("The folder holds {} and {last}.", first.join(", ")))
+        }
+    }
+    if lacking_count > 0 {
+        let advice = if plan.stores_inputs { "" } else { "; add --with-inputs to store a copy" };
+        sentences.push(format!(
+            "The folder has only the checksum of {}{advice}.",
+            counted(lacking_count, "input file")
+        ));
+    }
+    sentences.extend(plan.code.iter().flat_map(|code| code.gaps.clone()));
+    sentences.join(" ")
+}
+
+/// Compares the input files with their checksums before a study is verified, and notes those that have changed.
+///
+/// # Errors
+/// If files are missing. The message names them.
+pub(super) fn check(folder: &Path, inputs: &[Input], note: &dyn Fn(&str)) -> anyhow::Result<()> {
+    let mut missing = BTreeSet::new();
+    for input in inputs {
+        let file = input.existing_copy(folder).unwrap_or_else(|| input_path(&input.path));
+        if !file.is_file() {
+            missing.insert(format!("`{}` (SHA-256 {})", input.path, input.sha256));
+        } else if !input.is_at(&file) {
+            note(&format!(
+                "warning: the input file `{}` has changed since the study ran",
+                file.display()
+            ));
+        }
+    }
+
+    let named: Vec<&str> = missing.iter().take(NAMED_MAX).map(String::as_str).collect();
+    let others =
+        if missing.len() > NAMED_MAX { ", and others that `manifest.json` lists" } else { "" };
+    ensure!(
+        missing.is_empty(),
+        "cannot find {} of the study: {}{others}; relative paths start at the working directory, and the study's author \
+         can store all input files in its folder with --with-inputs",
+        counted(missing.len(), "input file"),
+        named.join(", ")
+    );
+    Ok(())
+}

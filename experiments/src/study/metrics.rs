@@ -1,0 +1,100 @@
+//! The metrics of a study: the built-in ones, and those of the user's metric functions.
+//!
+//! A function `late` yields the metric `late` if it returns a number, and `late.KEY` for each key if it returns several.
+
+use std::collections::BTreeSet;
+
+use fauxmaster::internal::{ASKED_FOR, custom_quantity, is_replay_metric};
+use fauxmaster::measure::{Quantity, quantity};
+use fauxmaster::metrics::distinct;
+
+use super::file::{Mistake, Run, mistake};
+use super::plan::Planned;
+use super::results::Records;
+use super::view::TAKEN;
+
+impl Planned {
+    /// Returns the function that computes a metric, unless the metric is built in.
+    fn function_of(&self, metric: &str) -> Option<&String> {
+        self.metric_functions.iter().find(|&function| metric.split('.').next() == Some(function))
+    }
+
+    /// Returns what the name of a metric stands for, or a message with the known names.
+    pub(super) fn quantity(&self, metric: &str) -> Result<Quantity, String> {
+        let is_plain =
+            metric.chars().all(|sign| sign.is_ascii_alphanumeric() || "._-".contains(sign));
+        match self.function_of(metric) {
+            Some(_) if is_plain => Ok(custom_quantity(metric)),
+            _ => quantity(self.study.run.command(), metric),
+        }
+    }
+
+    /// Whether the CSV files have a metric.
+    pub(super) fn lists(&self, metric: &str) -> bool {
+        let wanted = &self.study.metrics;
+        wanted.is_empty()
+            || wanted.iter().any(|name| name == metric)
+            || self.function_of(metric).is_some_and(|function| wanted.contains(function))
+    }
+
+    pub(super) fn check_metric_functions(&self) -> Result<(), Mistake> {
+        for name in &self.metric_functions {
+            if self.study.run != Run::Replay {
+                return mistake(
+                    "metrics",
+                    format!("the function `{name}` takes a replay, which needs `run: replay`"),
+                );
+            }
+            if is_replay_metric(name) || TAKEN.contains(&name.as_str()) || name == "failed" {
+                return mistake(
+                    "metrics",
+                    format!(
+                        "`{name}` is the name of a built-in metric or file: rename the function"
+                    ),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the study with the metrics that only its runs can tell: the results of its functions, and by default also
+    /// what its options have asked to measure, such as carbon.
+    pub(super) fn with_measured_metrics(&self, records: &Records) -> Self {
+        let ids = self
+            .requests
+            .iter()
+            .flat_map(|request| self.design.seeds.iter().map(|&seed| request.id(seed)));
+        let layouts = distinct(ids.filter_map(|id| Some(records.get(&id)?.names())));
+        let mut seen = BTreeSet::new();
+        let measured: Vec<&str> = layouts
+            .iter()
+            .flat_map(|names| names.split(' '))
+            .filter(|&name| seen.insert(name))
+            .collect();
+
+        let expanded = |name: &String| {
+            let results = measured.iter().filter(|metric| self.function_of(metric) == Some(name));
+            let results: Vec<String> = results.map(|&metric| metric.to_owned()).collect();
+            if results.is_empty() { vec![name.clone()] } else { results }
+        };
+        let asked_for = ASKED_FOR
+            .iter()
+            .flat_map(|&key| [key.to_owned(), format!("{key}.mean")])
+            .filter(|name| {
+                self.shows_asked_metrics
+                    && seen.contains(name.as_str())
+                    && !self.suited.contains(name)
+            });
+
+        let mut study = self.clone();
+        study.study.metrics = self.study.metrics.iter().flat_map(expanded).collect();
+        study.suited = self
+            .metric_functions
+            .iter()
+            .flat_map(expanded)
+            .chain(asked_for)
+            .chain(study.suited)
+            .collect();
+        study
+    }
+}
