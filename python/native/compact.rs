@@ -51,7 +51,9 @@ pub(crate) fn compact(
         return apart(py, &meter, move || compacted(&trace, &options, changes, &of_worker))?;
     };
     let trials = || compacted(trace, &options, changes, &meter);
-    py.detach(|| judge.run(|| ALONE.with(|alone| alone.install(trials))))?
+    let compacted = py.detach(|| judge.run(|| ALONE.with(|alone| alone.install(trials))))?;
+    judge.warn(py)?;
+    compacted
 }
 
 thread_local! {

@@ -57,7 +57,10 @@ fn ask_apart<T: Send + 'static>(
     judges: Vec<Arc<Function>>,
     work: impl FnOnce() -> PyResult<T> + Send + 'static,
 ) -> PyResult<T> {
-    apart(py, meter, move || Function::run_all(&judges, work))??
+    let of_worker = judges.clone();
+    let result = apart(py, meter, move || Function::run_all(&of_worker, work))??;
+    judges.iter().try_for_each(|judge| judge.warn(py))?;
+    result
 }
 
 fn watch(meter: &Meter) -> impl Fn(Progress<'_>) + Sync + '_ {

@@ -48,7 +48,7 @@ impl Method {
     fn ask<T: Element>(&self, source: Source<'_, '_, '_, '_>, tasks: &[TaskId]) -> Vec<T> {
         self.function.look_up();
         self.function.or_fail(Python::attach(|py| {
-            Lens::lend(py, source, |lens| {
+            Lens::lend(py, source, self.function.extra.get(), |lens| {
                 let answer =
                     self.call.bind(py).call1((&self.name, lens, columns::ids(py, tasks)?))?;
                 Ok(answer.cast::<PyArray1<T>>()?.to_vec()?)
@@ -59,7 +59,7 @@ impl Method {
     fn tell(&self, view: &View<'_>, events: &[Event]) {
         self.function.look_up();
         self.function.or_fail(Python::attach(|py| {
-            Lens::lend(py, Source::Cell(view.snapshot), |lens| {
+            Lens::lend(py, Source::Cell(view.snapshot), self.function.extra.get(), |lens| {
                 let tasks: Vec<TaskId> = events.iter().map(|it| it.task).collect();
                 let row =
                     |it: &Event| it.machine.and_then(|row| i64::try_from(row).ok()).unwrap_or(-1);

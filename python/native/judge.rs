@@ -3,14 +3,16 @@
 use std::any::Any;
 use std::ops::Deref;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use numpy::{PyArray1, PyArrayMethods, PyUntypedArrayMethods};
-use pyo3::exceptions::PyValueError;
+use pyo3::exceptions::{PyException, PyValueError};
 use pyo3::intern;
 use pyo3::prelude::*;
 use scheduler::own::{Asked, Judge, Scene, Stopped, Wanted};
 
+use crate::class_check::{ClassCheck, Scored};
+use crate::extra::Extra;
 use crate::lens::{Lens, Source};
 use crate::machines::{Asker, Machines};
 use crate::memo::Memo;
@@ -41,6 +43,14 @@ pub(crate) struct Function {
     pub reads_time: bool,
     /// Whether a replay calls the function, and not a packing or a live cell.
     pub is_in_replay: bool,
+    /// The spot checks of a function that is asked by class, if they are wanted.
+    pub class_check: Option<ClassCheck>,
+    /// What these checks have found.
+    class_warning: OnceLock<String>,
+    /// Whether a failed check raises a Python warning at once. Otherwise the caller reports [`Function::warnings`].
+    pub warns_at_once: bool,
+    /// The extra columns of the replay's job table.
+    pub extra: OnceLock<Arc<Extra>>,
     meter: Arc<Meter>,
     failure: Mutex<Option<PyErr>>,
     refused: Mutex<Refused>,
@@ -85,12 +95,55 @@ impl Function {
             reads_base: false,
             reads_time: false,
             is_in_replay: false,
+            class_check: None,
+            class_warning: OnceLock::new(),
+            warns_at_once: true,
+            extra: OnceLock::new(),
             refused: Mutex::default(),
         }
     }
 
     pub(crate) fn refused(&self) -> Refused {
         lock(&self.refused).clone()
+    }
+
+    /// Returns the warnings about the function that have not been raised yet.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let Refused { count, names } = self.refused();
+        let refused = names.first().map(|first| {
+            format!("{}: {count} of the plan's placements did not fit, and were refused, first that of task {first}", self.place)
+        });
+        self.class_warning
+            .get()
+            .filter(|_| !self.warns_at_once)
+            .cloned()
+            .into_iter()
+            .chain(refused)
+            .collect()
+    }
+
+    /// Raises these as Python warnings.
+    pub(crate) fn warn(&self, py: Python<'_>) -> PyResult<()> {
+        self.warnings().iter().try_for_each(|warning| warn(py, warning))
+    }
+
+    /// Checks now and then that the answers of a function that is asked by class may be cached.
+    fn check_class(&self, py: Python<'_>, scored: Scored<'_>) -> PyResult<()> {
+        let Some(check) = &self.class_check else { return Ok(()) };
+        let score = |rows: &[u32]| match self.ask(py, scored.task, rows, &[], scored.scene) {
+            Err(error) if error.is_instance_of::<PyException>(py) => Ok(None),
+            answer => answer.map(|(scores, _)| Some(scores)),
+        };
+        let Some(difference) = check.check(scored, score)? else { return Ok(()) };
+        let warning = self.class_warning.get_or_init(|| {
+            format!(
+                "@fm.by_class changes the decisions of {}: {difference}; a cached score must not depend on other machines \
+                 (as through .max() or .mean()), on earlier calls or on random numbers, so change the score or remove the \
+                 decorator",
+                self.place
+            )
+        });
+        if self.warns_at_once { warn(py, warning) } else { Ok(()) }
     }
 
     /// Runs work that asks the function. The error is the function's own, if it failed.
@@ -146,7 +199,6 @@ impl Function {
         base: &[f64],
         scene: Scene<'_>,
     ) -> PyResult<(Vec<f64>, bool)> {
-        self.meter.asked(py, 1)?;
         let wanted = Task::of(task, scene);
         let asker = match self.asked {
             Asked::EachClass => Asker::Class(wanted.amounts()),
@@ -174,12 +226,21 @@ impl Function {
         let function = self.function.bind(py);
         if self.sees_cell {
             let ids = crate::columns::ids(py, &tasks.iter().map(|it| it.id).collect::<Vec<_>>())?;
-            return Lens::lend(py, Source::Cell(scene.snapshot), |lens| match self.reads_base {
-                true => {
-                    function.call1((wanted, machines, lens, ids, PyArray1::from_slice(py, base)))
-                }
-                false => function.call1((wanted, machines, lens, ids)),
-            });
+            return Lens::lend(
+                py,
+                Source::Cell(scene.snapshot),
+                self.extra.get(),
+                |lens| match self.reads_base {
+                    true => function.call1((
+                        wanted,
+                        machines,
+                        lens,
+                        ids,
+                        PyArray1::from_slice(py, base),
+                    )),
+                    false => function.call1((wanted, machines, lens, ids)),
+                },
+            );
         }
         match &self.clock {
             None => function.call1((wanted, machines)),
@@ -300,6 +361,10 @@ impl Function {
     }
 }
 
+fn warn(py: Python<'_>, warning: &str) -> PyResult<()> {
+    py.import("fauxmaster._warnings")?.call_method1("warn", (warning,)).map(drop)
+}
+
 fn counted(count: usize, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
@@ -337,7 +402,12 @@ impl Judge for Function {
     ) -> Result<Vec<f64>, Stopped> {
         let ask = |rows: &[u32]| {
             let answer = Python::attach(|py| {
-                self.ask(py, task, rows, base, scene).map_err(|error| {
+                let checked = self.meter.asked(py, 1).and_then(|()| {
+                    let (scores, are_told_apart) = self.ask(py, task, rows, base, scene)?;
+                    self.check_class(py, Scored { task, scene, rows, scores: &scores })?;
+                    Ok((scores, are_told_apart))
+                });
+                checked.map_err(|error| {
                     let name = format!("{}/{}", task.job.name, task.task.index);
                     note(py, error, &format!("This happened when task {name} was to be placed."))
                 })

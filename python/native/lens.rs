@@ -1,7 +1,7 @@
 //! The access of a Python hook to the cell and the batch queue, which lasts for one call.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 
 use numpy::PyReadonlyArray1;
@@ -12,6 +12,7 @@ use scheduler::own::View;
 use scheduler::queue::{Queued, Round};
 
 use crate::columns::{self, Column};
+use crate::extra::Extra;
 
 /// What a hook is asked about.
 pub(crate) enum Source<'s, 'r, 'a, 'c> {
@@ -28,7 +29,10 @@ unsafe impl Send for Lent {}
 
 /// Makes the columns of `fauxmaster.CellView`.
 #[pyclass(frozen, module = "fauxmaster._native")]
-pub(crate) struct Lens(Mutex<Option<Lent>>);
+pub(crate) struct Lens {
+    lent: Mutex<Option<Lent>>,
+    extra: Option<Arc<Extra>>,
+}
 
 /// Takes the source away again, also if the program unwinds.
 struct Loan<'a>(&'a Lens);
@@ -43,17 +47,19 @@ impl Lens {
     pub(crate) fn lend<'py, T>(
         py: Python<'py>,
         source: Source<'_, '_, '_, '_>,
+        extra: Option<&Arc<Extra>>,
         use_it: impl FnOnce(&Bound<'py, Self>) -> PyResult<T>,
     ) -> PyResult<T> {
         // SAFETY: `Loan` removes the source before the borrowed values can go away, and nothing borrowed leaves `with`.
         let source = unsafe { std::mem::transmute::<Source<'_, '_, '_, '_>, Erased>(source) };
-        let lens = Bound::new(py, Self(Mutex::new(Some(Lent(source, thread::current().id())))))?;
+        let lent = Mutex::new(Some(Lent(source, thread::current().id())));
+        let lens = Bound::new(py, Self { lent, extra: extra.cloned() })?;
         let _loan = Loan(lens.get());
         use_it(&lens)
     }
 
     fn lent(&self) -> MutexGuard<'_, Option<Lent>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The source is out meanwhile, because a start asks other hooks, which must not reach it.
@@ -128,6 +134,26 @@ impl Lens {
             "finished" => columns::of_finished(view, name, Column(py, &rows())),
             _ => columns::of_tasks(view, name, Column(py, &tasks_of(view, &ids)?)),
         })
+    }
+
+    fn extra_names(&self) -> Vec<&str> {
+        self.extra
+            .iter()
+            .flat_map(|extra| extra.columns())
+            .map(|column| column.name.as_str())
+            .collect()
+    }
+
+    /// Returns an extra column of the job table, or `None` if it has none of this name.
+    fn extra(
+        &self,
+        py: Python<'_>,
+        name: &str,
+        ids: PyReadonlyArray1<'_, i64>,
+    ) -> PyResult<Option<Py<PyAny>>> {
+        let position = self.extra_names().iter().position(|&known| known == name);
+        let Some((extra, position)) = self.extra.as_ref().zip(position) else { return Ok(None) };
+        self.read(|view| extra.values(py, position, &tasks_of(view, &ids)?)).map(Some)
     }
 
     /// Returns so many windows for each task, the latest first.

@@ -8,17 +8,19 @@
 //! - `pack`, `compact`, `replay`, `compare`, `study`, `fidelity` and `serve`: what the functions of the package do.
 //! - `records`: the jobs, tasks and events of a replay.
 //! - `policy`: policies as Python names them.
-//! - `judge` and `memo`: calls a function, checks its answers and remembers them.
+//! - `judge` and `memo`: calls a function, checks its answers and remembers them. `class_check`: whether it may.
 //! - `machines`, `task` and `now`: what a function sees.
-//! - `hooks`, `lens` and `columns`: the same for the methods of a class.
+//! - `hooks`, `lens` and `columns`: the same for the methods of a class. `extra`: the extra columns of a job table.
 //! - `options`: options with the checks of the command line.
 //! - `meter` and `apart`: progress and Ctrl-C.
 
 mod apart;
 mod cell;
+mod class_check;
 mod columns;
 mod compact;
 mod compare;
+mod extra;
 #[cfg(target_os = "linux")]
 mod fidelity;
 mod hooks;
@@ -79,6 +81,7 @@ mod _native {
     #[pymodule_init]
     fn init(_module: &Bound<'_, PyModule>) -> PyResult<()> {
         traces::internal::use_cache();
+        traces::internal::keep_extra_columns();
         Ok(())
     }
 

@@ -52,6 +52,7 @@ pub(crate) fn pack(
     let options = shape.options_with(Some(wish.policy(&judge)?)).map_err(wrong)?;
     meter.expect(trace.cell.task_count(|_, _| true) as u64);
     let packing = py.detach(|| judge.run(|| packed(trace, &options, Refused::default())))??;
+    judge.warn(py)?;
     let Refused { count, names } = judge.refused();
     Ok(Packed { refused_count: count, refused: names, ..packing })
 }

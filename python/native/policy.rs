@@ -27,6 +27,10 @@ pub(crate) struct Wish {
     /// Whether a plan is asked again about what it holds back.
     retries: bool,
     methods: Option<crate::hooks::Methods>,
+    /// Whether a function that is asked by class gets spot checks.
+    checks_class: bool,
+    /// Whether a study stores the function's warnings with its run.
+    is_in_study: bool,
 }
 
 impl Wish {
@@ -68,6 +72,10 @@ impl Wish {
         function.reads_base = self.methods.as_ref().is_some_and(|methods| methods.reads_base);
         function.reads_time = self.retries;
         function.is_in_replay = is_in_replay;
+        // Another call would take events away from a function that reads the clock.
+        function.class_check =
+            (self.by_class && self.checks_class && !self.takes_now).then(Default::default);
+        function.warns_at_once = !is_in_replay && !self.is_in_study;
         Ok(Some(Arc::new(function)))
     }
 

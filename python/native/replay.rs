@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::Args;
-use fauxmaster::internal::{Run, RunConfig, readable};
+use fauxmaster::internal::{Run, RunConfig, is_about_custom_policy, readable};
 use fauxmaster::kube::real::RealScheduler;
 use fauxmaster::metrics::CsvRow;
 use fauxmaster::replay::of_replay;
@@ -13,10 +13,11 @@ use pyo3::prelude::*;
 use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use replay::speeds::Speeds;
 use replay::{Options, Report, Watch};
-use traces::events::Happened;
+use traces::events::{Happened, TaskKey};
 use traces::history::History;
 
 use crate::apart::apart;
+use crate::extra::Extra;
 use crate::judge::{Function, Refused};
 use crate::meter::Meter;
 use crate::now::{self, Clock};
@@ -35,6 +36,15 @@ pub(crate) struct Replayed {
     refused: Vec<String>,
     /// Compressed CSV by the name of the table.
     tables: BTreeMap<&'static str, Vec<u8>>,
+    extra_columns: Vec<ExtraColumn>,
+    /// The warnings about a custom policy, which Python raises.
+    warnings: Vec<String>,
+}
+
+#[derive(IntoPyObject)]
+struct ExtraColumn {
+    name: String,
+    is_text: bool,
 }
 
 /// The work of a trace, read once for many replays.
@@ -99,8 +109,12 @@ pub(crate) struct Onlooker<'a> {
     judge: Option<&'a Function>,
     clock: Option<&'a Clock>,
     real: Option<&'a RealScheduler>,
-    began_us: u64,
+    /// `None` until the replay begins.
+    began_us: Option<u64>,
     records: Option<Records>,
+    extra: Option<Arc<Extra>>,
+    /// The report of a replay in a study, if its records are kept.
+    pub report: Option<Report>,
 }
 
 impl<'a> Onlooker<'a> {
@@ -109,11 +123,87 @@ impl<'a> Onlooker<'a> {
         judge: Option<&'a Function>,
         clock: Option<&'a Clock>,
     ) -> Self {
-        Self { meter, judge, clock, real: None, began_us: 0, records: None }
+        Self {
+            meter,
+            judge,
+            clock,
+            real: None,
+            began_us: None,
+            records: None,
+            extra: None,
+            report: None,
+        }
+    }
+
+    pub(crate) fn with_records(self, has_records: bool) -> Self {
+        Self { records: has_records.then(Records::default), ..self }
+    }
+
+    /// Returns the warnings about the user's code that a report lacks. `is_used` is as in [`Extra::warnings`].
+    pub(crate) fn warnings(&self, is_used: impl Fn(&str) -> bool) -> Vec<String> {
+        let of_columns = self.extra.iter().flat_map(|extra| extra.warnings(&is_used));
+        self.judge.into_iter().flat_map(Function::warnings).chain(of_columns).collect()
+    }
+
+    /// Returns the finished replay for Python. `caveats` are lines for its summary.
+    pub(crate) fn into_replayed(self, report: &Report, caveats: &[&str]) -> PyResult<Replayed> {
+        let warnings = report.warnings.iter().cloned().chain(self.warnings(|_| false));
+        let warnings: Vec<String> = warnings
+            .map(|warning| readable(&warning).replace("add --drain", "add drain=True"))
+            .collect();
+        let mut summary = of_replay(report);
+        summary.extend(caveats.iter().map(|caveat| format!("\n{caveat}")));
+        summary.extend(warnings.iter().map(|warning| format!("\nwarning: {warning}")));
+
+        let mut metrics = Rows::default();
+        report.metrics.rows().into_iter().for_each(|row| metrics.add(CsvRow::from(row)));
+        let records = self.records.map(|records| {
+            [
+                ("jobs", records.jobs),
+                ("tasks", records.tasks),
+                ("events", records.events),
+                ("attempts", records.attempts),
+                ("rentals", records.rentals),
+                ("extra_of_jobs", records.extra_of_jobs),
+                ("extra_of_tasks", records.extra_of_tasks),
+            ]
+        });
+        let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
+        let columns = self.extra.iter().flat_map(|extra| extra.columns());
+        let Refused { count, names } = self.judge.map(Function::refused).unwrap_or_default();
+        Ok(Replayed {
+            report: serde_json::to_string(report).map_err(wrong)?,
+            summary,
+            notes: Vec::new(),
+            refused_count: count,
+            refused: names,
+            tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
+            extra_columns: columns
+                .map(|column| ExtraColumn { name: column.name.clone(), is_text: column.is_text() })
+                .collect(),
+            warnings: warnings
+                .into_iter()
+                .filter(|warning| is_about_custom_policy(warning))
+                .collect(),
+        })
     }
 }
 
 impl Watch for Onlooker<'_> {
+    fn begins(&mut self, history: &History) {
+        self.began_us.get_or_insert(history.begin_us);
+        if self.extra.is_none() && (self.judge.is_some() || self.records.is_some()) {
+            self.extra = Extra::of(history).map(Arc::new);
+        }
+        if let Some((judge, extra)) = self.judge.zip(self.extra.as_ref()) {
+            judge.extra.get_or_init(|| Arc::clone(extra));
+        }
+    }
+
+    fn reported(&mut self, report: &Report) {
+        self.report = self.records.as_ref().map(|_| report.clone());
+    }
+
     fn happened(&mut self, event: Happened, history: &History) {
         if let Some(clock) = self.clock {
             clock.note(event, history);
@@ -127,7 +217,7 @@ impl Watch for Onlooker<'_> {
     fn task_event(&mut self, event: Happened, at: (u32, Option<&str>), history: &History) {
         if let Some(records) = &mut self.records {
             records.events.add(EventRow {
-                time: now::seconds(event.time_us.max(self.began_us)),
+                time: now::seconds(event.time_us.max(self.began_us.unwrap_or(0))),
                 kind: now::name(event.kind),
                 job_id: replay::what_if::job_id(history, event.task),
                 task_index: at.0,
@@ -142,12 +232,22 @@ impl Watch for Onlooker<'_> {
 
     fn task_ended(&mut self, record: TaskRecord) {
         if let Some(records) = &mut self.records {
+            if let Some(extra) = &self.extra {
+                extra.add_row(
+                    TaskKey { job: record.job_key, index: record.task_index },
+                    &mut records.extra_of_tasks,
+                );
+            }
             records.tasks.add(record);
         }
     }
 
     fn job_ended(&mut self, record: JobRecord) {
         if let Some(records) = &mut self.records {
+            if let Some(extra) = &self.extra {
+                extra
+                    .add_row(TaskKey { job: record.job_key, index: 0 }, &mut records.extra_of_jobs);
+            }
             records.jobs.add(record);
         }
     }
@@ -172,7 +272,7 @@ impl Watch for Onlooker<'_> {
         if let Some(clock) = self.clock {
             clock.set(time_us);
         }
-        self.meter.set(minutes(time_us - self.began_us));
+        self.meter.set(minutes(time_us.saturating_sub(self.began_us.unwrap_or(0))));
     }
 
     fn follows_baseline(&self) -> bool {
@@ -230,12 +330,10 @@ pub(crate) fn replay(
     let of_worker = run.clone();
     let (work, options) = apart(py, &meter, move || load(&of_worker, recorded, options))??;
     let clock = wish.takes_now().then_some(&*clock);
-    let replay = py.detach(|| {
+    py.detach(|| {
         let onlooker = Onlooker::new(&meter, Some(&judge), clock);
         judge.run(|| replayed(&run, records, &work, &options, onlooker))
-    })??;
-    let Refused { count, names } = judge.refused();
-    Ok(Replayed { refused_count: count, refused: names, ..replay })
+    })?
 }
 
 /// Reads the work, or draws other jobs of the same kind from what was read before.
@@ -261,37 +359,11 @@ fn replayed(
 ) -> PyResult<Replayed> {
     let (began_us, end_us) = work.window_us();
     onlooker.meter.expect(minutes(end_us - began_us));
-    let mut onlooker =
-        Onlooker { began_us, records: has_records.then(Records::default), ..onlooker };
+    let mut onlooker = Onlooker { began_us: Some(began_us), ..onlooker }.with_records(has_records);
     let report: Report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
-    let mut metrics = Rows::default();
-    report.metrics.rows().into_iter().for_each(|row| metrics.add(CsvRow::from(row)));
-    let records = onlooker.records.map(|records| {
-        [
-            ("jobs", records.jobs),
-            ("tasks", records.tasks),
-            ("events", records.events),
-            ("attempts", records.attempts),
-            ("rentals", records.rentals),
-        ]
-    });
-    let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
-    let warnings: String = report
-        .warnings
-        .iter()
-        .map(|warning| {
-            format!("\nwarning: {}", readable(warning).replace("add --drain", "add drain=True"))
-        })
-        .collect();
-    let caveats: String =
-        run.caveats(report.accounting).iter().map(|it| format!("\n{it}")).collect();
     let notes = work.recording.doctor.lines(|_| !traces::is_bundled(&work.recording.source));
     Ok(Replayed {
-        tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
-        report: serde_json::to_string(&report).map_err(wrong)?,
-        summary: of_replay(&report) + &caveats + &warnings,
         notes: notes.iter().map(|note| readable(note)).collect(),
-        refused_count: 0,
-        refused: Vec::new(),
+        ..onlooker.into_replayed(&report, &run.caveats(report.accounting))?
     })
 }

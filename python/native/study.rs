@@ -1,10 +1,12 @@
 //! `fauxmaster.study`: the studies of `experiments`, with functions among their policies.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use anyhow::{anyhow, ensure};
+use anyhow::{anyhow, bail};
+use experiments::internal::{Call, Code};
 use experiments::manifest::OwnPolicies;
 use experiments::run::Progress;
 use experiments::study::{self, BenchmarkArgs, Bundle, Host, Source, StudyArgs, WithPolicy};
@@ -18,7 +20,7 @@ use crate::options::{read, wrong};
 use crate::policy::Wish;
 use crate::replay::Onlooker;
 
-/// What the Python part provides, as `_study.Host` has it.
+/// What the Python part provides, as `_host.Host` has it.
 #[derive(FromPyObject)]
 pub(crate) struct Interpreter {
     /// The file of this module.
@@ -27,8 +29,18 @@ pub(crate) struct Interpreter {
     worker: Vec<String>,
     /// [`OwnPolicies`] as JSON.
     own_policies: Option<String>,
-    /// Returns a fresh instance of one of these by its name.
-    make: Py<PyAny>,
+    /// [`Code`] as JSON.
+    code: Option<String>,
+    /// A hash of all that each custom policy consists of, and the same of the metric functions.
+    policy_keys: BTreeMap<String, String>,
+    metrics_key: Option<String>,
+    /// The source of the metric functions and their modules.
+    metrics_source: String,
+    /// Why no other process can run the code, if none can.
+    obstacle: Option<String>,
+    frame_folder: PathBuf,
+    /// Returns a `_host.Run`, from the name of a policy and its parameters as JSON.
+    begin_run: Py<PyAny>,
     /// Shows a line.
     note: Py<PyAny>,
 }
@@ -36,6 +48,7 @@ pub(crate) struct Interpreter {
 pub(crate) struct Embedded {
     interpreter: Interpreter,
     own_policies: Option<OwnPolicies>,
+    code: Option<Code>,
     meter: Arc<Meter>,
 }
 
@@ -45,11 +58,13 @@ impl std::fmt::Debug for Embedded {
     }
 }
 
-/// Returns an exception with the line at which it was raised.
+/// Returns an exception with the line of the user's code at which it was raised.
 pub(crate) fn described(error: &PyErr) -> anyhow::Error {
-    let traceback = Python::attach(|py| error.traceback(py)?.format().ok()).unwrap_or_default();
-    let place = traceback.lines().map(str::trim).rfind(|line| line.starts_with("File "));
-    anyhow!("{error}{}", place.map_or(String::new(), |place| format!(" ({place})")))
+    let text = Python::attach(|py| -> PyResult<String> {
+        let arguments = (error.value(py), error.traceback(py));
+        py.import("fauxmaster._warnings")?.call_method1("described", arguments)?.extract()
+    });
+    anyhow!(text.unwrap_or_else(|_| error.to_string()))
 }
 
 impl Embedded {
@@ -60,12 +75,55 @@ impl Embedded {
             .map(serde_json::from_str)
             .transpose()
             .map_err(wrong)?;
-        Ok(Self { interpreter, own_policies, meter: Arc::clone(meter) })
+        let code =
+            interpreter.code.as_deref().map(serde_json::from_str).transpose().map_err(wrong)?;
+        Ok(Self { interpreter, own_policies, code, meter: Arc::clone(meter) })
     }
 
     /// Returns a fresh instance of one of its policies.
     pub(crate) fn make(&self, py: Python<'_>, name: &str) -> PyResult<Wish> {
-        self.interpreter.make.call1(py, (name,))?.extract(py)
+        self.interpreter.begin_run.call1(py, (name, "{}"))?.call_method0(py, "policy")?.extract(py)
+    }
+
+    /// Does a run with fresh instances of the user's code. The outer error is an exception of that code.
+    fn run_code(
+        &self,
+        call: Call<'_>,
+        run: WithPolicy<'_>,
+        meter: &Arc<Meter>,
+    ) -> PyResult<anyhow::Result<Measured>> {
+        let parameters = serde_json::to_string(call.parameters).map_err(wrong)?;
+        let clock = call.is_replay.then(|| Arc::new(Clock::default()));
+        let in_python =
+            Python::attach(|py| self.interpreter.begin_run.call1(py, (call.policy, parameters)))?;
+        let wish: Wish = Python::attach(|py| in_python.call_method0(py, "policy")?.extract(py))?;
+        let judge = Python::attach(|py| wish.judge(py, clock.as_ref(), meter))?;
+
+        let clock = clock.as_deref().filter(|_| wish.takes_now());
+        let mut onlooker = Onlooker::new(meter, judge.as_deref(), clock)
+            .with_records(self.interpreter.metrics_key.is_some());
+        let result = match &judge {
+            Some(judge) => judge.run(|| run(Some(wish.policy(judge)?), &mut onlooker))?,
+            None => run(None, &mut onlooker),
+        };
+        let Ok(mut measured) = result else { return Ok(result) };
+        let is_measured =
+            |column: &str| self.interpreter.metrics_source.contains(&format!("extra_{column}"));
+        measured.warnings.extend(onlooker.warnings(is_measured));
+
+        if let Some(report) = onlooker.report.take().filter(|_| !meter.is_stopped()) {
+            let replayed = onlooker.into_replayed(&report, &[])?;
+            let numbers: Vec<(String, f64)> = Python::attach(|py| {
+                in_python.call_method1(py, "measure", (replayed,))?.extract(py)
+            })?;
+            numbers.into_iter().for_each(|(name, value)| measured.add(name, value));
+        }
+        let reads: String = Python::attach(|py| in_python.call_method0(py, "reads")?.extract(py))?;
+        call.reads
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .add(serde_json::from_str(&reads).map_err(wrong)?);
+        Ok(Ok(measured))
     }
 }
 
@@ -75,12 +133,8 @@ impl Host for Embedded {
     }
 
     fn worker(&self, _folder: &Path) -> anyhow::Result<Vec<String>> {
-        for (name, policy) in self.own_policies.iter().flat_map(|own| &own.policies) {
-            let missing = policy.missing.join(", ");
-            ensure!(
-                missing.is_empty(),
-                "{name} cannot run in another process: {missing} cannot be written down"
-            );
+        if let Some(obstacle) = &self.interpreter.obstacle {
+            bail!("{obstacle}");
         }
         Ok(self.interpreter.worker.clone())
     }
@@ -89,37 +143,48 @@ impl Host for Embedded {
         self.own_policies.clone()
     }
 
+    fn code(&self) -> Option<&Code> {
+        self.code.as_ref()
+    }
+
+    fn code_key(&self, policy: &str) -> Option<String> {
+        let Interpreter { policy_keys, metrics_key, .. } = &self.interpreter;
+        policy_keys
+            .get(policy)
+            .into_iter()
+            .chain(metrics_key)
+            .cloned()
+            .reduce(|first, second| first + &second)
+    }
+
+    fn frame_folder(&self) -> Option<PathBuf> {
+        Some(self.interpreter.frame_folder.clone())
+    }
+
     fn with_policy(
         &self,
         name: &str,
         is_replay: bool,
         run: WithPolicy<'_>,
     ) -> anyhow::Result<Measured> {
+        self.with_code(
+            Call {
+                policy: name,
+                parameters: &serde_json::Map::new(),
+                is_replay,
+                reads: &Mutex::default(),
+            },
+            run,
+        )
+    }
+
+    fn with_code(&self, call: Call<'_>, run: WithPolicy<'_>) -> anyhow::Result<Measured> {
         // The meter of the study counts runs, and this one only stops with it.
         let meter = Arc::new(Meter::below(&self.meter));
-        if !self.own_policies.as_ref().is_some_and(|own| own.policies.contains_key(name)) {
+        if self.code_key(call.policy).is_none() {
             return run(None, &mut Onlooker::new(&meter, None, None));
         }
-        let clock = is_replay.then(|| Arc::new(Clock::default()));
-        let made = Python::attach(|py| {
-            let wish = self.make(py, name)?;
-            let judge = wish.judge(py, clock.as_ref(), &meter)?;
-            Ok(judge.map(|judge| (wish, judge)))
-        });
-        let Some((wish, judge)) = made.map_err(|error: PyErr| described(&error))? else {
-            return run(None, &mut ());
-        };
-        let mut onlooker =
-            Onlooker::new(&meter, Some(&judge), clock.as_deref().filter(|_| wish.takes_now()));
-        let mut measured = judge
-            .run(|| run(Some(wish.policy(&judge)?), &mut onlooker))
-            .map_err(|error| described(&error))??;
-        if let count @ 1.. = judge.refused().count {
-            measured
-                .warnings
-                .push(format!("{count} of the plan's placements did not fit, and were refused"));
-        }
-        Ok(measured)
+        self.run_code(call, run, &meter).map_err(|error| described(&error))?
     }
 
     fn progress(&self, progress: Progress<'_>) {

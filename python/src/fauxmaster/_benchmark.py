@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -89,8 +88,8 @@ class Scorecard:
         raise ValueError(f"{self.policy} took part in no case about capacity other than a control")
 
     def _repr_html_(self) -> str:
-        """Show the tables below the cell of a notebook."""
-        return f"<pre>{html.escape(self.summary())}</pre>"
+        """Show the tables and figures below the cell of a notebook."""
+        return self.study._repr_html_()
 
     def __repr__(self) -> str:
         return f"<fauxmaster.Scorecard of {self.policy} in {self.study.folder}>"
@@ -114,7 +113,7 @@ def benchmark(
 
     `suite="v2"` also measures the harm of tight packing, by default against the five policies of that suite.
     The benchmark is a `study` in `out`, so a second call repeats only the runs of a changed function.
-    The other parameters are the options of `experiments benchmark`, such as `suite`, `data` and `on`.
+    The other parameters are the options of `experiments benchmark`, such as `suite` and `with_inputs`.
     """
     for name, value in [("against", against), ("cases", cases), ("sbatch", sbatch)]:
         if isinstance(value, str):
@@ -123,7 +122,7 @@ def benchmark(
         against = RIVALS_IN_VERSION_2
     functions: dict[str, Policy] = {}
     names = list(dict.fromkeys(_plain([policy, *against], functions)))
-    host = Host.of(list(functions.values()))
+    host = Host.of(list(functions.values()), with_inputs=bool(options.get("with_inputs")))
     given = written(
         out=os.fspath(out),
         policies=",".join(names),

@@ -8,6 +8,7 @@ from typing import Any
 
 from . import _native
 from ._cell import Cell, as_cell
+from ._display import Text
 from ._options import named_in_python, written
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
@@ -23,7 +24,10 @@ class Compaction:
 
     def summary(self) -> str:
         """Return the metrics as a table to print."""
-        return self._text
+        return Text(self._text)
+
+    def _repr_html_(self) -> str:
+        return Text(self.summary())._repr_html_()
 
     def __repr__(self) -> str:
         report = self.report

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 import json
 import os
 import warnings
@@ -13,10 +12,14 @@ from typing import Any
 
 from . import _hooks, _native
 from ._cell import Cell, as_cell
-from ._host import Host, describe, language, restored, version
+from ._display import Svg, Text
+from ._host import Host, describe, language, store, version
 from ._options import named_in_python, written
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
+from ._reads import Reads
+from ._stored_inputs import stored_inputs
+from ._warnings import note
 
 _MANY_TASKS = 10_000
 """With fewer, a comparison takes no time anyway."""
@@ -34,18 +37,18 @@ class Comparison:
 
     def summary(self) -> str:
         """Return the results as tables and sentences to print."""
-        return self._text
+        return Text(self._text)
 
     def figure(self, name: str = "machines-limits") -> str:
         """Return a figure of the report as SVG.
 
         The figures are `machines`, `utilisation` and `free`, each for the table `limits` or `reclaimed`.
         """
-        return (self.folder / f"{name}.svg").read_text("utf-8")
+        return Svg.read(self.folder, name)
 
     def _repr_html_(self) -> str:
         """Show the machines needed, and the results, below the cell of a notebook."""
-        return f"{self.figure()}<pre>{html.escape(self._text)}</pre>"
+        return self.figure() + Text(self._text)._repr_html_()
 
     def __repr__(self) -> str:
         return f"<fauxmaster.Comparison in {self.folder}>"
@@ -72,6 +75,9 @@ class Verification:
     def __str__(self) -> str:
         """Return a line for each file."""
         return "\n".join(f"{name:<26} {found}" for name, found in self.files.items())
+
+    def _repr_html_(self) -> str:
+        return Text(self)._repr_html_()
 
 
 def compare(
@@ -126,13 +132,18 @@ def verify(
 
     `sample` is the number of a study's runs to repeat; by default, all runs are repeated.
 
-    This executes the policy source code in the manifest, so verify only reports that you trust. Functions in
-    `policies` replace the stored functions of the same name. You need `policies` only if a function uses a
-    value that cannot be saved as source code, such as a trained model.
+    This runs the Python code in the folder, so verify only folders that you trust. Policies and metric
+    functions in `policies` replace the stored ones of the same name. You need `policies` only if a function
+    uses a value that cannot be saved as source code, such as a trained model.
 
-    If the trace is a relative path, run this in the folder in which `compare` was run.
+    Input files that the folder does not store are read from their original paths. If the folder stores files
+    that its code reads, the process works in a temporary directory until this function returns.
     """
-    given = {policy.name: policy for policy in map(resolve, policies)}
+    given = {
+        getattr(function, "__name__", type(function).__name__): function
+        for function in policies
+        if not isinstance(function, str)
+    }
     is_study = (Path(folder) / "plan.json").is_file()
     if sample is not None and not is_study:
         raise ValueError("sample needs the folder of a study")
@@ -143,16 +154,29 @@ def verify(
     for name, stored in own["packages"].items():
         if stored != (here := version(name)):
             warnings.warn(f"the report was made with {name} {stored}, and {here} is here", stacklevel=2)
-    functions = [given.get(name) or restored(name, of) for name, of in own["policies"].items()]
+    host = Host(manifest, given)
+    host.check_complete()
+    if stored_names := [name for name in [*own["policies"], *host.metric_names] if name not in given]:
+        note(f"verify will run the Python code that is stored in {folder}: {', '.join(stored_names)}")
     if is_study:
-        host = Host(manifest["own_policies"], list(given.values()))
         threads = 1 if threads is None and host.shares_functions else threads
-        with named_in_python(), Bar("runs") as bar:
-            found = _native.study_verify(os.fspath(folder), sample, threads, host, bar.show)
-        return Verification(dict(json.loads(found)))
+        return _verify_study(Path(folder).absolute(), manifest, given, sample, threads)
+
+    functions = [host.policy(name, {}, Reads()) for name in own["policies"]]
     with named_in_python(), Bar("trials and packings") as bar:
         files = _native.verify(os.fspath(folder), functions, _threads(threads, functions), bar.show)
     return Verification(dict(files))
+
+
+def _verify_study(
+    folder: Path, plan: dict[str, Any], given: dict[str, Any], sample: int | None, threads: int | None
+) -> Verification:
+    manifest = folder / "manifest.json"
+    inputs = json.loads(manifest.read_bytes()).get("inputs", []) if manifest.is_file() else []
+    directory = plan["code"]["details"]["directory"] if "code" in plan else None
+    with stored_inputs(folder, inputs, directory) as relocation, named_in_python(), Bar("runs") as bar:
+        found = _native.study_verify(str(folder), sample, threads, Host(plan, given, relocation), bar.show)
+    return Verification(dict(json.loads(found)))
 
 
 def _threads(threads: int | None, functions: Sequence[Policy]) -> int | None:
@@ -162,7 +186,7 @@ def _threads(threads: int | None, functions: Sequence[Policy]) -> int | None:
 
 def _own_policies(cell: Cell, functions: Sequence[Policy]) -> dict[str, Any]:
     """Describe functions for the manifest."""
-    own = describe(functions, "the manifest lacks it: call verify(..., [{name}])")
+    own = describe(functions, store(functions, {}, "the manifest lacks it: call verify(..., [{name}])"))
     for policy in functions:
         first, second = _pack(cell, policy), _pack(cell, policy)
         is_repeatable = first == second
@@ -188,7 +212,7 @@ def _could_be_by_class(cell: Cell, policy: Policy, placed: str) -> bool:
     if policy.by_class or policy.batch or cell.tasks.num_rows < _MANY_TASKS:
         return False
     try:
-        return _pack(cell, replace(policy, by_class=True)) == placed
+        return _pack(cell, replace(policy, by_class=True, checks_class=False)) == placed
     except Exception:
         # The function needs what only a task has.
         return False

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from . import _native
+from ._display import Text
 from ._host import Host
 from ._options import named_in_python, written
 from ._policy import Policy, PolicyLike
@@ -30,7 +31,10 @@ class Fidelity:
 
     def summary(self) -> str:
         """Return the table to print."""
-        return self._text
+        return Text(self._text)
+
+    def _repr_html_(self) -> str:
+        return Text(self.summary())._repr_html_()
 
 
 def fidelity(

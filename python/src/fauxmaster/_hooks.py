@@ -148,13 +148,6 @@ class Bound:
             if not (isinstance(value, Real) and 0 <= float(value) < 1e9):
                 raise ValueError(f"{name}.{setting} is {value!r}: a number of at least 0 is needed")
 
-    def warn_of_uncalled_hooks(self, replay_warnings: list[str]) -> None:
-        """Raise a Python warning for each hook that a replay's report names as not called."""
-        beginnings = tuple(f"{place} is not called" for place in self.places.values())
-        for warning in replay_warnings:
-            if warning.startswith(beginnings):
-                warnings.warn(warning, stacklevel=4)
-
     def _judge(
         self, wanted: Any, machines: _native.Machines, lens: _native.Lens, ids: np.ndarray, *base: np.ndarray
     ) -> Any:

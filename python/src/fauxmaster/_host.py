@@ -2,20 +2,29 @@
 
 from __future__ import annotations
 
+import json
+import os
 import platform
 import re
-import secrets
 import sys
-import warnings
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
+from dataclasses import replace
 from importlib import metadata
-from json import dumps
 from typing import Any
 
 from . import _native
+from ._code import StoredCode
+from ._hooks import is_class_policy
+from ._metric_functions import MetricFunction, measure
+from ._modules import is_importing_a_copy
+from ._parameters import parameter_names, with_parameters
 from ._policy import Policy, asked, resolve
-from ._source import packages, run, script_of
+from ._reads import Reads
+from ._replay import replay_of
+from ._stored_inputs import Relocation
+from ._traces import frame_folder
+from ._warnings import note, warn
 
 
 def language() -> str:
@@ -31,78 +40,188 @@ def version(package: str) -> str:
         return "none"
 
 
-def describe(functions: Sequence[Policy], consequence: str) -> dict[str, Any]:
-    """Write functions down for a manifest.
+def store(
+    policies: Sequence[Policy], metrics: Mapping[str, MetricFunction], consequence: str
+) -> dict[str, StoredCode]:
+    """Write policies and metric functions down.
 
     A warning names what cannot be written down, and its `consequence`, in which {name} is the function's.
     """
-    modules: set[str] = set()
-    policies = {}
-    for policy in functions:
-        assert policy.function
+    if is_importing_a_copy.get():
+        raise ImportError('the module runs a study when it is imported: use `if __name__ == "__main__":`')
+    for policy in policies:
         if not re.fullmatch(r"[A-Za-z_]\w*", policy.name):
             advice = "use letters, digits and _" if policy.methods else "define it with `def`"
             raise ValueError(f"{policy.place} needs a name for its row: {advice}")
-        script = script_of(policy.function, policy.name)
-        modules |= script.modules
-        if script.missing:
-            names = ", ".join(name for name in script.missing if name != policy.name)
-            what = f"{policy.name} uses {names}, which cannot be written down"
-            if policy.name in script.missing:
-                what = f"the source of {policy.name} is not in a file or a notebook"
-            warnings.warn(f"{what}, so {consequence.format(name=policy.name)}", stacklevel=4)
-        policies[policy.name] = {
-            "source": script.text(),
-            "missing": script.missing,
-            "asked": asked(policy),
-            "is_repeatable": True,
-        }
-    return {"language": language(), "packages": packages(modules), "policies": policies}
+        if policy.name in metrics:
+            raise ValueError(f"a policy and a metric are both named {policy.name}: rename one of them")
+
+    distributions = metadata.packages_distributions()
+    functions = {policy.name: policy.function for policy in policies} | dict(metrics)
+    stored = {name: StoredCode.of(function, name, distributions) for name, function in functions.items()}
+    for name, code in stored.items():
+        if code.missing:
+            what = f"{name} uses {', '.join(code.missing)}, which cannot be written down"
+            if name in code.missing:
+                what = f"the source of {name} is not in a file or a notebook"
+            warn(f"{what}, so {consequence.format(name=name)}")
+    return stored
 
 
-def restored(name: str, of: Mapping[str, Any]) -> Policy:
-    """Make a policy of what a manifest has about it."""
-    if of.get("missing"):
-        names = ", ".join(of["missing"])
-        raise ValueError(f"the manifest does not have {names}, which {name} uses: verify(..., [{name}])")
-    return resolve(run(of["source"], name), of["asked"])
+def describe(policies: Sequence[Policy], stored: Mapping[str, StoredCode]) -> dict[str, Any]:
+    """Return the field `own_policies` of a manifest."""
+    return {
+        "language": language(),
+        "packages": {package: version(package) for code in stored.values() for package in code.packages},
+        "policies": {
+            policy.name: {
+                "source": stored[policy.name].source,
+                "missing": stored[policy.name].missing,
+                "asked": asked(policy),
+                "is_repeatable": True,
+            }
+            for policy in policies
+        },
+    }
 
 
 class Host:
-    """What the native part asks of Python during a study."""
+    """What the native part asks of Python during a study. `Interpreter` there explains the attributes."""
 
-    def __init__(self, own: dict[str, Any] | None = None, given: Sequence[Policy] = ()) -> None:
+    def __init__(
+        self,
+        plan: Mapping[str, Any] | None = None,
+        given: Mapping[str, Any] | None = None,
+        relocation: Relocation | None = None,
+    ) -> None:
+        """Take the code of a plan, a bundle or a manifest. The functions in `given` replace stored ones."""
+        own: Any = (plan or {}).get("own_policies")
+        code: Any = (plan or {}).get("code")
+        self._policies: dict[str, Any] = own["policies"] if own else {}
+        self._given = dict(given or {})
+        self._relocation = relocation or Relocation()
+        self.metric_names: list[str] = code["metrics"] if code else []
+        # Comparisons, and studies up to version 0.4, have only the source of their policies.
+        self._stored = {
+            name: StoredCode(name, policy["source"], missing=policy.get("missing", []))
+            for name, policy in self._policies.items()
+        }
+        for details in code["details"]["functions"] if code else []:
+            self._stored[details["name"]] = StoredCode.restored(details, code["files"])
+
         self.program = _native.__file__
         # Without -P, a folder named like this package in the working directory would take its place.
         self.worker = [sys.executable, "-P", "-m", "fauxmaster._work"]
-        self.own_policies = dumps(own) if own else None
-        self._own = own["policies"] if own else {}
-        self._given = {policy.name: policy for policy in given}
+        self.own_policies = json.dumps(own) if own else None
+        self.code = json.dumps(code) if code else None
+        self.frame_folder = frame_folder()
+        self.note = note
+
+        keys = {name: f"{language()} {stored.key()}" for name, stored in self._stored.items()}
+        self.policy_keys = {
+            name: f"{keys[name]} {policy['asked']}" for name, policy in self._policies.items()
+        }
+        self.metrics_key = " ".join(keys[name] for name in self.metric_names) or None
+        self.metrics_source = "".join(
+            text for name in self.metric_names for text in self._stored[name].files().values()
+        )
 
     @classmethod
-    def of(cls, functions: Sequence[Policy]) -> Host:
+    def of(
+        cls,
+        policies: Sequence[Policy],
+        metrics: Mapping[str, MetricFunction] | None = None,
+        with_inputs: bool = False,
+    ) -> Host:
         """Make the host of a new study."""
-        if not functions:
+        metrics = metrics or {}
+        if not policies and not metrics:
             return cls()
-        own = describe(functions, "its runs are never reused, and verify needs it: verify(..., [{name}])")
-        partial = [policy for policy in functions if own["policies"][policy.name]["missing"]]
-        for policy in partial:
-            # Nothing says whether it is the same as last time, so its runs get new names.
-            own["policies"][policy.name]["source"] += f"\n# {secrets.token_hex(8)}"
-        return cls(own, partial)
+
+        stored = store(
+            policies, metrics, "its runs are never reused, and verify needs it: verify(..., [{name}])"
+        )
+        code = {
+            "files": {path: text for code in stored.values() for path, text in code.files().items()},
+            "metrics": list(metrics),
+            "parameters": {policy.name: parameter_names(policy.function) for policy in policies},
+            "gaps": [
+                f"The stored code of {name} is incomplete, so verify needs the original function."
+                for name, code in stored.items()
+                if code.missing
+            ],
+            "details": {
+                "functions": [code.details() for code in stored.values()],
+                "directory": os.getcwd() if with_inputs else None,
+            },
+        }
+        functions = {policy.name: policy.function for policy in policies} | dict(metrics)
+        incomplete = {name: function for name, function in functions.items() if stored[name].missing}
+        return cls({"own_policies": describe(policies, stored), "code": code}, incomplete)
 
     @property
     def shares_functions(self) -> bool:
         """Whether runs share a function, which may keep state between calls."""
         return bool(self._given)
 
-    def make(self, name: str) -> Policy:
-        """Return a policy for one run: made anew from its source, so that no state passes between runs."""
-        given = self._given.get(name)
-        if given and given.methods and given.function:
-            return resolve(deepcopy(given.function))
-        return given or restored(name, self._own[name])
+    @property
+    def obstacle(self) -> str | None:
+        """Why no other process can run the code, if none can."""
+        for name, code in self._stored.items():
+            if code.missing:
+                return (
+                    f"{name} cannot run in another process: {', '.join(code.missing)} cannot be written down"
+                )
+        return None
 
-    def note(self, text: str) -> None:
-        """Show a line at once."""
-        print(f"fauxmaster: {text}", file=sys.stderr, flush=True)
+    def check_complete(self) -> None:
+        """Raise an error if a function is neither stored whole nor given."""
+        for name, code in self._stored.items():
+            if name not in self._given:
+                code.check_complete()
+
+    def function(self, name: str, reads: Reads) -> Any:
+        """Return a policy or a metric function for one run. It is rebuilt from its source, if possible."""
+        if name not in self._given:
+            return self._stored[name].rebuild(reads, self._relocation)
+        given = self._given[name]
+        return deepcopy(given) if is_class_policy(given) else given
+
+    def policy(self, name: str, parameters: Mapping[str, Any], reads: Reads) -> Policy:
+        """Return a built-in or a custom policy for one run."""
+        if name not in self._policies:
+            return resolve(name)
+        function = with_parameters(self.function(name, reads), parameters)
+        policy = resolve(function, None if name in self._given else self._policies[name]["asked"])
+        # Spot checks are further calls, which would change the results of an older study's score with state.
+        return replace(policy, is_in_study=True, checks_class=self.code is not None)
+
+    def begin_run(self, policy: str, parameters: str) -> Run:
+        """Begin a run of a policy, whose parameters are given as JSON."""
+        return Run(self, policy, json.loads(parameters))
+
+
+class Run:
+    """The user's code during one run of a study."""
+
+    def __init__(self, host: Host, policy: str, parameters: Mapping[str, Any]) -> None:
+        self._host = host
+        self._policy = policy
+        self._parameters = parameters
+        self._reads = Reads()
+
+    def policy(self) -> Policy:
+        """Return the run's policy."""
+        return self._host.policy(self._policy, self._parameters, self._reads)
+
+    def measure(self, replayed: dict[str, Any]) -> list[tuple[str, float]]:
+        """Return the names and values that the metric functions compute from a finished replay."""
+        replay = replay_of(replayed)
+        numbers: dict[str, float] = {}
+        for name in self._host.metric_names:
+            numbers |= measure(self._host.function(name, self._reads), name, replay)
+        return list(numbers.items())
+
+    def reads(self) -> str:
+        """Return what the code has read so far, as JSON."""
+        return self._reads.to_json()

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
 from . import _native
+from ._traces import is_frame, saved
 
 
 def written(**options: object) -> list[str]:
@@ -14,6 +16,8 @@ def written(**options: object) -> list[str]:
     arguments = []
     for name, value in options.items():
         flag = "--" + name.rstrip("_").replace("_", "-")
+        if is_frame(value):
+            value = saved(value, "a table")
         if name == "usage_ratio" and not isinstance(value, str | None):
             cpu, ram = value if isinstance(value, Iterable) else (value, value)
             value = f"cpu={cpu},ram={ram}"
@@ -29,6 +33,8 @@ def written(**options: object) -> list[str]:
 @contextmanager
 def named_in_python() -> Iterator[None]:
     """Name options in errors as Python does: `--usage-ratio <R>` becomes `usage_ratio`."""
+    # The native code that follows reads files without Python's knowledge.
+    sys.audit("fauxmaster.read")
     try:
         yield
     except _native.OptionError as error:

@@ -10,6 +10,7 @@ import pyarrow as pa
 
 from . import _native
 from ._cell import Cell, as_cell
+from ._display import Text
 from ._options import named_in_python, written
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
@@ -30,7 +31,10 @@ class Packing:
 
     def summary(self) -> str:
         """Return the metrics as a table to print."""
-        return self._text + self.refused.line()
+        return Text(self._text + self.refused.line())
+
+    def _repr_html_(self) -> str:
+        return Text(self.summary())._repr_html_()
 
     def __repr__(self) -> str:
         report = self.report

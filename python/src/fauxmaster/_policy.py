@@ -39,6 +39,8 @@ class Policy:
     takes_now: bool
     retries: bool = False
     methods: _hooks.Bound | None = None
+    checks_class: bool = True
+    is_in_study: bool = False
 
 
 def by_class(function: Function) -> Function:
@@ -46,6 +48,7 @@ def by_class(function: Function) -> Function:
 
     This is many times faster. A machine's score must then depend only on the task's request and on that
     machine. It must not depend on `machines.tasks_of_job`, other machines, the time or random numbers.
+    A few extra calls check this, and a warning tells you if a machine's score changes between them.
     """
     setattr(function, _MODE, Mode(by_class=True))
     return function

@@ -12,11 +12,13 @@ from typing import Any
 import pyarrow as pa
 
 from . import _native, _speeds, _tables
+from ._display import Text
 from ._options import named_in_python, written
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 from ._refused import Refused
 from ._traces import Cluster, Columns, named, saved
+from ._warnings import warn
 
 
 @dataclass(frozen=True, repr=False)
@@ -32,10 +34,14 @@ class Replay:
     """The placements of a plan that were refused because the task did not fit."""
     _text: str = field(compare=False)
     _rows: dict[str, bytes] = field(compare=False, default_factory=dict)
+    _extra_columns: tuple[pa.Field, ...] = field(compare=False, default=())
 
     def summary(self) -> str:
         """Return the metrics as tables to print, followed by the warnings."""
-        return self._text + self.refused.line()
+        return Text(self._text + self.refused.line())
+
+    def _repr_html_(self) -> str:
+        return Text(self.summary())._repr_html_()
 
     @cached_property
     def bands(self) -> pa.Table:
@@ -55,12 +61,15 @@ class Replay:
 
     @cached_property
     def jobs(self) -> pa.Table:
-        """A row for each job, with Batsim's column names. Times that the job never reached are null."""
+        """A row for each job, with Batsim's column names. Times that the job never reached are null.
+
+        An extra column of the job table, such as `deadline`, is appended as `extra_deadline`.
+        """
         return self._table("jobs", _tables.JOBS)
 
     @cached_property
     def tasks(self) -> pa.Table:
-        """A row for each task."""
+        """A row for each task, with the extra columns of the job table as in `jobs`."""
         return self._table("tasks", _tables.TASKS)
 
     @cached_property
@@ -81,7 +90,12 @@ class Replay:
     def _table(self, name: str, schema: pa.Schema) -> pa.Table:
         if name not in self._rows:
             raise ValueError(f"the replay kept no {name}: it was run with records=False")
-        return _tables.read(self._rows[name], schema)
+        table = _tables.read(self._rows[name], schema)
+        if self._extra_columns and (rows := self._rows.get(f"extra_of_{name}")):
+            extra = _tables.read(rows, pa.schema(self._extra_columns), has_header=False)
+            for column in self._extra_columns:
+                table = table.append_column(column, extra[column.name])
+        return table
 
     def __repr__(self) -> str:
         report = self.report
@@ -103,7 +117,7 @@ def replay(
     columns: Columns = None,
     speeds: Any = None,
     usage: Any = None,
-    **options: str | float | bool | list[str],
+    **options: Any,
 ) -> Replay:
     """Replay a trace in a discrete-event simulation: tasks arrive, run, end, are evicted and come back.
 
@@ -117,7 +131,8 @@ def replay(
 
     `records=False` saves memory by not keeping the tables `jobs`, `tasks` and `events`. `speeds` is a file,
     a table, a function or a list of these; see `help(fauxmaster.speeds)`. `usage` is a file or a table with
-    the columns `id` (or `service`), `time`, `cpu` and `ram`.
+    the columns `id` (or `service`), `time`, `cpu` and `ram`. `carbon`, `catalogue` and `spot_series` take a
+    table instead of a file too.
 
     Other keywords are options of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`,
     `drain`, `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
@@ -172,12 +187,20 @@ def _replayed(policy: PolicyLike, arguments: list[str], recording: _native.Recor
         replayed = _native.replay(wanted, arguments, bar.show, recording)
     if replayed["notes"] and recording is None:
         print(*replayed["notes"], sep="\n", file=sys.stderr)
-    report = json.loads(replayed["report"])
-    if wanted.methods:
-        wanted.methods.warn_of_uncalled_hooks(report.get("warnings", []))
+    for warning in replayed["warnings"]:
+        warn(warning)
+    return replay_of(replayed)
+
+
+def replay_of(replayed: dict[str, Any]) -> Replay:
+    """Wrap what the native part says about a finished replay."""
     return Replay(
-        report=report,
+        report=json.loads(replayed["report"]),
         refused=Refused(replayed["refused_count"], replayed["refused"]),
         _text=replayed["summary"],
         _rows=replayed["tables"],
+        _extra_columns=tuple(
+            pa.field(f"extra_{column['name']}", pa.string() if column["is_text"] else pa.float64())
+            for column in replayed["extra_columns"]
+        ),
     )

@@ -7,11 +7,9 @@ import dis
 import inspect
 import linecache
 import sys
-import sysconfig
 import textwrap
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
-from importlib import metadata
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
@@ -19,34 +17,102 @@ from typing import Any
 import numpy as np
 
 from ._hooks import Policy
+from ._places import is_installed, shortened
 
 _ARRAY_SIZE_MAX = 100_000
 """Larger arrays would make a manifest that nobody can open."""
+
+
+@dataclass(frozen=True)
+class Origin:
+    """The place of one of a script's definitions in the user's files."""
+
+    file: str
+    line: int
+    line_count: int
+    first_line_in_script: int = 0
+
+    def has(self, line_in_script: int) -> bool:
+        """Return whether a line of the script belongs to this definition."""
+        return 0 <= line_in_script - self.first_line_in_script < self.line_count
 
 
 @dataclass
 class Script:
     """The text of a function, and what it lacks."""
 
+    home: str | None = None
+    """If this is set, definitions from other modules than this one are imported instead of copied."""
     imports: dict[str, None] = field(default_factory=dict)
     """Lines, in the order in which they were met."""
     parts: dict[str, str] = field(default_factory=dict)
     """Definitions by their names, in an order in which they can run."""
+    places: dict[str, Origin] = field(default_factory=dict)
+    """Where the parts come from that were copied from the user's files."""
+    values: dict[str, Any] = field(default_factory=dict)
+    """What each name stands for."""
+    ambiguous: set[str] = field(default_factory=set)
+    """Names that stand for different values in different modules or closures."""
     missing: list[str] = field(default_factory=list)
     """Names of values that cannot be written down."""
-    modules: set[str] = field(default_factory=set)
-    """Names of the packages that are imported."""
 
     def text(self) -> str:
         """Return the script."""
-        return "\n\n".join(
-            ["\n".join(["from __future__ import annotations", *self.imports]), *self.parts.values()]
+        return "\n\n".join([self._head(), *self.parts.values()])
+
+    def _head(self) -> str:
+        return "\n".join(["from __future__ import annotations", *self.imports])
+
+    def origins(self) -> list[Origin]:
+        """Return the places of the copied definitions, with their lines in the script."""
+        origins = []
+        line = self._head().count("\n") + 3
+        for name, part in self.parts.items():
+            if name in self.places:
+                origins.append(replace(self.places[name], first_line_in_script=line))
+            line += part.count("\n") + 2
+        return origins
+
+    def claim(self, name: str, value: Any) -> bool:
+        """Let a name stand for a value, and return whether the name is new."""
+        if name not in self.values:
+            self.values[name] = value
+            return True
+        earlier, later = (
+            inspect.unwrap(one) if isinstance(one, FunctionType) else one
+            for one in (self.values[name], value)
         )
+        if earlier is not later and (_written(later) is None or _written(later) != _written(earlier)):
+            self.ambiguous.add(name)
+        return False
+
+    def expression(self, value: Any) -> str | None:
+        """Return a value as an expression, and import what that needs. Return `None` if there is none."""
+        text = _written(value)
+        for module in ("numpy", "pathlib"):
+            if text and text.startswith(f"{module}."):
+                self.imports[f"import {module}"] = None
+        return text
+
+    def set_in_module(self, module: str, attribute: str, value: Any) -> bool:
+        """Set an attribute of a module before the definitions run. Return whether that is possible."""
+        text = self.expression(value)
+        if text is not None:
+            self.imports[f"import {module} as _module\n_module.{attribute} = {text}"] = None
+        return text is not None
 
 
 def script_of(function: Callable[..., Any] | Policy, name: str) -> Script:
     """Write down a function that is to be called `name`."""
-    script = Script()
+    script = _filled(Script(), function, name)
+    if script.ambiguous:
+        # A script has one namespace, whereas imported modules keep their own.
+        script = _filled(Script(home=function.__module__), function, name)
+    script.missing += [f"two values named {ambiguous}" for ambiguous in sorted(script.ambiguous)]
+    return script
+
+
+def _filled(script: Script, function: Callable[..., Any] | Policy, name: str) -> Script:
     if not isinstance(function, Policy):
         _add(script, name, function)
         return script
@@ -61,54 +127,37 @@ def script_of(function: Callable[..., Any] | Policy, name: str) -> Script:
     return script
 
 
-def run(text: str, name: str) -> Callable[..., Any]:
-    """Run a script, and return the function that it defines."""
-    # A module, because decorators and pickles look up the module of a function.
-    module = ModuleType(f"fauxmaster_policy_{name}")
-    sys.modules[module.__name__] = module
-    exec(compile(text, f"<policy {name}>", "exec"), module.__dict__)
-    function: Callable[..., Any] = getattr(module, "_instance" if hasattr(module, "_instance") else name)
-    return function
-
-
-def packages(modules: set[str]) -> dict[str, str]:
-    """Return the versions of the installed packages that have these modules."""
-    names = metadata.packages_distributions()
-    of_modules = {name for module in modules for name in names.get(module, [])}
-    return {name: metadata.version(name) for name in sorted(of_modules | {"numpy"})}
-
-
 def _add(script: Script, name: str, value: Any) -> None:
     """Add a definition of `name`, after those of what it uses."""
-    if name in script.parts or name in script.missing:
+    if not script.claim(name, value):
         return
     if isinstance(value, ModuleType):
-        _add_import(script, value.__name__, f"import {value.__name__} as {name}")
-        return
-    home = getattr(value, "__module__", None)
-    if isinstance(value, FunctionType | type) and _is_installed(home):
-        _add_import(script, str(home), f"from {home} import {value.__qualname__} as {name}")
-        return
-    if isinstance(value, FunctionType | type):
+        script.imports[f"import {value.__name__} as {name}"] = None
+    elif _is_imported(script, value):
+        script.imports[f"from {value.__module__} import {value.__name__} as {name}"] = None
+    elif isinstance(value, FunctionType | type) and not is_installed(value.__module__):
         _add_definition(script, name, value)
-        return
-    text = _written(value)
-    if text is None:
+    elif (text := script.expression(value)) is not None:
+        script.parts[name] = f"{name} = {text}"
+    else:
         script.missing.append(name)
-        return
-    if isinstance(value, np.ndarray):
-        _add_import(script, "numpy", "import numpy")
-    script.parts[name] = f"{name} = {text}"
 
 
-def _add_import(script: Script, module: str, line: str) -> None:
-    script.imports[line] = None
-    script.modules.add(module.partition(".")[0])
+def _is_imported(script: Script, value: Any) -> bool:
+    """Return whether the script imports a function or class from the module that defines it."""
+    home = getattr(value, "__module__", None) if callable(value) else None
+    if (
+        home in (None, "__main__")
+        or getattr(sys.modules.get(str(home)), getattr(value, "__name__", ""), None) is not value
+    ):
+        return False
+    return is_installed(home) or script.home not in (None, home)
 
 
 def _add_definition(script: Script, name: str, value: FunctionType | type) -> None:
     try:
-        text = textwrap.dedent(_source(value))
+        source, origin = _source(value)
+        text = textwrap.dedent(source)
         [definition] = ast.parse(text).body
     except (OSError, TypeError, SyntaxError, ValueError):
         script.missing.append(name)
@@ -116,15 +165,32 @@ def _add_definition(script: Script, name: str, value: FunctionType | type) -> No
     if not isinstance(definition, ast.FunctionDef | ast.ClassDef):
         script.missing.append(name)
         return
-    # Stops the search if functions call each other.
-    script.parts[name] = ""
+    if isinstance(value, FunctionType) and definition.name != inspect.unwrap(value).__code__.co_name:
+        script.missing.append(f"{name} from before the last edit of {origin.file}")
+        return
+    script.claim(definition.name, value)
     for used, known in _used(value, definition):
         _add(script, used, known)
-    del script.parts[name]
+    script.places[name] = origin
     alias = "" if definition.name == name else f"\n\n{name} = {definition.name}"
     script.parts[name] = text.rstrip() + alias
-    if isinstance(value, type) and issubclass(value, Policy):
+    if isinstance(value, FunctionType):
+        _add_function_attributes(script, name, value)
+    elif issubclass(value, Policy) or _is_plain_class(value):
         _add_attributes(script, name, value, definition)
+
+
+def _is_plain_class(value: type) -> bool:
+    """Return whether a class has only the user's attributes, unlike an enumeration or a named tuple."""
+    bases = value.__mro__[:-1]
+    return not any(is_installed(base.__module__) or "__slots__" in vars(base) for base in bases)
+
+
+def _add_function_attributes(script: Script, name: str, function: FunctionType) -> None:
+    for attribute, value in vars(function).items():
+        if not attribute.startswith("__"):
+            _add(script, f"_{name}_{attribute}", value)
+            script.parts[f"{name}.{attribute}"] = f"{name}.{attribute} = _{name}_{attribute}"
 
 
 def _add_attributes(script: Script, name: str, of: type, definition: ast.AST) -> None:
@@ -137,17 +203,21 @@ def _add_attributes(script: Script, name: str, of: type, definition: ast.AST) ->
             script.parts[f"{name}.{attribute}"] = f"{name}.{attribute} = _{name}_{attribute}"
 
 
-def _source(value: FunctionType | type) -> str:
-    """Return the text of a definition. In a notebook, only its methods say where a class is."""
+def _source(value: FunctionType | type) -> tuple[str, Origin]:
+    """Return a definition with its place. In a notebook, only its methods say where a class is."""
     for method in _methods(value) if isinstance(value, type) else []:
         code = method.__code__
+        # After an edit and a reload, the cache would still have the old text.
+        linecache.checkcache(code.co_filename)
         lines = linecache.getlines(code.co_filename)
         for node in ast.walk(ast.parse("".join(lines))):
             if isinstance(node, ast.ClassDef) and node.name == value.__name__:
                 first = min([node.lineno, *(it.lineno for it in node.decorator_list)])
                 if first <= code.co_firstlineno <= (node.end_lineno or first):
-                    return "".join(lines[first - 1 : node.end_lineno])
-    return inspect.getsource(value)
+                    lines = lines[first - 1 : node.end_lineno]
+                    return "".join(lines), Origin(shortened(code.co_filename), first, len(lines))
+    lines, first = inspect.getsourcelines(value)
+    return "".join(lines), Origin(shortened(inspect.getfile(inspect.unwrap(value))), first, len(lines))
 
 
 def _used(
@@ -172,7 +242,17 @@ def _used(
         # Decorators, defaults and base classes are evaluated outside of the body.
         around = [*definition.decorator_list]
         if isinstance(definition, ast.FunctionDef):
-            around += [*definition.args.defaults, *filter(None, definition.args.kw_defaults)]
+            # A default such as `weight=weight` keeps the value that the name had at the definition.
+            stated = [*definition.args.defaults, *filter(None, definition.args.kw_defaults)]
+            parameters = inspect.signature(function).parameters.values()
+            defaults = [
+                parameter.default for parameter in parameters if parameter.default is not parameter.empty
+            ]
+            for expression, default in zip(stated, defaults, strict=False):
+                if isinstance(expression, ast.Name):
+                    yield expression.id, default
+                else:
+                    around.append(expression)
         else:
             around += definition.bases
         for part in around:
@@ -203,26 +283,21 @@ def _globals(code: CodeType) -> set[str]:
     return names
 
 
-def _is_installed(module: str | None) -> bool:
-    """Return whether a module is found wherever its package is installed."""
-    if module is None or module == "__main__":
-        return False
-    file = getattr(sys.modules.get(module), "__file__", None)
-    if file is None:
-        return module in sys.builtin_module_names
-    if module.partition(".")[0] == "fauxmaster":
-        return True
-    homes = [sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")]
-    return any(Path(file).is_relative_to(home) for home in homes)
-
-
 def _written(value: Any) -> str | None:
     """Return a value as an expression; `None` if there is none."""
     if isinstance(value, np.ndarray) and value.dtype.kind in "biufU" and value.size <= _ARRAY_SIZE_MAX:
-        return f"numpy.array({value.tolist()!r}, dtype={value.dtype.str!r})"
+        items = repr(value.tolist())
+        if value.dtype.kind == "f":
+            items = items.replace("inf", "numpy.inf").replace("nan", "numpy.nan")
+        return f"numpy.array({items}, dtype={value.dtype.str!r})"
+    if isinstance(value, np.number | np.bool_) and (array := _written(np.asarray(value))):
+        return f"{array}[()]"
+    if isinstance(value, Path):
+        return f"pathlib.Path({str(value)!r})"
     if type(value) is float and not np.isfinite(value):
         return f'float("{value}")'
-    text = repr(value)
+    # The order of a set differs from process to process, which would change the cache key.
+    text = "{" + ", ".join(sorted(map(repr, value))) + "}" if type(value) is set and value else repr(value)
     try:
         return text if ast.literal_eval(text) == value else None
     except (SyntaxError, ValueError):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 import json
 import os
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,11 +16,15 @@ from pyarrow import csv
 
 from . import _native
 from ._cell import Cell
+from ._display import Svg, Text
 from ._hooks import is_class_policy
 from ._host import Host
+from ._metric_functions import MetricFunction, name_of_metric
 from ._options import named_in_python, written
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
+from ._traces import is_frame, jobs, named_as_in_a_study, saved
+from ._warnings import warn
 
 
 @dataclass(frozen=True, repr=False)
@@ -45,7 +48,7 @@ class Study:
 
     def summary(self) -> str:
         """Return the tables, and the study's progress as text."""
-        return self._text
+        return Text(self._text)
 
     @cached_property
     def results(self) -> pa.Table:
@@ -63,8 +66,8 @@ class Study:
         return self._table("differences.csv")
 
     def figure(self, name: str) -> str:
-        """Return a figure as SVG. Its PDFs and its CSV are beside it in the folder."""
-        return self._path(f"{name}.svg").read_text("utf-8")
+        """Return a figure as SVG, by its name or its metric's. The folder also has it as PDF and CSV."""
+        return Svg.read(self._path(""), name)
 
     def _path(self, name: str) -> Path:
         if not self._is_written:
@@ -80,8 +83,12 @@ class Study:
         )
 
     def _repr_html_(self) -> str:
-        """Show the tables below the cell of a notebook."""
-        return f"<pre>{html.escape(self._text)}</pre>"
+        """Show the tables and figures below the cell of a notebook."""
+        outputs = json.loads(self._path("manifest.json").read_bytes())["outputs"] if self._is_written else []
+        names = [output["name"].removesuffix(".svg") for output in outputs if output["name"].endswith(".svg")]
+        return Text(self._text)._repr_html_() + "".join(
+            Svg.read(self.folder, name)._image() for name in names
+        )
 
     def __repr__(self) -> str:
         return f"<fauxmaster.Study in {self.folder}: {self.run_count:,} runs, {len(self.failures):,} failed>"
@@ -94,6 +101,7 @@ def study(
     out: str | os.PathLike[str],
     policies: Sequence[PolicyLike] = (),
     quick: bool = False,
+    with_inputs: bool = False,
     dry_run: bool = False,
     threads: int | None = None,
     on: str | None = None,
@@ -114,25 +122,33 @@ def study(
     pass them in `policies`. A run that raises an exception is reported immediately and listed in `failures`,
     and the other runs continue.
 
-    Each run rebuilds its policy from the source code, which is part of the run's cache key. After you edit a
-    policy, only its runs are repeated. Changes to data files, or to a module that the policy uses through
-    `import helper`, are not detected.
+    A factor such as `"policy.slack": [0, 3600]` varies a parameter of the custom policies. `metrics` may
+    contain functions that take a `Replay` and return a number or a dictionary of numbers. If a study file
+    names such functions, pass them in `metrics`. An option that names a table also accepts a data frame.
+
+    A stored run is reused only if its code, the modules that this code imports and the files that it has read
+    are unchanged. The folder keeps the code and the data frames. `with_inputs` also stores the input files.
 
     The other parameters are options of `experiments run`. `sbatch` is a list of options for Slurm.
     """
     functions: dict[str, Policy] = {}
     _plain(policies, functions)
     path = None if file is None or isinstance(file, Mapping) else os.fspath(file)
+    metrics: dict[str, MetricFunction] = {}
+    if path is not None and fields.get("metrics") and all(map(callable, fields["metrics"])):
+        _with_metric_names(fields.pop("metrics"), metrics, is_metric=True)
     if path is not None and fields:
         raise TypeError(f"{', '.join(fields)}: a study in a file has its fields there")
     if isinstance(sbatch, str):
         raise TypeError('sbatch is a list, such as ["--partition=short", "--time=30"]')
     given = {**(file if isinstance(file, Mapping) else {}), **fields}
-    text = json.dumps(_plain(given, functions), indent=2, ensure_ascii=False) + "\n"
-    host = Host.of(list(functions.values()))
+    plain = _plain(_with_metric_names(given, metrics), functions)
+    text = named_as_in_a_study(json.dumps(plain, indent=2, ensure_ascii=False)) + "\n"
+    host = Host.of(list(functions.values()), metrics, with_inputs)
     options = written(
         out=os.fspath(out),
         quick=quick,
+        with_inputs=with_inputs,
         dry_run=dry_run,
         threads=1 if threads is None and host.shares_functions else threads,
         on=on,
@@ -153,6 +169,8 @@ def gather(folder: str | os.PathLike[str], *, wait: bool = True) -> Study:
 
 def _of(folder: str | os.PathLike[str], answer: str) -> Study:
     status = json.loads(answer)
+    for warning in status["warnings"]:
+        warn(warning)
     return Study(
         folder=Path(folder),
         run_count=status["run_count"],
@@ -161,14 +179,36 @@ def _of(folder: str | os.PathLike[str], answer: str) -> Study:
         failures=dict(status["failures"]),
         commands=status["commands"],
         _is_written=status["is_written"],
-        _text=status["text"],
+        _text=status["text"].replace("add --with-inputs", "add with_inputs=True"),
     )
+
+
+def _with_metric_names(value: Any, metrics: dict[str, MetricFunction], is_metric: bool = False) -> Any:
+    """Replace the functions under `metrics` and `metric` by their names, and add them to `metrics`."""
+    if isinstance(value, Mapping):
+        return {
+            key: _with_metric_names(part, metrics, is_metric or key in ("metric", "metrics"))
+            for key, part in value.items()
+        }
+    if isinstance(value, list | tuple):
+        return [_with_metric_names(item, metrics, is_metric) for item in value]
+    if not (is_metric and callable(value)):
+        return value
+    name = name_of_metric(value)
+    if metrics.setdefault(name, value) is not value:
+        raise ValueError(f"two metric functions are named {name}: give each its own __name__")
+    return name
 
 
 def _plain(value: Any, functions: dict[str, Policy], key: str = "") -> Any:
     """Return a value as JSON has it. A function becomes its name, and is added to `functions`."""
     if isinstance(value, np.generic):
-        return value.item()
+        value = value.item()
+    is_infinite = isinstance(value, float) and not np.isfinite(value)
+    if key.startswith("policy.") and (callable(value) or is_frame(value) or is_infinite):
+        raise TypeError(f"{key}: a parameter is a finite number, a string, a truth value or a list of these")
+    if is_frame(value):
+        return jobs(value) if key == "trace" else saved(value, "a table")
     if isinstance(value, Cell):
         return value.source
     if isinstance(value, os.PathLike):

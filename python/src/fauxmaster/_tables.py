@@ -112,7 +112,7 @@ METRICS = pa.schema(
 PACKING = ("stranded_cpu", "stranded_memory", "stranded_gpu", "fragmentation", "empty_machines")
 
 
-def read(rows: bytes, schema: pa.Schema) -> pa.Table:
+def read(rows: bytes, schema: pa.Schema, has_header: bool = True) -> pa.Table:
     """Read compressed CSV, in which only an empty field is null."""
     text = gzip.GzipFile(fileobj=io.BytesIO(rows))
     if not text.peek(1):
@@ -124,6 +124,7 @@ def read(rows: bytes, schema: pa.Schema) -> pa.Table:
     copy.write(rows)
     return csv.read_csv(
         pa.CompressedInputStream(pa.BufferReader(copy.getvalue()), "gzip"),
+        read_options=csv.ReadOptions(column_names=None if has_header else schema.names),
         parse_options=csv.ParseOptions(newlines_in_values=True),
         convert_options=csv.ConvertOptions(column_types=schema, null_values=[""], strings_can_be_null=True),
     )

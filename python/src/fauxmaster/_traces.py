@@ -24,7 +24,8 @@ def jobs(table: Any, machines: Any = None, *, cluster: Cluster = None, columns: 
     `"135:cpu=48,ram=376Gi,gpu=8"`. `columns` maps fields to columns whose names are not recognised:
     `{"submit": "timestamp", "ram": "mem:GiB"}`.
 
-    The trace name refers to temporary files, which are deleted when this process ends.
+    The trace name refers to temporary files, which are deleted when this process ends. A study keeps a
+    copy of the tables in its folder.
     """
     expected = "the name of a trace, such as 'google-2011-4h', or a table of jobs"
     paths = [saved(it, expected) for it in (machines, table) if it is not None]
@@ -44,6 +45,23 @@ def named(trace: Any, *, cluster: Cluster = None, columns: Columns = None, at: s
 @cache
 def _folder() -> tempfile.TemporaryDirectory[str]:
     return tempfile.TemporaryDirectory(prefix="fauxmaster-")
+
+
+def frame_folder() -> str:
+    """Return the temporary folder to which `saved` writes."""
+    return _folder().name
+
+
+def named_as_in_a_study(text: str) -> str:
+    """Replace the temporary paths of data frames with their paths within a study's folder."""
+    return text.replace(os.path.join(frame_folder(), ""), "data-frames/")
+
+
+def is_frame(value: Any) -> bool:
+    """Return whether a value is a table of pandas, polars or Arrow. A single column is none."""
+    return hasattr(value, "columns") and (
+        hasattr(value, "__arrow_c_stream__") or hasattr(value, "__dataframe__")
+    )
 
 
 def _unmixed(frame: Any) -> Any:

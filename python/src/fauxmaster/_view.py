@@ -56,8 +56,35 @@ class _Table:
         return f"<fauxmaster.{type(self).__name__}: {len(self)} rows>"
 
 
-class Tasks(_Table):
-    """Tasks as read-only numpy columns. Times are seconds, CPU is in cores, RAM and disk are in GiB."""
+class _TaskTable(_Table):
+    """A table whose rows are tasks, which also have the extra columns of their job table."""
+
+    def extra(self, name: str) -> np.ndarray:
+        """Return an extra column of the job table. Unlike an attribute, this works for any name."""
+        key = f"extra {name}"
+        if key not in vars(self):
+            vars(self)[key] = self._lens.extra(name, self._rows)
+        column: np.ndarray | None = vars(self)[key]
+        if column is None:
+            known = ", ".join(self._lens.extra_names())
+            extra = f"the job table's extra columns are {known}" if known else "there are no extra columns"
+            raise AttributeError(
+                f"{type(self).__name__} has no column {name!r}; {extra}", name=name, obj=self
+            )
+        return column
+
+    def __getattr__(self, name: str) -> np.ndarray:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        return self.extra(name)
+
+
+class Tasks(_TaskTable):
+    """Tasks as read-only numpy columns. Times are seconds, CPU is in cores, RAM and disk are in GiB.
+
+    In a replay, an extra column of the job table such as `deadline` is available as `tasks.deadline`, or as
+    `tasks.extra("deadline")`.
+    """
 
     job = _Column("Name of the job.")
     index = _Column("Number of the task in its job.")
@@ -140,7 +167,7 @@ class Tasks(_Table):
         return self._lens.usage(self._rows, of_ram, count).reshape(len(self), count)[:, ::-1]
 
 
-class TaskEvents(_Table):
+class TaskEvents(_TaskTable):
     """Arrivals, starts and ends of tasks, oldest first, as read-only numpy columns."""
 
     job = _Column("Name of the job.")
@@ -320,6 +347,11 @@ class Joined:
         """Return the same as `Tasks.speed_on`, and for a single task its row."""
         speeds = self._tasks.speed_on(rows, tasks, spread)
         return speeds if isinstance(self._native, _native.Queue) else np.asarray(speeds[0])
+
+    def extra(self, name: str) -> Any:
+        """Return the same as `Tasks.extra`, and for a single task its value."""
+        column = self._tasks.extra(name)
+        return column if isinstance(self._native, _native.Queue) else column[0].item()
 
     def __dir__(self) -> list[str]:
         return sorted({*dir(self._native), *dir(self._tasks)})

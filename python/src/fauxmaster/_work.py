@@ -7,16 +7,13 @@ import sys
 from pathlib import Path
 
 from . import _native
-from ._host import Host, language, version
+from ._host import Host
 
 
 def main(bundle: str) -> int:
     """Return 0 if all runs of the bundle are done."""
-    own = json.loads(Path(bundle).read_text("utf-8"))["own_policies"]
-    if own:
-        # These are part of each run's name, so that other versions here are refused.
-        own |= {"language": language(), "packages": {name: version(name) for name in own["packages"]}}
-    return 0 if json.loads(_native.study_work(bundle, Host(own))) else 1
+    host = Host(json.loads(Path(bundle).read_text("utf-8")))
+    return 0 if json.loads(_native.study_work(bundle, host)) else 1
 
 
 if __name__ == "__main__":

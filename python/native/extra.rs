@@ -1,0 +1,95 @@
+//! The extra columns of a job table, for hooks and for the tables of a replay.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use cell::TaskId;
+use pyo3::prelude::*;
+use traces::events::TaskKey;
+use traces::history::History;
+use traces::internal::{ExtraColumn, ExtraColumns, JOB_IDS};
+
+use crate::machines::array;
+use crate::now::names;
+use crate::records::Rows;
+
+/// The extra columns of one replay.
+pub(crate) struct Extra {
+    table: Arc<ExtraColumns>,
+    /// The key of each task by its number, and the number of each job's first task.
+    keys: Vec<TaskKey>,
+    first_numbers: Vec<usize>,
+    /// Whether some jobs are copies, which arrive at other times than their originals.
+    has_copies: bool,
+    /// The columns that hooks have read.
+    read: Mutex<BTreeSet<usize>>,
+}
+
+impl Extra {
+    /// Returns the extra columns of a history, if it has any.
+    pub(crate) fn of(history: &History) -> Option<Self> {
+        let table = Some(&history.log.extra_columns).filter(|table| !table.columns.is_empty())?;
+        let sizes = history.cell.jobs.iter().map(|job| job.tasks.len());
+        Some(Self {
+            table: Arc::clone(table),
+            keys: history.lives.iter().map(|life| life.key).collect(),
+            first_numbers: sizes
+                .scan(0, |next, size| Some(std::mem::replace(next, *next + size)))
+                .collect(),
+            has_copies: history.lives.iter().any(|life| life.key.job >= JOB_IDS),
+            read: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn columns(&self) -> &[ExtraColumn] {
+        &self.table.columns
+    }
+
+    /// Returns the values of the column at a position for these tasks, as a numpy array.
+    pub(crate) fn values(
+        &self,
+        py: Python<'_>,
+        position: usize,
+        tasks: &[TaskId],
+    ) -> PyResult<Py<PyAny>> {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner).insert(position);
+        let column = &self.columns()[position];
+        let rows = tasks.iter().map(|task| {
+            let number = self.first_numbers.get(task.job.index())? + task.position as usize;
+            self.table.row_of(*self.keys.get(number)?)
+        });
+        match column.is_text() {
+            true => names(py, rows.map(|row| column.text(row))),
+            false => array(py, rows.map(|row| column.number(row)).collect()),
+        }
+    }
+
+    /// Adds the values of a task to a table without a header.
+    pub(crate) fn add_row(&self, task: TaskKey, rows: &mut Rows) {
+        let row = self.table.row_of(task);
+        let field = |column: &ExtraColumn| match column.number(row) {
+            number if number.is_nan() => column.text(row).to_owned(),
+            number => number.to_string(),
+        };
+        rows.add(self.columns().iter().map(field).collect::<Vec<_>>());
+    }
+
+    /// Warns of columns of times that are wrong for the copies of jobs. `is_used` names columns that are read elsewhere
+    /// than in hooks.
+    pub(crate) fn warnings(&self, is_used: impl Fn(&str) -> bool) -> Vec<String> {
+        let read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
+        let misleading = self.columns().iter().enumerate().filter(|(position, column)| {
+            self.has_copies
+                && column.looks_like_times
+                && (read.contains(position) || is_used(&column.name))
+        });
+        let warning = |(_, column): (usize, &ExtraColumn)| {
+            format!(
+                "the extra column `{}` seems to hold points in time, but this replay has copies of jobs that arrive at \
+                 other times and keep the original's value; store the time from the job's submission instead",
+                column.name
+            )
+        };
+        misleading.map(warning).collect()
+    }
+}

@@ -1,0 +1,38 @@
+"""Tells the user's own code and files from those of Python and of installed packages."""
+
+from __future__ import annotations
+
+import os
+import sys
+import sysconfig
+from functools import cache
+from pathlib import Path
+
+_PACKAGE_FOLDERS = {"site-packages", "dist-packages"}
+
+
+@cache
+def _homes() -> list[Path]:
+    of_python = [sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")]
+    return [Path(__file__).parent, *map(Path, of_python)]
+
+
+def is_library_file(file: str) -> bool:
+    """Return whether a file belongs to Python or to an installed package."""
+    path = Path(file)
+    if file.startswith("<frozen ") or _PACKAGE_FOLDERS & set(path.parts):
+        return True
+    return any(path.is_relative_to(home) for home in _homes())
+
+
+def is_installed(module: str | None) -> bool:
+    """Return whether an imported module is found wherever its package is installed."""
+    if module is None or module == "__main__":
+        return False
+    file = getattr(sys.modules.get(module), "__file__", None)
+    return module in sys.builtin_module_names if file is None else is_library_file(file)
+
+
+def shortened(file: str) -> str:
+    """Return a path relative to the working directory, if the file is below that directory."""
+    return file.removeprefix(os.path.join(os.getcwd(), ""))
