@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from project import Project
 
 import fauxmaster as fm
 
@@ -65,3 +66,15 @@ def script(monkeypatch):
     """Return a function that imports a module of `scripts`."""
     monkeypatch.syspath_prepend(Path(__file__).parents[2] / "scripts")
     return importlib.import_module
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    """Return a user's folder, which is the working directory and on the module search path."""
+    project = Project(tmp_path / "project")
+    monkeypatch.chdir(project.folder)
+    monkeypatch.syspath_prepend(project.folder)
+    # Python would take the cached bytecode of a file that is edited within the same second.
+    monkeypatch.setattr("sys.dont_write_bytecode", True)
+    yield project
+    project.forget_modules()

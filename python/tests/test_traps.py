@@ -1,0 +1,131 @@
+"""Warnings, errors and displays that keep a result from misleading."""
+
+import warnings
+from contextlib import contextmanager
+
+import numpy as np
+import pyarrow as pa
+import pytest
+from IPython.core.formatters import DisplayFormatter
+from project import OPTIONS
+
+import fauxmaster as fm
+
+SMALL_CELL = "part:30:google-2011-t0"
+
+
+@contextmanager
+def no_warning():
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", UserWarning)
+        yield
+    assert [warning.message for warning in caught if warning.category is UserWarning] == []
+
+
+@fm.by_class
+def normalised(task, machines):
+    return -machines.free_cpu / machines.free_cpu.max()
+
+
+@fm.by_class
+def in_single_precision(task, machines):
+    features = np.column_stack([machines.left_cpu_share, machines.left_ram_share]).astype(np.float32)
+    return np.tanh(features @ np.linspace(-1, 2, 64, dtype=np.float32).reshape(2, 32)).sum(axis=1)
+
+
+# On equal machines with equal tasks, only the first call sees several machines, and their scores are equal.
+EQUAL_JOBS = pa.table({"submit": [0] * 9, "duration": [60] * 9, "cpu": [1] * 9})
+USES = {
+    "pack": lambda score: fm.pack(SMALL_CELL, score),
+    "compact": lambda score: fm.compact(SMALL_CELL, score, trials=1),
+    "replay": lambda score: fm.replay(EQUAL_JOBS, score, cluster="4:cpu=8"),
+    "study": lambda score: fm.study(run="pack", options={"trace": SMALL_CELL, "policy": score}, out="out"),
+}
+
+
+@pytest.mark.parametrize("use", USES)
+def test_by_class_warns_once_and_only_if_it_changes_the_answers(use, project):
+    with pytest.warns(UserWarning, match="by_class changes the decisions of normalised") as caught:
+        USES[use](normalised)
+    assert len(caught) == 1
+    with no_warning():
+        USES[use](in_single_precision)
+
+
+class Rounds(fm.Policy):
+    every, migration_cost = 60, 0
+
+    def timer(self, cell):
+        return dict.fromkeys(cell.running.id, -1)
+
+
+def test_refused_evictions_are_reported_also_when_runs_are_reused(project):
+    expected = r"Rounds.timer .* were refused.*priority=100"
+    with pytest.warns(UserWarning, match=expected) as caught:
+        fm.replay(policy=Rounds, **OPTIONS)
+    assert caught[0].filename == __file__
+
+    for _ in range(2):
+        with pytest.warns(UserWarning, match=expected):
+            study = project.study(Rounds, seeds=3)
+        assert study.summary().count("were refused") == 1
+        assert (study.folder / "index.html").read_text().count("were refused") == 1
+
+
+@pytest.mark.parametrize("use", ["pack", "replay", "study"])
+def test_refused_placements_of_a_plan_are_reported(use, project):
+    @fm.plan()
+    def first_machine(queue, machines):
+        return np.zeros(len(queue), int)
+
+    with pytest.warns(UserWarning, match="first_machine .* did not fit, and were refused"):
+        USES[use](first_machine)
+
+
+class Later(fm.Policy):
+    def admit(self, waiting, cell):
+        return waiting.submitted + 3600
+
+
+def test_energy_over_unequal_times_is_reported(project):
+    options = OPTIONS | {"cluster": "1:cpu=4,idle=100W,peak=300W"}
+    with pytest.warns(UserWarning, match="different times, such as 0.31 h and 1.31 h.*`until`"):
+        project.study(Later, options=options, metrics=["energy_kwh"])
+    with no_warning():
+        project.study(Later, options=options, metrics=["wait_s.mean"])
+        equal = project.study(Later, options=options | {"until": "2h"}, metrics=["energy_kwh"])
+    assert equal.differences["mean"].to_pylist() == [pytest.approx(0, abs=1e-4)]
+
+
+@pytest.mark.parametrize(
+    ("head", "expression", "place"),
+    [
+        ("import numpy as np", "np.linalg.inv([[0]])", '"run.py", line 7, in order: return (np.linalg'),
+        ("import helpers", "helpers.sign()", '"helpers.py", line 3, in sign: return 1 // 0'),
+        ("from helpers import sign", "sign()", '"helpers.py", line 3, in sign: return 1 // 0'),
+    ],
+)
+def test_a_failure_names_the_line_of_the_user_and_the_task(head, expression, place, project):
+    project.write({"helpers.py": "\ndef sign():\n    return 1 // 0"})
+    [failure] = project.study(project.policy(head, expression)).failures.values()
+    assert place in failure
+    assert "Mine.order (run.py, line 6) was asked about task" in failure
+
+
+def test_a_notebook_shows_tables_and_figures_and_labels_stay_text(project):
+    def shown(value):
+        return DisplayFormatter().format(value)[0]
+
+    study = project.study("e-pvm", labels={"e-pvm": "<b>mine</b>"})
+    assert "<th>Mean job wait (s)</th>" in shown(study)["text/html"]
+    assert "<td>&lt;b&gt;mine&lt;/b&gt;</td>" in shown(study.summary())["text/html"]
+    assert shown(study)["text/html"].count("<img") == 1
+    assert (
+        shown(study.figure("wait_s.mean"))["image/svg+xml"] == (study.folder / "wait_s-mean.svg").read_text()
+    )
+    with pytest.raises(FileNotFoundError, match="the report has wait_s-mean"):
+        study.figure("wait")
+
+    for result in [fm.replay(**OPTIONS), fm.pack(SMALL_CELL), fm.compact(SMALL_CELL, trials=1)]:
+        assert "<table" in shown(result)["text/html"]
+        assert shown(result.summary())["text/plain"] == result.summary()
