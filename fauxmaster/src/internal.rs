@@ -13,6 +13,7 @@ use crate::kube::config::policy_by_name;
 use crate::kube::scale_down::Drains;
 pub use crate::measure::names::{custom_quantity, is_replay_metric, title};
 use crate::measure::{Input, Setup};
+pub use crate::metered::{Coverage, METERED};
 pub use crate::ordered::Ordered;
 pub use crate::program::help::option_groups;
 pub use crate::records::CsvFile;
@@ -21,9 +22,7 @@ pub use crate::run::choices::RulesName;
 pub use crate::run::values::TimeArg;
 pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};
 pub use crate::units::{ColumnFormat, Units};
-pub use crate::warnings::{
-    METERED, MergedWarnings, is_about_custom_policy, readable, unequal_times,
-};
+pub use crate::warnings::{MergedWarnings, is_about_custom_policy, readable};
 use crate::workload;
 
 /// Does the same as [`policy_by_name`], for the released errors that hold an [`UnknownPolicy`].

@@ -42,6 +42,7 @@ pub mod internal;
 pub mod kube;
 pub mod live;
 pub mod measure;
+mod metered;
 pub mod metrics;
 pub mod notes;
 pub mod program;

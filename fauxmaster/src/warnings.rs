@@ -56,26 +56,6 @@ pub fn is_about_custom_policy(warning: &str) -> bool {
         .any(|phrase| warning.contains(phrase))
 }
 
-/// The metrics that grow with the length of a replay, even while its machines are idle.
-pub const METERED: [&str; 3] = ["cost", "energy_kwh", "carbon_kg"];
-
-/// Lengths of replays count as equal if they differ by less than this share. Our choice.
-const LENGTH_TOLERANCE: f64 = 0.001;
-
-/// Warns if replays that are compared by [`METERED`] metrics have different lengths. Each pair holds the lengths, in
-/// seconds, of two such replays.
-pub fn unequal_times(pairs: impl Iterator<Item = [f64; 2]>) -> Option<String> {
-    let gap = |[first, second]: &[f64; 2]| (first - second).abs();
-    let unequal = pairs.filter(|pair| gap(pair) > LENGTH_TOLERANCE * pair[0]);
-    let widest = unequal.max_by(|left, right| gap(left).total_cmp(&gap(right)))?;
-    let [first, second] = widest.map(|seconds| seconds / 3600.0);
-    Some(format!(
-        "the compared runs cover different times, such as {first:.2} h and {second:.2} h, and idle machines add cost, \
-         energy and carbon until a run ends; to compare equal times, set the option `until` to a time after the last \
-         job has ended, and do not set `drain`"
-    ))
-}
-
 /// The warnings of several runs. Warnings that differ only in their numbers count as one.
 #[derive(Debug, Default)]
 pub struct MergedWarnings {

@@ -11,7 +11,8 @@ HOUR = 3600
 submissions = np.random.default_rng(1).uniform(0, 72 * HOUR, 200)
 jobs = pd.DataFrame({"submit": submissions, "duration": HOUR, "cpu": 4})
 hours = np.arange(120)
-grid = pd.DataFrame({"time": hours * HOUR, "intensity": 300 + 200 * np.cos(2 * np.pi * hours / 24)})
+grams_per_kwh = np.round(300 + 200 * np.cos(2 * np.pi * hours / 24))
+grid = pd.DataFrame({"time": hours * HOUR, "intensity": grams_per_kwh})
 
 
 class Defer(fm.Policy):

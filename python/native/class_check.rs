@@ -13,9 +13,14 @@ use crate::task::Task;
 /// Number of early calls that are all checked. After them, the intervals between checks double.
 const EARLY_CALLS: u64 = 8;
 
-/// Scores may differ by this share of the largest one, because vectorised arithmetic in single precision rounds
+/// Scores may differ by this share of their terms, because vectorised arithmetic in single precision rounds
 /// differently for different lengths.
 const TOLERANCE: f64 = 1e-5;
+const REPETITION_TOLERANCE: f64 = 1e-12;
+
+/// A score near 0 may be a difference of larger terms. These are taken to be as large as other machines' scores, but at
+/// most this large, so that a huge bonus for one machine does not hide a change in another.
+const TERM_MAX: f64 = 100.0;
 
 #[derive(Debug, Default)]
 pub(crate) struct ClassCheck {
@@ -34,7 +39,7 @@ pub(crate) struct Scored<'a> {
 }
 
 impl ClassCheck {
-    /// Now and then calls `score` for the same machines in other company. Describes the first difference, once.
+    /// Now and then calls `score` for the same machines again, also in other company. Describes the first difference, once.
     ///
     /// `score` returns `None` if the function cannot answer for these machines, which is no finding.
     pub(crate) fn check(
@@ -52,22 +57,33 @@ impl ClassCheck {
             return Ok(None);
         }
 
-        for other_rows in other_company(scored) {
+        for other_rows in [rows.to_vec()].into_iter().chain(other_company(scored)) {
             let Some(other_scores) = score(&other_rows)? else { continue };
             let largest = scores
                 .iter()
                 .chain(&other_scores)
                 .fold(0.0, |largest, score| score.abs().max(largest));
-            for (row, again) in other_rows.iter().zip(other_scores) {
-                let Some(position) = rows.iter().position(|other| other == row) else { continue };
-                let first = scores[position];
-                if (first - again).abs() > TOLERANCE * largest + 1e-12
+            let is_repetition = other_rows == rows;
+            let tolerance = if is_repetition { REPETITION_TOLERANCE } else { TOLERANCE };
+            for (index, (row, again)) in other_rows.iter().zip(other_scores).enumerate() {
+                let position = if is_repetition {
+                    Some(index)
+                } else {
+                    rows.iter().position(|other| other == row)
+                };
+                let Some(first) = position.map(|position| scores[position]) else { continue };
+                if (first - again).abs()
+                    > tolerance * (first.abs() + f64::min(largest, TERM_MAX)) + 1e-12
                     && !self.has_failed.swap(true, Ordering::Relaxed)
                 {
                     return Ok(Some(format!(
                         "it gave one machine the score {first} {}, and {again} {}",
                         company(rows),
-                        company(&other_rows)
+                        if is_repetition {
+                            "in a repeated call".to_owned()
+                        } else {
+                            company(&other_rows)
+                        }
                     )));
                 }
             }

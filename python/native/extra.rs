@@ -9,6 +9,7 @@ use traces::events::TaskKey;
 use traces::history::History;
 use traces::internal::{ExtraColumn, ExtraColumns, JOB_IDS};
 
+use crate::judge::warn;
 use crate::machines::array;
 use crate::now::names;
 use crate::records::Rows;
@@ -52,8 +53,14 @@ impl Extra {
         position: usize,
         tasks: &[TaskId],
     ) -> PyResult<Py<PyAny>> {
-        self.read.lock().unwrap_or_else(PoisonError::into_inner).insert(position);
         let column = &self.columns()[position];
+        let is_first_use =
+            self.read.lock().unwrap_or_else(PoisonError::into_inner).insert(position);
+        // This cannot wait for the end of the replay, because the hook will probably fail.
+        if is_first_use && let Some(warning) = about_odd_value(column) {
+            warn(py, &warning)?;
+        }
+
         let rows = tasks.iter().map(|task| {
             let number = self.first_numbers.get(task.job.index())? + task.position as usize;
             self.table.row_of(*self.keys.get(number)?)
@@ -74,22 +81,39 @@ impl Extra {
         rows.add(self.columns().iter().map(field).collect::<Vec<_>>());
     }
 
-    /// Warns of columns of times that are wrong for the copies of jobs. `is_used` names columns that are read elsewhere
-    /// than in hooks.
-    pub(crate) fn warnings(&self, is_used: impl Fn(&str) -> bool) -> Vec<String> {
+    /// Warns of columns whose values would mislead. `is_measured` names the columns that metric functions read.
+    pub(crate) fn warnings(&self, is_measured: impl Fn(&str) -> bool) -> Vec<String> {
         let read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
-        let misleading = self.columns().iter().enumerate().filter(|(position, column)| {
-            self.has_copies
-                && column.looks_like_times
-                && (read.contains(position) || is_used(&column.name))
-        });
-        let warning = |(_, column): (usize, &ExtraColumn)| {
-            format!(
-                "the extra column `{}` seems to hold points in time, but this replay has copies of jobs that arrive at \
-                 other times and keep the original's value; store the time from the job's submission instead",
-                column.name
-            )
-        };
-        misleading.map(warning).collect()
+        let mut warnings = Vec::new();
+        for (position, column) in self.columns().iter().enumerate() {
+            if read.contains(&position) {
+                warnings.extend(self.about_times(column));
+            } else if is_measured(&column.name) {
+                warnings.extend(self.about_times(column).or_else(|| about_odd_value(column)));
+            }
+        }
+        warnings
     }
+
+    fn about_times(&self, column: &ExtraColumn) -> Option<String> {
+        let problem = if column.looks_like_unix_times {
+            "Unix times, but the replay's clock begins at the midnight before the first job"
+        } else if column.looks_like_times && self.has_copies {
+            "points in time, but this replay has copies of jobs that arrive at other times and keep the original's value"
+        } else {
+            return None;
+        };
+        let name = &column.name;
+        Some(format!(
+            "the extra column `{name}` seems to hold {problem}; store the time from the job's submission instead"
+        ))
+    }
+}
+
+fn about_odd_value(column: &ExtraColumn) -> Option<String> {
+    let value = column.odd_value.as_ref()?;
+    Some(format!(
+        "the extra column `{}` is read as text, because of the value {value}",
+        column.name
+    ))
 }

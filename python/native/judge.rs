@@ -361,7 +361,8 @@ impl Function {
     }
 }
 
-fn warn(py: Python<'_>, warning: &str) -> PyResult<()> {
+/// Raises a Python warning at the user's line.
+pub(crate) fn warn(py: Python<'_>, warning: &str) -> PyResult<()> {
     py.import("fauxmaster._warnings")?.call_method1("warn", (warning,)).map(drop)
 }
 

@@ -139,9 +139,9 @@ impl<'a> Onlooker<'a> {
         Self { records: has_records.then(Records::default), ..self }
     }
 
-    /// Returns the warnings about the user's code that a report lacks. `is_used` is as in [`Extra::warnings`].
-    pub(crate) fn warnings(&self, is_used: impl Fn(&str) -> bool) -> Vec<String> {
-        let of_columns = self.extra.iter().flat_map(|extra| extra.warnings(&is_used));
+    /// Returns the warnings about the user's code that a report lacks. `is_measured` is as in [`Extra::warnings`].
+    pub(crate) fn warnings(&self, is_measured: impl Fn(&str) -> bool) -> Vec<String> {
+        let of_columns = self.extra.iter().flat_map(|extra| extra.warnings(&is_measured));
         self.judge.into_iter().flat_map(Function::warnings).chain(of_columns).collect()
     }
 

@@ -83,6 +83,17 @@ def test_points_in_time_are_reported_when_jobs_are_copied():
     assert "points in time" not in relative.summary()
 
 
+def test_unix_times_and_a_stray_text_are_reported_and_typed_text_stays_text(project):
+    jobs = pd.DataFrame({"submit": [1_740_819_600] * 2, "duration": 90, "cpu": 4, "version": ["3.10", "007"]})
+    with pytest.warns(UserWarning, match="`deadline` seems to hold Unix times"):
+        replay = fm.replay(jobs.assign(deadline=jobs.submit + 200), EarliestDeadline, cluster="1:cpu=4")
+    assert replay.jobs["extra_version"].to_pylist() == ["3.10", "007"]
+
+    project.write({"jobs.csv": "submit,duration,cpu,deadline\n0,9,4,1\n0,9,4,tbd\n0,9,4,2\n"})
+    with pytest.warns(UserWarning, match='"tbd" in jobs.csv, line 3'), pytest.raises(ValueError):
+        fm.replay(policy=EarliestDeadline, **OPTIONS)
+
+
 def own_wait_s(replay):
     return pc.mean(replay.jobs["waiting_time"])
 
@@ -121,6 +132,15 @@ def test_an_edited_metric_is_computed_again_also_for_a_study_file(project):
     project.write({"study.yaml": f"run: replay\noptions: {OPTIONS}\nmetrics: [scaled]\nseeds: 1"})
     assert [last_value(with_factor(factor)) for factor in (1, 3)] == [2, 6]
     assert with_factor(3).reused_count == 1
+
+
+def test_the_keys_of_a_series_keep_the_unit_and_a_mistyped_key_is_reported(project):
+    def waited_s(replay):
+        return replay.jobs.to_pandas().groupby("job_id").waiting_time.mean()
+
+    figures = [{"name": "typo", "kind": "bars", "x": "policy", "metric": "waited_s.lnog"}]
+    with pytest.warns(UserWarning, match="`waited_s.lnog`; the function has returned waited_s.long"):
+        assert "Waited, long (s)" in project.study("e-pvm", metrics=[waited_s], figures=figures).summary()
 
 
 def test_wrong_metric_functions_are_explained(project):
@@ -185,3 +205,14 @@ def test_a_parameter_that_would_have_no_effect_is_refused(project):
         project.study(None, vary={"policy": [ByAttribute], "policy.sing": [1]})
     with pytest.raises(ValueError, match="pass the class and not an instance"):
         project.study(None, vary={"policy": [ByArgument()], "policy.sign": [1]})
+
+
+def test_a_parameter_that_changes_nothing_is_reported(project):
+    with pytest.warns(UserWarning, match="ByArgument has the same results at all levels") as caught:
+        project.study(None, vary={"policy": [ByAttribute, ByArgument()], "policy.sign": [1, -1]})
+    assert len(caught) == 1
+
+
+def test_a_placeholder_gives_a_parameter_a_number(project):
+    options = OPTIONS | {"policy": ByAttribute, "policy.sign": "${direction}"}
+    assert last_value(project.study(None, options=options, vary={"direction": [1, -1]})) == LONG_FIRST

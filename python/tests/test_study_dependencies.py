@@ -1,5 +1,6 @@
 """A study notices each change of what its code depends on, and its folder can hold all of that."""
 
+import hashlib
 import importlib
 import json
 import shutil
@@ -56,6 +57,15 @@ import functools, pathlib
 def sign():
     return int((pathlib.Path(__file__).parent / "data/sign.txt").read_text())
 """
+UTILITIES = """
+import json, time
+began = time.time()
+def sign():
+    return json.load(open("data/sign.txt"))
+def plot():
+    import matplotlib.pyplot as plt
+    plt.show()
+"""
 DEPENDENCIES = {
     "module": Dependency("import helpers", "helpers.sign()", {"helpers.py": FUNCTION}),
     "imported function": Dependency("from helpers import sign", "sign()", {"helpers.py": FUNCTION}),
@@ -83,6 +93,23 @@ DEPENDENCIES = {
         {"helpers.py": "SCALE = SIGN\ndef sign():\n    return SCALE"},
     ),
     "bound default": Dependency("w = SIGN\ndef sign(w=w):\n    return w\nw = 1", "sign()", {}),
+    "default of a method": Dependency(
+        "w = SIGN\nclass A:\n    def sign(self, w=w):\n        return w\nw = 1", "A().sign()", {}
+    ),
+    "imported twice": Dependency(
+        "import helpers\nfrom helpers import Colour, settings",
+        "settings.sign if Colour.RED is helpers.Colour.RED else 1",
+        {"helpers.py": CLASSES},
+    ),
+    "imported object": Dependency("from helpers import settings", "settings.sign", {"helpers.py": CLASSES}),
+    "unused parts of a module": Dependency(
+        "import helpers\nhelpers.token = 'private'", "helpers.sign()", DATA | {"helpers.py": UTILITIES}
+    ),
+    "log in a subfolder": Dependency(
+        "",
+        "print(file=open('logs/' + 'calls', 'a')) or int(open('data/sign.txt').read())",
+        DATA | {"logs/calls": ""},
+    ),
     "open": Dependency("", "int(open('data/sign.txt').read())", DATA),
     "numpy": Dependency("import numpy as np", "np.loadtxt('data/sign.txt')", DATA),
     "pandas": Dependency("import pandas as pd", "pd.read_csv('data/sign.txt', header=None)[0][0]", DATA),
@@ -117,8 +144,50 @@ def test_an_edit_repeats_the_policy_alone_and_the_folder_verifies_elsewhere(name
     assert run(1) == {"wait": SHORT_FIRST, "reused": 0}
     assert run(1) == {"wait": SHORT_FIRST, "reused": 2}
     assert run(-1) == {"wait": LONG_FIRST, "reused": 1}
+    assert "'private'" not in Path("out/plan.json").read_text()
     assert fm.verify(move_away(project, monkeypatch)).is_same
     assert Path.cwd() == project.folder.parent
+
+
+IN_MAIN_THREAD = "import threading\nassert threading.current_thread() is threading.main_thread()\n"
+MODULES_WITHOUT_COPIES = {
+    "changes the file log.txt": Dependency(
+        "import helpers", "helpers.sign()", {"helpers.py": f"open('log.txt', 'w').close()\n{FUNCTION}"}
+    ),
+    "second import fails": Dependency(
+        "import helpers",
+        "helpers.sign()",
+        {"helpers.py": IN_MAIN_THREAD + FUNCTION},
+    ),
+    "as unpickling does": Dependency(
+        "import helpers, pickle",
+        "helpers.settings.sign * (pickle.loads(pickle.dumps(helpers.Colour.RED)) is helpers.Colour.RED)",
+        {"helpers.py": CLASSES},
+    ),
+}
+
+
+@pytest.mark.parametrize("reason", MODULES_WITHOUT_COPIES)
+def test_a_module_that_cannot_be_copied_is_used_as_it_is_and_never_reused(reason, project, monkeypatch):
+    policy = MODULES_WITHOUT_COPIES[reason].policy(project, -1)
+    project.write({"log.txt": "precious"})
+    study = project.study(policy, with_inputs=True)
+    assert last_value(study) == LONG_FIRST
+    assert "may be incomplete" in study.summary() and reason in study.summary()
+    assert project.study(policy, with_inputs=True).reused_count == 1
+    assert Path("log.txt").read_text() == "precious"
+    if reason != "second import fails":
+        assert fm.verify(move_away(project, monkeypatch)).is_same
+        assert "helpers" not in sys.modules
+
+
+def test_a_class_that_was_changed_after_its_definition_runs_as_it_is(project):
+    policy = project.policy(
+        "class A:\n    weights = [1]\n    def sign(self): return self.weights[0]", "A().sign()"
+    )
+    policy.order.__globals__["A"].weights = range(-1, 0)
+    with pytest.warns(UserWarning, match="a change to A after its definition"):
+        assert last_value(project.study(policy)) == LONG_FIRST
 
 
 @pytest.mark.parametrize(
@@ -126,6 +195,7 @@ def test_an_edit_repeats_the_policy_alone_and_the_folder_verifies_elsewhere(name
     [
         ("import os", "int(os.environ.get('NO_SUCH_SIGN', 1))", "reads environment variables"),
         ("import subprocess", "int(subprocess.check_output(['echo', '1']))", "starts another program"),
+        ("import os", "len(os.path.realpath('latest'))", "resolves symbolic links"),
         ("import glob", "len(glob.glob('*.csv'))", "lists a folder"),
         ("from pyarrow import csv", "len(csv.read_csv('jobs' + '.csv'))", "may read a file through compiled"),
     ],
@@ -200,6 +270,17 @@ def test_other_processes_need_only_the_folder_for_modules_and_data_frames(projec
     subprocess.run([sys.executable, "-c", verify], check=True)
     (folder / "code/modules/helpers.py").write_text("# harmless")
     assert fm.verify(folder).files["code/modules/helpers.py"] != "same"
+
+
+def test_a_plan_that_has_only_the_source_of_its_policy_as_up_to_version_0_4_verifies(project):
+    project.study(DEPENDENCIES["module"].policy(project, -1))
+    plan, manifest = (json.loads(Path("out", name).read_text()) for name in ["plan.json", "manifest.json"])
+    del plan["code"], plan["inputs"], plan["studies"][0]["shows_asked_metrics"], manifest["inputs"]
+    shutil.rmtree("out/code")
+    manifest["outputs"] = [entry for entry in manifest["outputs"] if not entry["name"].startswith("code/")]
+    manifest["plan"] = hashlib.sha256(json.dumps(plan).encode()).hexdigest()
+    project.write({"out/plan.json": json.dumps(plan), "out/manifest.json": json.dumps(manifest)})
+    assert fm.verify("out").is_same
 
 
 def test_a_benchmark_notices_a_changed_file_too(project):

@@ -52,6 +52,14 @@ def test_by_class_warns_once_and_only_if_it_changes_the_answers(use, project):
         USES[use](in_single_precision)
 
 
+def test_by_class_warns_of_a_tiny_random_term():
+    random = np.random.default_rng(1)
+    with pytest.warns(UserWarning, match="in a repeated call"):
+        fm.pack(
+            SMALL_CELL, fm.by_class(lambda task, machines: machines.cpu + 1e-6 * random.random(len(machines)))
+        )
+
+
 class Rounds(fm.Policy):
     every, migration_cost = 60, 0
 
@@ -83,14 +91,21 @@ def test_refused_placements_of_a_plan_are_reported(use, project):
 
 
 class Later(fm.Policy):
+    delay = 3600
+
     def admit(self, waiting, cell):
-        return waiting.submitted + 3600
+        return waiting.submitted + self.delay
 
 
 def test_energy_over_unequal_times_is_reported(project):
     options = OPTIONS | {"cluster": "1:cpu=4,idle=100W,peak=300W"}
     with pytest.warns(UserWarning, match="different times, such as 0.31 h and 1.31 h.*`until`"):
         project.study(Later, options=options, metrics=["energy_kwh"])
+    with pytest.warns(UserWarning, match="different times"):
+        vary = {"queue": ["fcfs", "easy"], "policy.delay": [0, 1000]}
+        project.study(None, options=options | {"policy": Later}, vary=vary, metrics=["energy_kwh"])
+    with pytest.warns(UserWarning, match="unfinished, such as 0.0 % and 100.0 %"):
+        project.study(Later, options=options | {"until": "30m"}, metrics=["energy_kwh"])
     with no_warning():
         project.study(Later, options=options, metrics=["wait_s.mean"])
         equal = project.study(Later, options=options | {"until": "2h"}, metrics=["energy_kwh"])

@@ -2,7 +2,7 @@
 
 use cell::Band;
 use clap::builder::TypedValueParser;
-use fauxmaster::internal::{AGAINST_RECORD, Focus, METERED, queues, unequal_times};
+use fauxmaster::internal::{AGAINST_RECORD, Coverage, Focus, METERED, queues};
 use fauxmaster::metrics::{accounting, distinct};
 use fauxmaster::stats::{Interval, difference_of};
 use replay::metrics::Row;
@@ -318,14 +318,14 @@ impl ReplayResults {
         }
 
         // Only a replay on a fixed set of machines has an offered load.
-        let length_s = |row: &Report| {
+        let coverage = |row: &Report| {
             let is_metered = METERED.iter().any(|key| row.metrics.value(key).is_some());
-            (is_metered && row.offered_load.is_some()).then_some(row.end_s - row.begin_s)
+            (is_metered && row.offered_load.is_some()).then(|| Coverage::of(row))
         };
-        let lengths = self.loads.iter().flat_map(|load| {
-            load.rows.iter().filter_map(|row| Some([length_s(&load.rows[0])?, length_s(row)?]))
+        let pairs = self.loads.iter().flat_map(|load| {
+            load.rows.iter().filter_map(|row| Some([coverage(&load.rows[0])?, coverage(row)?]))
         });
-        unequal_times(lengths).into_iter().chain(merged.lines()).collect()
+        Coverage::warning(&pairs.collect::<Vec<_>>()).into_iter().chain(merged.lines()).collect()
     }
 }
 

@@ -96,8 +96,9 @@ pub(super) fn check_parameters(
     mistake(
         field,
         format!(
-            "no policy of these runs has a parameter `{name}`, which is an argument with a default value or an \
-             attribute of a Python policy (to vary an argument of `__init__`, pass the class and not an instance){hint}"
+            "no policy of these runs has a parameter `{name}`, which is an argument with a default value or a \
+             class attribute of a Python policy (an argument of `__init__` counts only if you pass the class and not an \
+             instance){hint}"
         ),
     )
 }

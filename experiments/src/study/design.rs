@@ -346,7 +346,15 @@ impl Design {
             all.entry(&setting.name).or_insert(setting);
         }
         let filled = |it: &Setting| {
-            Ok(Setting { value: self.fill(&it.value, levels, &it.field)?, ..it.clone() })
+            let mut value = self.fill(&it.value, levels, &it.field)?;
+            // Options parse their own text, but a parameter that is `${NAME}` needs the level's type back.
+            if parameter_name(&it.name).is_some() && value != it.value {
+                value = value
+                    .as_str()
+                    .and_then(|text| serde_json::from_str(text).ok())
+                    .unwrap_or(value);
+            }
+            Ok(Setting { value, ..it.clone() })
         };
         all.into_values().map(filled).collect()
     }

@@ -67,14 +67,25 @@ pub(super) fn sha256_of_file(path: &Path) -> io::Result<String> {
 
 /// Returns the place of a file's copy. The copies keep the names and the folder structure, which readers depend on.
 fn copy_of(path: &Path) -> PathBuf {
-    let parts = path.components().filter_map(|part| match part {
-        Component::CurDir | Component::Prefix(_) => None,
-        Component::RootDir => Some("_root".as_ref()),
-        Component::ParentDir => Some("_parent".as_ref()),
-        Component::Normal(name) if name == "~" => Some("_home".as_ref()),
-        Component::Normal(name) => Some(name),
-    });
-    Path::new(INPUTS).join(parts.collect::<PathBuf>())
+    let mut copy = PathBuf::from(INPUTS);
+    let mut depth = 0;
+    for part in path.components() {
+        match part {
+            Component::CurDir | Component::Prefix(_) => {}
+            Component::RootDir => copy.push("_root"),
+            Component::ParentDir if depth == 0 => copy.push("_parent"),
+            Component::ParentDir => {
+                copy.pop();
+                depth -= 1;
+            }
+            Component::Normal(name) if name == "~" => copy.push("_home"),
+            Component::Normal(name) => {
+                copy.push(name);
+                depth += 1;
+            }
+        }
+    }
+    copy
 }
 
 /// Lets readers find data frames: first in the folder where the host has written them, then in the study's folder.
@@ -210,7 +221,7 @@ impl Copies<'_> {
 }
 
 /// Says what the folder holds beside results, and what it lacks. The text is empty if the study needs nothing else.
-pub(super) fn contents(plan: &Plan, inputs: &[Input]) -> String {
+pub(super) fn contents(plan: &Plan, inputs: &[Input], records: &Records) -> String {
     let count = |is_counted: fn(&Input) -> bool| {
         inputs
             .iter()
@@ -244,6 +255,15 @@ pub(super) fn contents(plan: &Plan, inputs: &[Input]) -> String {
         ));
     }
     sentences.extend(plan.code.iter().flat_map(|code| code.gaps.clone()));
+    let runs_of_code = records.values().filter(|_| plan.code.is_some());
+    let untracked: BTreeSet<String> =
+        runs_of_code.flat_map(|record| record.header().reads.untracked).collect();
+    if !untracked.is_empty() {
+        let reasons = Vec::from_iter(untracked).join(", and ").replace(char::is_control, " ");
+        sentences.push(format!(
+            "The folder may be incomplete, and some runs are never reused, because {reasons}."
+        ));
+    }
     sentences.join(" ")
 }
 
@@ -271,7 +291,7 @@ pub(super) fn check(folder: &Path, inputs: &[Input], note: &dyn Fn(&str)) -> any
     ensure!(
         missing.is_empty(),
         "cannot find {} of the study: {}{others}; relative paths start at the working directory, and the study's author \
-         can store all input files in its folder with --with-inputs",
+         can store all input files in its folder by adding the option --with-inputs",
         counted(missing.len(), "input file"),
         named.join(", ")
     );

@@ -11,7 +11,7 @@ use fauxmaster::metrics::distinct;
 use super::file::{Mistake, Run, mistake};
 use super::plan::Planned;
 use super::results::Records;
-use super::view::TAKEN;
+use super::view::{Metric, TAKEN};
 
 impl Planned {
     /// Returns the function that computes a metric, unless the metric is built in.
@@ -57,21 +57,51 @@ impl Planned {
         Ok(())
     }
 
-    /// Returns the study with the metrics that only its runs can tell: the results of its functions, and by default also
-    /// what its options have asked to measure, such as carbon.
-    pub(super) fn with_measured_metrics(&self, records: &Records) -> Self {
+    /// Returns the names of all metrics that some run has.
+    fn measured_metrics<'r>(&self, records: &'r Records) -> Vec<&'r str> {
         let ids = self
             .requests
             .iter()
             .flat_map(|request| self.design.seeds.iter().map(|&seed| request.id(seed)));
         let layouts = distinct(ids.filter_map(|id| Some(records.get(&id)?.names())));
         let mut seen = BTreeSet::new();
-        let measured: Vec<&str> = layouts
+        layouts
             .iter()
             .flat_map(|names| names.split(' '))
             .filter(|&name| seen.insert(name))
-            .collect();
+            .collect()
+    }
 
+    /// Warns of each result of a function that a figure or table names, and that no run has.
+    pub(super) fn metrics_without_values(&self, records: &Records) -> Vec<String> {
+        let of_figures =
+            self.study.figures.iter().flatten().filter_map(|figure| figure.metric.as_ref());
+        let of_tables =
+            self.study.tables.iter().flatten().filter_map(|table| table.metric.as_ref());
+        let named = of_figures
+            .chain(of_tables)
+            .flat_map(|metrics| Metric::all(self, metrics, "").unwrap_or_default());
+        let measured = self.measured_metrics(records);
+
+        let warning = |name: String| {
+            let function = self
+                .function_of(&name)
+                .filter(|_| !measured.is_empty() && !measured.contains(&&*name))?;
+            let known = measured
+                .iter()
+                .copied()
+                .filter(|metric| self.function_of(metric) == Some(function));
+            let known = known.collect::<Vec<_>>().join(", ");
+            let known = if known.is_empty() { "no value" } else { &known };
+            Some(format!("no run has the metric `{name}`; the function has returned {known}"))
+        };
+        distinct(named.map(|metric| metric.name)).into_iter().filter_map(warning).collect()
+    }
+
+    /// Returns the study with the metrics that only its runs can tell: the results of its functions, and by default also
+    /// what its options have asked to measure, such as carbon.
+    pub(super) fn with_measured_metrics(&self, records: &Records) -> Self {
+        let measured = self.measured_metrics(records);
         let expanded = |name: &String| {
             let results = measured.iter().filter(|metric| self.function_of(metric) == Some(name));
             let results: Vec<String> = results.map(|&metric| metric.to_owned()).collect();
@@ -82,7 +112,7 @@ impl Planned {
             .flat_map(|&key| [key.to_owned(), format!("{key}.mean")])
             .filter(|name| {
                 self.shows_asked_metrics
-                    && seen.contains(name.as_str())
+                    && measured.contains(&name.as_str())
                     && !self.suited.contains(name)
             });
 

@@ -369,7 +369,7 @@ fn finish(
             "{missing} MISSING: these runs have no result, so the figures and tables that need them were skipped. The first is {first}\n"
         );
     }
-    let contents = inputs::contents(plan, &inputs);
+    let contents = inputs::contents(plan, &inputs, records);
     if !contents.is_empty() {
         status.text += &format!("{contents}\n");
     }

@@ -44,7 +44,7 @@ impl Reads {
     /// Says why the run has to be repeated, if it has to. `current` remembers the present hashes of files.
     fn why_outdated(&self, current: &mut BTreeMap<String, Option<String>>) -> Option<String> {
         if let Some(action) = self.untracked.first() {
-            return Some(format!("{action}, which a study cannot track"));
+            return Some(action.clone());
         }
 
         let here = || Some(sha256(std::env::current_dir().ok()?.as_os_str().as_encoded_bytes()));

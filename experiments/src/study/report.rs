@@ -361,7 +361,7 @@ impl Files {
             "notes": distinct(plan.studies.iter().flat_map(|it| &it.notes)),
             "manifest": manifest,
             "warnings": warnings,
-            "contents": inputs::contents(plan, inputs),
+            "contents": inputs::contents(plan, inputs, records),
             "code_files": plan.code.iter().flat_map(Code::outputs).map(|file| file.name).collect::<Vec<_>>(),
             "lines_max": LINES_MAX,
             "has_pdf": HAS_PDF,

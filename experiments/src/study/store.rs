@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use fauxmaster::internal::Coverage;
 use fauxmaster::measure::Measured;
 use serde::{Deserialize, Serialize};
 
@@ -33,9 +34,9 @@ pub(super) struct Header {
     /// CPU time for a placement, after a search for the fewest machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decision_s: Option<f64>,
-    /// The length of a replay in which idle machines cost money or energy.
+    /// The time and the work of a replay in which idle machines cost money or energy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub metered_s: Option<f64>,
+    pub coverage: Option<Coverage>,
     #[serde(default, skip_serializing_if = "Reads::is_empty")]
     pub reads: Reads,
 }
@@ -61,7 +62,7 @@ impl Record {
             earlier.and_then(|it| it.0.lines().find_map(|line| line.strip_prefix(DECISIONS)));
         let began = Instant::now();
         let reads = Mutex::default();
-        let Measured { numbers, curves, warnings, decisions, decision_s, metered_s, .. } =
+        let Measured { numbers, curves, warnings, decisions, decision_s, coverage, .. } =
             lab.reading(|| lab.run(request, seed, recorded, &reads))?;
         let reads = reads.into_inner().unwrap_or_else(PoisonError::into_inner);
         let seconds = rounded(began.elapsed().as_secs_f64(), 6);
@@ -75,7 +76,7 @@ impl Record {
             seconds,
             warnings,
             decision_s,
-            metered_s,
+            coverage,
             reads,
         })?;
         let names: Vec<&str> = numbers.iter().map(|it| it.name.as_str()).collect();

@@ -1,12 +1,17 @@
 //! Warnings without which a study's results would mislead. They appear next to the results, also on the terminal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use fauxmaster::internal::{METERED, is_about_custom_policy, readable, unequal_times};
+use fauxmaster::internal::{Coverage, METERED, is_about_custom_policy, readable};
 
+use super::code::parameter_name;
 use super::plan::{Plan, Planned};
 use super::results::Records;
 use crate::number::counted;
+
+/// Runs that differ in these options are meant to cover different times or different work.
+const WORKLOAD_OPTIONS: [&str; 6] =
+    ["--trace=", "--from=", "--for=", "--until=", "--drain", "--load="];
 
 /// A warning that several runs gave, in the words of the first.
 struct Repeated {
@@ -17,9 +22,13 @@ struct Repeated {
 
 pub(super) fn warnings(plan: &Plan, records: &Records) -> Vec<String> {
     let mut warnings = about_custom_policies(plan, records);
-    let metered =
-        plan.studies.iter().filter(|study| plan.benchmark.is_none() && reports_metered(study));
-    warnings.extend(unequal_times(metered.flat_map(|study| paired_lengths(study, records))));
+    for study in plan.studies.iter().filter(|_| plan.benchmark.is_none()) {
+        warnings.extend(parameters_without_effect(plan, study, records));
+        warnings.extend(study.metrics_without_values(records));
+        if reports_metered(plan, study) {
+            warnings.extend(Coverage::warning(&compared_pairs(study, records)));
+        }
+    }
     warnings
 }
 
@@ -47,25 +56,74 @@ fn about_custom_policies(plan: &Plan, records: &Records) -> Vec<String> {
     by_subject.into_values().map(line).collect()
 }
 
-/// Whether a study may report cost, energy or carbon. A metric function can compute anything.
-fn reports_metered(study: &Planned) -> bool {
-    let shown = serde_json::json!([study.study.metrics, study.study.figures, study.study.tables])
-        .to_string();
-    study.study.metrics.is_empty()
-        || !study.metric_functions.is_empty()
-        || METERED.iter().any(|name| shown.contains(&format!("\"{name}\"")))
+/// Warns of each custom policy whose results are the same at all levels of a parameter.
+fn parameters_without_effect(plan: &Plan, study: &Planned, records: &Records) -> Vec<String> {
+    let factors = study.design.factors.iter().enumerate();
+    let mut warnings = Vec::new();
+    for (position, factor) in factors.filter(|(_, factor)| parameter_name(&factor.name).is_some()) {
+        for policy in plan.code.iter().flat_map(|code| code.parameters.keys()) {
+            // The results of the runs that differ only in this factor, by the other levels and the seed.
+            let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+            let option = format!("--policy={policy}");
+            let configurations = study.design.configurations.iter().zip(&study.requests);
+            for (levels, request) in
+                configurations.filter(|(_, request)| request.arguments.contains(&option))
+            {
+                for &seed in &study.design.seeds {
+                    let others = (&levels[..position], &levels[position + 1..], seed);
+                    groups
+                        .entry(others)
+                        .or_default()
+                        .extend(records.get(&request.id(seed)).map(|record| record.line(2)));
+                }
+            }
+
+            groups.retain(|_, results| results.len() > 1);
+            if !groups.is_empty()
+                && groups.values().all(|results| BTreeSet::from_iter(results).len() == 1)
+            {
+                warnings.push(format!(
+                    "{policy} has the same results at all levels of `{}`; if that is unexpected, check that the policy has \
+                     this parameter, and uses no value that was derived from the parameter's default",
+                    factor.name
+                ));
+            }
+        }
+    }
+    warnings
 }
 
-/// Returns the length of each run together with the length of its baseline.
-fn paired_lengths(study: &Planned, records: &Records) -> Vec<[f64; 2]> {
-    let length_s = |configuration: usize, seed: u64| {
-        records.get(&study.requests[configuration].id(seed))?.header().metered_s
-    };
+/// Whether a study reports cost, energy or carbon, by default, by name, or through a metric function.
+fn reports_metered(plan: &Plan, study: &Planned) -> bool {
+    let shown = serde_json::json!([study.study.metrics, study.study.figures, study.study.tables])
+        .to_string();
+    let code = plan
+        .code
+        .iter()
+        .filter(|code| !code.metrics.is_empty())
+        .flat_map(|code| code.files.values());
+    study.study.metrics.is_empty()
+        || code
+            .chain([&shown])
+            .flat_map(|text| text.split(['"', '\'']))
+            .any(|quoted| METERED.contains(&quoted))
+}
+
+/// Pairs each run with the first run of the same seed and the same workload, since figures compare along any factor.
+fn compared_pairs(study: &Planned, records: &Records) -> Vec<[Coverage; 2]> {
+    let mut first_runs = BTreeMap::new();
     let mut pairs = Vec::new();
-    for configuration in 0..study.requests.len() {
-        let Some(baseline) = study.design.baseline(configuration) else { continue };
-        let pair = |&seed: &u64| Some([length_s(baseline, seed)?, length_s(configuration, seed)?]);
-        pairs.extend(study.design.seeds.iter().filter_map(pair));
+    for request in &study.requests {
+        let sets_workload =
+            |argument: &&String| WORKLOAD_OPTIONS.iter().any(|option| argument.starts_with(option));
+        let workload: Vec<&String> = request.arguments.iter().filter(sets_workload).collect();
+        for &seed in &study.design.seeds {
+            if let Some(own) =
+                records.get(&request.id(seed)).and_then(|record| record.header().coverage)
+            {
+                pairs.push([*first_runs.entry((workload.clone(), seed)).or_insert(own), own]);
+            }
+        }
     }
     pairs
 }

@@ -97,6 +97,7 @@ fn a_brief_result_has_one_table_one_line_about_skipped_cases_and_the_page() {
     assert_eq!(notes, "");
     assert_eq!(said.matches("shape-fit").count(), 1, "{said}");
     let ending = "\nSkipped 1 case without a usable trace (see `experiments traces`): real.\n\
+        The folder has only the checksum of 1 input file; add --with-inputs to store a copy.\n\
         16 runs, 0 of them done before; the page: out/index.html\n";
     assert!(said.ends_with(ending), "{said}");
 

@@ -129,7 +129,20 @@ fn energy_is_shown_by_default_with_a_warning_if_it_covers_different_times() {
     assert!(said.contains(warning) && site.read("out/index.html").contains(warning), "{said}");
 
     let replay =
-        format!("replay --trace jobs.csv --cluster {CLUSTER} --queues fcfs,easy --out replays");
+        format!("replay --trace jobs.csv --cluster {CLUSTER} --queue fcfs,easy --out replays");
     assert!(site.ends(0, &replay).1.contains(warning));
     assert!(!site.ends(0, &format!("{replay} --until 4h")).1.contains("different times"));
+}
+
+#[test]
+fn a_stored_slurm_conf_finds_the_file_that_it_includes() {
+    let site = Site::new(
+        "run: replay\noptions: { trace: jobs.csv, slurm-conf: etc/slurm.conf }\nseeds: 1",
+    );
+    fs::create_dir(site.path("etc")).unwrap();
+    site.write("etc/slurm.conf", "PriorityWeightAge=1\nInclude ../nodes.conf\n");
+    site.write("nodes.conf", "NodeName=n1 CPUs=4\n");
+    site.write("jobs.csv", "submit,duration,cpu\n0,60,2\n");
+    assert!(site.run("run study.yaml --out out --with-inputs").contains("holds 3 input files"));
+    moved(site).run("verify artifact");
 }

@@ -28,6 +28,7 @@ pub use self::names::{Form, Quantity, main_metrics, quantity};
 pub use self::values::{Curve, Measured, Number};
 use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
 use crate::kube::real::{self, RealScheduler};
+use crate::metered::Coverage;
 use crate::metrics::distinct;
 use crate::ordered::Ordered;
 use crate::run::{Run, RunConfig};
@@ -455,8 +456,8 @@ fn measure_replay(
     watch: &mut dyn Watch,
 ) -> Measured {
     watch.reported(report);
-    let metered_s = work.has_standing_costs(options).then_some(report.end_s - report.begin_s);
-    Measured { metered_s, ..values::of_replay(report) }
+    let coverage = work.has_standing_costs(options).then(|| Coverage::of(report));
+    Measured { coverage, ..values::of_replay(report) }
 }
 
 /// Returns a hash of a program's file, which tells builds apart. It is XXH3 with 128 bits, because SHA-256 would

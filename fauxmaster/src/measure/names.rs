@@ -144,10 +144,18 @@ pub const fn main_metrics(command: Command) -> &'static [&'static str] {
 /// Describes a metric that the user computes. The ending `_s` or `_share` states its unit, as in built-in metrics.
 #[must_use]
 pub fn custom_quantity(name: &str) -> Quantity {
-    let (words, unit, range) = match (name.strip_suffix("_s"), name.strip_suffix("_share")) {
-        (Some(words), _) => (words, Unit::Seconds, [None; 2]),
+    // The ending may be that of the function, as in `wait_s.short`, or that of a key, as in `short.wait_s`.
+    let without = |ending: &str| {
+        let of_function = || {
+            name.split_once(&format!("{ending}."))
+                .map(|(function, key)| format!("{function}.{key}"))
+        };
+        name.strip_suffix(ending).map(str::to_owned).or_else(of_function)
+    };
+    let (words, unit, range) = match (without("_s"), without("_share")) {
+        (Some(words), _) if !name.ends_with("_share") => (words, Unit::Seconds, [None; 2]),
         (_, Some(words)) => (words, Unit::Share, [Some(0), Some(1)]),
-        _ => (name, Unit::Number, [None; 2]),
+        _ => (name.to_owned(), Unit::Number, [None; 2]),
     };
     let label = words.replace('_', " ").replace('.', ", ");
     Quantity {

@@ -4,6 +4,7 @@ use cell::JobKind;
 use replay::{BandReport, Report};
 
 use crate::Packing;
+use crate::metered::Coverage;
 use crate::transform::Transformed;
 
 /// Most points of a curve: more than a column of a paper can show.
@@ -23,9 +24,9 @@ pub struct Measured {
     pub decisions: Option<String>,
     /// After a search by shares of the demand: the CPU time of the run on the fewest machines, for each placement.
     pub decision_s: Option<f64>,
-    /// The length of a replay in which idle machines cost money or energy. This is unstable.
+    /// The time and the work of a replay in which idle machines cost money or energy. This is unstable.
     #[doc(hidden)]
-    pub metered_s: Option<f64>,
+    pub coverage: Option<Coverage>,
 }
 
 /// The value of a metric.

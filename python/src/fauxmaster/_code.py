@@ -4,9 +4,10 @@ from __future__ import annotations
 import __future__
 
 import ast
+import builtins
 import hashlib
 import json
-import secrets
+import os
 import sys
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
@@ -14,13 +15,10 @@ from importlib import metadata
 from types import ModuleType
 from typing import Any
 
-from ._hidden_inputs import hidden_inputs
-from ._module_state import changed_attributes
-from ._modules import Importer, Imports, Module
+from ._modules import Importer, Module
 from ._reads import Reads, Watcher
-from ._source import Origin, Script, script_of
+from ._source import Origin
 from ._stored_inputs import Relocation
-from ._warnings import described, note
 
 
 @dataclass(frozen=True)
@@ -32,6 +30,8 @@ class StoredCode:
     origins: list[Origin] = field(default_factory=list)
     """Where the definitions of the source are in the user's files."""
     modules: dict[str, Module] = field(default_factory=dict)
+    shares_modules: bool = False
+    """Whether the runs use the process's modules, because private copies would behave differently."""
     packages: list[str] = field(default_factory=list)
     """The names of the installed distributions that the code imports."""
     missing: list[str] = field(default_factory=list)
@@ -40,26 +40,6 @@ class StoredCode:
     """What the code does that keeps its runs from being reused."""
     named_files: list[str] = field(default_factory=list)
     """The existing files whose paths are in the source. Some libraries look for a file before opening it."""
-
-    @classmethod
-    def of(cls, function: Any, name: str, distributions: Mapping[str, list[str]]) -> StoredCode:
-        """Store a function. `distributions` maps top-level modules to the distributions that provide them."""
-        script = script_of(function, name)
-        imports = _imports_with_state(script, name)
-        hidden = hidden_inputs(script.text(), imports)
-        unknown = sorted(imports.installed - distributions.keys() - sys.stdlib_module_names - {"fauxmaster"})
-        packages = {package for module in imports.installed for package in distributions.get(module, [])}
-        return cls(
-            name=name,
-            # Nothing says whether missing values are the same as last time, so the runs get new cache keys.
-            source=script.text() + (f"\n# {secrets.token_hex(8)}" if script.missing else ""),
-            origins=script.origins(),
-            modules=imports.modules,
-            packages=sorted(packages | {"numpy"}),
-            missing=script.missing,
-            untracked=hidden.actions + [f"imports the unversioned package {module}" for module in unknown],
-            named_files=hidden.named_files,
-        )
 
     def files(self) -> dict[str, str]:
         """Return the sources, by their paths in the subfolder `code` of a study."""
@@ -101,14 +81,23 @@ class StoredCode:
     def rebuild(self, reads: Reads, relocation: Relocation) -> Any:
         """Run the source, and return what it defines. The files that this code reads are added to `reads`."""
         self.check_complete()
-        watcher = Watcher(self.name, reads)
+        watcher = Watcher(self.name, reads, relocation)
         for action in self.untracked:
             watcher.cannot_track(action)
+        for file in self.named_files if any("compiled code" in action for action in self.untracked) else []:
+            watcher.opened(file, os.O_RDONLY)
+        module = self.execute(watcher, relocation)
+        return getattr(module, "_instance" if hasattr(module, "_instance") else self.name)
 
+    def execute(self, watcher: Watcher, relocation: Relocation) -> ModuleType:
+        """Run the source in a new module. Its definitions keep the files and lines that they come from."""
         # A module, because decorators and pickles look up the module of a function.
         module = ModuleType(f"fauxmaster_policy_{self.name}")
         sys.modules[module.__name__] = module
-        vars(module)["__builtins__"] = Importer(self.modules, watcher, relocation).builtins
+        if self.shares_modules:
+            vars(module)["__builtins__"] = vars(builtins) | watcher.builtin_names()
+        else:
+            vars(module)["__builtins__"] = Importer(self.modules, watcher, relocation).builtins
         for statement in relocation.parse(self.source).body:
             file = f"<policy {self.name}>"
             origin = next((origin for origin in self.origins if origin.has(statement.lineno)), None)
@@ -117,7 +106,7 @@ class StoredCode:
                 ast.increment_lineno(statement, origin.line - origin.first_line_in_script)
             code = compile(ast.Module([statement], []), file, "exec", __future__.annotations.compiler_flag)
             exec(code, vars(module))
-        return getattr(module, "_instance" if hasattr(module, "_instance") else self.name)
+        return module
 
 
 def _path_of(module: str, is_package: bool) -> str:
@@ -134,45 +123,3 @@ def _installation(package: str) -> str:
     listed = (distribution.read_text("RECORD") or "").splitlines() if is_local else []
     checksums = [line for line in listed if "sha256=" in line and not line.startswith("..")]
     return " ".join([distribution.version, *(line for line in checksums if ".dist-info/" not in line)])
-
-
-def _imports_with_state(script: Script, name: str) -> Imports:
-    """Find the user's modules, and add to the script what this process has changed in them."""
-    imports = Imports()
-    compared: set[str] = set()
-    importer = Importer(imports.modules, Watcher(name, Reads()), Relocation())
-    try:
-        imports.add_imports_of(script.text())
-        while not script.missing and (
-            others := sorted((imports.modules.keys() & sys.modules.keys()) - compared)
-        ):
-            compared.update(others)
-            mentioned = hidden_inputs(script.text(), imports).names
-            for fresh in [importer.load(module) for module in others]:
-                _add_state(script, fresh, mentioned, name)
-            imports.add_imports_of(script.text())
-    except Exception as error:
-        script.missing.append(
-            f"a module whose second import fails with {described(error, error.__traceback__)}"
-        )
-    return imports
-
-
-def _add_state(script: Script, fresh: ModuleType, mentioned: set[str], function_name: str) -> None:
-    imported = sys.modules[fresh.__name__]
-    for attribute, value in vars(imported).items():
-        # `import package.part` anywhere in the process has made the part an attribute of the package.
-        name = f"{fresh.__name__}.{attribute}"
-        if attribute in mentioned and isinstance(value, ModuleType) and value.__name__ == name:
-            script.imports[f"import {name} as _module"] = None
-
-    for attribute in changed_attributes(imported, fresh):
-        name, value = f"{fresh.__name__}.{attribute}", getattr(imported, attribute)
-        if isinstance(value, ModuleType) and value.__name__ == name:
-            continue
-        advice = f"if you have edited a file, call importlib.reload({fresh.__name__})"
-        if script.set_in_module(fresh.__name__, attribute, value):
-            note(f"{function_name} uses the value that {name} has now, not that of a fresh import; {advice}")
-        else:
-            script.missing.append(f"{name} as it is now and not as a fresh import has it ({advice})")
-            return

@@ -6,6 +6,7 @@ import json
 import os
 import warnings
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -18,7 +19,7 @@ from ._options import named_in_python, written
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
 from ._reads import Reads
-from ._stored_inputs import stored_inputs
+from ._stored_inputs import stored_inputs, stored_modules
 from ._warnings import note
 
 _MANY_TASKS = 10_000
@@ -173,8 +174,16 @@ def _verify_study(
 ) -> Verification:
     manifest = folder / "manifest.json"
     inputs = json.loads(manifest.read_bytes()).get("inputs", []) if manifest.is_file() else []
-    directory = plan["code"]["details"]["directory"] if "code" in plan else None
-    with stored_inputs(folder, inputs, directory) as relocation, named_in_python(), Bar("runs") as bar:
+    details = plan["code"]["details"] if "code" in plan else {"directory": None, "functions": []}
+    shares_modules = any(
+        code["shares_modules"] and code["name"] not in given for code in details["functions"]
+    )
+    with (
+        stored_inputs(folder, inputs, details["directory"]) as relocation,
+        stored_modules(folder) if shares_modules else nullcontext(),
+        named_in_python(),
+        Bar("runs") as bar,
+    ):
         found = _native.study_verify(str(folder), sample, threads, Host(plan, given, relocation), bar.show)
     return Verification(dict(json.loads(found)))
 

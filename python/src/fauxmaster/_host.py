@@ -14,6 +14,7 @@ from importlib import metadata
 from typing import Any
 
 from . import _native
+from ._capture import capture
 from ._code import StoredCode
 from ._hooks import is_class_policy
 from ._metric_functions import MetricFunction, measure
@@ -58,7 +59,7 @@ def store(
 
     distributions = metadata.packages_distributions()
     functions = {policy.name: policy.function for policy in policies} | dict(metrics)
-    stored = {name: StoredCode.of(function, name, distributions) for name, function in functions.items()}
+    stored = {name: capture(function, name, distributions) for name, function in functions.items()}
     for name, code in stored.items():
         if code.missing:
             what = f"{name} uses {', '.join(code.missing)}, which cannot be written down"

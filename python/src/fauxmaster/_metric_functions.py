@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from numbers import Real
 from typing import Any
 
@@ -39,8 +39,9 @@ def measure(function: MetricFunction, name: str, replay: Replay) -> dict[str, fl
     place = f"the metric {place_of(function, name)}"
     answer = function(replay)
     values = {name: answer}
-    if isinstance(answer, Mapping):
-        for key in answer:
+    # This is a dictionary, or a Series of pandas.
+    if hasattr(answer, "items"):
+        for key, _ in answer.items():
             if not _NAME.fullmatch(str(key)):
                 raise ValueError(
                     f"{place} returned the key {key!r}: use up to 40 ASCII letters, digits and _"
@@ -50,7 +51,7 @@ def measure(function: MetricFunction, name: str, replay: Replay) -> dict[str, fl
     numbers = {}
     for metric, value in values.items():
         value = value.as_py() if isinstance(value, pa.Scalar) else value
-        if value is None:
+        if value is None or type(value).__name__ == "NAType":
             continue
         if not isinstance(value, Real | np.bool_):
             expected = "a number, None, or a dictionary of these"

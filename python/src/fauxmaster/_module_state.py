@@ -1,10 +1,11 @@
-"""Compares an imported module with a fresh copy, to find what has changed since it was imported."""
+"""Compares the user's modules and definitions with fresh copies, to find what this process has changed."""
 
 from __future__ import annotations
 
 import inspect
+import random
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from types import FunctionType, ModuleType
 from typing import Any
 
@@ -13,14 +14,14 @@ import numpy as np
 _LOCK_TYPES = (type(threading.Lock()), type(threading.RLock()))
 
 
-def changed_attributes(imported: ModuleType, fresh: ModuleType) -> list[str]:
-    """Return the attributes of an imported module that the fresh copy lacks, or has with another value."""
+def changed_attributes(imported: ModuleType, fresh: ModuleType, is_used: Callable[[str], bool]) -> list[str]:
+    """Return the used attributes of an imported module that the fresh copy lacks, or has otherwise."""
     changed = []
     for name, value in vars(imported).items():
-        if name.startswith("__") or not name.isidentifier():
+        if name.startswith("__") or not name.isidentifier() or not is_used(name):
             continue
         try:
-            is_same = name in vars(fresh) and _Comparison().same(value, vars(fresh)[name])
+            is_same = name in vars(fresh) and _Comparison(_parts).same(value, vars(fresh)[name])
         except Exception:
             # The value is opaque, so it may differ.
             is_same = False
@@ -29,30 +30,53 @@ def changed_attributes(imported: ModuleType, fresh: ModuleType) -> list[str]:
     return changed
 
 
+def is_faithful_copy(original: Any, copy: Any) -> bool:
+    """Return whether a function or a class has the attributes and defaults that its source gives it."""
+    return _Comparison(_parts_beside_source).same(original, copy)
+
+
 class _Comparison:
     """Compares values by their structure, because each copy of a module has its own classes."""
 
-    def __init__(self) -> None:
+    def __init__(self, parts: Callable[[Any], list[Any]]) -> None:
+        self._parts = parts
         # The values are kept, so that their ids stay unique.
         self._begun: dict[tuple[int, int], object] = {}
 
     def same(self, left: Any, right: Any) -> bool:
+        left, right = (value.item() if isinstance(value, np.generic) else value for value in (left, right))
         if left is right or (id(left), id(right)) in self._begun:
             return True
-        if type(left).__qualname__ != type(right).__qualname__:
+        if type(left).__name__ != type(right).__name__:
             return False
         if type(left) in (bool, int, float, complex):
             return repr(left) == repr(right)
-        if type(left) in (str, bytes, set, frozenset) or inspect.iscode(left):
+        if type(left) in (str, bytes) or inspect.iscode(left):
             return bool(left == right)
 
         self._begun[id(left), id(right)] = [left, right]
-        left_parts, right_parts = _parts(left), _parts(right)
+        left_parts, right_parts = self._parts(left), self._parts(right)
         return len(left_parts) == len(right_parts) and all(map(self.same, left_parts, right_parts))
+
+
+def _parts_beside_source(value: Any) -> list[Any]:
+    """Return the parts of a value without code, and without the state that each run should begin afresh."""
+    if isinstance(value, FunctionType):
+        defaults = [*(value.__defaults__ or ()), *(value.__kwdefaults__ or {}).values()]
+        return [value.__code__.co_name, [one for one in defaults if type(one) not in (list, dict, set)]]
+    if isinstance(value, random.Random | np.random.Generator | np.random.RandomState):
+        return []
+    try:
+        return _parts(value)
+    except Exception:
+        # Only the type of an opaque value can be compared.
+        return []
 
 
 def _parts(value: Any) -> list[Any]:
     """Return all that makes up a value."""
+    if isinstance(value, set | frozenset):
+        return sorted(value, key=repr)
     if type(value) in (list, tuple):
         return list(value)
     if type(value) is dict:
@@ -70,7 +94,7 @@ def _parts(value: Any) -> list[Any]:
             for name, part in vars(value).items()
             if isinstance(part, FunctionType) or not name.startswith(("__", "_abc_"))
         }
-        return [value.__qualname__, value.__bases__, own]
+        return [value.__bases__, dict(sorted(own.items()))]
     if isinstance(value, property):
         return [value.fget, value.fset]
     if isinstance(value, _LOCK_TYPES):

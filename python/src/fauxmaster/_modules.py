@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from importlib.machinery import ModuleSpec, PathFinder
-from importlib.util import find_spec, resolve_name
+from importlib.util import find_spec, resolve_name, spec_from_file_location
 from types import ModuleType
 from typing import Any
 
@@ -62,7 +62,11 @@ class Imports:
         if file in ("built-in", "frozen") or is_library_file(file):
             self.installed.add(name)
         elif file.endswith(".py") and (not spec.origin or os.path.isfile(file)):
-            text = _text_of(file) if spec.origin else ""
+            try:
+                text = _text_of(file) if spec.origin else ""
+            except (OSError, SyntaxError, ValueError):
+                # The module stays untracked. If the code does import it, Python reports the mistake.
+                return
             self.modules[name] = Module(text, file if "__file__" in text else shortened(file), bool(folders))
             self.add_imports_of(text, name if folders else parent)
 
@@ -83,6 +87,8 @@ def _imported_names(statement: ast.stmt, package: str) -> Iterator[str]:
         elif isinstance(node, ast.ImportFrom) and node.level <= package.count(".") + bool(package):
             module = resolve_name("." * node.level + (node.module or ""), package)
             yield from (f"{module}.{alias.name}" for alias in node.names)
+            if node.names[0].name == "*":
+                yield from (f"{module}.{name}" for name in getattr(sys.modules.get(module), "__all__", ()))
 
 
 def _spec_of(name: str) -> ModuleSpec | None:
@@ -97,7 +103,9 @@ def _spec_of(name: str) -> ModuleSpec | None:
 
 def _text_of(file: str) -> str:
     with tokenize.open(file) as stream:
-        return stream.read()
+        text = stream.read()
+    ast.parse(text)
+    return text
 
 
 class Importer:
@@ -130,6 +138,7 @@ class Importer:
         vars(module)["__builtins__"] = self.builtins
         if source.is_package:
             module.__path__ = [os.path.dirname(module.__file__)]
+        module.__spec__ = spec_from_file_location(name, module.__file__)
 
         # Decorators such as `dataclass` look a module up by its name.
         is_listed = sys.modules.setdefault(name, module) is module
@@ -162,8 +171,8 @@ class Importer:
             return module
 
         module = self.load(full_name)
-        for part in fromlist or ():
-            if hasattr(module, part) or part == "*":
+        for part in getattr(module, "__all__", ()) if "*" in (fromlist or ()) else fromlist or ():
+            if hasattr(module, part):
                 continue
             submodule = f"{full_name}.{part}"
             if submodule in self._sources:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import sys
 import sysconfig
@@ -31,6 +32,24 @@ def is_installed(module: str | None) -> bool:
         return False
     file = getattr(sys.modules.get(module), "__file__", None)
     return module in sys.builtin_module_names if file is None else is_library_file(file)
+
+
+def is_installed_package(name: str) -> bool:
+    """Return the same for a top-level module that may not be imported yet."""
+    if name in sys.stdlib_module_names or name in sys.modules:
+        return name in sys.stdlib_module_names or is_installed(name)
+    return any(Path(folder, name).is_dir() for folder in sys.path if is_library_file(folder))
+
+
+def own_modules() -> set[str]:
+    """Return the names of the user's modules that this process has imported."""
+    specs = {
+        name: inspect.getattr_static(module, "__spec__", None) for name, module in sys.modules.copy().items()
+    }
+    files = {
+        name: str(spec.origin) for name, spec in specs.items() if getattr(spec, "name", None) == name and spec
+    }
+    return {name for name, file in files.items() if file.endswith(".py") and not is_library_file(file)}
 
 
 def shortened(file: str) -> str:

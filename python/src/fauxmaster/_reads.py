@@ -15,7 +15,8 @@ from functools import cache
 from types import FrameType
 from typing import Any
 
-from ._places import is_installed, is_library_file
+from ._places import is_installed_package, is_library_file
+from ._stored_inputs import Relocation
 
 _BUILTIN_NAME = "__fauxmaster_reads__"
 
@@ -34,12 +35,13 @@ _UNTRACKED_EVENTS = {
     "os.scandir": "lists a folder",
     "fauxmaster.read": "reads another trace",
 }
-_EVENTS = {"open", "pickle.find_class", *_UNTRACKED_EVENTS}
+_CHANGING_EVENTS = {"os.remove", "os.rename", "os.truncate", "shutil.rmtree"}
+_EVENTS = {"open", "pickle.find_class", *_UNTRACKED_EVENTS, *_CHANGING_EVENTS}
 
 _SYSTEM_FILES = ("/proc/", "/sys/", "/dev/null", "/usr/share/zoneinfo/", "/etc/localtime")
 
-_SOURCE_READERS = ("importlib", "linecache", "zipimport")
-"""These modules read files to import an installed package, or to show a line in a warning."""
+_SOURCE_READERS = {"inspect", "traceback", "warnings", "_py_warnings"}
+"""These modules read the user's source only to show it."""
 
 
 @dataclass
@@ -58,7 +60,8 @@ class Reads:
 class Watcher:
     """Adds what one policy or metric function does to the `Reads` of its run."""
 
-    def __init__(self, function_name: str, reads: Reads) -> None:
+    def __init__(self, function_name: str, reads: Reads, relocation: Relocation) -> None:
+        self._relocation = relocation
         self._function_name = function_name
         self._reads = reads
         self._created: set[str] = set()
@@ -72,9 +75,15 @@ class Watcher:
         """Keep the run from being reused."""
         self._reads.untracked.add(f"{self._function_name} {action}")
 
+    def changes(self, file: str) -> None:
+        """Prepare for a file to be written, renamed or removed."""
+        self._relocation.make_folder_for(file)
+
     def opened(self, file: str, flags: int) -> None:
         """Record a file that is about to be opened."""
         absolute = os.path.abspath(file)
+        if flags & (os.O_WRONLY | os.O_RDWR):
+            self.changes(file)
         if flags & (os.O_TRUNC | os.O_EXCL):
             self._created.add(absolute)
         if flags & os.O_WRONLY or absolute in self._created or file in self._reads.files:
@@ -94,6 +103,22 @@ class Watcher:
                 self._reads.files[file] = hashlib.file_digest(stream, "sha256").hexdigest()
 
 
+class SideEffect(BaseException):
+    """Stops a trial import before it acts on the world. The module's own `except` does not catch this."""
+
+
+class Trial(Watcher):
+    """Watches an import that is made only to see whether a module can be imported repeatedly."""
+
+    def cannot_track(self, action: str) -> None:
+        """Stop the import."""
+        raise SideEffect(action)
+
+    def changes(self, file: str) -> None:
+        """Stop the import."""
+        raise SideEffect(f"changes the file {file}")
+
+
 @cache
 def _install_hook() -> None:
     sys.addaudithook(_audit)
@@ -106,9 +131,11 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
         file, _, flags = arguments
         if not isinstance(file, int):
             watcher.opened(os.fsdecode(file), flags)
+    elif event in _CHANGING_EVENTS:
+        watcher.changes(str(arguments[0]))
     elif event == "pickle.find_class":
         module = arguments[0].partition(".")[0]
-        if module not in sys.stdlib_module_names and not is_installed(module):
+        if not is_installed_package(module):
             watcher.cannot_track(f"unpickles an object of the module {module}")
     else:
         watcher.cannot_track(_UNTRACKED_EVENTS[event])
@@ -119,8 +146,8 @@ def _watcher_of(frame: FrameType | None) -> Watcher | None:
         watcher: Watcher | None = frame.f_builtins.get(_BUILTIN_NAME)
         if watcher is not None:
             return watcher
-        module = str(frame.f_globals.get("__name__"))
-        if module.startswith(_SOURCE_READERS) and not module.startswith("importlib.resources"):
+        is_import = frame.f_code.co_name == "_find_and_load"
+        if is_import or frame.f_globals.get("__name__") in _SOURCE_READERS:
             return None
         frame = frame.f_back
     return None

@@ -8,19 +8,16 @@ import inspect
 import linecache
 import sys
 import textwrap
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterator
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 import numpy as np
 
 from ._hooks import Policy
+from ._literals import literal
 from ._places import is_installed, shortened
-
-_ARRAY_SIZE_MAX = 100_000
-"""Larger arrays would make a manifest that nobody can open."""
 
 
 @dataclass(frozen=True)
@@ -41,8 +38,10 @@ class Origin:
 class Script:
     """The text of a function, and what it lacks."""
 
-    home: str | None = None
-    """If this is set, definitions from other modules than this one are imported instead of copied."""
+    importable: Collection[str] = ()
+    """The user's modules whose definitions and objects are imported instead of copied."""
+    assignments: dict[str, None] = field(default_factory=dict)
+    """Lines that set attributes of the user's modules before anything else uses them."""
     imports: dict[str, None] = field(default_factory=dict)
     """Lines, in the order in which they were met."""
     parts: dict[str, str] = field(default_factory=dict)
@@ -51,8 +50,6 @@ class Script:
     """Where the parts come from that were copied from the user's files."""
     values: dict[str, Any] = field(default_factory=dict)
     """What each name stands for."""
-    ambiguous: set[str] = field(default_factory=set)
-    """Names that stand for different values in different modules or closures."""
     missing: list[str] = field(default_factory=list)
     """Names of values that cannot be written down."""
 
@@ -61,7 +58,7 @@ class Script:
         return "\n\n".join([self._head(), *self.parts.values()])
 
     def _head(self) -> str:
-        return "\n".join(["from __future__ import annotations", *self.imports])
+        return "\n".join(["from __future__ import annotations", *self.assignments, *self.imports])
 
     def origins(self) -> list[Origin]:
         """Return the places of the copied definitions, with their lines in the script."""
@@ -82,37 +79,33 @@ class Script:
             inspect.unwrap(one) if isinstance(one, FunctionType) else one
             for one in (self.values[name], value)
         )
-        if earlier is not later and (_written(later) is None or _written(later) != _written(earlier)):
-            self.ambiguous.add(name)
+        if earlier is not later and (literal(later) is None or literal(later) != literal(earlier)):
+            # A script has one namespace, whereas each module and closure has its own.
+            self.missing = list(dict.fromkeys([*self.missing, f"two values named {name}"]))
         return False
 
     def expression(self, value: Any) -> str | None:
         """Return a value as an expression, and import what that needs. Return `None` if there is none."""
-        text = _written(value)
-        for module in ("numpy", "pathlib"):
-            if text and text.startswith(f"{module}."):
-                self.imports[f"import {module}"] = None
+        text = literal(value)
+        self.imports |= _imports_for(text or "")
         return text
 
     def set_in_module(self, module: str, attribute: str, value: Any) -> bool:
         """Set an attribute of a module before the definitions run. Return whether that is possible."""
-        text = self.expression(value)
+        text = literal(value)
         if text is not None:
-            self.imports[f"import {module} as _module\n_module.{attribute} = {text}"] = None
+            self.assignments |= _imports_for(text)
+            self.assignments[f"import {module} as _module\n_module.{attribute} = {text}"] = None
         return text is not None
 
 
-def script_of(function: Callable[..., Any] | Policy, name: str) -> Script:
+def _imports_for(expression: str) -> dict[str, None]:
+    return {f"import {module}": None for module in ("numpy", "pathlib") if f"{module}." in expression}
+
+
+def script_of(function: Callable[..., Any] | Policy, name: str, importable: Collection[str]) -> Script:
     """Write down a function that is to be called `name`."""
-    script = _filled(Script(), function, name)
-    if script.ambiguous:
-        # A script has one namespace, whereas imported modules keep their own.
-        script = _filled(Script(home=function.__module__), function, name)
-    script.missing += [f"two values named {ambiguous}" for ambiguous in sorted(script.ambiguous)]
-    return script
-
-
-def _filled(script: Script, function: Callable[..., Any] | Policy, name: str) -> Script:
+    script = Script(importable)
     if not isinstance(function, Policy):
         _add(script, name, function)
         return script
@@ -133,8 +126,8 @@ def _add(script: Script, name: str, value: Any) -> None:
         return
     if isinstance(value, ModuleType):
         script.imports[f"import {value.__name__} as {name}"] = None
-    elif _is_imported(script, value):
-        script.imports[f"from {value.__module__} import {value.__name__} as {name}"] = None
+    elif statement := _import_of(script, value):
+        script.imports[f"{statement} as {name}"] = None
     elif isinstance(value, FunctionType | type) and not is_installed(value.__module__):
         _add_definition(script, name, value)
     elif (text := script.expression(value)) is not None:
@@ -143,15 +136,19 @@ def _add(script: Script, name: str, value: Any) -> None:
         script.missing.append(name)
 
 
-def _is_imported(script: Script, value: Any) -> bool:
-    """Return whether the script imports a function or class from the module that defines it."""
+def _import_of(script: Script, value: Any) -> str | None:
+    """Return the statement with which the script imports a value, unless the value has to be copied."""
     home = getattr(value, "__module__", None) if callable(value) else None
-    if (
-        home in (None, "__main__")
-        or getattr(sys.modules.get(str(home)), getattr(value, "__name__", ""), None) is not value
-    ):
-        return False
-    return is_installed(home) or script.home not in (None, home)
+    name = getattr(value, "__name__", "") if home else ""
+    if is_installed(home) and getattr(sys.modules[str(home)], name, None) is value:
+        return f"from {home} import {name}"
+    if isinstance(value, Hashable) and literal(value) is not None:
+        return None
+    for module in sorted(script.importable, key=lambda module: (module != home, module)):
+        for attribute, known in vars(sys.modules[module]).items():
+            if known is value:
+                return f"from {module} import {attribute}"
+    return None
 
 
 def _add_definition(script: Script, name: str, value: FunctionType | type) -> None:
@@ -168,16 +165,38 @@ def _add_definition(script: Script, name: str, value: FunctionType | type) -> No
     if isinstance(value, FunctionType) and definition.name != inspect.unwrap(value).__code__.co_name:
         script.missing.append(f"{name} from before the last edit of {origin.file}")
         return
+    if any(isinstance(node, ast.ImportFrom) and node.level for node in ast.walk(definition)):
+        script.missing.append(f"a relative import in {name}")
+        return
     script.claim(definition.name, value)
     for used, known in _used(value, definition):
         _add(script, used, known)
     script.places[name] = origin
     alias = "" if definition.name == name else f"\n\n{name} = {definition.name}"
     script.parts[name] = text.rstrip() + alias
+    _add_defaults(script, name, value, definition)
     if isinstance(value, FunctionType):
         _add_function_attributes(script, name, value)
     elif issubclass(value, Policy) or _is_plain_class(value):
         _add_attributes(script, name, value, definition)
+
+
+def _add_defaults(script: Script, name: str, value: Any, definition: ast.AST) -> None:
+    """Add the default values that depend on variables, which may have changed since the definition."""
+    if isinstance(definition, ast.ClassDef):
+        for method in definition.body:
+            if isinstance(method, ast.FunctionDef):
+                _add_defaults(script, f"{name}.{method.name}", vars(value).get(method.name), method)
+    elif isinstance(definition, ast.FunctionDef) and isinstance(value, FunctionType):
+        stated: dict[str, Any] = {
+            "__defaults__": definition.args.defaults,
+            "__kwdefaults__": definition.args.kw_defaults,
+        }
+        for attribute, defaults in stated.items():
+            nodes = (node for default in defaults if default for node in ast.walk(default))
+            has_variable = any(isinstance(node, ast.Name) for node in nodes)
+            if has_variable and (text := script.expression(getattr(value, attribute))):
+                script.parts[f"{name}.{attribute}"] = f"{name}.{attribute} = {text}"
 
 
 def _is_plain_class(value: type) -> bool:
@@ -198,7 +217,7 @@ def _add_attributes(script: Script, name: str, of: type, definition: ast.AST) ->
     defined = {getattr(it, "name", None) or getattr(it, "id", None) for it in ast.walk(definition)}
     for attribute, value in vars(of).items():
         value = value.item() if isinstance(value, np.generic) else value
-        if not attribute.startswith(("__", "_abc_")) and (attribute not in defined or _written(value)):
+        if not attribute.startswith(("__", "_abc_")) and (attribute not in defined or literal(value)):
             _add(script, f"_{name}_{attribute}", value)
             script.parts[f"{name}.{attribute}"] = f"{name}.{attribute} = _{name}_{attribute}"
 
@@ -264,6 +283,7 @@ def _used(
 def _methods(of: type) -> list[FunctionType]:
     """Return the methods, without those that a decorator such as `dataclass` has made."""
     functions = [value for value in vars(of).values() if isinstance(value, FunctionType)]
+    functions = [function for function in functions if not is_installed(function.__module__)]
     return [
         it
         for it in functions
@@ -281,24 +301,3 @@ def _globals(code: CodeType) -> set[str]:
         if isinstance(constant, CodeType):
             names |= _globals(constant)
     return names
-
-
-def _written(value: Any) -> str | None:
-    """Return a value as an expression; `None` if there is none."""
-    if isinstance(value, np.ndarray) and value.dtype.kind in "biufU" and value.size <= _ARRAY_SIZE_MAX:
-        items = repr(value.tolist())
-        if value.dtype.kind == "f":
-            items = items.replace("inf", "numpy.inf").replace("nan", "numpy.nan")
-        return f"numpy.array({items}, dtype={value.dtype.str!r})"
-    if isinstance(value, np.number | np.bool_) and (array := _written(np.asarray(value))):
-        return f"{array}[()]"
-    if isinstance(value, Path):
-        return f"pathlib.Path({str(value)!r})"
-    if type(value) is float and not np.isfinite(value):
-        return f'float("{value}")'
-    # The order of a set differs from process to process, which would change the cache key.
-    text = "{" + ", ".join(sorted(map(repr, value))) + "}" if type(value) is set and value else repr(value)
-    try:
-        return text if ast.literal_eval(text) == value else None
-    except (SyntaxError, ValueError):
-        return None

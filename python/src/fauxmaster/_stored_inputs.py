@@ -9,12 +9,17 @@ from __future__ import annotations
 import ast
 import os
 import shutil
+import sys
 import tempfile
+import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import chdir, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+_PARSER_LOCK = threading.Lock()
+"""In some releases of Python 3.11 and 3.12, `ast.parse` can fail if two threads call it at once."""
 
 
 @dataclass(frozen=True)
@@ -31,9 +36,16 @@ class Relocation:
         os.makedirs(os.path.dirname(moved), exist_ok=True)
         return moved
 
+    def make_folder_for(self, file: str) -> None:
+        """Make the folder in which the code is about to write a file, if that folder has moved."""
+        folder = Path(os.path.abspath(file)).parent
+        if self.root and folder.is_relative_to(os.path.realpath(self.root)):
+            folder.mkdir(parents=True, exist_ok=True)
+
     def parse(self, source: str) -> ast.Module:
         """Parse source code, and move the absolute paths in it that lead to stored files."""
-        tree = ast.parse(source)
+        with _PARSER_LOCK:
+            tree = ast.parse(source)
         for node in ast.walk(tree) if self.root else ():
             if isinstance(node, ast.Constant) and isinstance(node.value, str):
                 node.value = self._of_text(node.value)
@@ -77,3 +89,18 @@ def stored_inputs(
             shutil.copyfile(copy, moved(path))
         with chdir(moved(".")):
             yield Relocation(root)
+
+
+@contextmanager
+def stored_modules(folder: Path) -> Iterator[None]:
+    """Let ordinary imports fall back on the modules in a study's folder, and forget them afterwards."""
+    place = str(folder / "code" / "modules")
+    before = set(sys.modules)
+    sys.path.append(place)
+    try:
+        yield
+    finally:
+        sys.path.remove(place)
+        for name in sys.modules.keys() - before:
+            if place in repr(getattr(sys.modules[name], "__spec__", None)):
+                del sys.modules[name]

@@ -66,7 +66,7 @@ class Study:
         return self._table("differences.csv")
 
     def figure(self, name: str) -> str:
-        """Return a figure as SVG, by its name or its metric's. The folder also has it as PDF and CSV."""
+        """Return a figure as SVG. A default figure is named after its metric. The folder also has PDFs."""
         return Svg.read(self._path(""), name)
 
     def _path(self, name: str) -> Path:

@@ -16,6 +16,12 @@ use crate::records::{LIST_SEPARATOR, Records, Value};
 /// Whole numbers from here on lose digits as floats. They are ids, and are kept as text.
 const EXACT_MAX: u128 = 1 << 53;
 
+/// Once texts outnumber other values by this much, the rest of a column is not parsed.
+const TEXT_MAJORITY: i64 = 100;
+
+/// A value that lies more than ten years after its job's submission is not taken for a time.
+const HORIZON_S: f64 = 3.2e8;
+
 static ARE_KEPT: AtomicBool = AtomicBool::new(false);
 
 /// Lets this process keep the extra columns of job tables. A program that cannot use them saves their time and memory.
@@ -50,6 +56,12 @@ pub struct ExtraColumn {
     pub name: String,
     /// Whether the values are dates, or numbers that follow the submission times.
     pub looks_like_times: bool,
+    /// Whether the values seem to be seconds since 1970, whereas the trace's clock begins at its first day.
+    pub looks_like_unix_times: bool,
+    /// If most values are numbers or dates: the first other value, with its file and line.
+    pub odd_value: Option<String>,
+    /// The number of values that are numbers or dates, less the number of the other values.
+    numeric_majority: i64,
     content: Content,
     /// The bits of each row's number, which is NaN where the value is missing.
     numbers: Vec<u64>,
@@ -82,7 +94,9 @@ impl ExtraColumns {
         let unread = if are_kept() { records.want_unread() } else { Vec::new() };
         let names = records.rows.names();
         for name in unread.iter().map(|&position| &names[position]) {
-            if !name.is_empty() && self.columns.iter().all(|column| column.name != *name) {
+            // pandas stores an index without a name as such a column.
+            let is_named = !name.is_empty() && !name.starts_with("__index_level_");
+            if is_named && self.columns.iter().all(|column| column.name != *name) {
                 self.columns.push(ExtraColumn {
                     name: name.clone(),
                     numbers: vec![f64::NAN.to_bits(); self.row_count as usize],
@@ -159,13 +173,13 @@ impl ExtraColumn {
             self.texts.push_str(&text);
         }
         self.text_ends.push(self.texts.len());
-        if self.is_text() {
+        if self.numeric_majority < -TEXT_MAJORITY {
             return;
         }
 
         let is_id = text.parse::<i128>().is_ok_and(|whole| whole.unsigned_abs() > EXACT_MAX);
         let (content, number) = match value.stated() {
-            Value::Missing => (self.content, f64::NAN),
+            Value::Missing => return self.numbers.push(f64::NAN.to_bits()),
             Value::Instant(us) => (Content::Dates, us as f64),
             Value::Float(number) | Value::Duration(number) => (Content::Numbers, number),
             Value::Int(number) if !is_id => (Content::Numbers, number as f64),
@@ -177,6 +191,13 @@ impl ExtraColumn {
             }
             Value::Int(_) | Value::Text(_) => (Content::Text, f64::NAN),
         };
+        self.numeric_majority += if content == Content::Text { -1 } else { 1 };
+        if content == Content::Text && !is_id && self.odd_value.is_none() {
+            let place = records.place();
+            self.odd_value =
+                Some(format!("{} in {}, line {}", value.quoted(), place.file, place.line));
+        }
+
         let is_uniform = [Content::Nothing, content].contains(&self.content);
         self.content = if is_uniform { content } else { Content::Text };
         self.numbers.push(number.to_bits());
@@ -184,6 +205,7 @@ impl ExtraColumn {
 
     fn finish(&mut self, jobs: &[JobRow], origin_us: u64) {
         if self.is_text() {
+            self.odd_value.take_if(|_| self.numeric_majority <= 0);
             self.numbers = Vec::new();
             return;
         }
@@ -194,21 +216,44 @@ impl ExtraColumn {
                 *bits = ((f64::from_bits(*bits) - origin_us as f64) / 1e6).to_bits();
             }
         }
-        self.looks_like_times = self.content == Content::Dates || self.follows_submissions(jobs);
+        let is_numeric_time =
+            self.content == Content::Numbers && self.follows_submissions(jobs, origin_us > 0);
+        self.looks_like_times = self.content == Content::Dates || is_numeric_time;
+        self.looks_like_unix_times = is_numeric_time && origin_us > 0;
     }
 
-    /// Whether no value precedes its own job's submission, although some value precedes the last submission.
-    fn follows_submissions(&self, jobs: &[JobRow]) -> bool {
-        let submitted = |job: &JobRow| job.submit.unwrap_or(0) as f64 / 1e6;
-        let value = |job: &JobRow| self.number(job.extra_row.map(|row| row as usize));
-        let last = jobs.iter().map(submitted).fold(0.0, f64::max);
-        !jobs.iter().any(|job| value(job) < submitted(job))
-            && jobs.iter().any(|job| value(job) < last)
+    /// Whether the values lie after their jobs' submissions, and move with them. Zero and below often mean "none".
+    fn follows_submissions(&self, jobs: &[JobRow], has_dates: bool) -> bool {
+        let (mut values, mut offsets) = (Vec::new(), Vec::new());
+        for job in jobs {
+            let value = self.number(job.extra_row.map(|row| row as usize));
+            if value > 0.0 {
+                values.push(value);
+                offsets.push(value - job.submit.unwrap_or(0) as f64 / 1e6);
+            }
+        }
+        let later_count =
+            offsets.iter().filter(|offset| (0.0..HORIZON_S).contains(*offset)).count();
+        // Subtracting the submission narrows the spread of a point in time, and widens that of any unrelated number.
+        later_count * 10 > values.len() * 9
+            && (has_dates || spread(&offsets) < 0.9 * spread(&values))
     }
 }
 
-/// Parses a number in the file's notation. Truth values are 0 and 1, as they are in JSON and Parquet tables.
+/// Returns the sum of the squared distances from the mean.
+fn spread(values: &[f64]) -> f64 {
+    let mean = values.iter().sum::<f64>() / values.len() as f64;
+    values.iter().map(|value| (value - mean) * (value - mean)).sum()
+}
+
+/// Parses a number in the file's notation. As in Parquet tables, truth values are 0 and 1, and durations are seconds.
 fn number_in(text: &str, records: &Records<'_>) -> Option<f64> {
+    if records.rows.has_types() {
+        return None;
+    }
+    if text.contains(':') {
+        return units::duration(text).map(|us| us / 1e6);
+    }
     let truth = ["false", "true"].iter().position(|word| text.eq_ignore_ascii_case(word));
     truth.map(|value| value as f64).or_else(|| records.rows.number(text))
 }

@@ -99,6 +99,11 @@ pub(crate) trait Rows {
         None
     }
 
+    /// Whether the file states the type of each column, so that digits in a column of text are meant as text.
+    fn has_types(&self) -> bool {
+        false
+    }
+
     /// Whether a field that is 0 may have been left out, as JSON from Protocol Buffers does.
     fn omits_zeros(&self) -> bool {
         false

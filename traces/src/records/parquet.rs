@@ -309,6 +309,10 @@ impl Rows for Parquet<'_> {
         self.line.max(1)
     }
 
+    fn has_types(&self) -> bool {
+        true
+    }
+
     fn stated_count(&self) -> Option<u64> {
         u64::try_from(self.reader.metadata().file_metadata().num_rows()).ok()
     }
