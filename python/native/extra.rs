@@ -12,7 +12,20 @@ use traces::internal::{ExtraColumn, ExtraColumns, JOB_IDS};
 use crate::judge::warn;
 use crate::machines::array;
 use crate::now::names;
-use crate::records::Rows;
+
+/// The row of the job table that belongs to a record.
+#[derive(serde::Serialize)]
+pub(crate) struct TableRow {
+    row: Option<usize>,
+}
+
+/// A column in Arrow's memory layout: floats, or texts with 64-bit offsets.
+#[derive(IntoPyObject)]
+pub(crate) struct PackedColumn {
+    name: String,
+    values: Vec<u8>,
+    text_offsets: Option<Vec<u8>>,
+}
 
 /// The extra columns of one replay.
 pub(crate) struct Extra {
@@ -71,14 +84,28 @@ impl Extra {
         }
     }
 
-    /// Adds the values of a task to a table without a header.
-    pub(crate) fn add_row(&self, task: TaskKey, rows: &mut Rows) {
-        let row = self.table.row_of(task);
-        let field = |column: &ExtraColumn| match column.number(row) {
-            number if number.is_nan() => column.text(row).to_owned(),
-            number => number.to_string(),
+    /// Returns the row of the job table from which a task comes.
+    pub(crate) fn row_of(&self, task: TaskKey) -> TableRow {
+        TableRow { row: self.table.row_of(task) }
+    }
+
+    /// Returns the columns for Python, which joins them to the records only when these are asked for.
+    pub(crate) fn packed(&self) -> Vec<PackedColumn> {
+        let rows = || (0..self.table.row_count()).map(Some);
+        let pack = |column: &ExtraColumn| {
+            let name = column.name.clone();
+            if !column.is_text() {
+                let values = rows().flat_map(|row| column.number(row).to_ne_bytes()).collect();
+                return PackedColumn { name, values, text_offsets: None };
+            }
+            let (mut values, mut offsets) = (Vec::new(), 0_u64.to_ne_bytes().to_vec());
+            for row in rows() {
+                values.extend(column.text(row).as_bytes());
+                offsets.extend((values.len() as u64).to_ne_bytes());
+            }
+            PackedColumn { name, values, text_offsets: Some(offsets) }
         };
-        rows.add(self.columns().iter().map(field).collect::<Vec<_>>());
+        self.columns().iter().map(pack).collect()
     }
 
     /// Warns of columns whose values would mislead. `is_measured` names the columns that metric functions read.

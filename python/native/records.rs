@@ -31,9 +31,9 @@ pub(crate) struct Records {
     pub events: Rows,
     pub attempts: Rows,
     pub rentals: Rows,
-    /// The extra columns of the job table, with a row for each row of `jobs` and of `tasks`.
-    pub extra_of_jobs: Rows,
-    pub extra_of_tasks: Rows,
+    /// If the job table has extra columns: its row for each row of `jobs` and of `tasks`.
+    pub table_rows_of_jobs: Rows,
+    pub table_rows_of_tasks: Rows,
 }
 
 /// An event of a task.

@@ -17,7 +17,7 @@ use traces::events::{Happened, TaskKey};
 use traces::history::History;
 
 use crate::apart::apart;
-use crate::extra::Extra;
+use crate::extra::{Extra, PackedColumn};
 use crate::judge::{Function, Refused};
 use crate::meter::Meter;
 use crate::now::{self, Clock};
@@ -36,15 +36,9 @@ pub(crate) struct Replayed {
     refused: Vec<String>,
     /// Compressed CSV by the name of the table.
     tables: BTreeMap<&'static str, Vec<u8>>,
-    extra_columns: Vec<ExtraColumn>,
+    extra_columns: Vec<PackedColumn>,
     /// The warnings about a custom policy, which Python raises.
     warnings: Vec<String>,
-}
-
-#[derive(IntoPyObject)]
-struct ExtraColumn {
-    name: String,
-    is_text: bool,
 }
 
 /// The work of a trace, read once for many replays.
@@ -157,6 +151,7 @@ impl<'a> Onlooker<'a> {
 
         let mut metrics = Rows::default();
         report.metrics.rows().into_iter().for_each(|row| metrics.add(CsvRow::from(row)));
+        let extra = self.extra.as_deref().filter(|_| self.records.is_some());
         let records = self.records.map(|records| {
             [
                 ("jobs", records.jobs),
@@ -164,12 +159,11 @@ impl<'a> Onlooker<'a> {
                 ("events", records.events),
                 ("attempts", records.attempts),
                 ("rentals", records.rentals),
-                ("extra_of_jobs", records.extra_of_jobs),
-                ("extra_of_tasks", records.extra_of_tasks),
+                ("table_rows_of_jobs", records.table_rows_of_jobs),
+                ("table_rows_of_tasks", records.table_rows_of_tasks),
             ]
         });
         let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
-        let columns = self.extra.iter().flat_map(|extra| extra.columns());
         let Refused { count, names } = self.judge.map(Function::refused).unwrap_or_default();
         Ok(Replayed {
             report: serde_json::to_string(report).map_err(wrong)?,
@@ -178,9 +172,7 @@ impl<'a> Onlooker<'a> {
             refused_count: count,
             refused: names,
             tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
-            extra_columns: columns
-                .map(|column| ExtraColumn { name: column.name.clone(), is_text: column.is_text() })
-                .collect(),
+            extra_columns: extra.map(Extra::packed).unwrap_or_default(),
             warnings: warnings
                 .into_iter()
                 .filter(|warning| is_about_custom_policy(warning))
@@ -233,10 +225,9 @@ impl Watch for Onlooker<'_> {
     fn task_ended(&mut self, record: TaskRecord) {
         if let Some(records) = &mut self.records {
             if let Some(extra) = &self.extra {
-                extra.add_row(
-                    TaskKey { job: record.job_key, index: record.task_index },
-                    &mut records.extra_of_tasks,
-                );
+                records
+                    .table_rows_of_tasks
+                    .add(extra.row_of(TaskKey { job: record.job_key, index: record.task_index }));
             }
             records.tasks.add(record);
         }
@@ -245,8 +236,9 @@ impl Watch for Onlooker<'_> {
     fn job_ended(&mut self, record: JobRecord) {
         if let Some(records) = &mut self.records {
             if let Some(extra) = &self.extra {
-                extra
-                    .add_row(TaskKey { job: record.job_key, index: 0 }, &mut records.extra_of_jobs);
+                records
+                    .table_rows_of_jobs
+                    .add(extra.row_of(TaskKey { job: record.job_key, index: 0 }));
             }
             records.jobs.add(record);
         }

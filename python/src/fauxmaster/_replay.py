@@ -34,7 +34,7 @@ class Replay:
     """The placements of a plan that were refused because the task did not fit."""
     _text: str = field(compare=False)
     _rows: dict[str, bytes] = field(compare=False, default_factory=dict)
-    _extra_columns: tuple[pa.Field, ...] = field(compare=False, default=())
+    _extra_columns: tuple[dict[str, Any], ...] = field(compare=False, default=())
 
     def summary(self) -> str:
         """Return the metrics as tables to print, followed by the warnings."""
@@ -91,10 +91,10 @@ class Replay:
         if name not in self._rows:
             raise ValueError(f"the replay kept no {name}: it was run with records=False")
         table = _tables.read(self._rows[name], schema)
-        if self._extra_columns and (rows := self._rows.get(f"extra_of_{name}")):
-            extra = _tables.read(rows, pa.schema(self._extra_columns), has_header=False)
+        if self._extra_columns and (rows := self._rows.get(f"table_rows_of_{name}")):
+            table_rows = _tables.read(rows, pa.schema([("row", pa.int64())]))["row"]
             for column in self._extra_columns:
-                table = table.append_column(column, extra[column.name])
+                table = table.append_column(f"extra_{column['name']}", _tables.unpacked(column, table_rows))
         return table
 
     def __repr__(self) -> str:
@@ -199,8 +199,5 @@ def replay_of(replayed: dict[str, Any]) -> Replay:
         refused=Refused(replayed["refused_count"], replayed["refused"]),
         _text=replayed["summary"],
         _rows=replayed["tables"],
-        _extra_columns=tuple(
-            pa.field(f"extra_{column['name']}", pa.string() if column["is_text"] else pa.float64())
-            for column in replayed["extra_columns"]
-        ),
+        _extra_columns=tuple(replayed["extra_columns"]),
     )

@@ -6,6 +6,7 @@ import gzip
 import io
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
 from pyarrow import csv
 
@@ -112,7 +113,7 @@ METRICS = pa.schema(
 PACKING = ("stranded_cpu", "stranded_memory", "stranded_gpu", "fragmentation", "empty_machines")
 
 
-def read(rows: bytes, schema: pa.Schema, has_header: bool = True) -> pa.Table:
+def read(rows: bytes, schema: pa.Schema) -> pa.Table:
     """Read compressed CSV, in which only an empty field is null."""
     text = gzip.GzipFile(fileobj=io.BytesIO(rows))
     if not text.peek(1):
@@ -124,10 +125,22 @@ def read(rows: bytes, schema: pa.Schema, has_header: bool = True) -> pa.Table:
     copy.write(rows)
     return csv.read_csv(
         pa.CompressedInputStream(pa.BufferReader(copy.getvalue()), "gzip"),
-        read_options=csv.ReadOptions(column_names=None if has_header else schema.names),
         parse_options=csv.ParseOptions(newlines_in_values=True),
         convert_options=csv.ConvertOptions(column_types=schema, null_values=[""], strings_can_be_null=True),
     )
+
+
+def unpacked(column: dict[str, Any], rows: pa.ChunkedArray) -> pa.Array:
+    """Return some rows of a `PackedColumn` of the native part. NaN and empty texts become null."""
+    positions = rows.combine_chunks()
+    if column["text_offsets"] is None:
+        numbers = np.frombuffer(column["values"])
+        return pa.array(numbers, mask=np.isnan(numbers)).take(positions)
+
+    lengths = np.diff(np.frombuffer(column["text_offsets"], np.int64))
+    parts = [np.packbits(lengths > 0, bitorder="little"), column["text_offsets"], column["values"]]
+    texts = pa.Array.from_buffers(pa.large_string(), len(lengths), [pa.py_buffer(part) for part in parts])
+    return texts.take(positions)
 
 
 def flat(rows: list[dict[str, Any]]) -> pa.Table:

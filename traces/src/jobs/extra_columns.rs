@@ -81,6 +81,12 @@ enum Content {
 }
 
 impl ExtraColumns {
+    /// Returns the number of rows.
+    #[must_use]
+    pub const fn row_count(&self) -> usize {
+        self.row_count as usize
+    }
+
     /// Returns the row of the table from which a task comes. A resampled copy of a job has its original's row.
     #[must_use]
     pub fn row_of(&self, task: TaskKey) -> Option<usize> {
