@@ -8,7 +8,8 @@
 //! - `pack`, `compact`, `replay`, `compare`, `study`, `fidelity` and `serve`: what the functions of the package do.
 //! - `records`: the jobs, tasks and events of a replay.
 //! - `policy`: policies as Python names them.
-//! - `judge` and `memo`: calls a function, checks its answers and remembers them. `class_check`: whether it may.
+//! - `judge` and `memo`: calls a function, checks its answers and remembers them.
+//! - `class_check`: checks that the answers of a score may be remembered.
 //! - `machines`, `task` and `now`: what a function sees.
 //! - `hooks`, `lens` and `columns`: the same for the methods of a class. `extra`: the extra columns of a job table.
 //! - `options`: options with the checks of the command line.

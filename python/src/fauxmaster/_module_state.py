@@ -15,7 +15,7 @@ _LOCK_TYPES = (type(threading.Lock()), type(threading.RLock()))
 
 
 def changed_attributes(imported: ModuleType, fresh: ModuleType, is_used: Callable[[str], bool]) -> list[str]:
-    """Return the used attributes of an imported module that the fresh copy lacks, or has otherwise."""
+    """Return the used attributes of an imported module that are missing or different in a fresh copy."""
     changed = []
     for name, value in vars(imported).items():
         if name.startswith("__") or not name.isidentifier() or not is_used(name):
