@@ -15,6 +15,7 @@ from importlib import metadata
 from types import ModuleType
 from typing import Any
 
+from ._hidden_inputs import THROUGH_COMPILED_CODE
 from ._modules import Importer, Module
 from ._reads import Reads, Watcher
 from ._source import Origin
@@ -84,8 +85,9 @@ class StoredCode:
         watcher = Watcher(self.name, reads, relocation)
         for action in self.untracked:
             watcher.cannot_track(action)
-        for file in self.named_files if any("compiled code" in action for action in self.untracked) else []:
-            watcher.opened(file, os.O_RDONLY)
+        if any(THROUGH_COMPILED_CODE in action for action in self.untracked):
+            for file in self.named_files:
+                watcher.opened(file, os.O_RDONLY)
         module = self.execute(watcher, relocation)
         return getattr(module, "_instance" if hasattr(module, "_instance") else self.name)
 

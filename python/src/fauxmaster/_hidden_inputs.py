@@ -14,12 +14,15 @@ from dataclasses import dataclass
 
 from ._modules import Imports, statements_run_on_import
 
+THROUGH_COMPILED_CODE = "a file through compiled code"
+"""These words are in each action whose files can be found only by their paths in the source."""
+
 _ACTIONS = {
     "reads environment variables": {"environ", "environb", "getenv", "expandvars"},
     "reads the command line or standard input": {"argv", "parse_args", "parse_known_args", "stdin"},
     "examines files without opening them": {"exists", "is_file", "isfile", "is_dir", "isdir", "getsize"},
     "imports a module by a computed name": {"import_module", "spec_from_file_location"},
-    "reads a file through compiled code": {"read_parquet", "read_feather", "read_hdf", "read_orc"},
+    f"reads {THROUGH_COMPILED_CODE}": {"read_parquet", "read_feather", "read_hdf", "read_orc"},
     "reads the data of a package": {
         "pkgutil",
         "importlib.resources",
@@ -102,7 +105,7 @@ def _actions(nodes: list[ast.AST], imports: Imports, names_a_file: bool) -> list
 
     opaque = sorted((imports.installed - _TRANSPARENT_PACKAGES) & _used_packages(nodes))
     if opaque and (names_a_file or any(map(_READER.fullmatch, _identifiers(call.func for call in calls)))):
-        actions.append(f"may read a file through compiled code of {' or '.join(opaque)}")
+        actions.append(f"may read {THROUGH_COMPILED_CODE} of {' or '.join(opaque)}")
     return actions
 
 
