@@ -1,10 +1,12 @@
 //! The part of a pass that asks a judge: keeps the columns current, lists the machines on which a task
 //! fits, and checks answers.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use cell::TaskId;
 
+use super::fitting_rows::FittingRows;
 use super::ranking::Ranking;
 use crate::pass::Pass;
 use crate::pass::equivalence::ClassIndex;
@@ -23,6 +25,7 @@ pub(crate) struct Desk {
     /// Position in the journal up to which the columns are current; `None` if they are empty.
     seen: Option<usize>,
     kept: BTreeMap<ClassIndex, Kept>,
+    fitting: FittingRows,
 }
 
 /// The scores of a class, and how current they are.
@@ -35,6 +38,7 @@ struct Kept {
 impl Desk {
     pub(crate) fn forget_scores(&mut self) {
         self.kept.clear();
+        self.fitting = FittingRows::default();
     }
 
     /// Brings the columns up to date.
@@ -209,7 +213,8 @@ impl Pass<'_, '_> {
         let both = tasks.iter().zip(&classes);
         let wanted: Vec<Wanted<'_>> =
             both.map(|(&task, &class)| wanted(self, class, task)).collect();
-        let fitting = |position: usize| self.feasible_rows(classes[position]);
+        let known = RefCell::new(&mut desk.fitting);
+        let fitting = |position: usize| known.borrow_mut().of(self, classes[position]);
         let scene = Scene {
             machines: &desk.machines,
             snapshot: &self.snapshot,

@@ -49,6 +49,7 @@ mod desk;
 mod disruption;
 mod equivalence;
 mod evictable;
+mod fitting_rows;
 mod grid;
 mod judged;
 mod learner;
