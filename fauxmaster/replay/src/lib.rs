@@ -28,6 +28,7 @@
 //! seed.
 
 mod accounts;
+mod both;
 mod controllers;
 pub mod describe;
 mod draw;
@@ -80,12 +81,15 @@ pub use watch::{SampledCell, Watch};
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::both::Both;
     pub use crate::engine::baseline::replay_with_baseline;
     pub use crate::engine::stretches::try_replay;
     pub use crate::failure::Failure;
     pub use crate::fewest::{DECIDING_TASK, HarmLimits, clearly_fewer, deciding_task_warning};
+    pub use crate::metrics::packing::PackedCell;
     pub use crate::redeploy::redeploy;
     pub use crate::right_size::{RightSizing, right_size};
     pub use crate::scenario::Outages;
     pub use crate::usage::tasks_without_usage;
+    pub use crate::watch::{Demand, Wait};
 }

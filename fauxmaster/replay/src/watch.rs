@@ -10,6 +10,7 @@ use traces::internal::RunEnd;
 use crate::Paused;
 use crate::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use crate::report::{Point, Report};
+use crate::tally::Load;
 
 /// An observer of a replay.
 pub trait Watch {
@@ -101,6 +102,21 @@ pub trait Watch {
     #[doc(hidden)]
     fn reported(&mut self, _report: &Report) {}
 
+    /// Is called when a wait ends, or the replay ends during it. The part within the warm-up is left out.
+    #[doc(hidden)]
+    fn wait_ended(&mut self, _wait: Wait) {}
+
+    /// Is called when time passes after the warm-up, with all that waits meanwhile.
+    #[doc(hidden)]
+    fn time_passes(&mut self, _duration_us: u64, _waiting: Demand) {}
+
+    /// Returns the next time at which [`Watch::cell_sampled`] is to be called, beside the samples. Such a look does not
+    /// change the replay or its report. After each look, the answer has to be a later time or `None`.
+    #[doc(hidden)]
+    fn next_look_us(&self) -> Option<u64> {
+        None
+    }
+
     /// Is called for each sample. To break ends the replay there.
     fn sampled(&mut self, _point: &Point) -> ControlFlow<()> {
         ControlFlow::Continue(())
@@ -108,6 +124,38 @@ pub trait Watch {
 }
 
 impl Watch for () {}
+
+/// A number of tasks, with the sums of their limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Demand {
+    /// The number of tasks.
+    pub task_count: u64,
+    /// Their CPU in thousandths of a core.
+    pub milli_cpu: u64,
+    /// Their memory.
+    pub bytes: u64,
+    /// Their GPUs in thousandths of a device.
+    pub milli_gpu: u64,
+}
+
+impl Demand {
+    pub(crate) const fn of(Load { count, milli_cpu, bytes, milli_gpu, .. }: Load) -> Self {
+        Self { task_count: count, milli_cpu, bytes, milli_gpu }
+    }
+}
+
+/// A period in which a task has waited for a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Wait {
+    /// What has waited: one task, or all processors of a job in a [pool](History::nodes).
+    pub demand: Demand,
+    /// The number of tasks that have to start together; 1 without gangs.
+    pub gang_size: u64,
+    /// The beginning, on the trace's clock.
+    pub from_us: u64,
+    /// The end, which is after the beginning.
+    pub until_us: u64,
+}
 
 /// The cell at a sample.
 #[derive(Debug)]

@@ -133,6 +133,28 @@ impl Terms {
     }
 }
 
+/// How well a cell is packed at one moment, outside a replay. This is unstable.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct PackedCell {
+    /// The shares of the whole cell.
+    pub packing: Packing,
+    /// Stranded milli-cores, bytes and milli-GPUs of each machine.
+    pub stranded: Vec<[i64; 3]>,
+}
+
+impl PackedCell {
+    /// Measures a cell by the formulas of a replay.
+    #[must_use]
+    pub fn of(snapshot: &Snapshot<'_>) -> Self {
+        let mut charges = Charges::default();
+        charges.add(snapshot.cell(), snapshot.accounting());
+        let mut gauge = Gauge::new(snapshot.machine_count(), charges.large_task());
+        let packing = gauge.read(snapshot).into_packing(|millionths| millionths as f64);
+        Self { packing, stranded: gauge.stranded() }
+    }
+}
+
 /// The packing of a changing cell.
 #[derive(Debug)]
 pub(crate) struct Gauge {

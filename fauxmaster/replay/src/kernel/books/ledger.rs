@@ -11,6 +11,7 @@ use crate::kernel::{Kernel, Setup};
 use crate::metrics::event::{Closed, Event, TaskEvent};
 use crate::records::FinalState;
 use crate::scenario::Start;
+use crate::watch::{Demand, Wait};
 use crate::what_if::job_id;
 
 impl Jobs {
@@ -81,6 +82,15 @@ impl Kernel<'_, '_> {
         let is_initial = self.tasks.waits_initially(number);
         self.tasks[number].log.waited_us += self.now_us - since_us;
         self.emit_task(number, TaskEvent::Waited { since_us, is_over, is_initial });
+        let from_us = since_us.max(self.clock().warm_us);
+        if from_us < self.now_us {
+            let history = self.setup.history;
+            let demand = Demand::of(self.tasks[number].load);
+            let job = history.cell.job(self.tasks.id(number).job);
+            let gang_size =
+                if history.gangs { job.tasks.len() as u64 * demand.task_count } else { 1 };
+            self.books.watch.wait_ended(Wait { demand, gang_size, from_us, until_us: self.now_us });
+        }
         if std::mem::take(&mut self.tasks[number].is_recovering) {
             let is_replica = self.setup.history.is_service(self.tasks.id_of_version(number).job);
             self.emit(Event::Recovered { waited_us: self.now_us - since_us, is_over, is_replica });

@@ -37,7 +37,9 @@ use crate::metrics::event::{Clock, Event, State, TaskEvent};
 use crate::metrics::packing::{Gauge, LargeTask, Millionths};
 use crate::pool::Pool;
 use crate::records::seconds;
-use crate::watch::{SampledCell, Watch};
+use crate::report::Point;
+use crate::tally::Load;
+use crate::watch::{Demand, SampledCell, Watch};
 
 /// The part of the books that is made again for each stretch. The rest is in the kernel's [`Record`](super::Record).
 pub(super) struct Books<'a, 'w> {
@@ -202,6 +204,11 @@ impl Kernel<'_, '_> {
     /// Tells the collectors that the cell stays as it is from now to a later time.
     pub(super) fn count_time_until(&mut self, to_us: u64) {
         self.emit(Event::InstantEnds { next_us: to_us });
+        while let Some(look_us) = self.books.watch.next_look_us().filter(|&us| us < to_us) {
+            let point = self.point_at(look_us);
+            self.show_cell(&point);
+        }
+
         let clock = Clock { now_us: to_us, ..self.clock() };
         let mut from_us = self.now_us.max(clock.warm_us);
         if from_us >= to_us {
@@ -219,6 +226,9 @@ impl Kernel<'_, '_> {
             charged: self.books.unlimited_demand.to_array(),
         };
         self.record.collectors.hear(&Event::Elapsed(to_us - from_us, &state), clock);
+        let waiting =
+            state.tasks.iter().fold(Load::default(), |sum, (_, tasks)| sum + tasks.waiting);
+        self.books.watch.time_passes(to_us - from_us, Demand::of(waiting));
         if let Some(services) = &mut self.books.services {
             self.record.collectors.hear(&Event::Exposed(to_us - from_us, services.read()), clock);
         }
@@ -249,8 +259,19 @@ impl Kernel<'_, '_> {
     /// Takes a sample of the cell, and sets the timer for the next one. To break ends the replay.
     pub(crate) fn sample(&mut self) -> ControlFlow<()> {
         self.agenda.set_next_sample(next_multiple(self.now_us, self.setup.options.sample_every_us));
+        let point = self.point_at(self.now_us);
+        if self.books.watch.wants_cell() {
+            self.show_cell(&point);
+        }
+        let flow = self.books.watch.sampled(&point);
+        self.record.points.push(point);
+        flow
+    }
+
+    /// Describes the cell as it is now, which it stays until `time_us`.
+    fn point_at(&mut self, time_us: u64) -> Point {
         let mut point = crate::report::point(
-            self.now_us,
+            time_us,
             self.setup.history,
             (self.session.snapshot(), self.books.pool.as_ref()),
             self.machines.up_rows(),
@@ -260,21 +281,19 @@ impl Kernel<'_, '_> {
         );
         let packing = self.read_packing().into_packing(|millionths| millionths as f64);
         point.packing = (self.books.keeps_ledger && self.setup.knows_machines).then_some(packing);
+        point
+    }
 
-        if self.books.watch.wants_cell() {
-            let waiting = self.tasks.numbers().filter_map(|number| {
-                let Phase::Waiting { since_us } = self.tasks[number].phase() else { return None };
-                Some((self.tasks.id(number), since_us))
-            });
-            self.books.watch.cell_sampled(&SampledCell {
-                point: &point,
-                snapshot: self.session.snapshot(),
-                waiting: waiting.collect(),
-                stranded: self.books.gauge.stranded(),
-            });
-        }
-        let flow = self.books.watch.sampled(&point);
-        self.record.points.push(point);
-        flow
+    fn show_cell(&mut self, point: &Point) {
+        let waiting = self.tasks.numbers().filter_map(|number| {
+            let Phase::Waiting { since_us } = self.tasks[number].phase() else { return None };
+            Some((self.tasks.id(number), since_us))
+        });
+        self.books.watch.cell_sampled(&SampledCell {
+            point,
+            snapshot: self.session.snapshot(),
+            waiting: waiting.collect(),
+            stranded: self.books.gauge.stranded(),
+        });
     }
 }
