@@ -1,6 +1,7 @@
 //! What the other crates of this workspace need. Unstable: any version may change it.
 
 pub mod interrupt;
+pub mod policy_files;
 
 use optimizer_search::repack::Scope;
 use scheduler::{PassOptions, Policy, Snapshot, UnknownPolicy};
@@ -12,6 +13,7 @@ pub use crate::focus::{AGAINST_RECORD, ASKED_FOR, Focus, Measure};
 use crate::kube::config::policy_by_name;
 use crate::kube::scale_down::Drains;
 pub use crate::measure::names::{custom_quantity, is_replay_metric, title};
+pub use crate::measure::observe::{Observer, Stage};
 use crate::measure::{Input, Setup};
 pub use crate::metered::{Coverage, METERED};
 pub use crate::ordered::Ordered;

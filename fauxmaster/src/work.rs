@@ -40,6 +40,8 @@ pub struct Work {
     /// The offered load, by whether reservations follow usage.
     loads: BTreeMap<bool, OfferedLoad>,
     wanted_load: Option<f64>,
+    /// The machines that an offered load gives this work, if they were chosen before its jobs were drawn.
+    fixed_cell: Option<load::FixedCell>,
     /// The end of the trace itself, if replays have another.
     own_end_us: Option<u64>,
     /// What every report has to say about the workload.
@@ -88,6 +90,7 @@ impl Work {
             scenario: Scenario::default(),
             loads: BTreeMap::new(),
             wanted_load: None,
+            fixed_cell: None,
             own_end_us: None,
             warnings: Vec::new(),
             has_band_ratios: false,

@@ -9,6 +9,7 @@ mod programs;
 
 use std::ffi::OsString;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::{fs, io};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -20,6 +21,18 @@ pub use self::layout::{Group, Layout};
 
 /// First argument that asks for man pages and completions.
 const WRITE_DOCS: &str = "--write-docs";
+
+static WORDS: OnceLock<Vec<OsString>> = OnceLock::new();
+
+/// Sets the command line of a program that runs within an interpreter. The first word is the program's name. This is unstable.
+#[doc(hidden)]
+pub fn set_words(words: Vec<OsString>) {
+    WORDS.get_or_init(|| words);
+}
+
+fn words() -> &'static [OsString] {
+    WORDS.get_or_init(|| std::env::args_os().collect())
+}
 
 /// Parses the command line like [`Parser::parse`]. With `--write-docs DIR`, writes the program's
 /// man pages and completions instead, and ends the program.
@@ -33,7 +46,7 @@ pub fn parse<C: Parser>(layout: &Layout) -> C {
 /// # Errors
 /// If the command line is wrong or asks for help.
 pub fn try_parse<C: Parser>(layout: &Layout) -> Result<C, clap::Error> {
-    let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+    let arguments: Vec<OsString> = words().iter().skip(1).cloned().collect();
     if let [option, folder] = &arguments[..]
         && option == WRITE_DOCS
     {
@@ -46,7 +59,7 @@ pub fn try_parse<C: Parser>(layout: &Layout) -> Result<C, clap::Error> {
             }
         }
     }
-    C::try_parse().map_err(|error| {
+    C::try_parse_from(words()).map_err(|error| {
         let command = C::command();
         if is_help(&error) {
             return arranged_help(command, layout, &arguments).unwrap_or(error);
@@ -70,7 +83,7 @@ fn arranged_help(command: Command, layout: &Layout, arguments: &[OsString]) -> O
         arguments.iter().find(|word| matches!(word.to_str(), Some("-h" | "--help" | "help")));
     let length =
         if request.is_some_and(|word| word != "-h") { Length::Long } else { Length::Short };
-    layout.apply(command, length).try_get_matches().err()
+    layout.apply(command, length).try_get_matches_from(words()).err()
 }
 
 /// Names the right program, if an unknown command or option belongs to another one.

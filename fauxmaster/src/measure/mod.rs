@@ -4,9 +4,11 @@
 //! [`Measured`]. [`Setup::check`] refuses all that can be refused without running.
 //!
 //! - `names`: the names, labels and units of the numbers.
+//! - `observe`: repeats a run for somebody who looks at its tasks and machines.
 //! - `values`: the numbers of a report.
 
 pub(crate) mod names;
+pub(crate) mod observe;
 mod values;
 
 use std::collections::BTreeMap;
@@ -342,8 +344,7 @@ impl Setup {
             Ok(Measured::default())
         })?;
         run.prepare_for(&mut work, &options)?;
-        // A replay without limits asks no policy.
-        let plain = run.options_of(Policy::by_name("best-fit")?, options[0].accounting)?;
+        let plain = options_for_demand(&run, &options[0])?;
         // The result on each number of machines that was enough, or that was tried last.
         let mut results = BTreeMap::new();
         let mut replay = |work: &Work, is_last: bool| {
@@ -446,6 +447,11 @@ impl Setup {
             _ => panic!("the trace was read for another command"),
         }
     }
+}
+
+/// Returns the options with which a search measures the demand. That replay has no limits, and asks no policy.
+fn options_for_demand(run: &Run, of_policy: &Options) -> anyhow::Result<Options> {
+    run.options_of(Policy::by_name("best-fit")?, of_policy.accounting)
 }
 
 /// Returns the numbers of a report, which the observer gets too.

@@ -30,6 +30,7 @@ use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
 use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed};
 use crate::focus::Focus;
+use crate::internal::policy_files;
 use crate::kube::real::RealScheduler;
 use crate::metrics::CsvRow;
 use crate::records::CsvFile;
@@ -82,6 +83,10 @@ fn resolve(args: &Arguments, checkpoint: Option<&Checkpoint>) -> anyhow::Result<
 /// Finds the policy, and reads the workload for it.
 fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
     let saves = args.checkpoint.is_some();
+    ensure!(
+        !saves || !policy_files::is_named(run.policy_name()),
+        "--checkpoint cannot save the state of a policy in Python"
+    );
     let real = run.real_scheduler()?;
     let options = run.options(real.as_ref().map(RealScheduler::policy))?;
     run.exclude_for(&options, saves.then_some(Feature::Checkpoint))?;
@@ -145,8 +150,10 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     flag::register_conditional_shutdown(SIGINT, INTERRUPTED.into(), Arc::clone(is_interrupted))
         .and_then(|_| flag::register(SIGINT, Arc::clone(is_interrupted)))
         .context("cannot listen for Ctrl-C")?;
-    let report =
-        work.try_replay(&replay_options, &mut onlooker, args.checkpoint.is_some(), paused)?;
+    let report = match args.checkpoint {
+        Some(_) => work.try_replay(&replay_options, &mut onlooker, true, paused)?,
+        None => run.replay(&work, &replay_options, &mut onlooker)?,
+    };
     onlooker.bar.finish_and_clear();
     let is_interrupted = onlooker.is_interrupted.load(Ordering::Relaxed);
     let Onlooker { outputs, failure, checkpoint, .. } = onlooker;

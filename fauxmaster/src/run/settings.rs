@@ -16,6 +16,7 @@ use super::choices::{
 use super::values::TimeArg;
 use crate::QueueChoice;
 use crate::args::{QueueName, choose_policy};
+use crate::internal::policy_files;
 use crate::kube::real::RealScheduler;
 
 fn micros(time: Option<TimeArg>) -> u64 {
@@ -42,6 +43,9 @@ impl Run {
             // The policy is never asked, and the trace has no reservations.
             None if self.is_recorded() => {
                 self.options_of(Policy::by_name("best-fit")?, Accounting::Limits)
+            }
+            None if policy_files::is_named(name) => {
+                self.options(Some(policy_files::policy(name, true)?))
             }
             None => self.options_by(name, |it| choose_policy(it, self.sample, None), self.charge()),
             Some(_) => self.options_of(choose_policy(name, self.sample, custom)?, self.charge()),

@@ -1,7 +1,7 @@
 //! What the options of a run mean to the trace: how it is read, and how its workload changes.
 
 use anyhow::Context;
-use replay::{Options, what_if};
+use replay::{Options, Report, Watch, what_if};
 use traces::ReadOptions;
 use traces::history::{HistoryOptions, What};
 
@@ -10,6 +10,7 @@ use super::resolve::WARM_UP;
 use super::values::{FactorArg, TimeArg};
 use super::{Run, is_of_google};
 use crate::args::AccountingName;
+use crate::internal::policy_files;
 use crate::kube::real;
 use crate::work::Work;
 
@@ -85,7 +86,7 @@ impl Run {
             self.prepare_for(work, std::slice::from_ref(&options))?;
             if let Some(share) = self.fewest_machines {
                 work.take_fewest_machines(&options, share, |candidate| {
-                    Ok(candidate.try_replay(&options, &mut (), false, None)?)
+                    self.replay(candidate, &options, &mut ())
                 })?;
             }
             return Ok(options);
@@ -100,6 +101,22 @@ impl Run {
             options.warm_up_us = 0;
         }
         Ok(options)
+    }
+
+    /// Replays prepared work from its beginning. The options may serve any number of replays.
+    ///
+    /// # Errors
+    /// If the replay had to be stopped, or a policy from a file fails.
+    pub fn replay(
+        &self,
+        work: &Work,
+        options: &Options,
+        watch: &mut dyn Watch,
+    ) -> anyhow::Result<Report> {
+        if policy_files::is_named(options.policy.name()) {
+            return policy_files::replay(self, work, options, watch);
+        }
+        Ok(work.try_replay(options, watch, false, None)?)
     }
 
     /// Changes the workload that several policies share. The seed of the first draws jobs and machines.

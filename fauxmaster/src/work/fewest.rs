@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use cell::Cell;
-use replay::fewest::{probe, search_thoroughly};
+use replay::fewest::{Probe, probe, search_thoroughly};
 use replay::internal::{DECIDING_TASK, HarmLimits, clearly_fewer};
 use replay::offered_load::resize_cell;
 use replay::synthetic::Synthetic;
@@ -18,29 +18,44 @@ pub(crate) fn is_enough(report: &Report) -> bool {
 }
 
 impl Work {
-    /// Searches, and keeps the machines that it has found, or the most that it has tried. `replay` replays the work on
-    /// some. Returns the number of machines if they are enough.
+    /// Draws all of a synthetic trace, and measures the demand of which `share` may wait.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a million")]
-    pub(crate) fn take_fewest_machines(
+    pub(crate) fn measure_demand(
         &mut self,
         options: &Options,
         share: ShareArg,
-        mut replay: impl FnMut(&Self) -> anyhow::Result<Report>,
-    ) -> anyhow::Result<Option<usize>> {
+    ) -> anyhow::Result<Probe> {
         if let Some(spec) = self.synthetic.take() {
             let mut synthetic = Synthetic::new(self.recording.clone(), &spec);
             synthetic.end_at(self.until_us);
             self.recording = synthetic.whole();
         }
         let probe = probe(&self.recording, options, share.value(), MACHINES_MAX as usize)?
-            .with_context(|| format!("--fewest-machines: no number of these machines has the resources that the tasks ask for{}", missing_resource(&self.recording.cell).unwrap_or_default()))?
-.within(self.harm_limits, &self.recording, options);
-        let on = |count, probe, measures_load| {
-            let mut work = Self { measures_load, ..self.clone() };
-            resize_cell(&mut work.recording, count, options.seed);
-            work.even_out_racks();
-            work.scenario.probe = Some(probe);
-            work
+            .with_context(|| format!("--fewest-machines: no number of these machines has the resources that the tasks ask for{}", missing_resource(&self.recording.cell).unwrap_or_default()))?;
+        Ok(probe.within(self.harm_limits, &self.recording, options))
+    }
+
+    /// Returns the work on the machines that a search with this seed tries for a number.
+    pub(crate) fn on_machines(&self, count: usize, probe: Probe, seed: u64) -> Self {
+        let mut work = self.clone();
+        resize_cell(&mut work.recording, count, seed);
+        work.even_out_racks();
+        work.scenario.probe = Some(probe);
+        work
+    }
+
+    /// Searches, and keeps the machines that it has found, or the most that it has tried. `replay` replays the work on
+    /// some. Returns the number of machines if they are enough.
+    pub(crate) fn take_fewest_machines(
+        &mut self,
+        options: &Options,
+        share: ShareArg,
+        mut replay: impl FnMut(&Self) -> anyhow::Result<Report>,
+    ) -> anyhow::Result<Option<usize>> {
+        let probe = self.measure_demand(options, share)?;
+        let on = |count, probe, measures_load| Self {
+            measures_load,
+            ..self.on_machines(count, probe, options.seed)
         };
         let (most, mut failure) = (probe.machines_max(), None);
         let found = search_thoroughly(probe.lower_bound(), most, |count| {

@@ -18,7 +18,30 @@ pub(super) fn follows_usage(options: &Options) -> bool {
     options.reclaim.is_some() && options.policy.abilities().reclaims
 }
 
+/// The arguments of [`offered_load::resize_cell`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FixedCell {
+    machine_count: usize,
+    seed: u64,
+}
+
 impl Work {
+    /// Lets an offered load give this work the machines that it gave `prepared` with this seed, whichever jobs are drawn.
+    /// This is unstable.
+    #[doc(hidden)]
+    pub fn keep_machines_of(&mut self, prepared: &Self, seed: u64) {
+        self.fixed_cell = Some(FixedCell {
+            machine_count: offered_load::machine_count(&prepared.recording),
+            seed,
+        });
+    }
+
+    /// Leaves the offered load out of reports, which saves a replay for each. This is unstable.
+    #[doc(hidden)]
+    pub fn skip_measuring_load(&mut self) {
+        self.measures_load = false;
+    }
+
     /// Measures the offered load under these options.
     ///
     /// # Errors
@@ -87,6 +110,11 @@ impl Work {
             let load = self.load_of_job_log(options).filter(|load| load.value > 0.0);
             let load = load.context("the log needs work that arrives at different times")?;
             offered_load::scale_arrivals(&mut self.recording, load.value / wanted);
+            return Ok(());
+        }
+        if let Some(FixedCell { machine_count, seed }) = self.fixed_cell {
+            offered_load::resize_cell(&mut self.recording, machine_count, seed);
+            self.even_out_racks();
             return Ok(());
         }
         let whole = self.recording.clone();

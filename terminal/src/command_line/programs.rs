@@ -14,7 +14,7 @@ const PROGRAMS: [Program; 6] = [
     },
     Program {
         name: "experiments",
-        commands: "run benchmark traces paper gather schema work compare gpu replay gap ablation fidelity verify",
+        commands: "run benchmark why traces paper gather schema work compare gpu replay gap ablation fidelity verify",
     },
     Program {
         name: "optimizer",

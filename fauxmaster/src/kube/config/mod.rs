@@ -31,6 +31,8 @@ use traces::internal::{input_path, note_input};
 
 use fault::{Fault, Read, check_distinct, each, in_range};
 
+use crate::internal::policy_files;
+
 pub(super) const API_VERSION: &str = "kubescheduler.config.k8s.io/v1";
 pub(super) const KIND: &str = "KubeSchedulerConfiguration";
 /// The scheduler of pods that do not name one.
@@ -77,6 +79,9 @@ pub struct NamedProfile {
 /// # Errors
 /// If there is no such policy, or the file is wrong; the message names the field.
 pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
+    if policy_files::is_named(name) {
+        return policy_files::policy(name, false);
+    }
     anyhow::ensure!(
         !super::real::is_named(name),
         "{name}: the real kube-scheduler runs only in single packings and replays, and in studies of these"
@@ -91,11 +96,6 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
         anyhow::ensure!(
             policy.is_ok() || scheduler::queue::DISCIPLINES.iter().all(|it| it.name != name),
             "{name} is a queue discipline, and no placement policy: write --queue {name}"
-        );
-        anyhow::ensure!(
-            policy.is_ok() || !name.contains(".py"),
-            "{name}: a policy in Python runs from Python: import the package `fauxmaster`, and pass the policy to \
-             `fauxmaster.replay` or `fauxmaster.benchmark` (see docs/own-scheduler.md)"
         );
         anyhow::ensure!(
             policy.is_ok() || !name.contains(','),
