@@ -3,11 +3,13 @@
 use fauxmaster::internal::DetailArgs;
 
 pub use crate::fidelity::play::{FidelityArgs, Serve, Served, fidelity};
+pub use crate::program::interpreter::{Interpreter, set_interpreter};
 use crate::program::{ReportArgs, run_replays};
 use crate::replay::ReplayPlan;
 pub use crate::replay::design::ReplayDesign;
 pub use crate::study::code::{Call, Code};
 pub use crate::study::reads::Reads;
+pub use crate::study::why::{Explanation, WhyArgs, why};
 
 /// Replays a trace under each policy and writes a report, as `experiments replay` does. Progress and results are printed.
 ///

@@ -47,6 +47,7 @@ pub mod chart;
 pub mod compare;
 #[doc(hidden)]
 mod compat;
+mod explorer;
 pub mod fidelity;
 pub mod fill;
 pub mod folder;

@@ -1,4 +1,4 @@
-// The page of `experiments replay --explore`. `replay/explore.rs` describes the data. Names only become text nodes.
+// The page of `experiments replay --explore` and `experiments why`. `explorer.rs` describes the data. Names only become text nodes.
 
 const byId = (id) => document.getElementById(id);
 const runs = JSON.parse(byId("data").textContent);
@@ -91,27 +91,29 @@ class Side {
     return `Machine ${machine.name}: ${resources.map(part).join("; ")}.`;
   }
 
-  // Returns what is free on each machine that is up.
+  // Returns what is free on each machine that is up. Shares are stored in thousandths, so this is the largest amount that
+  // rounds to the stored share, and a round amount does not come back a little short.
   freeRoom() {
     const states = this.run.machines.map((it) => [capacityOf(it), stateAt(it, this.at)]).filter((it) => it[1]);
-    return states.map(([capacity, state]) => capacity.map((it, at) => Math.max(0, it * (1 - state[at] / 1000))));
+    return states.map(([capacity, state]) => capacity.map((it, at) => Math.max(0, state[at] < 1000 ? it * (1 - Math.max(0, state[at] - 0.5001) / 1000) : 0)));
   }
 
-  // Both sides have one scale. The most important waiting task marks the bins that are large enough for it.
-  showRoom(histograms, tallest) {
+  // Both sides have one scale. The machines with enough room for the most important waiting task are green.
+  showRoom(allCounts, tallest) {
+    const room = this.freeRoom();
     const first = this.run.samples[this.at].queue[0];
-    const figures = histograms.map((counts, at) => {
+    const figures = allCounts.map((counts, at) => {
       const need = first && inUnits(first.slice(5))[at];
+      const fitting = histograms(room.filter((free) => need > 0 && free[at] >= need))[at];
       const bars = counts.map((count, bin) => {
         const bar = element("i");
         bar.style.height = `${count && Math.max(1, (46 * count) / tallest[at])}px`;
         const item = element("li", element("div", count ? number(count) : "", bar), element("span", number(bins[at][bin])));
         item.ariaLabel = `from ${number(bins[at][bin])} ${units[at]}: ${count}`;
-        item.classList.toggle("fits", need > 0 && bins[at][bin] >= need);
+        bar.style.setProperty("--fitting", `${count && (100 * fitting[bin]) / count}%`);
         return item;
       });
-      const hasGreen = counts.some((count, bin) => count > 0 && bins[at][bin] >= need);
-      const legend = hasGreen ? " Green bars show machines with at least that much free." : "";
+      const legend = fitting.some(Boolean) ? " Green shows the machines with that much free." : " No machine has that much free.";
       const wanted = need ? `. The first waiting task needs ${number(need)}.${legend}` : "";
       return element("figure", element("figcaption", `Machines by free ${resources[at]} (${units[at]})${wanted}`), element("ol", ...bars));
     });
@@ -145,8 +147,7 @@ class Side {
 function histograms(room) {
   return bins.map((ends, at) => {
     const counts = ends.map(() => 0);
-    // Shares are stored in thousandths, so a round amount may come back a little short.
-    if (ends.length) for (const free of room) counts[ends.findLastIndex((it) => it <= free[at] * 1.01)]++;
+    if (ends.length) for (const free of room) counts[ends.findLastIndex((it) => it <= free[at])]++;
     return counts;
   });
 }
@@ -172,6 +173,26 @@ function showLengths() {
   byId("keys").replaceChildren(...keys);
 }
 
+// Returns the position of the resource with the largest allocated share, over all runs and samples.
+function scarcestResource() {
+  const shares = resources.map((_, resource) => {
+    let allocated = 0;
+    let available = 0;
+    for (const { machines, samples } of runs) {
+      for (const { capacity, states } of machines) {
+        for (const [index, [firstSample, state]] of states.entries()) {
+          if (!state) continue;
+          const sampleCount = (states[index + 1]?.[0] ?? samples.length) - firstSample;
+          allocated += sampleCount * capacity[resource] * state[resource];
+          available += sampleCount * capacity[resource];
+        }
+      }
+    }
+    return available ? allocated / available : 0;
+  });
+  return shares.indexOf(Math.max(...shares));
+}
+
 function show() {
   const time = times[slider.value];
   slider.ariaValueText = byId("clock").textContent = clock(time);
@@ -188,7 +209,10 @@ for (const [kind, first] of [["allocated", 0], ["stranded", 3]]) {
 }
 const sides = [...document.querySelectorAll("section")].map((section, index) => new Side(section, index));
 slider.max = times.length - 1;
-slider.value = Math.floor(times.length / 2);
+slider.value = slider.dataset.start ? times.indexOf(Number(slider.dataset.start)) : Math.floor(times.length / 2);
+// A packing has only one moment.
+slider.closest(".time").hidden = times.length === 1;
+colour.value = scarcestResource();
 addEventListener("input", show);
 addEventListener("resize", show);
 darkScheme.addEventListener("change", show);

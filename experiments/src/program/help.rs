@@ -6,7 +6,7 @@ pub(super) const LAYOUT: Layout = Layout {
     commands: &[
         Group {
             heading: "Compare policies",
-            common: "benchmark replay compare gpu traces",
+            common: "benchmark why replay compare gpu traces",
             other: "",
         },
         Group { heading: "Your own studies", common: "run verify gather schema work", other: "" },

@@ -7,6 +7,7 @@
 
 mod gap;
 mod help;
+pub(crate) mod interpreter;
 mod replay_summary;
 mod report;
 mod study;
@@ -35,7 +36,7 @@ pub use self::verify::{compare_again, verify};
 use crate::ablation::{AblationOptions, ablation};
 #[doc(hidden)]
 pub use crate::compat::{replay, replay_with};
-use crate::fidelity::play::FidelityArgs;
+use crate::fidelity::play::{FidelityArgs, Serve, Served};
 use crate::fidelity::real::LocalCell;
 use crate::fidelity::{self, Model, Workload};
 use crate::gpu::GpuFlags;
@@ -78,6 +79,16 @@ enum Command {
         experiments benchmark --policies shape-fit,fgd,kube-1.34 --out out/benchmark\n\n\
         Exit codes: 0 done, 1 runs or a control have failed, 2 bad input")]
     Benchmark(study::BenchmarkArguments),
+    /// Show why a policy loses a case of a benchmark or study
+    ///
+    /// The command repeats one run of the policy and of the winner, on the winner's machines. It prints which task
+    /// shapes wait and which resource is stranded. It also writes a page that shows both cells at the moment where the
+    /// policies diverge. Like `verify`, the command runs any Python code that the folder stores.
+    #[command(
+        after_help = "Examples:\n  experiments why out/benchmark --policy best-fit --case gpu\n  \
+        experiments why out/study --case offered-load=0.9"
+    )]
+    Why(study::WhyArguments),
     /// List or download the benchmark's public traces
     ///
     /// The list gives each trace's licence, URL and checksum.
@@ -302,6 +313,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         }
         Command::Run(arguments) => return study::run(&arguments),
         Command::Benchmark(arguments) => return study::benchmark(&arguments),
+        Command::Why(arguments) => study::why(&arguments)?,
         Command::Traces(arguments) => traces::run(&arguments)?,
         Command::Paper(arguments) => return study::paper(&arguments),
         Command::Gather(arguments) => return study::gather(&arguments),
@@ -330,7 +342,10 @@ fn run_fidelity(command: &FidelityCommand) -> anyhow::Result<()> {
         interrupt::listen_for(signal).context("cannot listen for signals")?;
     }
     if args.trace.is_some() {
-        let report = fidelity::play::fidelity(args, &study::Program::new(), None)?;
+        let serve = interpreter::interpreter()
+            .map(|interpreter| move |served: Served<'_>| interpreter.serve(served));
+        let serve = serve.as_ref().map(|serve| serve as Serve<'_>);
+        let report = fidelity::play::fidelity(args, &study::Program::new(), serve)?;
         return answer(command.json, &report, || report.text());
     }
     let text = match &command.workload {

@@ -2,10 +2,9 @@
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::thread::available_parallelism;
 use std::time::Instant;
 
-use fauxmaster::internal::{BRIEF_LINES_MAX, Detail, find_policy};
+use fauxmaster::internal::{BRIEF_LINES_MAX, Detail, find_policy, policy_files};
 use fauxmaster::{Start, notes};
 use scheduler::Policy;
 use serde::Serialize;
@@ -67,6 +66,15 @@ pub(super) fn run_preset<T>(
     write: impl FnOnce(T) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     engine.check(true)?;
+    // Only studies track what a policy in Python depends on, so no run of such a policy is stored here.
+    let (_, _, policies) = preset.inputs();
+    let has_files = policies.iter().any(|name| policy_files::is_named(name));
+    anyhow::ensure!(
+        !has_files || !engine.delegates(),
+        "other processes can run a policy in Python only for `experiments run` and `experiments benchmark`"
+    );
+    let out = out.filter(|_| !has_files);
+
     let host = Program(bar);
     let (unfinished, folder) =
         out.map(|out| Unfinished::open(out, preset, engine, &host)).transpose()?.unzip();
@@ -359,5 +367,5 @@ pub(super) fn answer<R: Serialize>(
 }
 
 fn thread_count(threads: Option<NonZeroUsize>) -> usize {
-    threads.or(available_parallelism().ok()).map_or(1, NonZeroUsize::get)
+    threads.map_or_else(rayon::current_num_threads, NonZeroUsize::get)
 }

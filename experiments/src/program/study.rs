@@ -1,16 +1,21 @@
-//! `experiments run`, `benchmark`, `paper`, `gather` and `work`, with this program as the host of a study.
+//! `experiments run`, `benchmark`, `why`, `paper`, `gather` and `work`, with this program as the host of a study.
 
 use std::fs;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use fauxmaster::measure::Measured;
 
+use super::interpreter::{interpreter, restore};
 use super::terminal::{Bar, print};
 use crate::folder::replace_with_mode;
+use crate::manifest::OwnPolicies;
 use crate::paper::{self, Paper};
 use crate::run::Progress;
-use crate::study::{self, BenchmarkArgs, Bundle, Host, Source, Status, StudyArgs};
+use crate::study::code::{Call, Code};
+use crate::study::why::WhyArgs;
+use crate::study::{self, BenchmarkArgs, Bundle, Host, Source, Status, StudyArgs, WithPolicy};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct RunArguments {
@@ -28,6 +33,18 @@ pub(super) struct BenchmarkArguments {
     wanted: BenchmarkArgs,
     #[command(flatten)]
     args: StudyArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct WhyArguments {
+    /// Output folder of the benchmark or study
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+    #[command(flatten)]
+    wanted: WhyArgs,
+    /// Print JSON instead of text
+    #[arg(long)]
+    json: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -66,6 +83,9 @@ impl Program {
 
 impl Host for Program {
     fn program(&self) -> anyhow::Result<PathBuf> {
+        if let Some(interpreter) = interpreter() {
+            return interpreter.program();
+        }
         // That is this very build, even if another one has taken its path meanwhile.
         let own = Some(PathBuf::from("/proc/self/exe")).filter(|path| path.exists());
         Ok(own.map_or_else(std::env::current_exe, Ok)?)
@@ -73,6 +93,9 @@ impl Host for Program {
 
     /// Slurm copies a script but not its program, so a new build would change the runs that wait.
     fn worker(&self, folder: &Path) -> anyhow::Result<Vec<String>> {
+        if let Some(interpreter) = interpreter() {
+            return interpreter.worker(folder);
+        }
         let copy = folder.join("experiments");
         if !copy.exists() {
             replace_with_mode(
@@ -82,6 +105,45 @@ impl Host for Program {
             )?;
         }
         Ok(vec![copy.to_string_lossy().into_owned(), "work".to_owned()])
+    }
+
+    fn load_policies(&self, names: &[String], stores_inputs: bool) -> anyhow::Result<()> {
+        interpreter().map_or(Ok(()), |interpreter| interpreter.load_policies(names, stores_inputs))
+    }
+
+    fn shares_functions(&self) -> bool {
+        interpreter().is_some_and(Host::shares_functions)
+    }
+
+    fn own_policies(&self) -> Option<OwnPolicies> {
+        interpreter()?.own_policies()
+    }
+
+    fn code(&self) -> Option<&Code> {
+        interpreter()?.code()
+    }
+
+    fn code_key(&self, policy: &str) -> Option<String> {
+        interpreter()?.code_key(policy)
+    }
+
+    fn with_policy(
+        &self,
+        name: &str,
+        is_replay: bool,
+        run: WithPolicy<'_>,
+    ) -> anyhow::Result<Measured> {
+        match interpreter() {
+            Some(interpreter) => interpreter.with_policy(name, is_replay, run),
+            None => run(None, &mut ()),
+        }
+    }
+
+    fn with_code(&self, call: Call<'_>, run: WithPolicy<'_>) -> anyhow::Result<Measured> {
+        match interpreter() {
+            Some(interpreter) => interpreter.with_code(call, run),
+            None => run(None, &mut ()),
+        }
     }
 
     fn progress(&self, progress: Progress<'_>) {
@@ -112,6 +174,14 @@ pub(super) fn benchmark(
     Ok(status.failures.is_empty() && status.failed_controls.is_empty())
 }
 
+pub(super) fn why(WhyArguments { folder, wanted, json }: &WhyArguments) -> anyhow::Result<()> {
+    let explanation = study::why::why(&restore(folder)?, wanted, &Program(Bar::hidden()))?;
+    let page = folder.join(&explanation.page);
+    super::report::answer(*json, &explanation, || {
+        format!("{}The page: {}\n", explanation.text, page.display())
+    })
+}
+
 pub(super) fn paper(
     PaperArguments { paper, published, args }: &PaperArguments,
 ) -> anyhow::Result<bool> {
@@ -126,7 +196,7 @@ pub(super) fn gather(
 }
 
 pub(super) fn work(bundle: &Path) -> anyhow::Result<bool> {
-    Bundle::read(bundle)?.run(&Program(Bar::hidden()))
+    Bundle::read(&restore(bundle)?)?.run(&Program(Bar::hidden()))
 }
 
 pub(super) fn verify(
@@ -134,7 +204,7 @@ pub(super) fn verify(
     sample: Option<NonZeroUsize>,
     threads: Option<NonZeroUsize>,
 ) -> anyhow::Result<bool> {
-    let found = study::verify(folder, sample, threads, &Program::new())?;
+    let found = study::verify(&restore(folder)?, sample, threads, &Program::new())?;
     let has_runs = found.iter().any(|it| it.0.starts_with("run "));
     super::verify::tell(folder, &found, if has_runs { "check" } else { "file" })
 }

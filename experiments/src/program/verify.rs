@@ -33,7 +33,7 @@ pub fn verify(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bo
     if crate::study::is_study(folder) {
         return super::study::verify(folder, None, threads);
     }
-    match experiment(folder)? {
+    match experiment(&super::interpreter::restore(folder)?)? {
         Experiment::Compare => verify_compare(folder, threads),
         Experiment::Gpu => verify_gpu(folder, threads),
         Experiment::Replay => verify_replay(folder, threads),

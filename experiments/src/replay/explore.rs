@@ -1,235 +1,38 @@
-//! `--explore`: a page that shows two policies side by side at each sample. `templates/explore.js` reads the data.
+//! `--explore`: the explorer for all policies of a report.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
-
-use cell::{JobId, MachineId, TaskId};
 use fauxmaster::work::Work;
 use rayon::prelude::*;
-use replay::{Options, SampledCell, Watch};
-use scheduler::{Policy, Snapshot, why};
-use serde::Serialize;
-use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
-use traces::history::History;
+use replay::Options;
+use serde_json::json;
 
-use super::ReplayPlan;
-use crate::page::{STYLE, colour_variables, render};
+use super::{ReplayPlan, Row};
+use crate::explorer::{self, Recorder};
 use crate::trace_facts::short_source;
 
 pub(crate) const EXPLORE_HTML: &str = "explore.html";
 
-/// Limits that keep the page small: the samples before a drain, and the rows of a sample's table.
+/// The maximum number of samples before a drain, which keeps the page small.
 const SAMPLE_COUNT_MAX: u64 = 100;
-const ROW_COUNT_MAX: usize = 100;
-
-/// A task on a machine: the text of its job, its index, its priority, and its limits in milli-cores, MiB and milli-GPUs.
-type Resident = [u64; 6];
-
-#[derive(Debug, Serialize)]
-struct Machine {
-    name: String,
-    /// Milli-cores, bytes and milli-GPUs.
-    capacity: [f64; 3],
-    /// Each sample with a change, and the allocated and the stranded thousandths from then on; `None` while it is down.
-    states: Vec<(usize, Option<[i64; 6]>)>,
-    /// Tasks with their first and last sample here.
-    tasks: Vec<(Resident, usize, usize)>,
-    /// Positions in `tasks` of those at the last sample.
-    #[serde(skip)]
-    present: BTreeMap<Resident, usize>,
-}
-
-/// Numbers for texts, which repeat from sample to sample.
-#[derive(Debug, Default)]
-struct Texts(BTreeMap<String, u64>);
-
-impl Texts {
-    fn number(&mut self, text: &str) -> u64 {
-        let next = self.0.len() as u64;
-        self.0.get(text).copied().unwrap_or_else(|| *self.0.entry(text.to_owned()).or_insert(next))
-    }
-}
-
-struct Recorder<'a> {
-    policy: &'a Policy,
-    texts: Texts,
-    machines: Vec<Machine>,
-    samples: Vec<Value>,
-    /// Preemptions since the last sample, by the jobs of victim and preemptor and by machine.
-    preemptions: BTreeMap<(u64, Option<u64>, usize), usize>,
-}
-
-impl Watch for Recorder<'_> {
-    fn preempted(&mut self, task: TaskId, by: TaskId, on: MachineId, history: &History) {
-        let [victim, preemptor] =
-            [task, by].map(|it| self.texts.number(&history.cell.job(it.job).name));
-        *self
-            .preemptions
-            .entry((victim, (task != by).then_some(preemptor), on.index()))
-            .or_default() += 1;
-    }
-
-    fn wants_cell(&self) -> bool {
-        true
-    }
-
-    fn cell_sampled(&mut self, cell: &SampledCell<'_>) {
-        (0..cell.snapshot.machine_count()).for_each(|row| self.add_machine(cell, row));
-        let mut preemptions = Vec::from_iter(std::mem::take(&mut self.preemptions));
-        let preempted: usize = preemptions.iter().map(|it| it.1).sum();
-        preemptions.sort_by_key(|it| Reverse(it.1));
-        preemptions.truncate(ROW_COUNT_MAX);
-        let queue = self.queue(cell);
-        self.samples.push(json!({
-            "time": cell.point.time_us as f64 / 1e6,
-            "packing": cell.point.packing,
-            "waiting": cell.waiting.len(),
-            "queue": queue,
-            "preempted": preempted,
-            "preemptions": preemptions,
-        }));
-    }
-}
-
-impl Recorder<'_> {
-    #[expect(clippy::cast_possible_truncation, reason = "thousandths")]
-    fn add_machine(
-        &mut self,
-        SampledCell { snapshot, stranded, .. }: &SampledCell<'_>,
-        row: usize,
-    ) {
-        const RESOURCES: [usize; 3] = [0, 1, 3];
-        let (cell, sample) = (snapshot.cell(), self.samples.len());
-        let capacity = RESOURCES.map(|at| snapshot.capacities(row)[at]);
-        if row == self.machines.len() {
-            let (states, tasks, present) = Default::default();
-            self.machines.push(Machine {
-                name: cell.machines[row].name.clone(),
-                capacity,
-                states,
-                tasks,
-                present,
-            });
-        }
-        let machine = &mut self.machines[row];
-        let share = |at: usize| {
-            let amount = if at < 3 {
-                capacity[at] - snapshot.free(row)[RESOURCES[at]] as f64
-            } else {
-                stranded[row][at - 3] as f64
-            };
-            (1000.0 * amount / capacity[at % 3].max(1.0)).round() as i64
-        };
-        let state = (!snapshot.is_closed(row)).then(|| std::array::from_fn(share));
-        if machine.states.last().is_none_or(|it| it.1 != state) {
-            machine.states.push((sample, state));
-        }
-        let before = std::mem::take(&mut machine.present);
-        for &id in snapshot.tasks_on(row) {
-            let (job, cell::Task { index, limit, .. }) = (cell.job(id.job), cell.task(id));
-            let task = [
-                self.texts.number(&job.name),
-                (*index).into(),
-                job.priority.get().into(),
-                limit.cpu.0,
-                limit.ram.0 >> 20,
-                limit.gpu.total().0,
-            ];
-            let at = before.get(&task).copied().unwrap_or_else(|| {
-                machine.tasks.push((task, sample, sample));
-                machine.tasks.len() - 1
-            });
-            machine.tasks[at].2 = sample;
-            machine.present.insert(task, at);
-        }
-    }
-
-    /// Returns the most important waiting jobs: name, priority, tasks, and of the oldest task the wait, the reason
-    /// and its limits in milli-cores, MiB and milli-GPUs.
-    fn queue(
-        &mut self,
-        SampledCell { snapshot, waiting, point, .. }: &SampledCell<'_>,
-    ) -> Vec<[u64; 8]> {
-        let mut jobs: BTreeMap<JobId, ((u64, TaskId), u64)> = BTreeMap::new();
-        for &(task, since_us) in waiting {
-            let (oldest, count) = jobs.entry(task.job).or_insert(((since_us, task), 0));
-            (*oldest, *count) = ((since_us, task).min(*oldest), *count + 1);
-        }
-        let mut jobs: Vec<_> =
-            jobs.into_iter().map(|(job, it)| (snapshot.cell().job(job), it)).collect();
-        jobs.sort_by_key(|(job, it)| (Reverse(job.priority), it.0));
-        let rows = jobs.into_iter().take(ROW_COUNT_MAX).map(|(job, ((since_us, task), count))| {
-            let [name, reason] =
-                [&job.name, &reason(self.policy, snapshot, task)].map(|it| self.texts.number(it));
-            let (limit, waited_s) =
-                (snapshot.cell().task(task).limit, (point.time_us - since_us) / 1_000_000);
-            let (cpu, ram, gpu) = (limit.cpu.0, limit.ram.0 >> 20, limit.gpu.total().0);
-            [name, job.priority.get().into(), count, waited_s, reason, cpu, ram, gpu]
-        });
-        rows.collect()
-    }
-}
-
-/// Says why a task waits, as `fauxmaster why` would.
-fn reason(policy: &Policy, snapshot: &Snapshot<'_>, task: TaskId) -> String {
-    let ours = why::explain(snapshot, task);
-    // Kubernetes' model is set up anew for each question, so it is asked only where its own rules may be the reason.
-    let theirs = (ours.feasible_count > 0)
-        .then(|| why::explain_in_kubernetes(policy, snapshot, task))
-        .flatten();
-    let feasible_count = theirs.as_ref().map_or(ours.feasible_count, |it| it.feasible_count);
-    if feasible_count > 0 {
-        return format!(
-            "Its oldest task fits on {feasible_count} of the machines. It waits for the scheduler, for its turn in the queue, or for room for its whole gang."
-        );
-    }
-    let counts: Vec<String> =
-        ours.ruled_out.iter().map(|(reason, count)| format!("{reason} ({count})")).collect();
-    let text =
-        theirs.map_or_else(|| format!("No machine fits: {}.", counts.join(", ")), |it| it.message);
-    text + &ours
-        .changes
-        .first()
-        .map_or(String::new(), |it| format!(" The smallest change that makes room: {}.", it.what))
-}
 
 /// Replays the recorded arrivals at the highest load again, and makes the page.
 pub(super) fn page(plan: &ReplayPlan, work: &Work) -> anyhow::Result<String> {
     let load = plan.run.offered_load.last().copied();
     let prepared = plan.prepare(work, load, 0)?;
-    let (rows, (begin_us, end_us)) = (super::rows_of(&prepared), prepared[0].0.window_us());
-    let runs = rows.par_iter().map(|&(name, work, options)| {
+    let rows = plan.rows_of(&prepared);
+    let (begin_us, end_us) = rows[0].work.window_us();
+    let runs = rows.par_iter().map(|&Row { name, run, work, options }| {
         let sample_every_us = ((end_us - begin_us) / SAMPLE_COUNT_MAX)
             .max(1)
             .next_multiple_of(options.sample_every_us);
-        let (texts, machines, samples, preemptions) = Default::default();
-        let mut recorder =
-            Recorder { policy: &options.policy, texts, machines, samples, preemptions };
-        work.try_replay(
-            &Options { sample_every_us, ..options.clone() },
-            &mut recorder,
-            false,
-            None,
-        )?;
-        let mut texts: Vec<&String> = recorder.texts.0.keys().collect();
-        texts.sort_by_key(|&it| recorder.texts.0[it]);
-        let Recorder { machines, samples, .. } = &recorder;
-        Ok(json!({ "policy": name, "texts": texts, "machines": machines, "samples": samples })
-            .to_string())
+        let mut recorder = Recorder::new(options.policy.clone());
+        run.replay(work, &Options { sample_every_us, ..options.clone() }, &mut recorder)?;
+        Ok(recorder.data(name))
     });
-    // Without `<`, no name can end the element that holds the data.
-    let data = runs.collect::<anyhow::Result<Vec<_>>>()?.join(",").replace('<', "\\u003c");
     let context = json!({
-        "style": format!("{}\n{STYLE}{}", colour_variables(), concat!(include_str!("../../templates/map.css"), include_str!("../../templates/explore.css"))),
-        "script": concat!(include_str!("../../templates/map.js"), include_str!("../../templates/explore.js")),
-        // The same on every run, and yet no name in the data can hold it.
-        "nonce": Sha256::digest(&data).iter().map(u8::to_string).collect::<String>(),
-        "data": data,
         "trace": short_source(&work.recording.source),
-        "load": load.map(|it| it.0.value()),
-        "policies": rows.iter().map(|it| it.0).collect::<Vec<_>>(),
+        "load": load.map(|load| load.0.value()),
+        "policies": rows.iter().map(|row| row.name).collect::<Vec<_>>(),
+        "why": null,
     });
-    let page = render(EXPLORE_HTML, include_str!("../../templates/explore.html"), &context);
-    Ok(page.expect("the template fits its context"))
+    Ok(explorer::page(&runs.collect::<anyhow::Result<Vec<_>>>()?, context))
 }

@@ -22,7 +22,7 @@ use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
-use fauxmaster::internal::{Run, RunConfig, find_policy};
+use fauxmaster::internal::{Run, RunConfig, find_policy, policy_files};
 use fauxmaster::replay::FactorArg;
 use fauxmaster::scenario::check_recorded;
 use fauxmaster::work::Work;
@@ -101,7 +101,9 @@ impl ReplayPlan {
                 check_recorded(&run.trace)?;
                 continue;
             }
-            find_policy(name.strip_suffix(Options::OPTIMISED).unwrap_or(name))?;
+            if !policy_files::is_named(name) {
+                find_policy(name.strip_suffix(Options::OPTIMISED).unwrap_or(name))?;
+            }
             for (run, options) in &mut queues {
                 options.push(run.with_policy(name).options(None)?);
             }
@@ -171,6 +173,14 @@ impl ReplayPlan {
         self.queues.iter().map(prepare).collect()
     }
 
+    fn rows_of<'a>(&'a self, prepared: &'a [Prepared]) -> Vec<Row<'a>> {
+        let mut rows = Vec::new();
+        for ((run, _), (work, policies)) in self.queues.iter().zip(prepared) {
+            rows.extend(policies.iter().map(|(name, options)| Row { name, run, work, options }));
+        }
+        rows
+    }
+
     fn at(&self, run: &Run, load: Option<FactorArg>) -> Run {
         let config =
             RunConfig { offered_load: load.into_iter().collect(), ..RunConfig::clone(run) };
@@ -235,10 +245,13 @@ pub fn run(
     })
 }
 
-/// Lists the name, the workload and the options of each row.
-fn rows_of(prepared: &[Prepared]) -> Vec<(&str, &Work, &Options)> {
-    let rows = prepared.iter().map(|(work, rows)| rows.iter().map(move |it| (&*it.0, work, &it.1)));
-    rows.flatten().collect()
+/// One policy under one queue discipline, ready to be replayed.
+#[derive(Clone, Copy)]
+struct Row<'a> {
+    name: &'a str,
+    run: &'a Run,
+    work: &'a Work,
+    options: &'a Options,
 }
 
 /// A plan with its trace.
@@ -286,12 +299,14 @@ impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
             Part::Policies(load, draw) => {
                 let prepared =
                     plan.prepare(work, plan.run.offered_load.get(load).copied(), draw)?;
-                let reports = rows_of(&prepared).into_par_iter().map(|(name, work, options)| {
-                    Ok(Report {
-                        policy: name.to_owned(),
-                        ..work.try_replay(options, &mut (), false, None)?
-                    })
-                });
+                let reports = plan.rows_of(&prepared).into_par_iter().map(
+                    |Row { name, run, work, options }| {
+                        Ok(Report {
+                            policy: name.to_owned(),
+                            ..run.replay(work, options, &mut ())?
+                        })
+                    },
+                );
                 Ok((reports.collect::<anyhow::Result<_>>()?, None))
             }
             Part::Recorded => Ok((plan.recorded(work)?.into_iter().collect(), None)),

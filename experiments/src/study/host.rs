@@ -1,10 +1,13 @@
 //! The program that runs a study: `experiments`, or Python.
 
 use std::fmt::Debug;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
+use fauxmaster::internal::policy_files;
 use fauxmaster::measure::Measured;
 pub use fauxmaster::measure::WithPolicy;
+use fauxmaster::metrics::distinct;
 
 use super::code::{Call, Code};
 use crate::manifest::OwnPolicies;
@@ -43,6 +46,19 @@ pub trait Host: Debug + Sync {
         run(None, &mut ())
     }
 
+    /// Adds the policies that these names find in files, such as `mine.py:balanced`, if the host runs code. It is called
+    /// at most once, before anything else. This is unstable.
+    #[doc(hidden)]
+    fn load_policies(&self, _names: &[String], _stores_inputs: bool) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// Whether runs share a function that may keep state, so that they should take turns. This is unstable.
+    #[doc(hidden)]
+    fn shares_functions(&self) -> bool {
+        false
+    }
+
     /// Returns the user's code, if the host runs any. This is unstable.
     #[doc(hidden)]
     fn code(&self) -> Option<&Code> {
@@ -76,5 +92,22 @@ pub trait Host: Debug + Sync {
     /// Whether the user wants to stop.
     fn is_stopped(&self) -> bool {
         false
+    }
+}
+
+impl dyn Host + '_ {
+    /// Loads those of the named policies that are in files.
+    pub(crate) fn load_files_among(
+        &self,
+        policies: &[String],
+        stores_inputs: bool,
+    ) -> anyhow::Result<()> {
+        let names = distinct(policies.iter().filter(|name| policy_files::is_named(name)).cloned());
+        if names.is_empty() { Ok(()) } else { self.load_policies(&names, stores_inputs) }
+    }
+
+    /// Returns the number of threads for runs; `None` means one per core.
+    pub(super) fn threads(&self, wanted: Option<NonZeroUsize>) -> Option<NonZeroUsize> {
+        wanted.or(self.shares_functions().then_some(NonZeroUsize::MIN))
     }
 }

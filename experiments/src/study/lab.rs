@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
-use fauxmaster::internal::{Run as Replay, run_of};
+use fauxmaster::internal::{Observer, Run as Replay, Stage, run_of};
 use fauxmaster::measure::{Input, Measured, Setup, program_hash};
 use scheduler::Policy;
 use serde::{Deserialize, Serialize};
@@ -15,9 +15,11 @@ use traces::internal::{Substitute, with_inputs};
 use super::code::Call;
 use super::file::{Map, Run};
 use super::host::{Host, WithPolicy};
-use super::inputs::{FRAMES, frames_in};
+use super::inputs::{FRAMES, copies_in, frames_in};
+use super::plan::Plan;
 use super::reads::Reads;
-use crate::manifest::OwnPolicies;
+use super::report::Manifest;
+use crate::manifest::{COMMIT, OwnPolicies};
 use crate::output::sha256;
 use crate::verify::TraceChanged;
 
@@ -149,6 +151,28 @@ impl<'h> Lab<'h> {
         })
     }
 
+    /// Makes the laboratory that repeats the runs of a finished study, from the inputs that its folder stores.
+    pub(super) fn repeating(
+        host: &'h dyn Host,
+        folder: &Path,
+        plan: &Plan,
+        manifest: &Manifest,
+    ) -> anyhow::Result<Self> {
+        let lab = Self::new(host, folder)?;
+        ensure!(
+            plan.own_policies.is_none() || lab.own_policies.is_some(),
+            "the study has policies in Python: use the `experiments` that `pip install ./python` provides, or \
+             `fauxmaster.verify` and `fauxmaster.why` in Python"
+        );
+        if manifest.commit != COMMIT {
+            host.note(&format!(
+                "note: commit {} did the runs, and {COMMIT} made this program",
+                manifest.commit
+            ));
+        }
+        Ok(Self { follows_records: true, substitute: copies_in(folder, &manifest.inputs), ..lab })
+    }
+
     /// Does work that may read input files, and remembers these files.
     pub(super) fn reading<T>(&self, work: impl FnOnce() -> T) -> T {
         let mut files = BTreeSet::new();
@@ -193,7 +217,7 @@ impl<'h> Lab<'h> {
 
     /// Returns the traces of this process's requests, each once.
     pub(super) fn inputs_of(&self, requests: &[Request]) -> Vec<Arc<Input>> {
-        let setups = requests.iter().map(|it| Arc::clone(&lock(&self.setups)[&it.hash]));
+        let setups = requests.iter().map(|request| self.setup_of(request));
         let mut seen = BTreeSet::new();
         setups.filter(|it| seen.insert(it.input_key())).flat_map(|it| self.input(&it)).collect()
     }
@@ -287,6 +311,36 @@ impl<'h> Lab<'h> {
         Ok(request)
     }
 
+    /// Returns the options of one of this process's requests.
+    pub(super) fn setup_of(&self, request: &Request) -> Arc<Setup> {
+        Arc::clone(&lock(&self.setups)[&request.hash])
+    }
+
+    /// Repeats a run of one of this process's requests for an observer.
+    pub(super) fn observe(
+        &self,
+        request: &Request,
+        stage: Stage<'_>,
+        observer: &mut dyn Observer,
+    ) -> anyhow::Result<Measured> {
+        let setup = self.setup_of(request);
+        let input = self.input(&setup)?;
+        let reads = &Mutex::default();
+        let call = Call {
+            policy: setup.policy(),
+            parameters: &request.parameters,
+            is_replay: request.run == Run::Replay,
+            reads,
+        };
+        let measured = self.reading(|| {
+            self.host.with_code(call, &mut |custom, watch| {
+                setup.observe(&input, stage, custom, watch, observer)
+            })
+        });
+        ensure!(!self.host.is_stopped(), "stopped");
+        measured
+    }
+
     /// Does a run of one of this process's requests. A panic is its failure, and not that of the others.
     pub(super) fn run(
         &self,
@@ -295,7 +349,7 @@ impl<'h> Lab<'h> {
         decisions: Option<&str>,
         reads: &Mutex<Reads>,
     ) -> anyhow::Result<Measured> {
-        let setup = Arc::clone(&lock(&self.setups)[&request.hash]);
+        let setup = self.setup_of(request);
         let input = self.input(&setup)?;
         let follows = self.follows_records && fauxmaster::kube::real::is_named(setup.policy());
         let call = Call {

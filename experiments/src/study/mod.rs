@@ -13,7 +13,7 @@
 //!   `labels` and `caption`: in which words.
 //! - `metrics`: which metrics there are. `traps`: warnings that belong next to them.
 //! - `report` and `verify`: the folder, and its repetition. `inputs`: the input files, and their copies in the folder.
-//! - `benchmark`: many studies with one scorecard.
+//! - `benchmark`: many studies with one scorecard. `why`: why a policy loses a case.
 
 mod benchmark;
 mod bundle;
@@ -42,6 +42,7 @@ mod table;
 mod traps;
 mod verify;
 mod view;
+pub(crate) mod why;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -170,6 +171,7 @@ pub fn is_study(folder: &Path) -> bool {
 /// # Errors
 /// If the study or an option is wrong, or the folder cannot be written. A run that fails is no error.
 pub fn run(source: &Source, args: &StudyArgs, host: &dyn Host) -> anyhow::Result<Status> {
+    host.load_files_among(&plan::policy_names(&source.study, args.quick), args.with_inputs)?;
     run_all(None, None, &[(String::new(), source.clone())], args, host)
 }
 
@@ -247,12 +249,14 @@ pub(crate) fn run_all(
     if args.print_commands && missing.is_empty() {
         return Ok(status);
     }
-    let runner = Runner::new(args.threads, Some(folder))?;
+    let runner = Runner::new(host.threads(args.threads), Some(folder))?;
     let ran = runner.run(&jobs, &|it| host.progress(it), |at| match &jobs[at].what {
         What::Configuration(request, seed) => Record::of(&lab, request, *seed),
         What::Part(_) => unreachable!("a plan has configurations"),
     });
-    runner.pool.install(|| conclude(&plan, &store, &jobs, ran, status, host))
+    // The computer that submits to Slurm is not there to do runs.
+    let lab = Some(&lab).filter(|_| !runner.delegates());
+    runner.pool.install(|| conclude(&plan, &store, &jobs, ran, status, host, lab))
 }
 
 /// Writes the files of a study whose runs other processes do. With `waits` it follows Slurm's jobs to their end.
@@ -272,10 +276,10 @@ pub fn gather(folder: &Path, waits: bool, host: &dyn Host) -> anyhow::Result<Sta
     let reused_count = jobs.iter().filter(|job| store.read(&job.id).is_some()).count();
     let status = Status { run_count: jobs.len(), reused_count, ..Status::default() };
     let ran = runner.run(&jobs, &|_| (), |_| unreachable!("gathering does no run"));
-    conclude(&plan, &store, &jobs, ran, status, host)
+    conclude(&plan, &store, &jobs, ran, status, host, None)
 }
 
-/// Writes the files, or says that other processes have the runs.
+/// Writes the files, or says that other processes have the runs. With `lab`, lost cases are explained.
 fn conclude(
     plan: &Plan,
     store: &Store,
@@ -283,6 +287,7 @@ fn conclude(
     ran: anyhow::Result<Vec<anyhow::Result<Record>>>,
     mut status: Status,
     host: &dyn Host,
+    lab: Option<&Lab<'_>>,
 ) -> anyhow::Result<Status> {
     let ran = match ran.map_err(anyhow::Error::downcast::<Pending>) {
         Ok(ran) => ran,
@@ -307,7 +312,7 @@ fn conclude(
             Err(error) => status.failures.push((job.name.clone(), format!("{error:#}"))),
         }
     }
-    finish(plan, store, &records, Status { pending_count: 0, ..status }, host)
+    finish(plan, store, &records, Status { pending_count: 0, ..status }, host, lab)
 }
 
 /// Returns all inputs of a study, and stores those that only its runs could tell: the files that the code has read.
@@ -346,10 +351,13 @@ fn finish(
     records: &Records,
     mut status: Status,
     host: &dyn Host,
+    lab: Option<&Lab<'_>>,
 ) -> anyhow::Result<Status> {
     let mut files = Files::of(plan, records, &store.folder);
     let inputs = complete_inputs(plan, &store.folder, records, &mut files.warnings, host)?;
     status.text = std::mem::take(&mut files.text);
+    files.explanations = why::update_pages(plan, records, &store.folder, lab)?;
+    status.text += &why::pointers(plan, &files.explanations, &store.folder);
     status.failed_controls = std::mem::take(&mut files.failed_controls);
     status.warnings =
         files.warnings.iter().map(|warning| warning.replace(char::is_control, " ")).collect();

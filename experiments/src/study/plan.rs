@@ -177,6 +177,15 @@ impl Plan {
     }
 }
 
+/// Returns the policies that a study names; none if its design has a mistake, which planning then reports.
+pub(super) fn policy_names(study: &Study, is_quick: bool) -> Vec<String> {
+    let Ok((_, options)) = design(study, is_quick, &Known::of(study.run)) else {
+        return Vec::new();
+    };
+    let settings = options.iter().flatten().filter(|setting| setting.name == "policy");
+    distinct(settings.filter_map(|setting| setting.value.as_str().map(str::to_owned)))
+}
+
 /// Reads a file of this version.
 pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     #[derive(Deserialize)]

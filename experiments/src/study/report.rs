@@ -23,7 +23,7 @@ use super::plan::{PLAN, Plan, Planned, VERSION, read_json};
 use super::results::{Records, Results};
 use super::store::names_in;
 use super::view::Note;
-use super::{benchmark, caption, draw, figure, table, traps};
+use super::{benchmark, caption, draw, figure, table, traps, why};
 use crate::chart::table::{Table, caption_file};
 use crate::chart::{Chart, HAS_PDF};
 use crate::folder::{remove, replace};
@@ -89,6 +89,8 @@ pub(super) struct Files {
     pub failed_controls: Vec<String>,
     /// The warnings without which the results would mislead.
     pub warnings: Vec<String>,
+    /// The pages that say why a policy loses.
+    pub explanations: Vec<why::Link>,
 }
 
 /// Whether a name stays within the folder.
@@ -97,6 +99,17 @@ pub(super) fn is_inside(name: &str) -> bool {
 }
 
 impl Manifest {
+    /// Reads the manifest of a folder whose results are those of its plan.
+    pub(super) fn of_current_plan(folder: &Path) -> anyhow::Result<Self> {
+        let manifest = Self::read(folder).context("the study has no results yet")?;
+        ensure!(
+            manifest.plan == sha256(&fs::read(folder.join(PLAN))?),
+            "`{}` has a newer plan than results: finish the study first",
+            folder.display()
+        );
+        Ok(manifest)
+    }
+
     pub(super) fn read(folder: &Path) -> anyhow::Result<Self> {
         let manifest: Self = read_json(&folder.join(MANIFEST))?;
         ensure!(
@@ -333,7 +346,7 @@ impl Files {
         inputs: &[Input],
         note: &dyn Fn(&str),
     ) -> anyhow::Result<()> {
-        let Self { mut outputs, timings, views, warnings, .. } = self;
+        let Self { mut outputs, timings, views, warnings, explanations, .. } = self;
         outputs.extend(timings);
         let traces =
             plan.studies.iter().flat_map(|it| &it.requests).map(|it| (&it.trace, &it.trace_sha256));
@@ -361,6 +374,7 @@ impl Files {
             "notes": distinct(plan.studies.iter().flat_map(|it| &it.notes)),
             "manifest": manifest,
             "warnings": warnings,
+            "explanations": explanations,
             "contents": inputs::contents(plan, inputs, records),
             "code_files": plan.code.iter().flat_map(Code::outputs).map(|file| file.name).collect::<Vec<_>>(),
             "lines_max": LINES_MAX,

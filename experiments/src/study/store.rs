@@ -58,8 +58,7 @@ impl Record {
         seed: u64,
         earlier: Option<&Self>,
     ) -> anyhow::Result<Self> {
-        let recorded =
-            earlier.and_then(|it| it.0.lines().find_map(|line| line.strip_prefix(DECISIONS)));
+        let recorded = earlier.and_then(Self::decisions);
         let began = Instant::now();
         let reads = Mutex::default();
         let Measured { numbers, curves, warnings, decisions, decision_s, coverage, .. } =
@@ -101,6 +100,16 @@ impl Record {
 
     pub(crate) fn line(&self, index: usize) -> &str {
         self.0.split('\n').nth(index).unwrap_or_default()
+    }
+
+    /// Returns the decisions of a real kube-scheduler.
+    pub(super) fn decisions(&self) -> Option<&str> {
+        self.0.lines().find_map(|line| line.strip_prefix(DECISIONS))
+    }
+
+    /// Returns a hash of the file, which changes whenever the run is repeated.
+    pub(super) fn sha256(&self) -> String {
+        crate::output::sha256(self.0.as_bytes())
     }
 
     pub(super) fn header(&self) -> Header {

@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::path::Path;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 
 use super::host::Host;
 use super::inputs;
 use super::lab::Lab;
-use super::plan::{PLAN, Plan, Planned, Unit};
+use super::plan::{Plan, Planned, Unit};
 use super::report::{Files, Manifest};
 use super::results::{Records, row_start, rows};
 use super::store::{Record, Store, key_of};
-use crate::manifest::{COMMIT, OwnPolicies};
+use crate::manifest::OwnPolicies;
 use crate::number::counted;
-use crate::output::{RESULTS_CSV, sha256};
+use crate::output::RESULTS_CSV;
 use crate::threads::{Pool, counter};
 use crate::verify::{Finding, Outcome, as_written, outcomes};
 
@@ -40,29 +40,14 @@ pub fn verify(
     host: &dyn Host,
 ) -> anyhow::Result<Vec<(String, Outcome)>> {
     let (plan, shown) = (Plan::read(folder)?, folder.display());
-    let manifest = Manifest::read(folder).context("the study has no results yet")?;
-    ensure!(
-        manifest.plan == sha256(&std::fs::read(folder.join(PLAN))?),
-        "`{shown}` has a newer plan than results: finish the study first"
-    );
+    let manifest = Manifest::of_current_plan(folder)?;
     ensure!(
         manifest.failures.is_empty(),
         "`{shown}` lacks {}: finish the study first",
         counted(manifest.failures.len(), "run")
     );
-    let (mut lab, store) = (Lab::new(host, folder)?, Store { folder: folder.to_owned() });
-    lab.follows_records = true;
-    lab.substitute = inputs::copies_in(folder, &manifest.inputs);
-    ensure!(
-        plan.own_policies.is_none() || lab.own_policies.is_some(),
-        "the study has policies in Python: use `fauxmaster.verify` there"
-    );
-    if manifest.commit != COMMIT {
-        host.note(&format!(
-            "note: commit {} did the runs, and {COMMIT} made this program",
-            manifest.commit
-        ));
-    }
+    let lab = Lab::repeating(host, folder, &plan, &manifest)?;
+    let store = Store { folder: folder.to_owned() };
     let mut units = plan.units();
     let is_sample = sample.is_some_and(|count| count.get() < units.len());
     if is_sample {
@@ -83,7 +68,7 @@ pub fn verify(
     }
     let progress = |progress: crate::run::Progress<'_>| host.progress(progress);
     let done = counter(units.len(), &progress);
-    let ran = Pool::new(threads)?.each(&units, |unit| {
+    let ran = Pool::new(host.threads(threads))?.each(&units, |unit| {
         let record = (!host.is_stopped()).then(|| {
             Record::again(
                 &lab,

@@ -36,7 +36,7 @@ pub struct FidelityArgs {
     ///
     /// The default is the policy of the --cell or of an exported trace, and otherwise borg-hybrid.
     #[arg(long, alias = "policy", value_name = "NAMES", value_delimiter = ',')]
-    policies: Vec<String>,
+    pub(super) policies: Vec<String>,
     /// Queue disciplines to compare
     ///
     /// The value `policy` means no discipline. The default is the discipline of the --cell or of an exported trace,
@@ -166,8 +166,8 @@ impl FidelityArgs {
             let is_served = is_served(policy);
             ensure!(
                 is_served || Policy::by_name(policy).is_ok_and(|it| !it.is_own()),
-                "--policies: a live cell has no policy {policy:?}; `fauxmaster policies` lists its own, and `fm.fidelity` \
-                 takes those in Python"
+                "--policies: a live cell has no policy {policy:?}; `fauxmaster policies` lists its own, and the \
+                 `experiments` of the Python package takes FILE.py:NAME"
             );
             for discipline in &disciplines {
                 let mut queue = queue.clone();

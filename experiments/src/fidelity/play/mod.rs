@@ -58,6 +58,7 @@ pub fn fidelity(
     host: &dyn Host,
     serve: Option<Serve<'_>>,
 ) -> anyhow::Result<Report> {
+    host.load_files_among(&args.policies, false)?;
     let replay = args.of_prediction()?;
     report::check_folder(&args.out)?;
     let site = Site::of(args)?;

@@ -33,6 +33,7 @@ use super::file::{Map, Run, hint};
 use super::plan::Planned;
 use super::report::Files;
 use super::results::{Records, Results};
+use super::why::Ranking;
 use super::{Host, Status, StudyArgs};
 use crate::output::{Output, RESULTS_CSV};
 use crate::public_traces::DataArgs;
@@ -60,6 +61,12 @@ pub struct BenchmarkArgs {
     /// The HTML report has the other tables.
     #[arg(long)]
     pub brief: bool,
+    /// Do not write the pages that explain lost cases
+    ///
+    /// By default, each case that your custom policies lose gets the page of `experiments why`. Without custom
+    /// policies, the cases of the first policy do.
+    #[arg(long)]
+    pub no_why: bool,
     /// Benchmark suite: v1, v2 or your own suite file [default: v1]
     ///
     /// Suite v1 measures only how many machines a policy needs. Suite v2 also measures the harm of tight packing,
@@ -69,6 +76,12 @@ pub struct BenchmarkArgs {
     /// Where the public traces are.
     #[command(flatten)]
     pub data: DataArgs,
+}
+
+impl BenchmarkArgs {
+    fn policies_of<'a>(&'a self, suite: &'a Suite) -> &'a [String] {
+        if self.policies.is_empty() { &suite.policies } else { &self.policies }
+    }
 }
 
 const QUICK_SEED_COUNT: u16 = 2;
@@ -102,7 +115,7 @@ pub(crate) struct Benchmark {
     /// The entrants that are the user's own, which tables highlight.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     highlighted: Vec<String>,
-    /// How this process prints the result. No file depends on it.
+    /// How this process prints the result. No result depends on it.
     #[serde(skip)]
     printing: Printing,
 }
@@ -111,6 +124,7 @@ pub(crate) struct Benchmark {
 #[derive(Clone, Debug, Default)]
 struct Printing {
     is_brief: bool,
+    explains_losses: bool,
     /// The cases that `--quick` has left out.
     cases_without_quick_version: Vec<String>,
 }
@@ -144,6 +158,27 @@ impl Entrant {
 }
 
 impl Benchmark {
+    pub(super) const fn explains_losses(&self) -> bool {
+        self.printing.explains_losses
+    }
+
+    pub(super) const fn is_brief(&self) -> bool {
+        self.printing.is_brief
+    }
+
+    /// Returns each ranking of the entrants in a case that has all its runs.
+    pub(super) fn rankings<'p>(
+        &'p self,
+        studies: &'p [Planned],
+        records: &'p Records,
+    ) -> Vec<Ranking<'p>> {
+        let outcomes = runs::all(self, studies, records);
+        match self.method {
+            Some(_) => paired::rankings(self, &outcomes),
+            None => scorecard::rankings(&scorecard::rows(self, studies, records), &outcomes),
+        }
+    }
+
     /// Whether a plan with so many studies can be this benchmark.
     pub(super) fn has_studies(&self, count: usize) -> bool {
         self.cases.iter().map(|case| self.parts(case).len()).sum::<usize>() == count
@@ -197,7 +232,7 @@ fn is_whole_scheduler(name: &str, host: &dyn Host) -> anyhow::Result<bool> {
 }
 
 fn entrants(suite: &Suite, args: &BenchmarkArgs, host: &dyn Host) -> anyhow::Result<Vec<Entrant>> {
-    let names = if args.policies.is_empty() { &suite.policies } else { &args.policies };
+    let names = args.policies_of(suite);
     ensure!(distinct(names).len() == names.len(), "--policies names a policy twice");
     let mut all = Vec::new();
     for name in names {
@@ -239,6 +274,7 @@ pub fn benchmark(
         anyhow::bail!("--cases: the suite has no case `{name}`; {}", hint(name, known()));
     }
     let method = suite.method(args.quick);
+    host.load_files_among(wanted.policies_of(&suite), args.with_inputs)?;
     let entrants = entrants(&suite, wanted, host)?;
     let quick_count = if method.is_some() { PAIRED_QUICK_SEED_COUNT } else { QUICK_SEED_COUNT };
     let usual_count = if args.quick { quick_count } else { suite.seeds.get() };
@@ -255,7 +291,11 @@ pub fn benchmark(
         entrants,
         method,
         reports_harm: false,
-        printing: Printing { is_brief: wanted.brief, ..Printing::default() },
+        printing: Printing {
+            is_brief: wanted.brief,
+            explains_losses: !wanted.no_why,
+            ..Printing::default()
+        },
     };
     let mut sources = Vec::new();
     for (name, written) in

@@ -8,12 +8,15 @@ use super::{Benchmark, Case, Entrant};
 use crate::study::plan::Planned;
 use crate::study::results::{Records, Results};
 use crate::study::store::Record;
+use crate::study::why::{Contender, Sample};
 
 /// An entrant in one study.
 pub(super) struct Outcome<'b> {
     pub case: &'b Case,
     pub part: Part<'b>,
     pub entrant: &'b Entrant,
+    pub study: &'b Planned,
+    pub configuration: usize,
     /// `None` if the run is missing.
     pub record: Option<&'b Record>,
     /// The result of the search for the fewest machines, if the run is one.
@@ -43,6 +46,8 @@ pub(super) fn all<'b>(
                     case,
                     part,
                     entrant,
+                    study,
+                    configuration,
                     record,
                     found: found(&results, configuration),
                     warnings,
@@ -63,4 +68,32 @@ pub(super) fn deciding_tasks(outcomes: &[Outcome<'_>]) -> Vec<String> {
         ))
     };
     outcomes.iter().filter_map(sentence).collect()
+}
+
+/// Returns an entrant with its runs among some outcomes.
+pub(super) fn contender<'b>(
+    entrant: &Entrant,
+    outcomes: &[&Outcome<'b>],
+    value: f64,
+    has_lost: bool,
+) -> Contender<'b> {
+    let sample = |outcome: &&Outcome<'b>| {
+        Some(Sample {
+            request: outcome.study.requests.get(outcome.configuration)?,
+            seed: outcome.part.seed.into(),
+            record: outcome.record?,
+        })
+    };
+    Contender {
+        name: entrant.name.clone(),
+        value,
+        can_win: entrant.is_score,
+        has_lost,
+        is_variant: !entrant.options.is_empty(),
+        samples: outcomes
+            .iter()
+            .filter(|outcome| outcome.entrant.name == entrant.name)
+            .filter_map(sample)
+            .collect(),
+    }
 }

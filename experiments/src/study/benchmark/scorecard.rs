@@ -1,9 +1,11 @@
 //! The runs of a benchmark as distances from the best.
 
+use super::runs::{Outcome, contender};
 use super::{Benchmark, Case, Entrant};
 use crate::study::file::{Error, Run};
 use crate::study::plan::Planned;
 use crate::study::results::{Records, Results, Sample};
+use crate::study::why::Ranking;
 
 /// What is kept of a run. A packing has the first three.
 pub(super) const METRICS: [&str; 7] = [
@@ -130,6 +132,24 @@ impl<'a> Row<'a> {
             .filter(|it| it.entrant.is_score && Some(&*it.entrant.policy) != policy);
         scores.min_by(|a, b| a.machines().total_cmp(&b.machines()))
     }
+}
+
+/// Returns a ranking for each case without a flaw.
+pub(super) fn rankings<'b>(rows: &[Row<'_>], outcomes: &[Outcome<'b>]) -> Vec<Ranking<'b>> {
+    let ranking = |row: &Row<'_>| {
+        let best = row.best_except(None).filter(|_| row.flaw().is_none())?;
+        let of_case: Vec<_> =
+            outcomes.iter().filter(|outcome| outcome.case.name == row.case.name).collect();
+        let contender = |entry: &Entry<'_>| {
+            contender(entry.entrant, &of_case, entry.machines(), entry.is_behind(best))
+        };
+        Some(Ranking {
+            case: vec![row.case.name.clone()],
+            metric: METRICS[0].to_owned(),
+            contenders: row.entries.iter().map(contender).collect(),
+        })
+    };
+    rows.iter().filter_map(ranking).collect()
 }
 
 /// Returns a row for each case.

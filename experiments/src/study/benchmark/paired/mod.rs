@@ -15,14 +15,17 @@ use serde_json::json;
 
 use self::answers::Answers;
 pub(super) use self::answers::SAFETY_MEASURES;
+use self::contest::{Contest, Standing, Verdict};
 use self::summary::Summary;
 use super::method::{Method, Question};
+use super::runs::Outcome;
 use super::{Benchmark, brief, runs};
 use crate::chart::table::Table;
 use crate::output::Output;
 use crate::study::plan::Planned;
 use crate::study::report::Files;
 use crate::study::results::Records;
+use crate::study::why::Ranking;
 
 const LEGEND: &str = "Capacity is how many more machines a policy needs than the best. \
     ★: best. ≈: not significantly different from the best.\n";
@@ -104,6 +107,39 @@ fn exhibits(benchmark: &Benchmark, answers: &Answers<'_>, summary: &Summary<'_>)
     }
     all.retain(|exhibit| !exhibit.table.rows.is_empty());
     all
+}
+
+/// Returns a ranking for each tolerance of a case, or for each of its measures of harm.
+pub(super) fn rankings<'b>(benchmark: &Benchmark, outcomes: &[Outcome<'b>]) -> Vec<Ranking<'b>> {
+    let answers = Answers::of(benchmark, outcomes);
+    let ranking = |Contest { case, measure, tolerance, field, .. }: &Contest<'_>| {
+        let counts = |outcome: &&Outcome<'_>| match case.role.question {
+            _ if outcome.case.name != case.name => false,
+            Question::Capacity => outcome.part.tolerance == *tolerance,
+            Question::Safety => true,
+            Question::SafeCapacity => {
+                answers.chosen.iter().any(|&chosen| std::ptr::eq(chosen, *outcome))
+            }
+        };
+        let counted: Vec<&Outcome<'b>> = outcomes.iter().filter(counts).collect();
+        let contender = |Standing { entrant, center, samples, .. }: &Standing<'_>| {
+            let has_lost = field.verdict(entrant) == Some(Verdict::Loss);
+            let mut contender = runs::contender(entrant, &counted, center.value, has_lost);
+            contender.can_win &= samples.censored_count() == 0;
+            contender
+        };
+        let variant =
+            (benchmark.tolerances(case).len() > 1).then(|| format!("tolerance={tolerance}"));
+        Ranking {
+            case: [case.name.clone()].into_iter().chain(variant).collect(),
+            metric: (*measure).to_owned(),
+            contenders: field.0.iter().map(contender).collect(),
+        }
+    };
+    let has_winner = |contest: &&Contest<'_>| {
+        SAFETY_MEASURES.iter().all(|measure| measure.is_harm || measure.key != contest.measure)
+    };
+    answers.contests.iter().filter(has_winner).map(ranking).collect()
 }
 
 pub(super) fn add_files(

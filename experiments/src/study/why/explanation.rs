@@ -1,0 +1,471 @@
+//! The sentences and tables of an explanation, for a terminal, a page and other programs.
+
+use fauxmaster::internal::custom_quantity;
+use fauxmaster::measure::{Command, Quantity, quantity};
+use fauxmaster::metrics::{amount, distinct};
+use replay::internal::{Demand, Wait};
+use serde::Serialize;
+use serde_json::json;
+
+use super::choice::{Duel, Side};
+use super::observer::{Observed, Stuck};
+use super::pages;
+use super::ranking::{MACHINES, measures_waiting};
+use super::rerun::{Rerun, Round};
+use super::waiting::{Resource, Shape, Weight, shapes, short};
+use crate::chart::table::Table;
+use crate::explorer;
+use crate::number::{count, counted, percent};
+use crate::study::file::Run;
+use crate::trace_facts::short_source;
+
+/// The maximum number of rows in the table of shapes. The last row then sums up the remaining shapes.
+const SHAPE_ROWS_MAX: usize = 7;
+
+/// A sentence mentions a difference between two shares only if it is at least this large.
+const NOTABLE_SHARE: f64 = 0.001;
+
+/// The metrics of both runs that an explanation shows, unless both are 0.
+const SHOWN_METRICS: [&str; 11] = [
+    "gpu_waiting",
+    "cpu_waiting",
+    "ram_waiting",
+    "stranded_gpu",
+    "stranded_cpu",
+    "stranded_memory",
+    "fragmentation",
+    "empty_machines",
+    "preemptions",
+    "cpu_unserved",
+    "memory_shortage_share",
+];
+
+/// Why a policy loses a case. `docs/reference/why.md` describes the JSON keys.
+#[derive(Clone, Debug, Serialize)]
+pub struct Explanation {
+    pub(super) title: String,
+    pub(super) headline: String,
+    case: String,
+    loser: String,
+    winner: String,
+    seed: u64,
+    metric: String,
+    machine_count: usize,
+    same_machines: bool,
+    reproduced: bool,
+    unit: String,
+    shapes: Vec<Compared>,
+    metrics: Vec<Compared>,
+    stranded: Option<&'static str>,
+    divergence_s: Option<f64>,
+    /// The path of the page within the study's folder.
+    pub(crate) page: String,
+    pub(crate) text: String,
+    #[serde(skip)]
+    pub(super) html: String,
+}
+
+/// One number under both policies.
+#[derive(Clone, Debug, Serialize)]
+struct Compared {
+    name: String,
+    loser: f64,
+    winner: f64,
+}
+
+/// A part of the text.
+#[derive(Serialize)]
+struct Section {
+    heading: &'static str,
+    sentences: Vec<String>,
+    table: Option<Table>,
+}
+
+impl Explanation {
+    pub(super) fn of(duel: &Duel<'_>, rerun: &Rerun) -> Self {
+        let Round { loser, winner, .. } = &rerun.round;
+        let writer = Writer {
+            duel,
+            rerun,
+            loser: duel.loser.name,
+            winner: duel.winner.name,
+            is_replay: duel.loser.sample.request.run == Run::Replay,
+        };
+        let shapes = writer.shapes();
+        let metrics = writer.metrics();
+        let title = writer.title();
+        let setting = writer.setting();
+        let sections = [writer.waiting(&shapes), writer.stranding(&metrics), writer.divergence()];
+
+        let lines = |sentences: &[String]| -> String {
+            sentences
+                .iter()
+                .map(|sentence| sentence.replace(char::is_control, " ") + "\n")
+                .collect()
+        };
+        let mut text = lines(std::slice::from_ref(&title)) + &lines(&setting);
+        for Section { heading, sentences, table } in &sections {
+            text += &format!("\n{heading}\n{}", lines(sentences));
+            text.extend(table.iter().map(|table| format!("{}\n{}\n", table.text(), table.note)));
+        }
+
+        let data = |observed: &Observed, name| {
+            observed.recorder.as_ref().map(|recorder| recorder.data(name)).unwrap_or_default()
+        };
+        let context = json!({
+            "trace": short_source(&duel.loser.sample.request.trace),
+            "policies": [writer.loser, writer.winner],
+            "why": { "title": title, "setting": setting, "sections": sections, "start_s": writer.opening_us() as f64 / 1e6 },
+        });
+        Self {
+            title,
+            headline: sections[0].sentences.join(" "),
+            case: duel.case.clone(),
+            loser: writer.loser.to_owned(),
+            winner: writer.winner.to_owned(),
+            seed: duel.loser.sample.seed,
+            metric: duel.metric.to_owned(),
+            machine_count: winner.machines.len(),
+            same_machines: loser.machines == winner.machines,
+            reproduced: rerun.is_reproduced,
+            unit: writer.unit(),
+            shapes,
+            metrics,
+            stranded: writer.stranded_resource().map(Resource::name),
+            divergence_s: rerun
+                .divergence_us
+                .filter(|_| writer.is_replay)
+                .map(|us| us as f64 / 1e6),
+            page: pages::path_of(duel),
+            text,
+            html: explorer::page(
+                &[data(loser, writer.loser), data(winner, writer.winner)],
+                context,
+            ),
+        }
+    }
+}
+
+struct Writer<'a> {
+    duel: &'a Duel<'a>,
+    rerun: &'a Rerun,
+    loser: &'a str,
+    winner: &'a str,
+    is_replay: bool,
+}
+
+impl Writer<'_> {
+    fn title(&self) -> String {
+        let Self { duel, loser, winner, .. } = self;
+        let case = if duel.case.is_empty() { String::new() } else { format!(" in {}", duel.case) };
+        if duel.loser.value == duel.winner.value {
+            format!("{loser} ties with {winner}{case}")
+        } else {
+            format!("Why {loser} is behind {winner}{case}")
+        }
+    }
+
+    fn quantity(&self, metric: &str) -> Quantity {
+        let own = quantity(self.duel.loser.sample.request.run.command(), metric);
+        own.or_else(|_| quantity(Command::Replay, metric))
+            .unwrap_or_else(|_| custom_quantity(metric))
+    }
+
+    /// Says what the stored runs have measured, and what was repeated.
+    fn setting(&self) -> Vec<String> {
+        let Self { duel, rerun, loser, winner, .. } = self;
+        let Quantity { title, unit, .. } = self.quantity(duel.metric);
+        let value = |side: Side<'_>| {
+            let record = side.sample.record;
+            let is_bound = record
+                .names()
+                .split(' ')
+                .zip(record.values())
+                .any(|(name, (_, is_bound))| name == duel.metric && is_bound);
+            format!("{}{}", if is_bound { "at least " } else { "" }, amount(side.value, unit))
+        };
+        let direction = match duel.higher_is_better {
+            true => ", where higher is better",
+            false if measures_waiting(duel.metric) => "",
+            false => ", where lower is better",
+        };
+        let mut sentences = Vec::new();
+        if duel.is_reversed {
+            sentences.push(format!(
+                "{winner} does not lose here, so this explains the result of {loser}."
+            ));
+        }
+        sentences.push(format!(
+            "{title} with seed {}{direction}: {} under {loser}, and {} under {winner}.",
+            duel.loser.sample.seed,
+            value(duel.loser),
+            value(duel.winner)
+        ));
+        sentences.push(format!(
+            "{loser} is behind in {} of {}.",
+            duel.lost_count,
+            counted(duel.seed_count, "seed")
+        ));
+
+        let Round { loser: of_loser, winner: of_winner, trial } = &rerun.round;
+        let machines = counted(of_winner.machines.len(), "machine");
+        sentences.push(if of_loser.machines != of_winner.machines {
+            format!("The study gives the two runs different machines: {} under {loser}, and {} under {winner}.", count(of_loser.machines.len()), count(of_winner.machines.len()))
+        } else if rerun.is_search {
+            format!("Below, both run with that seed on the {machines} that {winner} needs.")
+        } else {
+            format!("Below, both run with that seed on the same {machines}.")
+        });
+        sentences.extend(self.other_options());
+        if rerun.trial_count > 1 {
+            sentences.push(format!(
+                "Of the {} trials, this is number {}, in which the pending tasks differ the most.",
+                rerun.trial_count,
+                trial + 1
+            ));
+        }
+        if !rerun.is_reproduced {
+            sentences.push("Warning: a repeated run gave other results, so a policy is not deterministic, or its code or inputs have changed.".to_owned());
+        }
+        sentences
+    }
+
+    /// Names the options beside the policy in which the runs differ.
+    fn other_options(&self) -> impl Iterator<Item = String> {
+        let Duel { loser, winner, .. } = self.duel;
+        [[loser, winner], [winner, loser]].into_iter().filter_map(|[own, other]| {
+            let differs = |argument: &&String| {
+                !argument.starts_with("--policy=")
+                    && !other.sample.request.arguments.contains(argument)
+            };
+            let options: Vec<&str> =
+                own.sample.request.arguments.iter().filter(differs).map(String::as_str).collect();
+            (!options.is_empty()).then(|| format!("Only {} has {}.", own.name, options.join(" ")))
+        })
+    }
+
+    fn unit(&self) -> String {
+        let weight = self.rerun.weight;
+        if self.is_replay { format!("{}-hours", weight.unit()) } else { weight.plural() }
+    }
+
+    fn shapes(&self) -> Vec<Compared> {
+        let Rerun { round, weight, .. } = self.rerun;
+        let row = |shape: &Shape| Compared {
+            name: shape.label(),
+            loser: weight.hours(&shape.of_loser),
+            winner: weight.hours(&shape.of_winner),
+        };
+        shapes(&round.loser.waits, &round.winner.waits, *weight).iter().map(row).collect()
+    }
+
+    fn waiting(&self, shapes: &[Compared]) -> Section {
+        let Self { duel, rerun, loser, winner, .. } = self;
+        let heading = "Which tasks wait";
+        let total = |waits: &[Wait]| rerun.weight.hours(waits);
+        let Some(first) = shapes.first() else {
+            let sentence =
+                "No task waits under either policy, so waiting does not explain the result.";
+            return Section { heading, sentences: vec![sentence.to_owned()], table: None };
+        };
+
+        let of_loser = total(&rerun.round.loser.waits);
+        let of_winner = total(&rerun.round.winner.waits);
+        let measure =
+            format!("{} {}", self.unit(), if self.is_replay { "waited" } else { "left pending" });
+        let mut sentences = vec![format!(
+            "The {measure} are {} under {loser}, and {} under {winner}.",
+            short(of_loser),
+            short(of_winner)
+        )];
+        if of_loser > of_winner {
+            sentences.push(format!(
+                "Tasks with {} add the most, and have {} of the {measure} under {loser}.",
+                first.name,
+                percent(first.loser / of_loser, 0)
+            ));
+            if !measures_waiting(duel.metric) {
+                sentences.push(format!(
+                    "The metric {} may have other causes than waiting.",
+                    duel.metric
+                ));
+            }
+        } else {
+            sentences.push("So the total waiting does not explain the result.".to_owned());
+        }
+
+        let mut table = Table::new(1, ["task shape", loser, winner]);
+        let listed_count =
+            if shapes.len() > SHAPE_ROWS_MAX { SHAPE_ROWS_MAX - 1 } else { shapes.len() };
+        let (listed, others) = shapes.split_at(listed_count);
+        table.rows.extend(
+            listed
+                .iter()
+                .map(|shape| vec![shape.name.clone(), short(shape.loser), short(shape.winner)]),
+        );
+        if !others.is_empty() {
+            let sum = |of: fn(&Compared) -> f64| short(others.iter().map(of).sum());
+            table.rows.push(vec![
+                counted(others.len(), "other shape"),
+                sum(|shape| shape.loser),
+                sum(|shape| shape.winner),
+            ]);
+        }
+        table.note = format!("The table shows the {measure}, with the largest increase first.");
+        Section { heading, sentences, table: Some(table) }
+    }
+
+    fn metrics(&self) -> Vec<Compared> {
+        let Round { loser, winner, .. } = &self.rerun.round;
+        let row = |key: &str| {
+            Some(Compared {
+                name: key.to_owned(),
+                loser: *loser.numbers.get(key)?,
+                winner: *winner.numbers.get(key)?,
+            })
+        };
+        let keys = distinct(
+            [self.duel.metric].into_iter().filter(|&key| key != MACHINES).chain(SHOWN_METRICS),
+        );
+        keys.into_iter()
+            .filter_map(row)
+            .filter(|row| row.loser != 0.0 || row.winner != 0.0)
+            .collect()
+    }
+
+    /// Returns the resource of which the loser strands the most beyond the winner.
+    fn stranded_resource(&self) -> Option<Resource> {
+        let excess = |resource: &Resource| self.rerun.round.excess(resource.stranded_key());
+        Resource::ALL
+            .into_iter()
+            .filter(|resource| excess(resource) >= NOTABLE_SHARE)
+            .max_by(|a, b| excess(a).total_cmp(&excess(b)))
+    }
+
+    fn stranding(&self, metrics: &[Compared]) -> Section {
+        let Self { loser, winner, rerun: Rerun { round, .. }, .. } = self;
+        let both = |key: &str| {
+            [&round.loser, &round.winner].map(|observed| percent(observed.numbers[key], 1))
+        };
+        let mut sentences = vec![match self.stranded_resource() {
+            Some(resource) => {
+                let [own, other] = both(resource.stranded_key());
+                format!(
+                    "{loser} strands {own} of the {} capacity, and {winner} strands {other}.",
+                    resource.name()
+                )
+            }
+            None => format!("{loser} does not strand notably more of any resource than {winner}."),
+        }];
+        let extra_empty = round.excess("empty_machines");
+        if extra_empty.abs() >= 10.0 * NOTABLE_SHARE {
+            let [own, other] = both("empty_machines");
+            let manner = if extra_empty < 0.0 {
+                "spreads its tasks over more machines"
+            } else {
+                "concentrates its tasks on fewer machines"
+            };
+            sentences.push(format!("{loser} {manner}: {own} are empty, compared with {other}."));
+        }
+
+        let mut table = Table::new(1, ["metric", loser, winner]);
+        for row in metrics {
+            let Quantity { title, unit, .. } = self.quantity(&row.name);
+            table.rows.push(vec![title, amount(row.loser, unit), amount(row.winner, unit)]);
+        }
+        table.note = "A resource is stranded where a machine has a larger share of it free than of its scarcest resource.".to_owned();
+        Section {
+            heading: "Which resource is stranded",
+            sentences,
+            table: (!metrics.is_empty()).then_some(table),
+        }
+    }
+
+    /// Returns the time at which the explorer opens: the divergence, or else the largest difference in empty machines.
+    fn opening_us(&self) -> u64 {
+        let Round { loser, winner, .. } = &self.rerun.round;
+        let difference = |time_us: &u64| {
+            winner
+                .empty_shares
+                .get(time_us)
+                .map_or(0.0, |share| (share - loser.empty_shares[time_us]).abs())
+        };
+        let most_different = || {
+            loser
+                .empty_shares
+                .keys()
+                .copied()
+                .max_by(|a, b| difference(a).total_cmp(&difference(b)))
+        };
+        self.rerun.divergence_us.or_else(most_different).unwrap_or(0)
+    }
+
+    fn divergence(&self) -> Section {
+        let seconds = self.opening_us() / 1_000_000;
+        let time = format!("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+        let mut sentences = vec![match self.rerun.divergence_us {
+            _ if !self.is_replay => {
+                "A packing has no clock, so the explorer shows the finished packings.".to_owned()
+            }
+            Some(_) => format!(
+                "The explorer opens at {time}, when more begins to wait under {}.",
+                self.loser
+            ),
+            None => format!(
+                "The explorer opens at {time}, when the numbers of empty machines differ the most."
+            ),
+        }];
+        sentences.extend(self.rerun.round.loser.stuck.iter().flat_map(about_room));
+        Section { heading: "Where the policies diverge", sentences, table: None }
+    }
+}
+
+/// Says what keeps a task from the free resources of the cell.
+fn about_room(Stuck { task, need, gang_size, free, reason }: &Stuck) -> [String; 2] {
+    let needed: Vec<Resource> =
+        Resource::ALL.into_iter().filter(|resource| resource.in_demand(*need) > 0).collect();
+    let shown =
+        |resource: Resource, amount: u64| Weight::Of(resource).range(std::iter::once(amount));
+    let request: Vec<String> =
+        needed.iter().map(|&resource| shown(resource, resource.in_demand(*need))).collect();
+    let gang = if *gang_size > 1 {
+        format!(", in a gang of {}", counted(*gang_size, "task"))
+    } else {
+        String::new()
+    };
+
+    let amounts = |resource: Resource| free.iter().map(move |&free| resource.in_demand(free));
+    let has_enough =
+        |free: &Demand, resource: Resource| resource.in_demand(*free) >= resource.in_demand(*need);
+    let enough_count =
+        |resource: Resource| free.iter().filter(|free| has_enough(free, resource)).count();
+    let lacking = needed.iter().copied().find(|&resource| {
+        amounts(resource).sum::<u64>() < resource.in_demand(*need).saturating_mul(*gang_size)
+    });
+    let scattered = needed.iter().copied().find(|&resource| enough_count(resource) == 0);
+
+    let cause = if let Some(resource) = lacking {
+        format!("The whole cell has only {} free.", shown(resource, amounts(resource).sum()))
+    } else if let Some(resource) = scattered {
+        format!(
+            "The cell has {} free, but no machine has more than {} free.",
+            shown(resource, amounts(resource).sum()),
+            shown(resource, amounts(resource).max().unwrap_or(0))
+        )
+    } else if free.iter().any(|free| needed.iter().all(|&resource| has_enough(free, resource))) {
+        reason.replace("Its oldest task", "The task")
+    } else {
+        let counts: Vec<String> = needed
+            .iter()
+            .map(|&resource| {
+                format!(
+                    "enough {} on {}",
+                    resource.name(),
+                    counted(enough_count(resource), "machine")
+                )
+            })
+            .collect();
+        format!("There is {}, but no machine has enough of each.", counts.join(" and "))
+    };
+    [format!("Task {task} waits for {}{gang}.", request.join(", ")), cause]
+}

@@ -1,0 +1,181 @@
+//! Collects what an explanation needs from one run.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use cell::{MachineId, Resources, TaskId};
+use fauxmaster::internal::Observer;
+use replay::internal::{Demand, PackedCell, Wait};
+use replay::{Report, SampledCell, Watch};
+use scheduler::{Plan, Policy, Snapshot};
+use traces::history::History;
+
+use super::waiting::{HOUR_US, Resource};
+use crate::explorer::{Moment, Recorder, reason};
+
+#[derive(Default)]
+pub(super) struct Observed {
+    /// The times at which the explorer is still to get the cell, in ascending order. A packing ends at time 0.
+    pub looks_us: VecDeque<u64>,
+    /// The waiting task to describe at one of these times.
+    pub question: Option<Question>,
+    pub stuck: Option<Stuck>,
+    /// A pending task of a packing counts as waiting for the first hour.
+    pub waits: Vec<Wait>,
+    /// The metrics, under the names that they have in a replay.
+    pub numbers: BTreeMap<String, f64>,
+    pub window_us: Range<u64>,
+    /// The share of empty machines at each look, if the run says where tasks are.
+    pub empty_shares: BTreeMap<u64, f64>,
+    /// The capacity of each machine, by its name and the number of its copy.
+    pub machines: BTreeMap<String, Demand>,
+    pub recorder: Option<Recorder>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Question {
+    pub time_us: u64,
+    pub wait: Wait,
+}
+
+/// A waiting task, and the room that there is for it.
+pub(super) struct Stuck {
+    pub task: String,
+    /// What the task is charged.
+    pub need: Demand,
+    pub gang_size: u64,
+    /// What is free on each machine that is up.
+    pub free: Vec<Demand>,
+    /// The scheduler's own reason.
+    pub reason: String,
+}
+
+fn demand_of(resources: Resources) -> Demand {
+    Demand {
+        task_count: 1,
+        milli_cpu: resources.cpu.0,
+        bytes: resources.ram.0,
+        milli_gpu: resources.gpu.total().0,
+    }
+}
+
+fn free_on(snapshot: &Snapshot<'_>, row: usize) -> Demand {
+    let [milli_cpu, bytes, _, milli_gpu, ..] =
+        snapshot.free(row).map(|amount| amount.max(0).unsigned_abs());
+    Demand { task_count: 0, milli_cpu, bytes, milli_gpu }
+}
+
+impl Observed {
+    fn look(&mut self, moment: Moment<'_>) {
+        let (Some(time_us), Some(recorder)) = (self.looks_us.pop_front(), &mut self.recorder)
+        else {
+            return;
+        };
+        recorder.add(moment);
+        self.empty_shares.extend(moment.packing.map(|packing| (time_us, packing.empty_machines)));
+        if let Some(question) = self.question.filter(|question| question.time_us == time_us) {
+            self.stuck = stuck(&recorder.policy, moment, question.wait);
+        }
+
+        let snapshot = moment.snapshot;
+        if self.machines.is_empty() {
+            for slot in (0..snapshot.machine_count()).map(|row| snapshot.slot(row)) {
+                let cell::Machine { name, capacity, .. } = snapshot.cell().machine(slot.machine);
+                let milli_gpu = u64::from(capacity.gpu_count) * 1000;
+                let capacity = Demand {
+                    task_count: 0,
+                    milli_cpu: capacity.cpu.0,
+                    bytes: capacity.ram.0,
+                    milli_gpu,
+                };
+                self.machines.insert(format!("{name} {}", slot.clone), capacity);
+            }
+        }
+    }
+}
+
+/// Finds the task of a wait by its limits and the beginning of the wait, because ids change during a synthetic trace.
+fn stuck(
+    policy: &Policy,
+    Moment { snapshot, waiting, .. }: Moment<'_>,
+    wait: Wait,
+) -> Option<Stuck> {
+    let cell = snapshot.cell();
+    let has_limits =
+        |task: TaskId| demand_of(cell.task(task).limit) == Demand { task_count: 1, ..wait.demand };
+    let alike = waiting.iter().filter(|(task, _)| has_limits(*task));
+    let &(task, _) = alike.min_by_key(|(_, since_us)| since_us.abs_diff(wait.from_us))?;
+    let open_rows = (0..snapshot.machine_count()).filter(|&row| !snapshot.is_closed(row));
+    Some(Stuck {
+        task: cell.task_name(task).to_string(),
+        need: demand_of(snapshot.accounting().charge(cell.task(task))),
+        gang_size: wait.gang_size / wait.demand.task_count.max(1),
+        free: open_rows.map(|row| free_on(snapshot, row)).collect(),
+        reason: reason(policy, snapshot, task),
+    })
+}
+
+impl Watch for Observed {
+    fn wait_ended(&mut self, wait: Wait) {
+        self.waits.push(wait);
+    }
+
+    fn next_look_us(&self) -> Option<u64> {
+        self.looks_us.front().copied()
+    }
+
+    fn cell_sampled(&mut self, cell: &SampledCell<'_>) {
+        self.look(cell.into());
+    }
+
+    fn preempted(&mut self, task: TaskId, by: TaskId, on: MachineId, history: &History) {
+        if let Some(recorder) = self.recorder.as_mut().filter(|_| !self.looks_us.is_empty()) {
+            recorder.preempted(task, by, on, history);
+        }
+    }
+
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "times below 2^53")]
+    fn reported(&mut self, report: &Report) {
+        self.window_us = (report.begin_s * 1e6).round() as u64..(report.end_s * 1e6).round() as u64;
+    }
+}
+
+impl Observer for Observed {
+    fn policy_is(&mut self, policy: &Policy) {
+        self.recorder = Some(Recorder::new(policy.clone()));
+    }
+
+    fn packed(&mut self, plan: &Plan<'_>, tasks: &[TaskId]) {
+        let limits = |task: &TaskId| demand_of(plan.end.cell().task(*task).limit);
+        self.waits = plan
+            .pending
+            .iter()
+            .map(|task| Wait { demand: limits(task), gang_size: 1, from_us: 0, until_us: HOUR_US })
+            .collect();
+
+        let PackedCell { packing, stranded } = PackedCell::of(&plan.end);
+        let mut numbers = vec![
+            ("stranded_cpu", packing.stranded_cpu),
+            ("stranded_memory", packing.stranded_memory),
+            ("stranded_gpu", packing.stranded_gpu),
+            ("fragmentation", packing.fragmentation),
+            ("empty_machines", packing.empty_machines),
+        ];
+        for resource in Resource::ALL {
+            let sum = |tasks: &[TaskId]| {
+                tasks.iter().fold(0.0, |sum, task| sum + resource.in_demand(limits(task)) as f64)
+            };
+            numbers.push((resource.waiting_key(), sum(&plan.pending) / sum(tasks).max(1.0)));
+        }
+        self.numbers.extend(numbers.into_iter().map(|(key, value)| (key.to_owned(), value)));
+
+        let waiting: Vec<_> = plan.pending.iter().map(|&task| (task, 0)).collect();
+        self.look(Moment {
+            time_us: 0,
+            snapshot: &plan.end,
+            packing: Some(packing),
+            waiting: &waiting,
+            stranded: &stranded,
+        });
+    }
+}

@@ -1,0 +1,207 @@
+//! The cases of a benchmark or a study, each with the runs of all policies.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, ensure};
+use fauxmaster::measure::main_metrics;
+use fauxmaster::metrics::distinct;
+use replay::Scenario;
+
+use super::WhyArgs;
+use crate::study::code::parameter_name;
+use crate::study::file::{Statistic, hint};
+use crate::study::lab::Request;
+use crate::study::plan::{Plan, Planned};
+use crate::study::results::{Records, Results};
+use crate::study::store::{Record, key_of};
+
+pub(super) const MACHINES: &str = "machines";
+
+/// The metrics that get worse when more tasks wait.
+const OF_WAITING: [&str; 10] = [
+    MACHINES,
+    "wait_s",
+    "bounded_slowdown",
+    "task_hours_waited",
+    "cpu_waiting",
+    "ram_waiting",
+    "gpu_waiting",
+    "demand_waiting",
+    "pending_count",
+    "pending_by_band",
+];
+
+pub(super) fn measures_waiting(metric: &str) -> bool {
+    OF_WAITING.contains(&key_of(metric))
+}
+
+/// All policies in one case, by one metric.
+pub(in crate::study) struct Ranking<'p> {
+    /// The parts of the case's name, such as `gpu` or `offered-load=0.9`.
+    pub case: Vec<String>,
+    pub metric: String,
+    pub contenders: Vec<Contender<'p>>,
+}
+
+/// A policy in one case.
+pub(in crate::study) struct Contender<'p> {
+    pub name: String,
+    /// The value that ranks the policy. Lower is better.
+    pub value: f64,
+    pub can_win: bool,
+    /// Whether a scorecard counts the case as lost.
+    pub has_lost: bool,
+    /// Whether a benchmark has added a queue order or migration to the policy.
+    pub is_variant: bool,
+    pub samples: Vec<Sample<'p>>,
+}
+
+/// A finished run.
+#[derive(Clone, Copy)]
+pub(in crate::study) struct Sample<'p> {
+    pub request: &'p Request,
+    pub seed: u64,
+    pub record: &'p Record,
+}
+
+/// Returns the policy that a configuration names, unless it uses the default.
+pub(super) fn policy_of(request: &Request) -> Option<&str> {
+    request.arguments.iter().find_map(|argument| argument.strip_prefix("--policy="))
+}
+
+/// Returns the rankings of a folder, by the wanted metric.
+pub(super) fn all<'p>(
+    plan: &'p Plan,
+    records: &'p Records,
+    wanted: &WhyArgs,
+) -> anyhow::Result<Vec<Ranking<'p>>> {
+    let Some(benchmark) = &plan.benchmark else {
+        // In a folder with several studies, not all need to have the factor and the metric.
+        let (fitting, others): (Vec<_>, Vec<_>) = plan
+            .studies
+            .iter()
+            .map(|study| of_study(study, records, wanted))
+            .partition(Result::is_ok);
+        let results = if fitting.is_empty() { others } else { fitting };
+        return Ok(results
+            .into_iter()
+            .collect::<anyhow::Result<Vec<_>>>()?
+            .into_iter()
+            .flatten()
+            .collect());
+    };
+
+    ensure!(
+        wanted.factor.is_none() && !wanted.higher_is_better,
+        "--factor and --higher-is-better apply to a study, not to a benchmark"
+    );
+    let mut rankings = benchmark.rankings(&plan.studies, records);
+    if let Some(metric) = &wanted.metric {
+        let known = distinct(rankings.iter().map(|ranking| ranking.metric.as_str()));
+        ensure!(
+            known.contains(&metric.as_str()),
+            "--metric: the benchmark does not rank by `{metric}`; {}",
+            hint(metric, known)
+        );
+        rankings.retain(|ranking| ranking.metric == *metric);
+    }
+    Ok(rankings)
+}
+
+/// Returns a ranking for each combination of the factors that are not compared.
+fn of_study<'p>(
+    study: &'p Planned,
+    records: &'p Records,
+    wanted: &WhyArgs,
+) -> anyhow::Result<Vec<Ranking<'p>>> {
+    let results = Results::new(study, records);
+    let design = &study.design;
+    let compared = compared_factor(study, wanted.factor.as_deref())?;
+    let metric = deciding_metric(&results, wanted.metric.as_deref())?;
+
+    let mut rankings: BTreeMap<Vec<usize>, Ranking<'p>> = BTreeMap::new();
+    for (configuration, request) in study.requests.iter().enumerate() {
+        let mean = results.sample(configuration, &metric, None).statistic(Statistic::Mean);
+        let Some(mean) = mean.filter(|_| results.is_whole(configuration)) else { continue };
+
+        let others = (0..design.factors.len()).filter(|&factor| factor != compared);
+        let levels =
+            others.clone().map(|factor| design.configurations[configuration][factor]).collect();
+        let named = others.map(|factor| {
+            format!("{}={}", design.factors[factor].name, design.level(configuration, factor))
+        });
+        let case =
+            study.prefix.strip_suffix('/').map(str::to_owned).into_iter().chain(named).collect();
+        let ranking = rankings.entry(levels).or_insert(Ranking {
+            case,
+            metric: metric.clone(),
+            contenders: Vec::new(),
+        });
+
+        let runs = design.seeds.iter().zip(results.records(configuration));
+        ranking.contenders.push(Contender {
+            name: design.spoken(compared, design.configurations[configuration][compared]),
+            value: if wanted.higher_is_better { -mean } else { mean },
+            can_win: policy_of(request) != Some(Scenario::RECORDED),
+            has_lost: false,
+            is_variant: false,
+            samples: runs.map(|(&seed, record)| Sample { request, seed, record }).collect(),
+        });
+    }
+    Ok(rankings.into_values().collect())
+}
+
+/// Returns the wanted factor, or else the one that changes the policy, its parameters or the queue, or else the first one.
+fn compared_factor(study: &Planned, wanted: Option<&str>) -> anyhow::Result<usize> {
+    let design = &study.design;
+    let varied =
+        (0..design.factors.len()).filter(|&factor| design.factors[factor].levels.len() > 1);
+    let name = |factor: usize| design.factors[factor].name.as_str();
+    let first = varied
+        .clone()
+        .next()
+        .context("the study varies nothing, so there are no two runs to compare")?;
+    if let Some(wanted) = wanted {
+        let found = varied.clone().find(|&factor| name(factor) == wanted);
+        return found.with_context(|| {
+            format!(
+                "--factor: the study does not vary `{wanted}`; {}",
+                hint(wanted, varied.map(name))
+            )
+        });
+    }
+
+    let changes_policy = |&factor: &usize| {
+        let mut by_other_levels = BTreeMap::new();
+        design.configurations.iter().zip(&study.requests).any(|(levels, request)| {
+            let others = [&levels[..factor], &levels[factor + 1..]];
+            *by_other_levels.entry(others).or_insert(policy_of(request)) != policy_of(request)
+        })
+    };
+    let changes_scheduler =
+        |&factor: &usize| name(factor) == "queue" || parameter_name(name(factor)).is_some();
+    Ok(varied
+        .clone()
+        .find(changes_policy)
+        .or_else(|| varied.clone().find(changes_scheduler))
+        .unwrap_or(first))
+}
+
+/// Returns the wanted metric, or else the machines needed, or else the first metric of the study that measures waiting.
+fn deciding_metric(results: &Results<'_>, wanted: Option<&str>) -> anyhow::Result<String> {
+    if let Some(wanted) = wanted {
+        ensure!(
+            results.has(wanted),
+            "--metric: no run has a number `{wanted}`; `results.csv` names the metrics"
+        );
+        return Ok(wanted.to_owned());
+    }
+    let planned = results.study;
+    let shown = planned.study.metrics.iter().chain(&planned.suited).map(String::as_str);
+    let mut candidates = [MACHINES]
+        .into_iter()
+        .chain(shown)
+        .chain(main_metrics(planned.study.run.command()).iter().copied());
+    let metric = candidates.find(|metric| measures_waiting(metric) && results.has(metric));
+    Ok(metric.context("no run measures waiting: name another metric with --metric")?.to_owned())
+}
