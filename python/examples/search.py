@@ -27,7 +27,7 @@ def blend(weight):
 def objective(weight, cases, out):
     # The quick version keeps this example short; a paper needs the full one.
     card = fm.benchmark(
-        blend(weight), against=[], cases=cases, quick=True, seeds=1, scores_only=True, out=out
+        blend(weight), against=[], cases=cases, quick=True, seeds=1, scores_only=True, no_why=True, out=out
     )
     return card.over_bound
 

@@ -1,4 +1,4 @@
-//! Work that asks no Python function: done on a thread of its own, so that Ctrl-C ends the wait for it.
+//! Work on a thread of its own, so that Ctrl-C ends the wait for it.
 
 use std::panic::resume_unwind;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};

@@ -34,7 +34,7 @@ pub(crate) fn fidelity(
     Ok((serde_json::to_string(&report).map_err(wrong)?, report.text()))
 }
 
-fn serve(
+pub(crate) fn serve(
     host: &Embedded,
     Served { policy, cell, user, is_over }: Served<'_>,
 ) -> anyhow::Result<()> {

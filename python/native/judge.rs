@@ -13,6 +13,7 @@ use scheduler::own::{Asked, Judge, Scene, Stopped, Wanted};
 
 use crate::class_check::{ClassCheck, Scored};
 use crate::extra::Extra;
+use crate::gil::{attach_briefly, with_thread_state};
 use crate::lens::{Lens, Source};
 use crate::machines::{Asker, Machines};
 use crate::memo::Memo;
@@ -68,7 +69,7 @@ pub(crate) struct Refused {
 /// end.
 struct Failed;
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -156,13 +157,19 @@ impl Function {
         all: &[impl Deref<Target = Self>],
         work: impl FnOnce() -> T,
     ) -> PyResult<T> {
-        catch_unwind(AssertUnwindSafe(work)).map_err(|thrown: Box<dyn Any + Send>| {
-            let failure = all.iter().find_map(|function| lock(&function.failure).take());
-            match failure {
-                Some(failure) if thrown.is::<Failed>() => failure,
-                _ => resume_unwind(thrown),
-            }
-        })
+        with_thread_state(|| catch_unwind(AssertUnwindSafe(work)))
+            .map_err(|thrown| Self::failure_among(all, thrown))
+    }
+
+    /// Returns the error with which one of these functions has ended some work. Any other panic goes on.
+    pub(crate) fn failure_among(
+        all: &[impl Deref<Target = Self>],
+        thrown: Box<dyn Any + Send>,
+    ) -> PyErr {
+        match all.iter().find_map(|function| lock(&function.failure).take()) {
+            Some(failure) if thrown.is::<Failed>() => failure,
+            _ => resume_unwind(thrown),
+        }
     }
 
     /// Shows how far the run is, and ends it if the user has pressed Ctrl-C. For work that may go on for long
@@ -402,7 +409,7 @@ impl Judge for Function {
         scene: Scene<'_>,
     ) -> Result<Vec<f64>, Stopped> {
         let ask = |rows: &[u32]| {
-            let answer = Python::attach(|py| {
+            let answer = attach_briefly(|py| {
                 let checked = self.meter.asked(py, 1).and_then(|()| {
                     let (scores, are_told_apart) = self.ask(py, task, rows, base, scene)?;
                     self.check_class(py, Scored { task, scene, rows, scores: &scores })?;

@@ -6,28 +6,36 @@
 //!
 //! - `cell`: a cell that was read.
 //! - `pack`, `compact`, `replay`, `compare`, `study`, `fidelity` and `serve`: what the functions of the package do.
+//! - `commands`: the programs `fauxmaster` and `experiments`.
+//! - `episode`, `agent` and `mailbox`: the environments of `fauxmaster.gym`.
 //! - `records`: the jobs, tasks and events of a replay.
 //! - `policy`: policies as Python names them.
 //! - `judge` and `memo`: calls a function, checks its answers and remembers them.
 //! - `class_check`: checks that the answers of a score may be remembered.
 //! - `machines`, `task` and `now`: what a function sees.
 //! - `hooks`, `lens` and `columns`: the same for the methods of a class. `extra`: the extra columns of a job table.
+//! - `gil`: makes frequent calls from Rust's threads cheap.
 //! - `options`: options with the checks of the command line.
 //! - `meter` and `apart`: progress and Ctrl-C.
 
+mod agent;
 mod apart;
 mod cell;
 mod class_check;
 mod columns;
+mod commands;
 mod compact;
 mod compare;
+mod episode;
 mod extra;
 #[cfg(target_os = "linux")]
 mod fidelity;
+mod gil;
 mod hooks;
 mod judge;
 mod lens;
 mod machines;
+mod mailbox;
 mod memo;
 mod meter;
 mod now;
@@ -49,6 +57,10 @@ mod _native {
 
     #[pymodule_export]
     use crate::cell::Cell;
+    #[pymodule_export]
+    use crate::commands::run_program;
+    #[pymodule_export]
+    use crate::episode::{Episode, Replays, Step};
     #[cfg(target_os = "linux")]
     #[pymodule_export]
     use crate::fidelity::fidelity;
@@ -66,7 +78,9 @@ mod _native {
     #[pymodule_export]
     use crate::serve::serve;
     #[pymodule_export]
-    use crate::study::{study_benchmark, study_gather, study_run, study_verify, study_work};
+    use crate::study::{
+        study_benchmark, study_gather, study_run, study_verify, study_why, study_work,
+    };
     #[pymodule_export]
     use crate::task::{Queue, Task};
 
@@ -123,7 +137,7 @@ mod _native {
         crate::compact::compact(py, &cell.trace, &policy, options, show)
     }
 
-    /// Reads the work of a trace, for many replays.
+    /// Reads the work of a trace.
     #[pyfunction]
     fn record(
         py: Python<'_>,
@@ -133,17 +147,15 @@ mod _native {
         crate::replay::record(py, &options, show)
     }
 
-    /// Replays the work of a trace, or work that is drawn anew from a recording.
+    /// Replays the work of a trace.
     #[pyfunction]
-    #[pyo3(signature = (policy, options, show, recording=None))]
     fn replay(
         py: Python<'_>,
         policy: Wish,
         options: Vec<String>,
         show: Option<Py<PyAny>>,
-        recording: Option<&Recording>,
     ) -> PyResult<Replayed> {
-        crate::replay::replay(py, &policy, options, show, recording)
+        crate::replay::replay(py, &policy, options, show)
     }
 
     /// Compares policies and writes a report.

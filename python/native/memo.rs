@@ -3,9 +3,9 @@
 //! An answer depends on the request and the one machine only. While a cell is packed again and
 //! again, as comparisons do, most machines have been seen in the same state before.
 
-use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use foldhash::HashMap;
 use scheduler::own::{Scene, Wanted};
 
 /// Above so many machines, one call costs less than looking up the answers.

@@ -41,18 +41,12 @@ pub(crate) struct Replayed {
     warnings: Vec<String>,
 }
 
-/// The work of a trace, read once for many replays.
+/// The work of a trace.
 #[pyclass(frozen, module = "fauxmaster._native")]
-pub(crate) struct Recording(Arc<Work>);
+pub(crate) struct Recording(Work);
 
 #[pymethods]
 impl Recording {
-    /// Number of machines that a function may see, numbered from 0.
-    #[getter]
-    fn machine_count(&self) -> usize {
-        self.0.recording.cell.machines.len()
-    }
-
     /// Returns kind, machine type, size and span of each place that a job could have.
     fn places(&self) -> PyResult<Vec<(String, String, u32, usize)>> {
         let mut places = Vec::new();
@@ -77,7 +71,7 @@ pub(crate) fn record(
 ) -> PyResult<Recording> {
     let (run, _) = resolve(given, true)?;
     let meter = Arc::new(Meter::new(show));
-    Ok(Recording(Arc::new(apart(py, &meter, move || run.read().map_err(wrong))??)))
+    Ok(Recording(apart(py, &meter, move || run.read().map_err(wrong))??))
 }
 
 #[derive(Args, Clone)]
@@ -90,7 +84,7 @@ struct Arguments {
 
 /// Returns the run, and whether its records are wanted. `may_be_custom`: a function may place the tasks, so that a job log
 /// cannot be a pool.
-fn resolve(given: &[String], may_be_custom: bool) -> PyResult<(Run, bool)> {
+pub(crate) fn resolve(given: &[String], may_be_custom: bool) -> PyResult<(Run, bool)> {
     let Arguments { mut config, records } = read(given)?;
     config.per_processor |= may_be_custom;
     Ok((config.resolve().map_err(wrong)?, records))
@@ -292,20 +286,18 @@ pub(crate) fn replay(
     wish: &Wish,
     given: Vec<String>,
     show: Option<Py<PyAny>>,
-    recording: Option<&Recording>,
 ) -> PyResult<Replayed> {
-    let recorded = recording.map(|Recording(work)| Arc::clone(work));
     let meter = Arc::new(Meter::new(show));
     let clock = Arc::new(Clock::default());
     let judge = wish.judge(py, Some(&clock), &meter)?;
     // A built-in policy is among the options: replays know more names than packings do.
-    let (run, records) = resolve(&given, judge.is_some() || recorded.is_some())?;
+    let (run, records) = resolve(&given, judge.is_some())?;
     let Some(judge) = judge else {
         let of_worker = Arc::clone(&meter);
         return apart(py, &meter, move || {
             let real = run.real_scheduler().map_err(wrong)?;
             let options = run.options(real.as_ref().map(RealScheduler::policy)).map_err(wrong)?;
-            let (work, options) = load(&run, recorded, options)?;
+            let (work, options) = load(&run, options)?;
             let onlooker =
                 Onlooker { real: real.as_ref(), ..Onlooker::new(&of_worker, None, None) };
             let replayed = replayed(&run, records, &work, &options, onlooker)?;
@@ -320,7 +312,7 @@ pub(crate) fn replay(
     }
     let options = run.options(Some(wish.policy(&judge)?)).map_err(wrong)?;
     let of_worker = run.clone();
-    let (work, options) = apart(py, &meter, move || load(&of_worker, recorded, options))??;
+    let (work, options) = apart(py, &meter, move || load(&of_worker, options))??;
     let clock = wish.takes_now().then_some(&*clock);
     py.detach(|| {
         let onlooker = Onlooker::new(&meter, Some(&judge), clock);
@@ -328,18 +320,11 @@ pub(crate) fn replay(
     })?
 }
 
-/// Reads the work, or draws other jobs of the same kind from what was read before.
-fn load(run: &Run, recorded: Option<Arc<Work>>, options: Options) -> PyResult<(Work, Options)> {
-    let mut work = match recorded {
-        None => run.read().map_err(wrong)?,
-        Some(recorded) => {
-            let mut work = Work::clone(&recorded);
-            work.draw_jobs(run.seed);
-            work
-        }
-    };
-    let options = run.prepare(&mut work, options);
-    Ok((work, options.map_err(wrong)?))
+/// Reads the work, and changes it as the options ask.
+fn load(run: &Run, options: Options) -> PyResult<(Work, Options)> {
+    let mut work = run.read().map_err(wrong)?;
+    let options = run.prepare(&mut work, options).map_err(wrong)?;
+    Ok((work, options))
 }
 
 fn replayed(

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{anyhow, bail};
-use experiments::internal::{Call, Code};
+use experiments::internal::{Call, Code, WhyArgs, why};
 use experiments::manifest::OwnPolicies;
 use experiments::run::Progress;
 use experiments::study::{self, BenchmarkArgs, Bundle, Host, Source, StudyArgs, WithPolicy};
@@ -14,6 +14,7 @@ use fauxmaster::measure::Measured;
 use pyo3::prelude::*;
 
 use crate::apart::apart;
+use crate::commands::in_python;
 use crate::meter::Meter;
 use crate::now::Clock;
 use crate::options::{read, wrong};
@@ -38,17 +39,27 @@ pub(crate) struct Interpreter {
     metrics_source: String,
     /// Why no other process can run the code, if none can.
     obstacle: Option<String>,
-    frame_folder: PathBuf,
+    frame_folder: Option<PathBuf>,
     /// Returns a `_host.Run`, from the name of a policy and its parameters as JSON.
     begin_run: Py<PyAny>,
+    /// Returns a host that also has the policies in some files.
+    with_files: Py<PyAny>,
+    shares_functions: bool,
     /// Shows a line.
     note: Py<PyAny>,
 }
 
-pub(crate) struct Embedded {
+/// An interpreter with its JSON parsed.
+struct Loaded {
     interpreter: Interpreter,
     own_policies: Option<OwnPolicies>,
     code: Option<Code>,
+}
+
+pub(crate) struct Embedded {
+    initial: Loaded,
+    /// Takes the place of `initial`, once a study or a folder has said which code it needs.
+    replacement: OnceLock<Loaded>,
     meter: Arc<Meter>,
 }
 
@@ -67,8 +78,8 @@ pub(crate) fn described(error: &PyErr) -> anyhow::Error {
     anyhow!(text.unwrap_or_else(|_| error.to_string()))
 }
 
-impl Embedded {
-    pub(crate) fn new(interpreter: Interpreter, meter: &Arc<Meter>) -> PyResult<Self> {
+impl Loaded {
+    fn new(interpreter: Interpreter) -> PyResult<Self> {
         let own_policies = interpreter
             .own_policies
             .as_deref()
@@ -77,12 +88,37 @@ impl Embedded {
             .map_err(wrong)?;
         let code =
             interpreter.code.as_deref().map(serde_json::from_str).transpose().map_err(wrong)?;
-        Ok(Self { interpreter, own_policies, code, meter: Arc::clone(meter) })
+        Ok(Self { interpreter, own_policies, code })
+    }
+}
+
+impl Embedded {
+    pub(crate) fn new(interpreter: Interpreter, meter: &Arc<Meter>) -> PyResult<Self> {
+        Ok(Self {
+            initial: Loaded::new(interpreter)?,
+            replacement: OnceLock::new(),
+            meter: Arc::clone(meter),
+        })
+    }
+
+    pub(crate) fn replace(&self, interpreter: Interpreter) -> PyResult<()> {
+        self.replacement
+            .set(Loaded::new(interpreter)?)
+            .map_err(|_| wrong(anyhow!("the code was loaded twice")))
+    }
+
+    fn loaded(&self) -> &Loaded {
+        self.replacement.get().unwrap_or(&self.initial)
     }
 
     /// Returns a fresh instance of one of its policies.
     pub(crate) fn make(&self, py: Python<'_>, name: &str) -> PyResult<Wish> {
-        self.interpreter.begin_run.call1(py, (name, "{}"))?.call_method0(py, "policy")?.extract(py)
+        self.loaded()
+            .interpreter
+            .begin_run
+            .call1(py, (name, "{}"))?
+            .call_method0(py, "policy")?
+            .extract(py)
     }
 
     /// Does a run with fresh instances of the user's code. The outer error is an exception of that code.
@@ -94,31 +130,33 @@ impl Embedded {
     ) -> PyResult<anyhow::Result<Measured>> {
         let parameters = serde_json::to_string(call.parameters).map_err(wrong)?;
         let clock = call.is_replay.then(|| Arc::new(Clock::default()));
-        let in_python =
-            Python::attach(|py| self.interpreter.begin_run.call1(py, (call.policy, parameters)))?;
-        let wish: Wish = Python::attach(|py| in_python.call_method0(py, "policy")?.extract(py))?;
+        let of_python = Python::attach(|py| {
+            self.loaded().interpreter.begin_run.call1(py, (call.policy, parameters))
+        })?;
+        let wish: Wish = Python::attach(|py| of_python.call_method0(py, "policy")?.extract(py))?;
         let judge = Python::attach(|py| wish.judge(py, clock.as_ref(), meter))?;
 
         let clock = clock.as_deref().filter(|_| wish.takes_now());
         let mut onlooker = Onlooker::new(meter, judge.as_deref(), clock)
-            .with_records(self.interpreter.metrics_key.is_some());
+            .with_records(self.loaded().interpreter.metrics_key.is_some());
         let result = match &judge {
             Some(judge) => judge.run(|| run(Some(wish.policy(judge)?), &mut onlooker))?,
             None => run(None, &mut onlooker),
         };
         let Ok(mut measured) = result else { return Ok(result) };
-        let is_measured =
-            |column: &str| self.interpreter.metrics_source.contains(&format!("extra_{column}"));
+        let is_measured = |column: &str| {
+            self.loaded().interpreter.metrics_source.contains(&format!("extra_{column}"))
+        };
         measured.warnings.extend(onlooker.warnings(is_measured));
 
         if let Some(report) = onlooker.report.take().filter(|_| !meter.is_stopped()) {
             let replayed = onlooker.into_replayed(&report, &[])?;
             let numbers: Vec<(String, f64)> = Python::attach(|py| {
-                in_python.call_method1(py, "measure", (replayed,))?.extract(py)
+                of_python.call_method1(py, "measure", (replayed,))?.extract(py)
             })?;
             numbers.into_iter().for_each(|(name, value)| measured.add(name, value));
         }
-        let reads: String = Python::attach(|py| in_python.call_method0(py, "reads")?.extract(py))?;
+        let reads: String = Python::attach(|py| of_python.call_method0(py, "reads")?.extract(py))?;
         call.reads
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -129,26 +167,35 @@ impl Embedded {
 
 impl Host for Embedded {
     fn program(&self) -> anyhow::Result<PathBuf> {
-        Ok(self.interpreter.program.clone())
+        Ok(self.loaded().interpreter.program.clone())
     }
 
     fn worker(&self, _folder: &Path) -> anyhow::Result<Vec<String>> {
-        if let Some(obstacle) = &self.interpreter.obstacle {
+        if let Some(obstacle) = &self.loaded().interpreter.obstacle {
             bail!("{obstacle}");
         }
-        Ok(self.interpreter.worker.clone())
+        Ok(self.loaded().interpreter.worker.clone())
+    }
+
+    fn load_policies(&self, names: &[String], stores_inputs: bool) -> anyhow::Result<()> {
+        let with_files = &self.loaded().interpreter.with_files;
+        in_python(|py| self.replace(with_files.call1(py, (names, stores_inputs))?.extract(py)?))
+    }
+
+    fn shares_functions(&self) -> bool {
+        self.loaded().interpreter.shares_functions
     }
 
     fn own_policies(&self) -> Option<OwnPolicies> {
-        self.own_policies.clone()
+        self.loaded().own_policies.clone()
     }
 
     fn code(&self) -> Option<&Code> {
-        self.code.as_ref()
+        self.loaded().code.as_ref()
     }
 
     fn code_key(&self, policy: &str) -> Option<String> {
-        let Interpreter { policy_keys, metrics_key, .. } = &self.interpreter;
+        let Interpreter { policy_keys, metrics_key, .. } = &self.loaded().interpreter;
         policy_keys
             .get(policy)
             .into_iter()
@@ -158,7 +205,7 @@ impl Host for Embedded {
     }
 
     fn frame_folder(&self) -> Option<PathBuf> {
-        Some(self.interpreter.frame_folder.clone())
+        self.loaded().interpreter.frame_folder.clone()
     }
 
     fn with_policy(
@@ -194,7 +241,7 @@ impl Host for Embedded {
 
     fn note(&self, text: &str) {
         // A line that cannot be shown is in the result too.
-        Python::attach(|py| drop(self.interpreter.note.call1(py, (text,))));
+        Python::attach(|py| drop(self.loaded().interpreter.note.call1(py, (text,))));
     }
 
     fn is_stopped(&self) -> bool {
@@ -277,6 +324,18 @@ pub(crate) fn study_verify(
         let found = study::verify(&folder, sample, threads, host)?;
         Ok(found.into_iter().map(|(name, outcome)| (name, outcome.to_string())).collect::<Vec<_>>())
     })
+}
+
+/// Explains why a policy loses a case.
+#[pyfunction]
+pub(crate) fn study_why(
+    py: Python<'_>,
+    folder: PathBuf,
+    options: Vec<String>,
+    host: Interpreter,
+) -> PyResult<String> {
+    let wanted: WhyArgs = read(&options)?;
+    hosted(py, host, None, move |host| why(&folder, &wanted, host))
 }
 
 /// Does the runs of a bundle, and returns whether all are done.

@@ -9,7 +9,12 @@ use scheduler::own::{Scene, Wanted};
 use crate::machines::array;
 use crate::now::names;
 
-const GIB: f64 = (1_u64 << 30) as f64;
+pub(crate) const GIB: f64 = (1_u64 << 30) as f64;
+
+/// Returns what a task is charged: cores, GiB of RAM and of disk, and GPUs.
+pub(crate) fn request_of(Wanted { ask, .. }: &Wanted<'_>) -> [f64; 4] {
+    [ask.cpu / 1000.0, ask.ram / GIB, ask.disk / GIB, ask.gpu / 1000.0]
+}
 
 /// A task to be placed. Its resource amounts are what the run's accounting mode charges for it.
 ///
@@ -49,12 +54,13 @@ pub(crate) struct Task {
 impl Task {
     pub(crate) fn of(wanted: Wanted<'_>, scene: Scene<'_>) -> Self {
         let Wanted { job, task, ask, .. } = wanted;
+        let [cpu, ram, disk, gpu] = request_of(&wanted);
         Self {
             is_class: false,
-            cpu: ask.cpu / 1000.0,
-            ram: ask.ram / GIB,
-            disk: ask.disk / GIB,
-            gpu: ask.gpu / 1000.0,
+            cpu,
+            ram,
+            disk,
+            gpu,
             gpu_devices: ask.gpu_request.count,
             job: job.name.clone(),
             index: task.index,

@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import time
 import urllib.error
 import urllib.request
@@ -22,6 +23,14 @@ def program(name):
     """Find a program of the test build."""
     path = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug" / name
     return path if path.exists() else pytest.skip("needs the programs that `make test-all` builds")
+
+
+def command(line, status=0):
+    """Run a command that the Python package installs, and check its exit status."""
+    name, *words = line.split()
+    done = subprocess.run([Path(sys.executable).with_name(name), *words], capture_output=True, text=True)
+    assert done.returncode == status, done.stdout + done.stderr
+    return done
 
 
 def installed(name):

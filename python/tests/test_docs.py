@@ -51,6 +51,9 @@ def shell(tmp_path):
     own = {"PATH": os.pathsep.join(map(str, folders)), "TEXMFVAR": str(tmp_path), "MAKEFLAGS": ""}
 
     def run(line, environment=os.environ):
+        if ".py:" in line:
+            # The page has activated the virtual environment by now.
+            own["PATH"] = os.path.dirname(sys.executable) + os.pathsep + own["PATH"]
         if line.startswith("make "):
             line = run(f"command {line} -sn -o setup BUILD=true EXPERIMENTS=experiments")
         for command, options in SMALLER.items():
@@ -68,14 +71,14 @@ def shell(tmp_path):
 def test_the_commands_of_the_readme_run(shell, tmp_path):
     (policy,) = blocks("README.md", "python")
     assert len(policy.splitlines()) <= 10
-    (tmp_path / "mine.py").write_text(policy.replace("fm.benchmark(", "fm.benchmark(cases=['vm'], policy="))
+    (tmp_path / "mine.py").write_text(policy)
     with LocalCell(tmp_path / "cell", "--web") as cell:
         lines = [it.replace("borgcfg web", "borgcfg web --no-browser") for it in commands("README.md")]
         lines.remove("borgcfg dev down")  # Leaving the block runs it.
         said = {it: shell(it, cell.environment) for it in lines}
     first_result = said["make benchmark"].splitlines()
     assert len(first_result) <= 15 and first_result[-1].endswith("out/benchmark/index.html")
-    assert "balanced" in said["python mine.py"]
+    assert "Why mine.py:balanced is behind" in said["experiments why out/mine"]
     assert "hello from hello/0" in said["borgcfg logs hello/0"]
     assert "shape-fit" in (tmp_path / "out/benchmark/trade-off.svg").read_text()
     assert "easy" in (tmp_path / "out/history/index.html").read_text()

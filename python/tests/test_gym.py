@@ -1,12 +1,15 @@
 """The learning environment: gymnasium's own checks, seeds, masks, rewards and ends of episodes."""
 
-import threading
+import gc
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pytest
+from support import until
 
 import fauxmaster as fm
 
@@ -124,18 +127,27 @@ def test_the_author_writes_the_reward() -> None:
     assert total / machines == pytest.approx(info["report"]["allocation"]["cpu"], abs=1e-4)
 
 
-def test_episodes_end_their_threads() -> None:
-    before = threading.active_count()
-    env = PackEnv(CELL)
+def episode_thread_count():
+    count = 0
+    for thread in Path("/proc/self/task").iterdir():
+        with suppress(OSError):
+            count += (thread / "comm").read_text() == "episode\n"
+    return count
+
+
+@pytest.mark.parametrize("make", [lambda: PackEnv(CELL), lambda: ReplayEnv(**HOURS)])
+def test_episodes_end_their_threads(make) -> None:
+    gc.collect()
+    env = make()
     for seed in range(3):
         env.reset(seed=seed)
         env.step(0)
-    assert threading.active_count() == before + 1
+    until(lambda: episode_thread_count() == 1)
     env.close()
-    assert threading.active_count() == before
+    until(lambda: episode_thread_count() == 0)
     env.reset()
     del env
-    assert threading.active_count() == before
+    until(lambda: episode_thread_count() == 0)
 
 
 def test_many_at_once() -> None:
@@ -172,3 +184,81 @@ def test_only_v1_truncates_and_all_take_a_render_mode(name, ends):
     while not any(found := env.step(env.unwrapped.action_masks().argmax())[2:4]):
         pass
     assert found == ends and env.unwrapped.action_masks().sum() == 1
+
+
+def play(env, choose, seed=1):
+    """Return the sums of the rewards and of what has waited, and the report."""
+    seen, _ = env.reset(seed=seed)
+    total, waited, info = 0.0, Counter(), {}
+    while "report" not in info:
+        seen, reward, _, _, info = env.step(choose(seen))
+        total += reward
+        waited.update(info["waited"])
+    return total, waited, info["report"]
+
+
+def emptiest(seen):
+    return int(np.where(seen["mask"][:-1], seen["free"][:, 0], -1).argmax())
+
+
+@pytest.fixture
+def waves(tmp_path):
+    """Return a job table in which small jobs keep a large one waiting, unless they share a machine."""
+    rows = [f"{4000 * wave + job},3000,1" for wave in range(12) for job in range(4)]
+    rows += [f"{4000 * wave + 40},300,8" for wave in range(12)]
+    (tmp_path / "jobs.csv").write_text("\n".join(["submit,duration,cpu", *rows]))
+    return tmp_path / "jobs.csv"
+
+
+@pytest.mark.filterwarnings("error")
+def test_v2_passes_the_checker_without_a_warning_on_200_machines():
+    env = gymnasium.make("fauxmaster/Replay-v2")
+    check_env(env.unwrapped)
+    assert env.action_space.n == 201
+
+
+def test_less_waiting_earns_more_in_v2_and_placing_nothing_earns_the_least(waves):
+    env = gymnasium.make("fauxmaster/Replay-v2", trace=waves, cluster="2:cpu=8")
+    returns = []
+    for choose in [tightest, emptiest, lambda seen: 2]:
+        total, waited, report = play(env, choose)
+        assert waited["task_hours"] == pytest.approx(
+            report["metrics"]["task_hours_waited"]["value"], abs=1e-3
+        )
+        assert total == pytest.approx(-waited["core_hours"] / 8)
+        returns.append(total)
+    assert returns[0] > returns[1] > returns[2]
+
+
+@pytest.mark.parametrize("version", ["v1", "v2"])
+@pytest.mark.parametrize("load", [0.5, 1.0, 1.1, 2.0])
+def test_the_spaces_hold_the_machines_of_an_offered_load(version, load):
+    env = gymnasium.make(
+        f"fauxmaster/Replay-{version}", start="empty", accounting="limits", offered_load=load, **HOURS
+    )
+    firsts = [env.reset(seed=seed)[0] for seed in range(4)]
+    assert all(seen in env.observation_space for seen in firsts)
+    if load == 0.5:
+        assert env.action_space.n > 21
+    if version == "v2":
+        assert all((seen["capacity"] == firsts[0]["capacity"]).all() for seen in firsts)
+
+
+def test_v2_shows_the_type_of_each_machine(waves):
+    cluster = ["1:cpu=8,gpu=1,type=V100", "2:cpu=8,gpu=2,type=A100"]
+    env = gymnasium.make("fauxmaster/Replay-v2", trace=waves, cluster=cluster).unwrapped
+    seen, _ = env.reset(seed=1)
+    assert [env.machine_types[position] for position in seen["type"]] == ["V100", "A100", "A100"]
+
+
+def test_v2_refuses_an_episode_that_the_agent_could_end_early():
+    with pytest.raises(ValueError, match="use until"):
+        gymnasium.make("fauxmaster/Replay-v2", drain=True)
+
+
+def test_the_example_learns_to_beat_random_placement_on_another_workload(example):
+    script, chance = example("train_agent"), np.random.default_rng(1)
+    weights = script.train(script.cell(workload_seed=2, scale=0.3), chance, generations=2, population=12)
+    results = script.evaluate(script.cell(workload_seed=1, scale=0.6), weights, chance, range(1000, 1004))
+    assert results["trained"].sum() < 0.8 * results["random"].sum()
+    assert results["best fit"].sum() < results["random"].sum()

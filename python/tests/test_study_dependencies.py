@@ -297,3 +297,12 @@ def test_a_benchmark_notices_a_changed_file_too(project):
         return fm.benchmark(mine, against=["best-fit"], suite="suite.yaml").study.reused_count
 
     assert [reused(1), reused(1), reused(-1)] == [0, 2, 1]
+
+
+@pytest.mark.filterwarnings("ignore:.*collects results")
+@pytest.mark.parametrize("collect", ["SEEN.append(1)", "SEEN[:] = [*SEEN, 1]", "global SEEN; SEEN += [1]"])
+def test_results_that_a_policy_collects_in_a_module_reach_the_script(project, collect):
+    project.write({"helper.py": f"SEEN = []\ndef sign():\n    {collect}\n    return -1\n"})
+    study = project.study(project.policy("import helper", "helper.sign()"))
+    assert last_value(study) == LONG_FIRST and "collects results in helper.SEEN" in study.summary()
+    assert sys.modules["helper"].SEEN

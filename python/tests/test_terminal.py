@@ -123,7 +123,7 @@ def test_a_command_typed_into_the_wrong_program_names_the_right_one():
         ("optimizer pack --trace jbos.csv", "jbos.csv: cannot read: No such file"),
         ("fauxmaster pack --trace alibaba-openb-2023", "`experiments traces --download alibaba-openb-2023`"),
         ("fauxmaster replay --trace part:9:helios-venus", "`experiments traces` says where"),
-        ("fauxmaster replay --policy mine.py", "runs from Python"),
+        ("fauxmaster replay --policy mine.py", "pip install ./python"),
         ("fauxmaster replay --policies a,b", "`experiments replay`"),
         ("fauxmaster replay --policy best-fit,e-pvm", "`experiments replay --policies`"),
         ("fauxmaster why --trace cell:examples/constraints --task where --quiet", "such as nowhere/0"),

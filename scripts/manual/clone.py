@@ -137,6 +137,9 @@ class Clone:
 
     def run(self, command: str) -> Outcome:
         """Run a shell command on a terminal, because programs print something else into a pipe."""
+        if ".py:" in command:
+            # From here on, the page needs the commands that the Python package installs.
+            self.environment["PATH"] = os.path.dirname(sys.executable) + os.pathsep + self.environment["PATH"]
         terminal, device = pty.openpty()
         termios.tcsetwinsize(device, (TERMINAL_ROWS, TERMINAL_COLUMNS))
         with subprocess.Popen(

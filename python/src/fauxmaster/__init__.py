@@ -37,6 +37,7 @@ from ._speeds import speeds
 from ._study import Study, gather, study
 from ._traces import jobs
 from ._view import BatchQueue, CellMachines, CellView, FinishedJobs, TaskEvents, Tasks
+from ._why import Explanation, why
 
 __version__ = _version("fauxmaster")
 
@@ -48,6 +49,7 @@ __all__ = [
     "Compaction",
     "Comparison",
     "Events",
+    "Explanation",
     "Fidelity",
     "FinishedJobs",
     "Machines",
@@ -80,4 +82,5 @@ __all__ = [
     "speeds",
     "study",
     "verify",
+    "why",
 ]

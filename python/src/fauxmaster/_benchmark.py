@@ -16,6 +16,7 @@ from ._options import named_in_python, written
 from ._policy import Policy, PolicyLike
 from ._progress import Bar
 from ._study import Study, _of, _plain
+from ._why import Case, Explanation
 
 RIVALS = ("shape-fit", "borg-hybrid", "best-fit", "kube-default")
 RIVALS_IN_VERSION_2 = ("shape-fit-2", "borg-hybrid", "kube-1.34", "kube-1.34-most-allocated", "random-fit")
@@ -36,6 +37,10 @@ class Scorecard:
     def summary(self) -> str:
         """Return the tables, the cases that are lost and those that were skipped, to print."""
         return self.study.summary()
+
+    def why(self, case: Case = None, **options: Any) -> Explanation:
+        """Show why the policy loses a case, by default its worst. The arguments are those of `why`."""
+        return self.study.why(case, **{"policy": self.policy, **options})
 
     @cached_property
     def runs(self) -> pa.Table:
@@ -114,6 +119,7 @@ def benchmark(
     `suite="v2"` also measures the harm of tight packing, by default against the five policies of that suite.
     The benchmark is a `study` in `out`, so a second call repeats only the runs of a changed function.
     The other parameters are the options of `experiments benchmark`, such as `suite` and `with_inputs`.
+    Each lost case gets a page that explains it; `no_why=True` saves that time, as in a parameter search.
     """
     for name, value in [("against", against), ("cases", cases), ("sbatch", sbatch)]:
         if isinstance(value, str):
@@ -129,8 +135,10 @@ def benchmark(
         cases=",".join(cases) or None,
         quick=quick,
         scores_only=scores_only,
-        threads=1 if threads is None and host.shares_functions else threads,
+        threads=threads,
         **options,
     )
     with named_in_python(), Bar("runs") as bar:
-        return Scorecard(names[0], _of(out, _native.study_benchmark([*given, "--", *sbatch], host, bar.show)))
+        return Scorecard(
+            names[0], _of(out, _native.study_benchmark([*given, "--", *sbatch], host, bar.show), host)
+        )

@@ -103,6 +103,8 @@ def _try_private_modules(script: Script, imports: Imports, hidden: HiddenInputs,
     """Add to the script what this process has assigned in the modules, or say why copies cannot be used."""
     if hidden.finds_modules_by_name:
         return "may look up one of your modules by its name, as unpickling does"
+    if hidden.collectors:
+        return f"collects results in {hidden.collectors[0]}"
 
     importer = Importer(imports.modules, Trial(name, Reads(), Relocation()), Relocation())
     try:

@@ -41,6 +41,8 @@ class StoredCode:
     """What the code does that keeps its runs from being reused."""
     named_files: list[str] = field(default_factory=list)
     """The existing files whose paths are in the source. Some libraries look for a file before opening it."""
+    label: str = ""
+    """The name of the policy in the study, if that is `FILE.py:NAME` and not the name in the source."""
 
     def files(self) -> dict[str, str]:
         """Return the sources, by their paths in the subfolder `code` of a study."""

@@ -6,7 +6,6 @@ import json
 import os
 import warnings
 from collections.abc import Sequence
-from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -14,13 +13,12 @@ from typing import Any
 from . import _hooks, _native
 from ._cell import Cell, as_cell
 from ._display import Svg, Text
-from ._host import Host, describe, language, store, version
+from ._folders import by_name, restored
+from ._host import describe, store
 from ._options import named_in_python, written
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
 from ._reads import Reads
-from ._stored_inputs import stored_inputs, stored_modules
-from ._warnings import note
 
 _MANY_TASKS = 10_000
 """With fewer, a comparison takes no time anyway."""
@@ -140,52 +138,21 @@ def verify(
     Input files that the folder does not store are read from their original paths. If the folder stores files
     that its code reads, the process works in a temporary directory until this function returns.
     """
-    given = {
-        getattr(function, "__name__", type(function).__name__): function
-        for function in policies
-        if not isinstance(function, str)
-    }
-    is_study = (Path(folder) / "plan.json").is_file()
+    absolute = Path(folder).absolute()
+    is_study = (absolute / "plan.json").is_file()
     if sample is not None and not is_study:
         raise ValueError("sample needs the folder of a study")
-    manifest = json.loads((Path(folder) / ("plan.json" if is_study else "manifest.json")).read_text("utf-8"))
-    own = manifest.get("own_policies") or {"policies": {}, "packages": {}, "language": ""}
-    if own["language"] not in ("", language()):
-        warnings.warn(f"{own['language']} made the report, and this is {language()}", stacklevel=2)
-    for name, stored in own["packages"].items():
-        if stored != (here := version(name)):
-            warnings.warn(f"the report was made with {name} {stored}, and {here} is here", stacklevel=2)
-    host = Host(manifest, given)
-    host.check_complete()
-    if stored_names := [name for name in [*own["policies"], *host.metric_names] if name not in given]:
-        note(f"verify will run the Python code that is stored in {folder}: {', '.join(stored_names)}")
-    if is_study:
-        threads = 1 if threads is None and host.shares_functions else threads
-        return _verify_study(Path(folder).absolute(), manifest, given, sample, threads)
 
-    functions = [host.policy(name, {}, Reads()) for name in own["policies"]]
-    with named_in_python(), Bar("trials and packings") as bar:
-        files = _native.verify(os.fspath(folder), functions, _threads(threads, functions), bar.show)
+    with restored(folder, by_name(policies), "verify") as host, named_in_python():
+        if is_study:
+            with Bar("runs") as bar:
+                found = _native.study_verify(str(absolute), sample, threads, host, bar.show)
+            return Verification(dict(json.loads(found)))
+
+        functions = [host.policy(name, {}, Reads()) for name in host.policy_keys]
+        with Bar("trials and packings") as bar:
+            files = _native.verify(os.fspath(folder), functions, _threads(threads, functions), bar.show)
     return Verification(dict(files))
-
-
-def _verify_study(
-    folder: Path, plan: dict[str, Any], given: dict[str, Any], sample: int | None, threads: int | None
-) -> Verification:
-    manifest = folder / "manifest.json"
-    inputs = json.loads(manifest.read_bytes()).get("inputs", []) if manifest.is_file() else []
-    details = plan["code"]["details"] if "code" in plan else {"directory": None, "functions": []}
-    shares_modules = any(
-        code["shares_modules"] and code["name"] not in given for code in details["functions"]
-    )
-    with (
-        stored_inputs(folder, inputs, details["directory"]) as relocation,
-        stored_modules(folder) if shares_modules else nullcontext(),
-        named_in_python(),
-        Bar("runs") as bar,
-    ):
-        found = _native.study_verify(str(folder), sample, threads, Host(plan, given, relocation), bar.show)
-    return Verification(dict(json.loads(found)))
 
 
 def _threads(threads: int | None, functions: Sequence[Policy]) -> int | None:

@@ -12,6 +12,7 @@ import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from ._collectors import collectors, only_written
 from ._modules import Imports, statements_run_on_import
 
 THROUGH_COMPILED_CODE = "a file through compiled code"
@@ -64,6 +65,8 @@ class HiddenInputs:
     """The names and texts that the code mentions in its functions."""
     finds_modules_by_name: bool
     """Whether the code may reach the user's modules through `sys.modules`, as unpickling a class does."""
+    collectors: list[str]
+    """The variables of the user's modules in which the code collects results."""
 
     def uses(self, name: str) -> bool:
         """Return whether the code may use a module's attribute of this name, after the module's import."""
@@ -76,13 +79,14 @@ def hidden_inputs(script: str, imports: Imports) -> HiddenInputs:
     nodes = _reachable([module.text for module in imports.modules.values()], of_script)
     named_files = sorted(text for text in _texts(nodes) if os.path.isfile(text) and not text.endswith(".py"))
 
-    functions = (node for node in nodes if isinstance(node, ast.FunctionDef | ast.Lambda))
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.Lambda)]
     after_import = of_script + [node for function in functions for node in ast.walk(function)]
     identifiers = _identifiers(nodes)
     has_classes = any(isinstance(node, ast.ClassDef) for node in nodes[len(of_script) :])
     return HiddenInputs(
         actions=_actions(nodes, imports, bool(named_files)),
         named_files=named_files,
+        collectors=collectors(imports.modules, only_written(functions)),
         names=_identifiers(after_import) | _texts(after_import),
         finds_modules_by_name={"sys", "modules"} <= identifiers
         or bool(identifiers & {"import_module", "multiprocessing", "ProcessPoolExecutor"})

@@ -13,7 +13,7 @@ from dataclasses import replace
 from importlib import metadata
 from typing import Any
 
-from . import _native
+from . import _native, _policy_files
 from ._capture import capture
 from ._code import StoredCode
 from ._hooks import is_class_policy
@@ -48,10 +48,10 @@ def store(
 
     A warning names what cannot be written down, and its `consequence`, in which {name} is the function's.
     """
-    if is_importing_a_copy.get():
+    if is_importing_a_copy.get() or _policy_files.is_loading():
         raise ImportError('the module runs a study when it is imported: use `if __name__ == "__main__":`')
     for policy in policies:
-        if not re.fullmatch(r"[A-Za-z_]\w*", policy.name):
+        if not re.fullmatch(r"[A-Za-z_]\w*", policy.name) and not _policy_files.is_named(policy.name):
             advice = "use letters, digits and _" if policy.methods else "define it with `def`"
             raise ValueError(f"{policy.place} needs a name for its row: {advice}")
         if policy.name in metrics:
@@ -59,13 +59,23 @@ def store(
 
     distributions = metadata.packages_distributions()
     functions = {policy.name: policy.function for policy in policies} | dict(metrics)
-    stored = {name: capture(function, name, distributions) for name, function in functions.items()}
+    stored: dict[str, StoredCode] = {}
+    for name, function in functions.items():
+        if not _policy_files.is_named(name):
+            stored[name] = capture(function, name, distributions)
+            continue
+        identifier = name.partition(":")[2]
+        while identifier in functions or any(code.name == identifier for code in stored.values()):
+            identifier += "_"
+        stored[name] = replace(capture(function, identifier, distributions), label=name)
+
     for name, code in stored.items():
         if code.missing:
             what = f"{name} uses {', '.join(code.missing)}, which cannot be written down"
-            if name in code.missing:
+            if code.name in code.missing:
                 what = f"the source of {name} is not in a file or a notebook"
-            warn(f"{what}, so {consequence.format(name=name)}")
+            of_file = "its runs are never reused, and verify needs its file"
+            warn(f"{what}, so {of_file if code.label else consequence.format(name=name)}")
     return stored
 
 
@@ -99,16 +109,20 @@ class Host:
         own: Any = (plan or {}).get("own_policies")
         code: Any = (plan or {}).get("code")
         self._policies: dict[str, Any] = own["policies"] if own else {}
-        self._given = dict(given or {})
+        self.given = dict(given or {})
+        self._originals: Sequence[Policy] = ()
+        self._metrics: Mapping[str, MetricFunction] = {}
         self._relocation = relocation or Relocation()
         self.metric_names: list[str] = code["metrics"] if code else []
         # Comparisons, and studies up to version 0.4, have only the source of their policies.
         self._stored = {
-            name: StoredCode(name, policy["source"], missing=policy.get("missing", []))
+            name: StoredCode(name.rpartition(":")[2], policy["source"], missing=policy.get("missing", []))
             for name, policy in self._policies.items()
         }
         for details in code["details"]["functions"] if code else []:
-            self._stored[details["name"]] = StoredCode.restored(details, code["files"])
+            self._stored[details.get("label") or details["name"]] = StoredCode.restored(
+                details, code["files"]
+            )
 
         self.program = _native.__file__
         # Without -P, a folder named like this package in the working directory would take its place.
@@ -158,12 +172,18 @@ class Host:
         }
         functions = {policy.name: policy.function for policy in policies} | dict(metrics)
         incomplete = {name: function for name, function in functions.items() if stored[name].missing}
-        return cls({"own_policies": describe(policies, stored), "code": code}, incomplete)
+        host = cls({"own_policies": describe(policies, stored), "code": code}, incomplete)
+        host._originals, host._metrics = policies, metrics
+        return host
+
+    def with_files(self, names: Sequence[str], with_inputs: bool) -> Host:
+        """Make the host of a new study that also names policies as `FILE.py:NAME`."""
+        return Host.of([*self._originals, *map(resolve, names)], self._metrics, with_inputs)
 
     @property
     def shares_functions(self) -> bool:
         """Whether runs share a function, which may keep state between calls."""
-        return bool(self._given)
+        return bool(self.given)
 
     @property
     def obstacle(self) -> str | None:
@@ -178,14 +198,14 @@ class Host:
     def check_complete(self) -> None:
         """Raise an error if a function is neither stored whole nor given."""
         for name, code in self._stored.items():
-            if name not in self._given:
+            if name not in self.given:
                 code.check_complete()
 
     def function(self, name: str, reads: Reads) -> Any:
         """Return a policy or a metric function for one run. It is rebuilt from its source, if possible."""
-        if name not in self._given:
+        if name not in self.given:
             return self._stored[name].rebuild(reads, self._relocation)
-        given = self._given[name]
+        given = self.given[name]
         return deepcopy(given) if is_class_policy(given) else given
 
     def policy(self, name: str, parameters: Mapping[str, Any], reads: Reads) -> Policy:
@@ -193,9 +213,9 @@ class Host:
         if name not in self._policies:
             return resolve(name)
         function = with_parameters(self.function(name, reads), parameters)
-        policy = resolve(function, None if name in self._given else self._policies[name]["asked"])
+        policy = resolve(function, None if name in self.given else self._policies[name]["asked"])
         # Spot checks are further calls, which would change the results of an older study's score with state.
-        return replace(policy, is_in_study=True, checks_class=self.code is not None)
+        return replace(policy, name=name, is_in_study=True, checks_class=self.code is not None)
 
     def begin_run(self, policy: str, parameters: str) -> Run:
         """Begin a run of a policy, whose parameters are given as JSON."""

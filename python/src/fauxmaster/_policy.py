@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeAlias, TypeVar
 
-from . import _hooks, _native
+from . import _hooks, _native, _policy_files
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 
 PolicyLike: TypeAlias = str | Callable[..., Any] | _hooks.Policy
-"""The name of a built-in policy, a function that scores machines or plans a queue, or a `Policy`."""
+"""A built-in policy's name, a function that scores or plans, a `Policy`, or `"FILE.py:NAME"` for either."""
 
 _MODE = "__fauxmaster_mode__"
 
@@ -96,6 +96,8 @@ def _mode(asked: str) -> Mode:
 
 def resolve(policy: PolicyLike, asked: str | None = None) -> Policy:
     """Describe a policy for the native part. `asked` overrides how the function says that it is asked."""
+    if isinstance(policy, str) and _policy_files.is_named(policy):
+        return replace(resolve(_policy_files.load(policy), asked), name=policy)
     if isinstance(policy, str):
         return Policy(policy, None, policy, 0, 0, False, False)
     if _hooks.is_class_policy(policy):
@@ -114,7 +116,7 @@ def resolve(policy: PolicyLike, asked: str | None = None) -> Policy:
         ahead=mode.ahead,
         by_class=mode.by_class,
         takes_now=_takes_now(policy, name),
-        retries=_takes_now(policy, name) and getattr(policy, "_retries", True),
+        retries=_takes_now(policy, name),
     )
 
 

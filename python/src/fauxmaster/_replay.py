@@ -161,31 +161,12 @@ def replay(
         records=records,
         **options,
     )
-    return _replayed(policy, arguments)
-
-
-class Recording:
-    """The work of a trace, read once. Each replay of it draws other jobs of the same kind."""
-
-    def __init__(self, trace: str, **options: Any) -> None:
-        self._trace, self._options = trace, options
-        with named_in_python(), Bar("minutes") as bar:
-            self._native = _native.record(written(trace=trace, **options), bar.show)
-        self.machine_count = self._native.machine_count
-
-    def replay(self, policy: PolicyLike, seed: int) -> Replay:
-        """Replay jobs that the seed decides."""
-        arguments = written(trace=self._trace, seed=seed, **self._options)
-        return _replayed(policy, arguments, self._native)
-
-
-def _replayed(policy: PolicyLike, arguments: list[str], recording: _native.Recording | None = None) -> Replay:
     wanted = resolve(policy)
-    if isinstance(policy, str):
+    if wanted.function is None:
         arguments = [*arguments, *written(policy=policy)]
     with named_in_python(), Bar("minutes") as bar:
-        replayed = _native.replay(wanted, arguments, bar.show, recording)
-    if replayed["notes"] and recording is None:
+        replayed = _native.replay(wanted, arguments, bar.show)
+    if replayed["notes"]:
         print(*replayed["notes"], sep="\n", file=sys.stderr)
     for warning in replayed["warnings"]:
         warn(warning)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -17,6 +17,7 @@ from pyarrow import csv
 from . import _native
 from ._cell import Cell
 from ._display import Svg, Text
+from ._folders import by_name
 from ._hooks import is_class_policy
 from ._host import Host
 from ._metric_functions import MetricFunction, name_of_metric
@@ -25,6 +26,7 @@ from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
 from ._traces import is_frame, jobs, named_as_in_a_study, saved
 from ._warnings import warn
+from ._why import Case, Explanation, explain
 
 
 @dataclass(frozen=True, repr=False)
@@ -45,6 +47,7 @@ class Study:
     """With `print_commands`, a shell command for each bundle of runs."""
     _is_written: bool
     _text: str
+    _unstored: Mapping[str, Any] = field(default_factory=dict, compare=False)
 
     def summary(self) -> str:
         """Return the tables, and the study's progress as text."""
@@ -68,6 +71,15 @@ class Study:
     def figure(self, name: str) -> str:
         """Return a figure as SVG. A default figure is named after its metric. The folder also has PDFs."""
         return Svg.read(self._path(""), name)
+
+    def why(self, case: Case = None, **options: Any) -> Explanation:
+        """Show why a policy loses a case. The arguments are those of `fauxmaster.why`."""
+        given = {**self._unstored, **by_name(options.pop("policies", ()))}
+        return explain(self._path(""), case, given, options, is_own_folder=True)
+
+    def __getstate__(self) -> dict[str, Any]:
+        # The functions that the folder cannot store may not be picklable either.
+        return vars(self) | {"_unstored": {}}
 
     def _path(self, name: str) -> Path:
         if not self._is_written:
@@ -150,7 +162,7 @@ def study(
         quick=quick,
         with_inputs=with_inputs,
         dry_run=dry_run,
-        threads=1 if threads is None and host.shares_functions else threads,
+        threads=threads,
         on=on,
         bundle=bundle,
         retries=retries,
@@ -158,7 +170,7 @@ def study(
         print_commands=print_commands,
     )
     with named_in_python(), Bar("runs") as bar:
-        return _of(out, _native.study_run(path, text, [*options, "--", *sbatch], host, bar.show))
+        return _of(out, _native.study_run(path, text, [*options, "--", *sbatch], host, bar.show), host)
 
 
 def gather(folder: str | os.PathLike[str], *, wait: bool = True) -> Study:
@@ -167,7 +179,7 @@ def gather(folder: str | os.PathLike[str], *, wait: bool = True) -> Study:
         return _of(folder, _native.study_gather(os.fspath(folder), wait, Host(), bar.show))
 
 
-def _of(folder: str | os.PathLike[str], answer: str) -> Study:
+def _of(folder: str | os.PathLike[str], answer: str, host: Host | None = None) -> Study:
     status = json.loads(answer)
     for warning in status["warnings"]:
         warn(warning)
@@ -180,6 +192,7 @@ def _of(folder: str | os.PathLike[str], answer: str) -> Study:
         commands=status["commands"],
         _is_written=status["is_written"],
         _text=status["text"].replace("add --with-inputs", "add with_inputs=True"),
+        _unstored=host.given if host else {},
     )
 
 

@@ -47,14 +47,15 @@ def _folder() -> tempfile.TemporaryDirectory[str]:
     return tempfile.TemporaryDirectory(prefix="fauxmaster-")
 
 
-def frame_folder() -> str:
-    """Return the temporary folder to which `saved` writes."""
-    return _folder().name
+def frame_folder() -> str | None:
+    """Return the temporary folder to which `saved` has written, if it has."""
+    return _folder().name if _folder.cache_info().currsize else None
 
 
 def named_as_in_a_study(text: str) -> str:
     """Replace the temporary paths of data frames with their paths within a study's folder."""
-    return text.replace(os.path.join(frame_folder(), ""), "data-frames/")
+    folder = frame_folder()
+    return text.replace(os.path.join(folder, ""), "data-frames/") if folder else text
 
 
 def is_frame(value: Any) -> bool:

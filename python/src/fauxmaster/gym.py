@@ -2,7 +2,7 @@
 
 An agent chooses a machine for one task at a time. `PackEnv` offers all tasks of a snapshot, and `ReplayEnv`
 offers tasks as they arrive. Like any other policy, the agent sees where a task may run, and a placement that
-does not fit is refused.
+does not fit is refused. To train an agent, start with `ReplayEnvV2`, whose reward depends on the placements.
 
     import fauxmaster.gym
     env = fauxmaster.gym.PackEnv("part:200:google-2011-t0")
@@ -20,9 +20,7 @@ environments in separate processes.
 
 from __future__ import annotations
 
-import queue
-import threading
-import weakref
+import json
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -31,14 +29,16 @@ import numpy as np
 
 import fauxmaster as fm
 
-from ._replay import Recording
+from . import _native
+from ._options import named_in_python, written
+from ._traces import named
 
 try:
     import gymnasium
 except ImportError as error:
     raise ImportError("fauxmaster.gym needs gymnasium: pip install gymnasium") from error
 
-__all__ = ["Observation", "PackEnv", "ReplayEnv", "Reward", "placed"]
+__all__ = ["Observation", "PackEnv", "ReplayEnv", "ReplayEnvV2", "Reward", "less_waiting", "placed"]
 
 Observation = dict[str, np.ndarray]
 """What an agent sees; `PackEnv` and `ReplayEnv` describe the keys."""
@@ -51,6 +51,14 @@ def placed(before: Observation, action: int, after: Observation, info: dict[str,
     """Return 1 if the task got a machine, else 0. The sum is the number of tasks that run."""
     return float(info["placed"])
 
+
+def less_waiting(before: Observation, action: int, after: Observation, info: dict[str, Any]) -> float:
+    """Return minus the machine-hours that all tasks have waited since the last step of `ReplayEnvV2`."""
+    return 0.0 - float(info["waited"]["machine_hours"])
+
+
+_BUSY_CELL: dict[str, Any] = {"trace": "generated:gpu,scale=2.6", "until": "2h", "offered_load": 0.623}
+"""The default of `ReplayEnvV2`. At this load, it has 200 machines, and placement decides what waits."""
 
 _AMOUNT_MAX = 1e9
 """More cores, GiB and devices than any machine has."""
@@ -69,9 +77,10 @@ class _Env(gymnasium.Env):
     def __init__(
         self, machine_count: int, reward: Reward, ahead: int, **spaces: gymnasium.Space[Any]
     ) -> None:
+        if ahead < 0:
+            raise ValueError(f"ahead is {ahead!r}, but it is a number of tasks")
         self._machine_count, self._reward, self._ahead = machine_count, reward, ahead
-        self._run: _Run | None = None
-        self._stop: Callable[[], Any] = lambda: None
+        self._run: _native.Episode | None = None
         self._seen: Observation | None = None
         self._mask: np.ndarray | None = None
         self.action_space = gymnasium.spaces.Discrete(machine_count + 1)
@@ -85,9 +94,12 @@ class _Env(gymnasium.Env):
             }
         )
 
-    def _episode(self, seed: int) -> _Run:
-        """Begin an episode. It must not keep the environment alive."""
+    def _episode(self, seed: int) -> _native.Episode:
+        """Begin an episode. Its thread ends when the episode is thrown away."""
         raise NotImplementedError
+
+    def _complete(self, step: _native.Step, seen: Observation, info: dict[str, Any]) -> None:
+        """Add what only this kind of environment has to an observation and its info."""
 
     def reset(
         self, *, seed: int | None = None, options: dict[str, Any] | None = None
@@ -95,13 +107,14 @@ class _Env(gymnasium.Env):
         """Begin an episode. Without a seed, each episode is different."""
         super().reset(seed=seed)
         self.close()
-        self._run = self._episode(int(self.np_random.integers(1 << 31)))
-        # An environment that is thrown away ends its thread too.
-        self._stop = weakref.finalize(self, self._run.stop)
-        question = self._run.next()
-        if isinstance(question, _End):
+        with named_in_python():
+            self._run = self._episode(int(self.np_random.integers(1 << 31)))
+            first = self._run.next()
+        if first.observation is None:
             raise ValueError("no task ever fits on any machine: there is nothing to decide")
-        self._seen, info = question
+        self._seen = first.observation
+        info: dict[str, Any] = {}
+        self._complete(first, self._seen, info)
         self._mask = self._seen["mask"]
         return self._seen, info
 
@@ -116,14 +129,16 @@ class _Env(gymnasium.Env):
         before, action = self._seen, int(action)
         is_placed = 0 <= action < self._machine_count and bool(before["mask"][action])
         self._seen = None  # after an error there is nothing to go on with
-        answer = self._run.next(action if is_placed else -1)
-        if isinstance(answer, _End):
-            after, info = _last(before, action if is_placed else None), {"report": answer.result.report}
+        row = action if is_placed else None
+        step = self._run.answer(row)
+        info: dict[str, Any] = {"placed": is_placed}
+        after = self._seen = step.observation
+        if after is None:
+            after = _last(before, row)
+            info["report"] = json.loads(str(step.report))
             self.close()
-        else:
-            after, info = answer
-            self._seen = after
-        info["placed"] = is_placed
+        self._complete(step, after, info)
+
         is_over = "report" in info
         is_cut = (
             is_over and self._truncates and any(info["report"]["tasks"][it] for it in ("running", "waiting"))
@@ -139,7 +154,6 @@ class _Env(gymnasium.Env):
 
     def close(self) -> None:
         """End the episode. Another one may follow."""
-        self._stop()
         self._run = self._seen = None
 
 
@@ -182,11 +196,10 @@ class PackEnv(_Env):
         self._options = options
         super().__init__(options.get("machines") or counts.pop(), reward, ahead)
 
-    def _episode(self, seed: int) -> _Run:
-        cell, options = self._cells[seed % len(self._cells)], self._options
-        return _Run(
-            lambda policy: fm.pack(cell, policy, seed=seed, **options), self._machine_count, self._ahead
-        )
+    def _episode(self, seed: int) -> _native.Episode:
+        cell = self._cells[seed % len(self._cells)]
+        options = written(seed=seed, **self._options)
+        return _native.Episode.of_packing(cell._native, options, self._machine_count, self._ahead)
 
 
 class ReplayEnv(_Env):
@@ -210,6 +223,8 @@ class ReplayEnv(_Env):
 
     """
 
+    _has_fixed_cell = False
+
     def __init__(
         self,
         trace: str = "part:200:google-2011-4h",
@@ -221,16 +236,97 @@ class ReplayEnv(_Env):
         **options: Any,
     ) -> None:
         _refuse_rendering(render_mode)
-        self._recording = Recording(trace, **options)
+        with named_in_python():
+            self._replays = _native.Replays(written(trace=trace, **options), self._has_fixed_cell)
         self._truncates = truncates
         hour = gymnasium.spaces.Box(0, _HOURS_MAX, (1,), np.float32)
-        super().__init__(self._recording.machine_count, reward, ahead, hour=hour)
+        super().__init__(self._replays.machine_count, reward, ahead, hour=hour)
 
-    def _episode(self, seed: int) -> _Run:
-        recording = self._recording
-        return _Run(
-            lambda policy: recording.replay(policy, seed), self._machine_count, self._ahead, has_time=True
-        )
+    def _episode(self, seed: int) -> _native.Episode:
+        return self._replays.begin(seed, self._ahead)
+
+    def _complete(self, step: _native.Step, seen: Observation, info: dict[str, Any]) -> None:
+        if step.report is None:
+            info["events"] = Counter(step.events)
+
+
+class ReplayEnvV2(ReplayEnv):
+    """`Replay-v2`: like `ReplayEnv`, but less waiting earns more, and the default cell is busy.
+
+    The return of an episode is minus the machine-hours that tasks have waited after the warm-up, whether or
+    not they ever start. A task counts as its share of an average machine, averaged over those of CPU, RAM and
+    GPUs that the cell has. All episodes have the same machines, also at an `offered_load`.
+
+    Arguments:
+        trace: As in `fauxmaster.replay`. The default is two hours of synthetic GPU jobs on 200 machines.
+        reward: Called as `reward(before, action, after, info)`.
+        ahead: Number of tasks that the agent sees behind the one that it places.
+        render_mode: Passed on by `gymnasium.make`. Nothing is rendered, so it has to be `None`.
+        options: Keywords of `fauxmaster.replay`, such as `cluster`, `until` and `offered_load`.
+
+    An observation also has `type`, the position of each machine's type, such as its GPU model, in the list
+    `machine_types`. `info["waited"]` has the `machine_hours`, `task_hours`, `core_hours`, `gib_hours` and
+    `gpu_hours` that tasks have waited since the last step. `info["events"]` is a plain dictionary.
+
+    """
+
+    _has_fixed_cell = True
+
+    def __init__(
+        self,
+        trace: Any = None,
+        *,
+        reward: Reward = less_waiting,
+        ahead: int = 15,
+        render_mode: str | None = None,
+        **options: Any,
+    ) -> None:
+        if options.get("drain"):
+            raise ValueError(
+                "drain would reward an agent that ends the episode by placing nothing: use until"
+            )
+        if options.get("scale") or options.get("auto_limits"):
+            raise ValueError("scale and auto_limits take two replays, and an episode is one")
+        if trace is None:
+            options = _BUSY_CELL | options
+        else:
+            options["trace"] = named(trace, columns=options.pop("columns", None))
+        super().__init__(reward=reward, ahead=ahead, render_mode=render_mode, truncates=True, **options)
+
+        self.machine_types: list[str] = self._replays.machine_types
+        self._types = np.zeros(self._machine_count, np.int64)
+        self._waited_before_first_step: dict[str, float] = {}
+        self._machines_per_unit = [0.0] * 3
+        assert isinstance(self.observation_space, gymnasium.spaces.Dict)
+        types = gymnasium.spaces.MultiDiscrete([len(self.machine_types)] * self._machine_count)
+        self.observation_space = gymnasium.spaces.Dict({**self.observation_space.spaces, "type": types})
+
+    def _complete(self, step: _native.Step, seen: Observation, info: dict[str, Any]) -> None:
+        if names := step.machine_types:
+            # This is the first observation, which has no reward.
+            self._types[: len(names)] = [self.machine_types.index(name) for name in names]
+            self._waited_before_first_step = step.waited
+            self._machines_per_unit = _machines_per_unit(seen["capacity"])
+        else:
+            waited = info["waited"] = step.waited
+            while self._waited_before_first_step:
+                unit, hours = self._waited_before_first_step.popitem()
+                waited[unit] += hours
+            per_core, per_gib, per_gpu = self._machines_per_unit
+            waited["machine_hours"] = (
+                per_core * waited["core_hours"]
+                + per_gib * waited["gib_hours"]
+                + per_gpu * waited["gpu_hours"]
+            )
+        seen["type"] = self._types.copy()
+        info["events"] = step.events
+
+
+def _machines_per_unit(capacity: np.ndarray) -> list[float]:
+    """Return the share of an average machine for which a core, a GiB of RAM and a GPU each count."""
+    cpu, ram, _, gpu = capacity[capacity.any(axis=1)].mean(axis=0, dtype=float).tolist()
+    resource_count = sum(amount > 0 for amount in (cpu, ram, gpu))
+    return [1 / (amount * resource_count) if amount else 0.0 for amount in (cpu, ram, gpu)]
 
 
 def _refuse_rendering(render_mode: str | None) -> None:
@@ -245,113 +341,18 @@ def _amounts(rows: int) -> gymnasium.spaces.Box:
     return gymnasium.spaces.Box(-_AMOUNT_MAX, _AMOUNT_MAX, (rows, 4), np.float32)
 
 
-class _End:
-    """The end of an episode, with its result."""
-
-    def __init__(self, result: Any) -> None:
-        self.result = result
-
-
-class _Stopped(Exception):  # noqa: N818  (not an error)
-    """Raised in the policy to end an episode early."""
-
-
-class _Run:
-    """An episode in a thread of its own, which waits at each question for an answer."""
-
-    def __init__(
-        self,
-        begin: Callable[[Any], Any],
-        machine_count: int,
-        ahead: int,
-        has_time: bool = False,
-    ) -> None:
-        self._questions: queue.SimpleQueue[Any] = queue.SimpleQueue()
-        self._answers: queue.SimpleQueue[int | None] = queue.SimpleQueue()
-        self._machine_count, self._ahead, self._has_time = machine_count, ahead, has_time
-        self._events: Counter[str] = Counter()
-        self._thread = threading.Thread(target=self._work, args=(begin,), daemon=True)
-        self._thread.start()
-
-    def next(self, answer: int | None = None) -> Any:
-        """Answer the last question, if there was one, and return the next one or the end."""
-        if answer is not None:
-            self._answers.put(answer)
-        question = self._questions.get()
-        if isinstance(question, BaseException):
-            raise question
-        return question
-
-    def stop(self) -> None:
-        """End the thread, whether or not the episode is over."""
-        self._answers.put(None)
-        self._thread.join()
-
-    def _work(self, begin: Callable[[Any], Any]) -> None:
-        mark = fm.plan(batch=1, ahead=self._ahead)
-
-        def agent(tasks: fm.Queue, machines: fm.Machines) -> list[int]:
-            return [self._decide(tasks, machines, None)]
-
-        def agent_in_time(tasks: fm.Queue, machines: fm.Machines, now: fm.Now) -> list[int]:
-            return [self._decide(tasks, machines, now)]
-
-        # An agent that lets a task wait is asked again when room becomes free, and not every second.
-        vars(agent_in_time)["_retries"] = False
-        try:
-            self._questions.put(_End(begin(mark(agent_in_time if self._has_time else agent))))
-        except _Stopped:
-            pass
-        except BaseException as error:  # goes on in the thread that waits for the question
-            self._questions.put(error)
-
-    def _decide(self, tasks: fm.Queue, machines: fm.Machines, now: fm.Now | None) -> int:
-        if now is not None:
-            self._events.update(now.events.kind.tolist())
-        fits = machines.fits[0]
-        if not fits.any():
-            return -1
-        seen, info = self._observation(tasks, machines, fits), dict[str, Any]()
-        if now is not None:
-            seen["hour"] = np.array([now.seconds / 3600], np.float32)
-            info["events"], self._events = self._events, Counter()
-        self._questions.put((seen, info))
-        row = self._answers.get()
-        if row is None:
-            raise _Stopped
-        return row if row < 0 else int(np.searchsorted(machines.row, row))
-
-    def _observation(self, tasks: fm.Queue, machines: fm.Machines, fits: np.ndarray) -> Observation:
-        seen: Observation = {
-            "free": np.zeros((self._machine_count, 4), np.float32),
-            "capacity": np.zeros((self._machine_count, 4), np.float32),
-            "waiting": np.zeros((1 + self._ahead, 4), np.float32),
-            "mask": np.zeros(self._machine_count + 1, np.int8),
-        }
-        rows = machines.row
-        free = (machines.free_cpu, machines.free_ram, machines.free_disk, machines.free_gpu)
-        capacity = (machines.cpu, machines.ram, machines.disk, machines.gpu)
-        for column in range(4):
-            seen["free"][rows, column] = free[column]
-            seen["capacity"][rows, column] = capacity[column]
-        for column, asked in enumerate((tasks.cpu, tasks.ram, tasks.disk, tasks.gpu)):
-            seen["waiting"][: len(tasks), column] = asked
-        seen["mask"][rows] = fits
-        seen["mask"][-1] = 1
-        return seen
-
-
 def _last(before: Observation, row: int | None) -> Observation:
     """Return the observation at the end of an episode, when nobody asks any more."""
-    free = before["free"].copy()
+    last = {name: array.copy() for name, array in before.items()}
     if row is not None:
-        free[row] -= before["waiting"][0]
-    mask = np.zeros_like(before["mask"])
-    mask[-1] = 1
-    return {**before, "free": free, "waiting": np.zeros_like(before["waiting"]), "mask": mask}
+        last["free"][row] -= before["waiting"][0]
+    last["waiting"][:] = 0
+    last["mask"][:-1] = 0
+    return last
 
 
 gymnasium.register("fauxmaster/Pack-v0", entry_point="fauxmaster.gym:PackEnv")
 gymnasium.register("fauxmaster/Replay-v0", entry_point="fauxmaster.gym:ReplayEnv")
 gymnasium.register("fauxmaster/Pack-v1", entry_point="fauxmaster.gym:PackEnv")
 gymnasium.register("fauxmaster/Replay-v1", entry_point="fauxmaster.gym:ReplayEnv", kwargs={"truncates": True})
+gymnasium.register("fauxmaster/Replay-v2", entry_point="fauxmaster.gym:ReplayEnvV2")

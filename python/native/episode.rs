@@ -1,0 +1,265 @@
+//! The episodes of `fauxmaster.gym`. Each is a packing or a replay on a thread of its own, which waits for each action.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread;
+
+use anyhow::ensure;
+use fauxmaster::args::PackShape;
+use fauxmaster::internal::{Ordered, Run};
+use fauxmaster::metrics::distinct;
+use fauxmaster::work::Work;
+use numpy::ndarray::ArrayView2;
+use numpy::{PyArray1, PyArray2};
+use pyo3::intern;
+use pyo3::prelude::*;
+use pyo3::types::PyDict;
+use replay::Options;
+use scheduler::Policy;
+
+use crate::agent::{Agent, Message, Past, Question, RESOURCE_COUNT, Spaces};
+use crate::apart::apart;
+use crate::cell::Cell;
+use crate::meter::{Meter, SHOW_EVERY};
+use crate::now::seconds;
+use crate::options::{read, wrong};
+
+/// An episode under way. Dropping it ends its thread.
+#[pyclass(frozen, module = "fauxmaster._native")]
+pub(crate) struct Episode {
+    agent: Arc<Agent>,
+    has_time: bool,
+}
+
+/// The next question of an episode, or its end.
+#[pyclass(frozen, get_all, module = "fauxmaster._native")]
+pub(crate) struct Step {
+    /// `None` at the end.
+    observation: Option<Py<PyDict>>,
+    /// The report as JSON, at the end.
+    report: Option<String>,
+    machine_types: Option<Vec<String>>,
+    events: Py<PyDict>,
+    waited: Py<PyDict>,
+}
+
+impl Drop for Episode {
+    fn drop(&mut self) {
+        self.agent.close();
+    }
+}
+
+impl Episode {
+    /// Starts `play`, which gets the agent as a policy and returns the report as JSON.
+    fn begin(
+        spaces: Spaces,
+        has_time: bool,
+        play: impl FnOnce(Policy, &Agent) -> anyhow::Result<String> + Send + 'static,
+    ) -> PyResult<Self> {
+        let agent = Arc::new(Agent::new(spaces));
+        let episode = Self { agent: Arc::clone(&agent), has_time };
+        let policy = Policy::judged(
+            if has_time { "agent_in_time" } else { "agent" },
+            "an agent",
+            agent.clone(),
+        );
+        thread::Builder::new().name("episode".to_owned()).spawn(move || {
+            let played = catch_unwind(AssertUnwindSafe(|| play(policy, &agent)));
+            agent.end(played.unwrap_or_else(|thrown| {
+                Err(anyhow::Error::msg(
+                    thrown.downcast_ref().copied().unwrap_or("the episode has failed"),
+                ))
+            }));
+        })?;
+        Ok(episode)
+    }
+
+    fn observation(&self, py: Python<'_>, question: &Question) -> PyResult<Py<PyDict>> {
+        let table = |amounts: &[f32]| {
+            let rows =
+                ArrayView2::from_shape((amounts.len() / RESOURCE_COUNT, RESOURCE_COUNT), amounts);
+            PyArray2::from_array(py, &rows.expect("each row has all resources"))
+        };
+        let seen = PyDict::new(py);
+        seen.set_item(intern!(py, "free"), table(&question.free))?;
+        seen.set_item(intern!(py, "capacity"), table(&question.capacity))?;
+        seen.set_item(intern!(py, "waiting"), table(&question.waiting))?;
+        seen.set_item(intern!(py, "mask"), PyArray1::from_slice(py, &question.mask))?;
+        if self.has_time {
+            let hour = seconds(question.past.time_us) / 3600.0;
+            seen.set_item(intern!(py, "hour"), PyArray1::from_slice(py, &[hour as f32]))?;
+        }
+        Ok(seen.unbind())
+    }
+}
+
+impl Step {
+    fn after(py: Python<'_>, past: &Past) -> PyResult<Self> {
+        let waited = PyDict::new(py);
+        waited.set_item(intern!(py, "task_hours"), past.task_hours_waited)?;
+        waited.set_item(intern!(py, "core_hours"), past.core_hours_waited)?;
+        waited.set_item(intern!(py, "gib_hours"), past.gib_hours_waited)?;
+        waited.set_item(intern!(py, "gpu_hours"), past.gpu_hours_waited)?;
+        let events = (&past.events).into_pyobject(py)?.unbind();
+        Ok(Self {
+            observation: None,
+            report: None,
+            machine_types: None,
+            events,
+            waited: waited.unbind(),
+        })
+    }
+}
+
+#[pymethods]
+impl Episode {
+    /// Begins to pack a cell.
+    #[staticmethod]
+    fn of_packing(
+        cell: &Cell,
+        options: Vec<String>,
+        machine_count: usize,
+        ahead: usize,
+    ) -> PyResult<Self> {
+        let shape: Ordered<PackShape> = read(&options)?;
+        let trace = Arc::clone(&cell.trace);
+        Self::begin(Spaces { machine_count, ahead }, false, move |policy, _| {
+            let options = shape.options_with(Some(policy))?;
+            ensure!(options.clones == 1, "--clone does not apply to an environment");
+            Ok(serde_json::to_string(&fauxmaster::pack(&trace, &options)?.report)?)
+        })
+    }
+
+    /// Gives the task of the last question a row, or lets it wait, and returns what comes next.
+    fn answer(&self, py: Python<'_>, row: Option<u32>) -> PyResult<Step> {
+        self.agent.actions.put(row);
+        self.next(py)
+    }
+
+    /// Waits for the next question or the end.
+    fn next(&self, py: Python<'_>) -> PyResult<Step> {
+        loop {
+            match py.detach(|| self.agent.messages.take_within(SHOW_EVERY)) {
+                Some(Message::Question(question)) => {
+                    let observation = Some(self.observation(py, &question)?);
+                    return Ok(Step {
+                        observation,
+                        machine_types: question.machine_types,
+                        ..Step::after(py, &question.past)?
+                    });
+                }
+                Some(Message::End { report, past }) => {
+                    return Ok(Step {
+                        report: Some(report.map_err(wrong)?),
+                        ..Step::after(py, &past)?
+                    });
+                }
+                None => py.check_signals()?,
+            }
+        }
+    }
+}
+
+/// The work of a trace, read once. Each episode draws other jobs of the same kind.
+#[pyclass(frozen, module = "fauxmaster._native")]
+pub(crate) struct Replays {
+    run: Run,
+    /// An episode takes the first work whose machines fit into the spaces. The machines of the last one do not depend on the jobs.
+    candidates: Arc<[Work]>,
+    #[pyo3(get)]
+    machine_count: usize,
+    /// The types that machines may have.
+    #[pyo3(get)]
+    machine_types: Vec<String>,
+}
+
+fn row_count(work: &Work) -> usize {
+    work.recording.cell.machines.len()
+}
+
+impl Replays {
+    /// With `has_fixed_cell`, an offered load chooses the machines once. Otherwise it chooses them in each episode, unless it
+    /// needs more machines than the trace has.
+    fn read(run: Run, has_fixed_cell: bool) -> anyhow::Result<Self> {
+        ensure!(
+            run.fewest_machines.is_none(),
+            "--fewest-machines takes many replays, and an episode is one"
+        );
+        let mut work = run.read()?;
+        if has_fixed_cell {
+            work.skip_measuring_load();
+        }
+        let types = distinct(work.recording.cell.machines.iter().map(cell::Machine::machine_type));
+        let machine_types = types.into_iter().map(str::to_owned).collect();
+        if run.offered_load.is_empty() {
+            return Ok(Self {
+                run,
+                machine_count: row_count(&work),
+                candidates: [work].into(),
+                machine_types,
+            });
+        }
+
+        let mut prepared = work.clone();
+        run.prepare(&mut prepared, run.options(Some(Policy::by_name("best-fit")?))?)?;
+        let mut fixed = work.clone();
+        fixed.keep_machines_of(&prepared, run.seed);
+        Ok(if has_fixed_cell || row_count(&prepared) > row_count(&work) {
+            Self {
+                run,
+                machine_count: row_count(&prepared),
+                candidates: [fixed].into(),
+                machine_types,
+            }
+        } else {
+            Self {
+                run,
+                machine_count: row_count(&work),
+                candidates: [work, fixed].into(),
+                machine_types,
+            }
+        })
+    }
+}
+
+/// Draws the jobs of an episode.
+fn drawn(
+    candidates: &[Work],
+    run: &Run,
+    options: &Options,
+    machine_count: usize,
+) -> anyhow::Result<Work> {
+    for candidate in candidates {
+        let mut work = candidate.clone();
+        work.draw_jobs(run.seed);
+        run.prepare_for(&mut work, std::slice::from_ref(options))?;
+        if row_count(&work) <= machine_count {
+            return Ok(work);
+        }
+    }
+    anyhow::bail!(
+        "the options give this episode more than the {machine_count} machines of the action space"
+    )
+}
+
+#[pymethods]
+impl Replays {
+    #[new]
+    fn new(py: Python<'_>, options: Vec<String>, has_fixed_cell: bool) -> PyResult<Self> {
+        let (run, _) = crate::replay::resolve(&options, true)?;
+        apart(py, &Arc::new(Meter::new(None)), move || Self::read(run, has_fixed_cell))?
+            .map_err(wrong)
+    }
+
+    /// Begins to replay the jobs that a seed draws.
+    fn begin(&self, seed: u64, ahead: usize) -> PyResult<Episode> {
+        let run = self.run.with_seed(seed);
+        let candidates = Arc::clone(&self.candidates);
+        let machine_count = self.machine_count;
+        Episode::begin(Spaces { machine_count, ahead }, true, move |policy, mut agent| {
+            let options = run.options(Some(policy))?;
+            let work = drawn(&candidates, &run, &options, machine_count)?;
+            Ok(serde_json::to_string(&work.try_replay(&options, &mut agent, false, None)?)?)
+        })
+    }
+}

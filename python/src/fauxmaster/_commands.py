@@ -1,0 +1,136 @@
+"""The commands `fauxmaster` and `experiments` that the package installs.
+
+They are the Rust programs, run within this interpreter so that they can take `mine.py:balanced` as a policy.
+The native part calls the functions below the two entry points.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import re
+import signal
+import sys
+import warnings
+from collections.abc import Iterable
+from contextlib import ExitStack
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from . import _native, _policy_files, _warnings
+from ._folders import description_of, restored
+from ._host import Host
+from ._policy import Policy, resolve
+from ._warnings import PolicyNameError, note
+
+_STUDY_COMMANDS = ("run", "benchmark", "why")
+
+
+@dataclass
+class _Program:
+    """The state of the program that this process runs."""
+
+    command: str = ""
+    allowed: set[str] = field(default_factory=set)
+    """The policies in files that the user has named. A name within a trace or a cell file runs no code."""
+    unused: dict[str, Any] = field(default_factory=dict)
+    """The policies that were loaded, and that no replay has taken yet."""
+    shown_warnings: set[str] = field(default_factory=set)
+    cleanup: ExitStack = field(default_factory=ExitStack)
+
+
+_program = _Program()
+
+
+def fauxmaster() -> int:
+    """Run the program `fauxmaster`, and return its exit code."""
+    return _main("fauxmaster")
+
+
+def experiments() -> int:
+    """Run the program `experiments`, and return its exit code."""
+    return _main("experiments")
+
+
+def _main(name: str) -> int:
+    arguments = sys.argv[1:]
+    _program.command = arguments[0] if arguments else ""
+    if name != "experiments" or _program.command not in _STUDY_COMMANDS:
+        values = [re.sub(r"^--[a-z-]+=", "", argument) for argument in arguments]
+        _allow([*values, *(part for value in values for part in value.split(","))])
+
+    _warnings.program_name = name
+    warnings.showwarning = _show_warning
+    # The programs handle Ctrl-C themselves, and they may exit without flushing what a policy has printed.
+    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
+    with _program.cleanup:
+        return _native.run_program([name, *arguments], Host())
+
+
+def _allow(names: Iterable[str]) -> None:
+    _program.allowed.update(filter(_policy_files.is_named, names))
+    if _program.allowed:
+        _default_to_one_thread()
+
+
+def _default_to_one_thread() -> None:
+    """Outside studies, runs share a policy's modules, so the order of the runs could change their results."""
+    os.environ["RAYON_NUM_THREADS"] = "1"
+
+
+def _show_warning(
+    message: Warning | str,
+    category: type[Warning],
+    filename: str,
+    lineno: int,
+    file: Any = None,
+    line: Any = None,
+) -> None:
+    text = str(message) if category is UserWarning else f"{filename}, line {lineno}: {message}"
+    if text not in _program.shown_warnings:
+        _program.shown_warnings.add(text)
+        note(f"warning: {text}")
+
+
+def _load(name: str) -> Any:
+    if name not in _program.allowed:
+        raise PolicyNameError(f"{name}: a policy in Python runs only if you name it on the command line")
+    return _policy_files.load(name)
+
+
+def shared_policy(name: str) -> Policy:
+    """Return a policy for packings, or to check options. Its file runs only once for all of these."""
+    if name not in _program.unused:
+        _program.unused[name] = _load(name)
+    return replace(resolve(_program.unused[name]), name=name)
+
+
+def unused_policy(name: str) -> Policy:
+    """Return a policy for one replay. Its file runs again if an earlier replay may have changed its state."""
+    function = _program.unused.pop(name, None)
+    return replace(resolve(_load(name) if function is None else function), name=name)
+
+
+def restore(path: str | os.PathLike[str]) -> Host:
+    """Return the host with the code of a bundle or a folder."""
+    is_bundle = Path(path).is_file()
+    try:
+        description = dict(json.loads(Path(path).read_bytes())) if is_bundle else description_of(path)
+    except (OSError, TypeError, ValueError):
+        # The program says what is wrong with the file.
+        return Host()
+    if is_bundle:
+        return Host(description)
+
+    if "flags" in description and description.get("own_policies"):
+        _default_to_one_thread()
+    elif "flags" in description:
+        _allow(name for key in ("policies", "systems") for name in description["flags"].get(key) or [])
+        if names := ", ".join(sorted(_program.allowed)):
+            note(f"{_program.command} will run the Python code that {path} names: {names}")
+    return _program.cleanup.enter_context(restored(path, {}, _program.command))

@@ -1,0 +1,72 @@
+"""Takes over the code that the folder of a study or a report stores."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
+from pathlib import Path
+from typing import Any
+
+from . import _policy_files
+from ._host import Host, language, version
+from ._policy import PolicyLike
+from ._stored_inputs import stored_inputs, stored_modules
+from ._warnings import note, warn
+
+
+def by_name(policies: Sequence[PolicyLike]) -> dict[str, Any]:
+    """Return the functions, classes and instances among policies by their names."""
+    return {
+        getattr(function, "__name__", type(function).__name__): function
+        for function in policies
+        if not isinstance(function, str)
+    }
+
+
+def description_of(folder: str | os.PathLike[str]) -> dict[str, Any]:
+    """Read the file that describes a folder's runs: the plan of a study, or the manifest of a report."""
+    plan = Path(folder) / "plan.json"
+    return dict(json.loads((plan if plan.is_file() else plan.with_name("manifest.json")).read_bytes()))
+
+
+@contextmanager
+def restored(folder: str | os.PathLike[str], given: Mapping[str, Any], command: str | None) -> Iterator[Host]:
+    """Provide the host that repeats the runs of a folder. The working directory may change meanwhile.
+
+    The functions in `given` replace stored ones. A note says that `command` will run the others.
+    """
+    description = description_of(folder)
+    own = description.get("own_policies") or {"policies": {}, "packages": {}, "language": ""}
+    if own["language"] not in ("", language()):
+        warn(f"{own['language']} made the report, and this is {language()}")
+    for name, stored in own["packages"].items():
+        if stored != (here := version(name)):
+            warn(f"the report was made with {name} {stored}, and {here} is here")
+
+    given = dict(given)
+    for name, policy in own["policies"].items():
+        if policy.get("missing") and _policy_files.is_named(name):
+            note(f"the stored code of {name} is incomplete, so its file will run as it is now")
+            given[name] = _policy_files.load(name)
+    host = Host(description, given)
+    host.check_complete()
+    stored_names = [name for name in [*own["policies"], *host.metric_names] if name not in given]
+    if stored_names and command:
+        note(f"{command} will run the Python code that is stored in {folder}: {', '.join(stored_names)}")
+
+    absolute = Path(folder).absolute()
+    manifest = absolute / "manifest.json"
+    inputs = json.loads(manifest.read_bytes()).get("inputs", []) if manifest.is_file() else []
+    details = (
+        description["code"]["details"] if "code" in description else {"directory": None, "functions": []}
+    )
+    shares_modules = any(
+        code["shares_modules"] and code["name"] not in given for code in details["functions"]
+    )
+    with (
+        stored_inputs(absolute, inputs, details["directory"]) as relocation,
+        stored_modules(absolute) if shares_modules else nullcontext(),
+    ):
+        yield Host(description, given, relocation)

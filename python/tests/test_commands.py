@@ -1,0 +1,188 @@
+"""The commands that the package installs, and policies that are named as `FILE.py:NAME`."""
+
+import csv
+import json
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from project import LONG_FIRST, OPTIONS, POLICY, SHORT_FIRST, last_value
+from support import command, program
+
+import fauxmaster as fm
+
+JOBS = "--trace jobs.csv --cluster 1:cpu=4"
+CELL = "part:20:google-2011-t0"
+SCORES = """
+    import fauxmaster as fm
+
+    @fm.by_class
+    def balanced(task, machines):
+        return -abs(machines.left_cpu_share - machines.left_ram_share)
+
+    def broken(task, machines):
+        return 1 / 0
+
+    @fm.plan(batch=1)
+    def late(queue, machines, now):
+        return [0 if now.seconds >= 60 and machines.fits[0, 0] else -1]
+
+    if __name__ == "__main__":
+        raise SystemExit("this part must not run")
+"""
+STUDY = {"run": "replay", "options": OPTIONS, "seeds": 1, "metrics": ["wait_s.mean"]}
+
+
+def mean_wait(line):
+    return round(json.loads(command(f"{line} --drain --json").stdout)["metrics"]["wait_s"]["mean"])
+
+
+def study_waits():
+    with open("out/results.csv") as file:
+        return [round(float(row["value"])) for row in csv.DictReader(file)]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f"fauxmaster replay {JOBS}",
+        "fauxmaster pack -h",
+        "fauxmaster pack --nope",
+        "experiments --version",
+        "experiments verify nowhere",
+    ],
+)
+def test_an_installed_command_answers_as_the_program_does(project, line):
+    name, *words = line.split()
+    expected = subprocess.run([program(name), *words], capture_output=True, text=True)
+    done = command(line, status=expected.returncode)
+    assert (done.stdout, done.stderr) == (expected.stdout, expected.stderr)
+
+
+def test_a_packing_by_a_named_policy_is_that_of_its_function(project, example):
+    balanced = example("first_score").balanced
+    name = "python/examples/first_score.py:balanced"
+    report = json.loads(command(f"fauxmaster pack --trace {CELL} --policy {name} --json").stdout)
+    assert report["policy"] == name
+    hashes = [fm.pack(CELL, policy).report["assignment_hash"] for policy in (balanced, name, "borg-hybrid")]
+    assert report["assignment_hash"] == hashes[0] == hashes[1] != hashes[2]
+
+
+def test_hooks_the_clock_and_extra_columns_reach_a_named_policy(project):
+    project.write({"mine.py": SCORES, "hook.py": POLICY.format(head="", sign="waiting.urgency")})
+    project.write({"jobs.csv": "id,submit,duration,cpu,urgency\nshort,0,100,3,9\nlong,0,1000,4,1\n"})
+    assert mean_wait(f"fauxmaster replay {JOBS} --policy hook.py:Mine") == LONG_FIRST
+    assert mean_wait(f"fauxmaster replay {JOBS} --policy mine.py:late") >= 60 + SHORT_FIRST
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f"fauxmaster compact --trace {CELL} --trials 2 --policy=mine.py:balanced",
+        f"fauxmaster replay {JOBS} --fewest-machines 1% --policy mine.py:balanced",
+        f"experiments compare --trace {CELL} --trials 2 --policies best-fit,mine.py:balanced --out out",
+        f"experiments replay {JOBS} --seeds 1 --explore --policies mine.py:late,mine.py:balanced --out out",
+        "experiments gpu --trace openb:nodes.csv,pods.csv --policies fgd,mine.py:balanced --out out",
+    ],
+)
+def test_each_kind_of_command_takes_a_named_policy(project, line):
+    project.write({"mine.py": SCORES})
+    project.write(
+        {
+            "nodes.csv": "sn,cpu_milli,memory_mib,gpu,model\nn,8000,8192,2,T4\n",
+            "pods.csv": "name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1000,1024,1,500\n",
+        }
+    )
+    assert "mine.py:balanced" in command(line).stdout
+    if "--out" in line:
+        done = command("experiments verify out")
+        assert "all the same" in done.stdout and "will run the Python code" in done.stderr
+
+
+def test_no_state_passes_from_one_replay_to_the_next(project):
+    project.write(
+        {
+            "mine.py": """
+        times = [0]
+
+        def score(task, machines, now):
+            assert now.seconds >= times[-1], "an earlier replay has left its time behind"
+            times.append(now.seconds)
+            return machines.free_cpu
+    """
+        }
+    )
+    done = command(
+        f"experiments replay {JOBS} --seeds 0 --queue fcfs,easy --policies mine.py:score --out out --json"
+    )
+    assert len(json.loads(done.stdout)["rows"]) == 2
+
+
+def test_a_study_file_tracks_stores_and_verifies_named_policies(project):
+    study = STUDY | {"vary": {"policy": ["old.py:Mine", "new/mine.py:Mine"]}}
+    project.write(
+        {
+            "study.json": json.dumps(study),
+            "old.py": POLICY.format(head="", sign=1),
+            "new/mine.py": POLICY.format(head="import helper", sign="helper.SIGN"),
+            "new/helper.py": "SIGN = 1",
+        }
+    )
+    run = "experiments run study.json --with-inputs --out out"
+    command(run)
+    assert study_waits() == [SHORT_FIRST, SHORT_FIRST]
+
+    project.write({"new/helper.py": "SIGN = -1"})
+    assert "2 runs, 1 of them done before" in command(run).stdout
+    assert study_waits() == [SHORT_FIRST, LONG_FIRST]
+    in_python = fm.study("study.json", with_inputs=True, out="out")
+    assert (in_python.reused_count, last_value(in_python)) == (2, LONG_FIRST)
+
+    shutil.rmtree("new")
+    for name in ["old.py", "jobs.csv"]:
+        Path(name).unlink()
+    Path("out").rename("moved")
+    done = command("experiments verify moved")
+    assert "all the same" in done.stdout and "will run the Python code" in done.stderr
+    assert json.loads(command("experiments why moved --json").stdout)["loser"] == "new/mine.py:Mine"
+
+
+def test_other_processes_run_a_named_policy(project):
+    study = STUDY | {"vary": {"policy": ["best-fit", "mine.py:Mine"]}}
+    project.write({"study.json": json.dumps(study), "mine.py": POLICY.format(head="", sign=-1)})
+    subprocess.run(
+        command("experiments run study.json --print-commands --out out").stdout, shell=True, check=True
+    )
+    command("experiments gather out")
+    assert study_waits() == [SHORT_FIRST, LONG_FIRST]
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        (f"fauxmaster replay {JOBS} --policy other.py:x", "there is no file `other.py`"),
+        (f"fauxmaster replay {JOBS} --policy mine.py", "write FILE.py:NAME; it has mine.py:balanced, "),
+        (f"fauxmaster replay {JOBS} --policy mine.py:broken", 'File "mine.py", line 9, in broken'),
+        (f"fauxmaster compact --trace {CELL} --policy mine.py:broken", 'File "mine.py", line 9, in broken'),
+        (f"fauxmaster replay {JOBS} --policy mine.py:balanced --checkpoint state", "cannot save the state"),
+        (
+            f"experiments replay {JOBS} --policies mine.py:balanced --print-commands --out out",
+            "other processes",
+        ),
+        ("experiments benchmark --quick --policies mine.py:balance --out out", "defines no policy `balance`"),
+    ],
+)
+def test_a_mistake_gets_one_line(project, line, said):
+    project.write({"mine.py": SCORES})
+    errors = command(line, status=2).stderr
+    assert said in errors.splitlines()[-1] and "Traceback" not in errors
+
+
+def test_two_helper_modules_of_one_name_are_refused(project):
+    policy = POLICY.format(head="import helper", sign="helper.SIGN")
+    project.write(
+        {"a/mine.py": policy, "a/helper.py": "SIGN = 1", "b/mine.py": policy, "b/helper.py": "SIGN = -1"}
+    )
+    done = command(f"experiments replay {JOBS} --policies a/mine.py:Mine,b/mine.py:Mine --out out", status=2)
+    assert "would both be the module helper" in done.stderr
