@@ -65,6 +65,8 @@ impl Texts {
 /// Collects the data of one run.
 pub(crate) struct Recorder {
     pub policy: Policy,
+    /// Whether a machine that takes no new tasks, but still runs some, counts as up. In the data of reports it does not.
+    pub shows_closed_machines: bool,
     texts: Texts,
     machines: Vec<Machine>,
     samples: Vec<Value>,
@@ -95,6 +97,7 @@ impl Recorder {
     pub(crate) fn new(policy: Policy) -> Self {
         Self {
             policy,
+            shows_closed_machines: false,
             texts: Texts::default(),
             machines: Vec::new(),
             samples: Vec::new(),
@@ -152,7 +155,9 @@ impl Recorder {
             };
             (1000.0 * amount / capacity[at % 3].max(1.0)).round() as i64
         };
-        let state = (!snapshot.is_closed(row)).then(|| std::array::from_fn(share));
+        let is_up = !snapshot.is_closed(row)
+            || self.shows_closed_machines && !snapshot.tasks_on(row).is_empty();
+        let state = is_up.then(|| std::array::from_fn(share));
         if machine.states.last().is_none_or(|it| it.1 != state) {
             machine.states.push((sample, state));
         }
@@ -199,27 +204,50 @@ impl Recorder {
     }
 }
 
-/// Says why a task waits, as `fauxmaster why` would.
-pub(crate) fn reason(policy: &Policy, snapshot: &Snapshot<'_>, task: TaskId) -> String {
-    let ours = why::explain(snapshot, task);
-    // Kubernetes' model is set up anew for each question, so it is asked only where its own rules may be the reason.
-    let theirs = (ours.feasible_count > 0)
-        .then(|| why::explain_in_kubernetes(policy, snapshot, task))
-        .flatten();
-    let feasible_count = theirs.as_ref().map_or(ours.feasible_count, |it| it.feasible_count);
-    if feasible_count > 0 {
-        return format!(
-            "Its oldest task fits on {feasible_count} of the machines. It waits for the scheduler, for its turn in the queue, or for room for its whole gang."
+/// What the scheduler's rules say about a waiting task.
+pub(crate) enum Fit {
+    /// The task fits on this number of machines.
+    Machines(usize),
+    /// The task fits nowhere, for the reason that `fauxmaster why` would give.
+    Nowhere(String),
+}
+
+impl Fit {
+    pub(crate) fn of(policy: &Policy, snapshot: &Snapshot<'_>, task: TaskId) -> Self {
+        let ours = why::explain(snapshot, task);
+        // Kubernetes' model is set up again for each question, so it is asked only where its own rules may be the reason.
+        let theirs = (ours.feasible_count > 0)
+            .then(|| why::explain_in_kubernetes(policy, snapshot, task))
+            .flatten();
+        let feasible_count =
+            theirs.as_ref().map_or(ours.feasible_count, |theirs| theirs.feasible_count);
+        if feasible_count > 0 {
+            return Self::Machines(feasible_count);
+        }
+
+        let counts: Vec<String> =
+            ours.ruled_out.iter().map(|(reason, count)| format!("{reason} ({count})")).collect();
+        let mut text = theirs.map_or_else(
+            || format!("No machine fits: {}.", counts.join(", ")),
+            |theirs| theirs.message,
         );
+        text.extend(
+            ours.changes
+                .first()
+                .map(|change| format!(" The smallest change that makes room: {}.", change.what)),
+        );
+        Self::Nowhere(text)
     }
-    let counts: Vec<String> =
-        ours.ruled_out.iter().map(|(reason, count)| format!("{reason} ({count})")).collect();
-    let text =
-        theirs.map_or_else(|| format!("No machine fits: {}.", counts.join(", ")), |it| it.message);
-    text + &ours
-        .changes
-        .first()
-        .map_or(String::new(), |it| format!(" The smallest change that makes room: {}.", it.what))
+}
+
+/// Says why the oldest task of a job waits.
+fn reason(policy: &Policy, snapshot: &Snapshot<'_>, task: TaskId) -> String {
+    match Fit::of(policy, snapshot, task) {
+        Fit::Machines(count) => format!(
+            "Its oldest task fits on {count} of the machines. It waits for the scheduler, for its turn in the queue, or for room for its whole gang."
+        ),
+        Fit::Nowhere(reason) => reason,
+    }
 }
 
 /// Makes the page from the [data](Recorder::data) of some runs. `context` has the other variables of the template.

@@ -98,10 +98,14 @@ class Side {
     return states.map(([capacity, state]) => capacity.map((it, at) => Math.max(0, state[at] < 1000 ? it * (1 - Math.max(0, state[at] - 0.5001) / 1000) : 0)));
   }
 
-  // Both sides have one scale. The machines with enough room for the most important waiting task are green.
+  // Both sides have one scale. The machines with enough room for one waiting task are green. That task belongs to the job
+  // that the page is about, or else to the most important job.
   showRoom(allCounts, tallest) {
     const room = this.freeRoom();
-    const first = this.run.samples[this.at].queue[0];
+    const { queue } = this.run.samples[this.at];
+    const named = queue.find(([job]) => this.run.texts[job] === slider.dataset.job);
+    const first = named ?? queue[0];
+    const subject = named ? `A task of “${slider.dataset.job}”` : "The first waiting task";
     const figures = allCounts.map((counts, at) => {
       const need = first && inUnits(first.slice(5))[at];
       const fitting = histograms(room.filter((free) => need > 0 && free[at] >= need))[at];
@@ -114,7 +118,7 @@ class Side {
         return item;
       });
       const legend = fitting.some(Boolean) ? " Green shows the machines with that much free." : " No machine has that much free.";
-      const wanted = need ? `. The first waiting task needs ${number(need)}.${legend}` : "";
+      const wanted = need ? `. ${subject} needs ${number(need)}.${legend}` : "";
       return element("figure", element("figcaption", `Machines by free ${resources[at]} (${units[at]})${wanted}`), element("ol", ...bars));
     });
     this.part(".room").replaceChildren(...figures.filter((_, at) => bins[at].length));

@@ -19,7 +19,7 @@
 //! Source: Borg (EuroSys '15) §5.1; Verma et al., "Evaluating job packing in warehouse-scale
 //! computing" (CLUSTER 2014).
 
-mod rules;
+pub(crate) mod rules;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

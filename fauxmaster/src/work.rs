@@ -285,6 +285,13 @@ impl Work {
         }
     }
 
+    /// Lets prepared work run on to a fixed time, instead of until nothing runs. This is unstable.
+    #[doc(hidden)]
+    pub fn end_drain_at(&mut self, until_us: u64) {
+        self.scenario.drains = false;
+        self.run_until(until_us.max(self.window_us().1));
+    }
+
     /// Whether [`Work::draw_jobs`] gives independent replications of a model, and not bootstrap
     /// resamples of one trace.
     #[must_use]

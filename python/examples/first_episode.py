@@ -18,4 +18,4 @@ for agent in ["random", "tightest"]:
         action = chance.choice(allowed) if agent == "random" else tightest
         seen, reward, terminated, truncated, _ = env.step(action)
         total += reward
-    print(f"{agent}: return {total:.1f}")
+    print(f"{agent}: return {total:.2f}")

@@ -56,6 +56,7 @@ def evaluate(env, weights, chance, seeds):
             "random": lambda seen, rows: chance.integers(len(rows)),
             "untrained": linear(chance.normal(size=FEATURE_COUNT)),
             "best fit": linear([-1, -1, -1, 0, 0, 0]),
+            "GPU fit": lambda seen, rows: seen["free"][rows, 3].argmin(),
             "trained": linear(weights),
         }
         for name, choose in policies.items():

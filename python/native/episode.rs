@@ -166,6 +166,11 @@ pub(crate) struct Replays {
     run: Run,
     /// An episode takes the first work whose machines fit into the spaces. The machines of the last one do not depend on the jobs.
     candidates: Arc<[Work]>,
+    /// The time at which all episodes end, if the replay would otherwise go on until nothing runs.
+    end_us: Option<u64>,
+    /// Whether some jobs are held until others end.
+    #[pyo3(get)]
+    has_dependencies: bool,
     #[pyo3(get)]
     machine_count: usize,
     /// The types that machines may have.
@@ -178,46 +183,46 @@ fn row_count(work: &Work) -> usize {
 }
 
 impl Replays {
-    /// With `has_fixed_cell`, an offered load chooses the machines once. Otherwise it chooses them in each episode, unless it
-    /// needs more machines than the trace has.
-    fn read(run: Run, has_fixed_cell: bool) -> anyhow::Result<Self> {
+    /// With `is_fixed`, all episodes have the same machines and the same end, so that their returns can be compared.
+    /// Otherwise an offered load chooses the machines in each episode, unless it needs more machines than the trace has.
+    fn read(run: Run, is_fixed: bool) -> anyhow::Result<Self> {
         ensure!(
             run.fewest_machines.is_none(),
             "--fewest-machines takes many replays, and an episode is one"
         );
+        ensure!(!run.is_recorded(), "the recorded schedule leaves nothing for an agent to decide");
         let mut work = run.read()?;
-        if has_fixed_cell {
+        if is_fixed {
             work.skip_measuring_load();
         }
         let types = distinct(work.recording.cell.machines.iter().map(cell::Machine::machine_type));
-        let machine_types = types.into_iter().map(str::to_owned).collect();
-        if run.offered_load.is_empty() {
-            return Ok(Self {
-                run,
-                machine_count: row_count(&work),
-                candidates: [work].into(),
-                machine_types,
-            });
+        let mut replays = Self {
+            run: run.clone(),
+            candidates: [work.clone()].into(),
+            end_us: None,
+            has_dependencies: !work.recording.dependencies.is_empty(),
+            machine_count: row_count(&work),
+            machine_types: types.into_iter().map(str::to_owned).collect(),
+        };
+        if !is_fixed && run.offered_load.is_empty() {
+            return Ok(replays);
         }
 
         let mut prepared = work.clone();
-        run.prepare(&mut prepared, run.options(Some(Policy::by_name("best-fit")?))?)?;
+        let best_fit =
+            run.prepare(&mut prepared, run.options(Some(Policy::by_name("best-fit")?))?)?;
+        if is_fixed && run.drain {
+            // A drain ends when nothing runs, so an agent could end its episode early by placing nothing.
+            replays.end_us =
+                Some((prepared.try_replay(&best_fit, &mut (), false, None)?.end_s * 1e6) as u64);
+        }
+
         let mut fixed = work.clone();
         fixed.keep_machines_of(&prepared, run.seed);
-        Ok(if has_fixed_cell || row_count(&prepared) > row_count(&work) {
-            Self {
-                run,
-                machine_count: row_count(&prepared),
-                candidates: [fixed].into(),
-                machine_types,
-            }
+        Ok(if is_fixed || row_count(&prepared) > row_count(&work) {
+            Self { machine_count: row_count(&prepared), candidates: [fixed].into(), ..replays }
         } else {
-            Self {
-                run,
-                machine_count: row_count(&work),
-                candidates: [work, fixed].into(),
-                machine_types,
-            }
+            Self { candidates: [work, fixed].into(), ..replays }
         })
     }
 }
@@ -245,20 +250,22 @@ fn drawn(
 #[pymethods]
 impl Replays {
     #[new]
-    fn new(py: Python<'_>, options: Vec<String>, has_fixed_cell: bool) -> PyResult<Self> {
+    fn new(py: Python<'_>, options: Vec<String>, is_fixed: bool) -> PyResult<Self> {
         let (run, _) = crate::replay::resolve(&options, true)?;
-        apart(py, &Arc::new(Meter::new(None)), move || Self::read(run, has_fixed_cell))?
-            .map_err(wrong)
+        apart(py, &Arc::new(Meter::new(None)), move || Self::read(run, is_fixed))?.map_err(wrong)
     }
 
     /// Begins to replay the jobs that a seed draws.
     fn begin(&self, seed: u64, ahead: usize) -> PyResult<Episode> {
         let run = self.run.with_seed(seed);
         let candidates = Arc::clone(&self.candidates);
-        let machine_count = self.machine_count;
+        let Self { machine_count, end_us, .. } = *self;
         Episode::begin(Spaces { machine_count, ahead }, true, move |policy, mut agent| {
             let options = run.options(Some(policy))?;
-            let work = drawn(&candidates, &run, &options, machine_count)?;
+            let mut work = drawn(&candidates, &run, &options, machine_count)?;
+            if let Some(end_us) = end_us {
+                work.end_drain_at(end_us);
+            }
             Ok(serde_json::to_string(&work.try_replay(&options, &mut agent, false, None)?)?)
         })
     }

@@ -156,7 +156,7 @@ impl Embedded {
             })?;
             numbers.into_iter().for_each(|(name, value)| measured.add(name, value));
         }
-        let reads: String = Python::attach(|py| of_python.call_method0(py, "reads")?.extract(py))?;
+        let reads: String = Python::attach(|py| of_python.call_method0(py, "finish")?.extract(py))?;
         call.reads
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -186,3 +186,30 @@ def test_two_helper_modules_of_one_name_are_refused(project):
     )
     done = command(f"experiments replay {JOBS} --policies a/mine.py:Mine,b/mine.py:Mine --out out", status=2)
     assert "would both be the module helper" in done.stderr
+
+
+def test_an_edit_to_a_helper_counts_within_one_process(project):
+    project.write({"mine.py": POLICY.format(head="from helper import SIGN", sign="SIGN")})
+    for sign, wait in [("+1", SHORT_FIRST), ("-1", LONG_FIRST)]:
+        project.write({"helper.py": f"SIGN = {sign}"})
+        assert last_value(project.study("mine.py:Mine")) == wait
+
+
+def test_a_file_whose_policy_cannot_stand_alone_is_stored_whole(project):
+    head = "import numpy as np\nCHANCE = np.random.default_rng(1)\nscale = lambda: np.loadtxt('sign.txt')"
+    study = STUDY | {"vary": {"policy": ["best-fit", "mine.py:Mine"]}}
+    project.write({"study.json": json.dumps(study), "sign.txt": "-1"})
+    project.write({"mine.py": POLICY.format(head=head, sign="CHANCE.random() * scale()")})
+    run = "experiments run study.json --with-inputs --out out"
+    command(run)
+    assert "2 of them done before" in command(run).stdout and study_waits() == [SHORT_FIRST, LONG_FIRST]
+    for name in ["mine.py", "sign.txt"]:
+        Path(name).unlink()
+    assert "all the same" in command("experiments verify out").stdout
+
+
+def test_an_export_of_a_named_policy_can_be_replayed_and_does_not_run_it(project):
+    project.write({"mine.py": POLICY.format(head="", sign=-1)})
+    command(f"fauxmaster replay {JOBS} --policy mine.py:Mine --export export")
+    assert mean_wait("fauxmaster replay --trace export") == SHORT_FIRST
+    assert mean_wait("fauxmaster replay --trace export --policy mine.py:Mine") == LONG_FIRST

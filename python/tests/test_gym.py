@@ -251,9 +251,20 @@ def test_v2_shows_the_type_of_each_machine(waves):
     assert [env.machine_types[position] for position in seen["type"]] == ["V100", "A100", "A100"]
 
 
-def test_v2_refuses_an_episode_that_the_agent_could_end_early():
-    with pytest.raises(ValueError, match="use until"):
-        gymnasium.make("fauxmaster/Replay-v2", drain=True)
+def test_an_agent_cannot_end_a_draining_episode_early(tmp_path):
+    (tmp_path / "jobs.csv").write_text("submit,duration,cpu\n" + "0,600,4\n" * 20)
+    env = gymnasium.make("fauxmaster/Replay-v2", trace=tmp_path / "jobs.csv", cluster="2:cpu=4")
+    working, _, report = play(env, tightest)
+    idle, _, idle_report = play(env, lambda seen: 2)
+    assert idle < working < 0
+    assert idle_report["end_s"] == report["end_s"] == pytest.approx(6000, abs=20)
+
+
+def test_v2_keeps_a_given_cluster_and_warns_of_held_jobs(tmp_path):
+    assert gymnasium.make("fauxmaster/Replay-v2", cluster="20:cpu=96,ram=512Gi,gpu=8").action_space.n == 21
+    (tmp_path / "jobs.csv").write_text("id,submit,duration,cpu,after\na,0,600,4,\nb,0,600,4,a\n")
+    with pytest.warns(UserWarning, match="starving"):
+        gymnasium.make("fauxmaster/Replay-v2", trace=tmp_path / "jobs.csv", cluster="2:cpu=4")
 
 
 def test_the_example_learns_to_beat_random_placement_on_another_workload(example):

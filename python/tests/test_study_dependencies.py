@@ -299,10 +299,29 @@ def test_a_benchmark_notices_a_changed_file_too(project):
     assert [reused(1), reused(1), reused(-1)] == [0, 2, 1]
 
 
-@pytest.mark.filterwarnings("ignore:.*collects results")
-@pytest.mark.parametrize("collect", ["SEEN.append(1)", "SEEN[:] = [*SEEN, 1]", "global SEEN; SEEN += [1]"])
-def test_results_that_a_policy_collects_in_a_module_reach_the_script(project, collect):
-    project.write({"helper.py": f"SEEN = []\ndef sign():\n    {collect}\n    return -1\n"})
-    study = project.study(project.policy("import helper", "helper.sign()"))
-    assert last_value(study) == LONG_FIRST and "collects results in helper.SEEN" in study.summary()
-    assert sys.modules["helper"].SEEN
+@pytest.mark.parametrize(
+    ("empty", "collect"),
+    [("[]", "SEEN.append(1)"), ("{}", "SEEN[1] = SEEN.get(1, 0)"), ("0", "global SEEN; SEEN += 1")],
+)
+def test_collected_results_reach_the_script_while_other_state_stays_private(project, empty, collect):
+    project.write(
+        {
+            "sign.txt": "-1",
+            "helper.py": f"""
+        import pathlib
+        SEEN = {empty}
+        SIGNS = [int(pathlib.Path("sign.txt").read_text())]
+
+        def sign():
+            {collect}
+            return SIGNS.pop() if SIGNS else 1
+    """,
+        }
+    )
+    policy = project.policy("import helper", "helper.sign()")
+    study = project.study(policy, seeds=2, with_inputs=True)
+    assert last_value(study) == LONG_FIRST
+    assert sys.modules["helper"].SEEN and sys.modules["helper"].SIGNS == [-1]
+    assert project.study(policy, seeds=2, with_inputs=True).reused_count == 4
+    (project.folder / "sign.txt").unlink()
+    assert fm.verify("out")

@@ -54,7 +54,9 @@ def benchmark(project):
             "cases": cases,
         }
         project.write({"suite.yaml": json.dumps(suite | dict(fields))})
-        return fm.benchmark(policy, against=["best-fit"], suite="suite.yaml", out="out", **options)
+        return fm.benchmark(
+            policy, against=["best-fit"], suite="suite.yaml", out="out", **{"with_inputs": True} | options
+        )
 
     return run
 
@@ -140,7 +142,8 @@ def test_each_lost_case_of_a_benchmark_has_a_page_on_the_machines_of_the_winner(
     assert len(written) == 2 and all(str(page) in card.summary() for page in written)
     for case, unit in [("waves", "GPU-hours"), ("moment", "GPUs")]:
         explanation = card.why(case)
-        assert explanation.page in written
+        assert explanation.page in written and explanation.results["reproduced"]
+        assert "Even 6 machines are too few for spread, and there tasks with 8 GPUs" in explanation.summary()
         assert (explanation.results["machine_count"], explanation.results["unit"]) == (2, unit)
         assert explanation.shapes["name"][0].as_py() == "8 GPUs, 2 cores"
     assert fm.verify("out")
@@ -183,5 +186,42 @@ def test_one_click_opens_the_explorer_at_the_divergence_coloured_by_gpus(benchma
 
 def test_names_stay_text_on_the_page_and_in_a_notebook():
     explanation = study().why()
-    assert "Task <b>large/0 waits" in explanation.summary()
+    assert "“<b>large” waits" in explanation.summary()
     assert "<b>large" not in explanation.page.read_text() + explanation._repr_html_()
+
+
+def test_private_inputs_reach_a_page_only_on_request(benchmark, capsys):
+    card = benchmark(spread, with_inputs=False)
+    assert pages() == [] and "Lost cases get no page" in card.summary()
+    card.why()
+    assert "names and requests from your input files" in capsys.readouterr().err
+    assert "names and requests from your input files" in benchmark(spread, with_inputs=False).summary()
+
+
+def test_changed_code_or_data_does_not_explain_the_stored_runs(benchmark):
+    def signed(task, machines):
+        return int(Path("sign.txt").read_text()) * machines.free_gpu
+
+    Path("sign.txt").write_text("1")
+    card = benchmark(signed, with_inputs=False)
+    with pytest.raises(ValueError, match="to explain a new version, run it first"):
+        card.why(policies=[signed])
+    Path("sign.txt").write_text("-1")
+    with pytest.raises(ValueError, match="has changed since signed read it"):
+        card.why()
+    assert pages() == []
+
+
+def test_a_metric_of_jobs_counts_each_job_once(project):
+    project.write(
+        {"jobs.csv": "id,submit,duration,cpu,tasks\nrun,0,3600,1,3\nwide,5,3600,4,1\nsmall,10,60,0.5,2\n"}
+    )
+    options = OPTIONS | {"cluster": "1:cpu=4"}
+    done = study(options=options, vary={"queue": ["fcfs", "fifo"]}, metrics=["wait_s.mean"])
+    explanation = done.why()
+    totals = [sum(explanation.shapes[side].to_pylist()) for side in ("winner", "loser")]
+    assert explanation.results["unit"] == "job-hours"
+    assert totals == pytest.approx(
+        [3 * mean / 3600 for mean in sorted(done.results["value"].to_pylist())], abs=1e-4
+    )
+    assert "holds the job back. The job “wide” has waited the longest." in explanation.summary()

@@ -322,10 +322,10 @@ impl<'h> Lab<'h> {
         request: &Request,
         stage: Stage<'_>,
         observer: &mut dyn Observer,
+        reads: &Mutex<Reads>,
     ) -> anyhow::Result<Measured> {
         let setup = self.setup_of(request);
         let input = self.input(&setup)?;
-        let reads = &Mutex::default();
         let call = Call {
             policy: setup.policy(),
             parameters: &request.parameters,

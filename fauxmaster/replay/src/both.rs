@@ -150,6 +150,10 @@ impl Watch for Both<'_> {
         self.second.reported(report);
     }
 
+    fn wants_waits(&self) -> bool {
+        self.first.wants_waits() || self.second.wants_waits()
+    }
+
     fn wait_ended(&mut self, wait: Wait) {
         self.first.wait_ended(wait);
         self.second.wait_ended(wait);

@@ -102,6 +102,12 @@ pub trait Watch {
     #[doc(hidden)]
     fn reported(&mut self, _report: &Report) {}
 
+    /// Says whether [`Watch::wait_ended`] is to be called.
+    #[doc(hidden)]
+    fn wants_waits(&self) -> bool {
+        false
+    }
+
     /// Is called when a wait ends, or the replay ends during it. The part within the warm-up is left out.
     #[doc(hidden)]
     fn wait_ended(&mut self, _wait: Wait) {}
@@ -151,6 +157,8 @@ pub struct Wait {
     pub demand: Demand,
     /// The number of tasks that have to start together; 1 without gangs.
     pub gang_size: u64,
+    /// Whether this is also the wait of an arriving job, which lasts until the first of its tasks starts.
+    pub is_of_job: bool,
     /// The beginning, on the trace's clock.
     pub from_us: u64,
     /// The end, which is after the beginning.

@@ -188,7 +188,7 @@ pub(super) fn sort_by_size(cell: &Cell, order: &mut [Slot], demand: [u128; 4]) {
 }
 
 /// Returns the mean share of a job's placed tasks on one machine, over the jobs that have several.
-pub(super) fn spread(end: &Snapshot<'_>, tasks: &[TaskId]) -> Option<f64> {
+pub(crate) fn spread(end: &Snapshot<'_>, tasks: &[TaskId]) -> Option<f64> {
     let tasks = tasks.iter().filter(|task| end.cell().job(task.job).kind == JobKind::Job);
     let mut places: Vec<_> =
         tasks.filter_map(|&it| Some((it.job, end.slot(end.placement(it)?.row)))).collect();

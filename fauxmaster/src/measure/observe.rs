@@ -9,6 +9,7 @@ use scheduler::{Plan, Policy, Snapshot, pass};
 use super::{
     Input, Measured, Read, Setup, Shape, measure_replay, options_for_demand, resample, values,
 };
+use crate::compact::rules::spread;
 use crate::kube::real::{self, RealScheduler};
 use crate::transform::Transform;
 use crate::{CompactOptions, Compaction, PackOptions, pack};
@@ -17,6 +18,9 @@ use crate::{CompactOptions, Compaction, PackOptions, pack};
 pub trait Observer: Watch {
     /// Is called first, with a policy that can tell why a task does not fit.
     fn policy_is(&mut self, policy: &Policy);
+
+    /// Is called before a replay in which an autoscaler or a hook rents the machines.
+    fn machines_are_rented(&mut self);
 
     /// Is called with the result of a packing, and the tasks that were to be placed.
     fn packed(&mut self, plan: &Plan<'_>, tasks: &[TaskId]);
@@ -76,6 +80,9 @@ impl Setup {
                     options = run.prepare(&mut work, options)?;
                 }
                 observer.policy_is(&explaining(&options.policy));
+                if work.rents(&options) {
+                    observer.machines_are_rented();
+                }
                 let watch = &mut Both::new(observer, watch);
                 let report = work.try_replay(&options, watch, false, None)?;
                 measure_replay(&report, &work, &options, watch)
@@ -111,8 +118,17 @@ impl Setup {
                 );
                 let of_pass = compaction.pass_options(trial, None);
                 observer.policy_is(&of_pass.policy);
-                observer.packed(&pass(&empty, compaction.tasks(), &of_pass), compaction.tasks());
-                Measured::default()
+                let plan = pass(&empty, compaction.tasks(), &of_pass);
+                observer.packed(&plan, compaction.tasks());
+
+                // A stored run has this number for its first trial, so it shows whether the packing is the same.
+                let mut measured = Measured::default();
+                if let Some(spread) =
+                    spread(&plan.end, compaction.tasks()).filter(|_| options.trials == 1)
+                {
+                    measured.add("spread", spread);
+                }
+                measured
             }
             _ => panic!("the trace was read for another command"),
         };

@@ -60,7 +60,9 @@ impl Run {
         }
         let mut settings = ExportSettings::new(options);
         if !is_built_in(self.policy_name()) {
-            GROUPS[0].iter().for_each(|&name| _ = settings.options.remove(name));
+            for &name in GROUPS.into_iter().filter(|group| group.contains(&"policy")).flatten() {
+                settings.options.remove(name);
+            }
             settings
                 .caveats
                 .push("its policy was not a built-in one: name it with --policy".to_owned());

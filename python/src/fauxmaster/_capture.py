@@ -18,10 +18,12 @@ from types import ModuleType
 from typing import Any
 
 from ._code import StoredCode
+from ._collectors import is_plain
 from ._hidden_inputs import HiddenInputs, hidden_inputs
 from ._module_state import changed_attributes, is_faithful_copy
 from ._modules import Importer, Imports
 from ._places import own_modules
+from ._policy_files import module_name
 from ._reads import Reads, SideEffect, Trial, Watcher
 from ._source import Script, script_of
 from ._stored_inputs import Relocation
@@ -34,9 +36,29 @@ class _ChangedModuleError(Exception):
 
 def capture(function: Any, name: str, distributions: Mapping[str, list[str]]) -> StoredCode:
     """Capture a function. `distributions` maps top-level modules to the distributions that provide them."""
+    return _capture_script(_script_with_one_copy_of_each_value(function, name), name, distributions)
+
+
+def capture_file(function: Any, label: str, name: str, distributions: Mapping[str, list[str]]) -> StoredCode:
+    """Capture the policy `FILE.py:NAME` that was just loaded. If it cannot stand alone, capture its file."""
     script = _script_with_one_copy_of_each_value(function, name)
+    code = _capture_script(script, name, distributions, has_caller=False)
+    if code.missing:
+        file, _, attribute = label.partition(":")
+        script = Script(imports={f"from {module_name(file)} import {attribute} as {name}": None})
+        whole = _capture_script(script, name, distributions, has_caller=False)
+        code = code if whole.missing or whole.shares_modules else whole
+    return replace(code, label=label)
+
+
+def _capture_script(
+    script: Script, name: str, distributions: Mapping[str, list[str]], has_caller: bool = True
+) -> StoredCode:
+    """Capture a script. Without a caller that has imported its modules, nobody reads what it collects."""
     imports = _imports_of(script)
     hidden = hidden_inputs(script.text(), imports)
+    if not has_caller:
+        hidden = replace(hidden, collectors=[])
     obstacle = (
         _try_private_modules(script, imports, hidden, name)
         if imports.modules and not script.missing
@@ -54,9 +76,11 @@ def capture(function: Any, name: str, distributions: Mapping[str, list[str]]) ->
         packages=sorted(packages | {"numpy"}),
         untracked=[
             *hidden.actions,
+            *(f"collects results in the object {name}" for name in hidden.collectors if not is_plain(name)),
             *([obstacle] if obstacle else []),
             *(f"imports the unversioned package {module}" for module in unknown),
         ],
+        collectors=hidden.collectors,
         named_files=hidden.named_files,
     )
     if missing := script.missing or _lost_in_copy(script, code):
@@ -103,8 +127,6 @@ def _try_private_modules(script: Script, imports: Imports, hidden: HiddenInputs,
     """Add to the script what this process has assigned in the modules, or say why copies cannot be used."""
     if hidden.finds_modules_by_name:
         return "may look up one of your modules by its name, as unpickling does"
-    if hidden.collectors:
-        return f"collects results in {hidden.collectors[0]}"
 
     importer = Importer(imports.modules, Trial(name, Reads(), Relocation()), Relocation())
     try:
@@ -127,7 +149,7 @@ def _add_assignments(script: Script, copy: ModuleType, hidden: HiddenInputs, fun
     imported = sys.modules[copy.__name__]
     for attribute in changed_attributes(imported, copy, hidden.uses):
         name, value = f"{copy.__name__}.{attribute}", getattr(imported, attribute)
-        if isinstance(value, ModuleType) and value.__name__ == name:
+        if name in hidden.collectors or (isinstance(value, ModuleType) and value.__name__ == name):
             continue
 
         message = (

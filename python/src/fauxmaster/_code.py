@@ -15,6 +15,7 @@ from importlib import metadata
 from types import ModuleType
 from typing import Any
 
+from ._collectors import Collecting
 from ._hidden_inputs import THROUGH_COMPILED_CODE
 from ._modules import Importer, Module
 from ._reads import Reads, Watcher
@@ -41,6 +42,8 @@ class StoredCode:
     """What the code does that keeps its runs from being reused."""
     named_files: list[str] = field(default_factory=list)
     """The existing files whose paths are in the source. Some libraries look for a file before opening it."""
+    collectors: list[str] = field(default_factory=list)
+    """The variables of the user's modules in which the code collects results for its caller."""
     label: str = ""
     """The name of the policy in the study, if that is `FILE.py:NAME` and not the name in the source."""
 
@@ -81,7 +84,7 @@ class StoredCode:
             advice = f"verify(..., [{self.name}])"
             raise ValueError(f"the manifest does not have {names}, which {self.name} uses: {advice}")
 
-    def rebuild(self, reads: Reads, relocation: Relocation) -> Any:
+    def rebuild(self, reads: Reads, relocation: Relocation, collecting: Collecting | None = None) -> Any:
         """Run the source, and return what it defines. The files that this code reads are added to `reads`."""
         self.check_complete()
         watcher = Watcher(self.name, reads, relocation)
@@ -90,10 +93,12 @@ class StoredCode:
         if any(THROUGH_COMPILED_CODE in action for action in self.untracked):
             for file in self.named_files:
                 watcher.opened(file, os.O_RDONLY)
-        module = self.execute(watcher, relocation)
+        module = self.execute(watcher, relocation, collecting)
         return getattr(module, "_instance" if hasattr(module, "_instance") else self.name)
 
-    def execute(self, watcher: Watcher, relocation: Relocation) -> ModuleType:
+    def execute(
+        self, watcher: Watcher, relocation: Relocation, collecting: Collecting | None = None
+    ) -> ModuleType:
         """Run the source in a new module. Its definitions keep the files and lines that they come from."""
         # A module, because decorators and pickles look up the module of a function.
         module = ModuleType(f"fauxmaster_policy_{self.name}")
@@ -101,7 +106,7 @@ class StoredCode:
         if self.shares_modules:
             vars(module)["__builtins__"] = vars(builtins) | watcher.builtin_names()
         else:
-            vars(module)["__builtins__"] = Importer(self.modules, watcher, relocation).builtins
+            vars(module)["__builtins__"] = Importer(self.modules, watcher, relocation, collecting).builtins
         for statement in relocation.parse(self.source).body:
             file = f"<policy {self.name}>"
             origin = next((origin for origin in self.origins if origin.has(statement.lineno)), None)

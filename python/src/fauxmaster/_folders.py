@@ -47,8 +47,9 @@ def restored(folder: str | os.PathLike[str], given: Mapping[str, Any], command: 
 
     given = dict(given)
     for name, policy in own["policies"].items():
-        if policy.get("missing") and _policy_files.is_named(name):
-            note(f"the stored code of {name} is incomplete, so its file will run as it is now")
+        # The report of a comparison stores no modules.
+        if (policy.get("missing") or "code" not in description) and _policy_files.is_named(name):
+            note(f"the folder does not have all code of {name}, so its file will run as it is now")
             given[name] = _policy_files.load(name)
     host = Host(description, given)
     host.check_complete()

@@ -80,13 +80,16 @@ def hidden_inputs(script: str, imports: Imports) -> HiddenInputs:
     named_files = sorted(text for text in _texts(nodes) if os.path.isfile(text) and not text.endswith(".py"))
 
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.Lambda)]
-    after_import = of_script + [node for function in functions for node in ast.walk(function)]
+    in_functions = [node for function in functions for node in ast.walk(function)]
+    after_import = of_script + in_functions
     identifiers = _identifiers(nodes)
+    aliases = [node for node in nodes if isinstance(node, ast.alias)]
+    written = only_written([of_script[0], *functions, *aliases])
     has_classes = any(isinstance(node, ast.ClassDef) for node in nodes[len(of_script) :])
     return HiddenInputs(
         actions=_actions(nodes, imports, bool(named_files)),
         named_files=named_files,
-        collectors=collectors(imports.modules, only_written(functions)),
+        collectors=[] if _identifiers(in_functions) & _NAME_LOOKUPS else collectors(imports.modules, written),
         names=_identifiers(after_import) | _texts(after_import),
         finds_modules_by_name={"sys", "modules"} <= identifiers
         or bool(identifiers & {"import_module", "multiprocessing", "ProcessPoolExecutor"})

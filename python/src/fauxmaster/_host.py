@@ -14,8 +14,9 @@ from importlib import metadata
 from typing import Any
 
 from . import _native, _policy_files
-from ._capture import capture
+from ._capture import capture, capture_file
 from ._code import StoredCode
+from ._collectors import Collecting
 from ._hooks import is_class_policy
 from ._metric_functions import MetricFunction, measure
 from ._modules import is_importing_a_copy
@@ -67,12 +68,14 @@ def store(
         identifier = name.partition(":")[2]
         while identifier in functions or any(code.name == identifier for code in stored.values()):
             identifier += "_"
-        stored[name] = replace(capture(function, identifier, distributions), label=name)
+        # Loading another file has replaced the modules that this one imported.
+        current = function if _policy_files.is_latest(function) else _policy_files.load(name)
+        stored[name] = capture_file(current, name, identifier, distributions)
 
     for name, code in stored.items():
         if code.missing:
             what = f"{name} uses {', '.join(code.missing)}, which cannot be written down"
-            if code.name in code.missing:
+            if name in code.missing:
                 what = f"the source of {name} is not in a file or a notebook"
             of_file = "its runs are never reused, and verify needs its file"
             warn(f"{what}, so {of_file if code.label else consequence.format(name=name)}")
@@ -156,12 +159,17 @@ class Host:
         stored = store(
             policies, metrics, "its runs are never reused, and verify needs it: verify(..., [{name}])"
         )
+        files: dict[str, str] = {}
+        for path, text in (file for code in stored.values() for file in code.files().items()):
+            if files.setdefault(path, text) != text:
+                raise ValueError(f"two different modules would both be stored as code/{path}: rename one")
         code = {
-            "files": {path: text for code in stored.values() for path, text in code.files().items()},
+            "files": files,
             "metrics": list(metrics),
             "parameters": {policy.name: parameter_names(policy.function) for policy in policies},
             "gaps": [
-                f"The stored code of {name} is incomplete, so verify needs the original function."
+                f"The stored code of {name} is incomplete, "
+                f"so verify needs the original {'file' if code.label else 'function'}."
                 for name, code in stored.items()
                 if code.missing
             ],
@@ -182,8 +190,8 @@ class Host:
 
     @property
     def shares_functions(self) -> bool:
-        """Whether runs share a function, which may keep state between calls."""
-        return bool(self.given)
+        """Whether runs share a function, which may keep state between calls, or variables for results."""
+        return bool(self.given) or any(code.collectors for code in self._stored.values())
 
     @property
     def obstacle(self) -> str | None:
@@ -201,18 +209,21 @@ class Host:
             if name not in self.given:
                 code.check_complete()
 
-    def function(self, name: str, reads: Reads) -> Any:
+    def function(self, name: str, reads: Reads, loans: list[Collecting]) -> Any:
         """Return a policy or a metric function for one run. It is rebuilt from its source, if possible."""
         if name not in self.given:
-            return self._stored[name].rebuild(reads, self._relocation)
+            loans.append(Collecting(self._stored[name].collectors))
+            return self._stored[name].rebuild(reads, self._relocation, loans[-1])
         given = self.given[name]
         return deepcopy(given) if is_class_policy(given) else given
 
-    def policy(self, name: str, parameters: Mapping[str, Any], reads: Reads) -> Policy:
+    def policy(
+        self, name: str, parameters: Mapping[str, Any], reads: Reads, loans: list[Collecting]
+    ) -> Policy:
         """Return a built-in or a custom policy for one run."""
         if name not in self._policies:
             return resolve(name)
-        function = with_parameters(self.function(name, reads), parameters)
+        function = with_parameters(self.function(name, reads, loans), parameters)
         policy = resolve(function, None if name in self.given else self._policies[name]["asked"])
         # Spot checks are further calls, which would change the results of an older study's score with state.
         return replace(policy, name=name, is_in_study=True, checks_class=self.code is not None)
@@ -230,19 +241,22 @@ class Run:
         self._policy = policy
         self._parameters = parameters
         self._reads = Reads()
+        self._loans: list[Collecting] = []
 
     def policy(self) -> Policy:
         """Return the run's policy."""
-        return self._host.policy(self._policy, self._parameters, self._reads)
+        return self._host.policy(self._policy, self._parameters, self._reads, self._loans)
 
     def measure(self, replayed: dict[str, Any]) -> list[tuple[str, float]]:
         """Return the names and values that the metric functions compute from a finished replay."""
         replay = replay_of(replayed)
         numbers: dict[str, float] = {}
         for name in self._host.metric_names:
-            numbers |= measure(self._host.function(name, self._reads), name, replay)
+            numbers |= measure(self._host.function(name, self._reads, self._loans), name, replay)
         return list(numbers.items())
 
-    def reads(self) -> str:
-        """Return what the code has read so far, as JSON."""
+    def finish(self) -> str:
+        """Pass on what the code has collected, and return what it has read, as JSON."""
+        for collecting in self._loans:
+            collecting.give_back()
         return self._reads.to_json()

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import sys
 import threading
+from dataclasses import dataclass, field
+from importlib import invalidate_caches
+from importlib.util import spec_from_file_location
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -13,14 +17,35 @@ from ._hooks import Policy
 from ._places import own_modules, shortened
 from ._warnings import PolicyNameError
 
-_MODULE_PREFIX = "fauxmaster_file_"
-
 _LOCK = threading.RLock()
+
+
+@dataclass
+class _Latest:
+    """What the last call of `load` has left behind."""
+
+    policy: Any = None
+    modules: dict[str, ModuleType] = field(default_factory=dict)
+    """The user's modules that the file was the first to import."""
+
+
+_latest = _Latest()
 
 
 def is_named(name: str) -> bool:
     """Return whether a policy's name refers to a Python file."""
     return name.partition(":")[0].endswith(".py")
+
+
+def is_latest(policy: Any) -> bool:
+    """Return whether no file was loaded after that of a policy."""
+    return policy is _latest.policy
+
+
+def module_name(file: str) -> str:
+    """Return the name under which a file runs. It is the name of no other module, and not `__main__`."""
+    stem = re.sub(r"\W", "_", Path(file).stem, flags=re.ASCII)
+    return f"file_{stem}_{hashlib.sha256(file.encode()).hexdigest()[:8]}"
 
 
 def is_loading() -> bool:
@@ -39,9 +64,9 @@ def load(name: str) -> Any:
     if attribute.endswith("+optimizer"):
         raise PolicyNameError(f"{name}: the optimizer improves only built-in policies")
     with _LOCK:
-        module = _run(Path(file).resolve())
+        module = _run(file)
+        policy = _latest.policy = vars(module).get(attribute)
 
-    policy = vars(module).get(attribute)
     if not callable(policy) and not isinstance(policy, Policy):
         defined = [
             f"{file}:{known}"
@@ -53,18 +78,29 @@ def load(name: str) -> Any:
     return policy
 
 
-def _run(path: Path) -> ModuleType:
-    """Run a file as Python runs a script, but under another name than `__main__`."""
+def _run(file: str) -> ModuleType:
+    """Run a file like a script. Its modules are imported again, so edits count and no state stays."""
+    path = Path(file).resolve()
     _add_to_path(path.parent)
-    module = ModuleType(_MODULE_PREFIX + hashlib.sha256(bytes(path)).hexdigest()[:12])
+    for name, earlier in _latest.modules.items():
+        if sys.modules.get(name) is earlier:
+            del sys.modules[name]
+    invalidate_caches()
+
+    module = sys.modules[module_name(file)] = ModuleType(module_name(file))
     module.__file__ = str(path)
-    sys.modules[module.__name__] = module
-    code = compile(path.read_bytes(), str(path), "exec", dont_inherit=True)
+    module.__spec__ = spec_from_file_location(module.__name__, path)
+    before = own_modules()
+    # Cached bytecode would hide an edit that is made within a second and keeps the file's size.
+    wrote_no_bytecode, sys.dont_write_bytecode = sys.dont_write_bytecode, True
     try:
-        exec(code, vars(module))
+        exec(compile(path.read_bytes(), str(path), "exec", dont_inherit=True), vars(module))
     except SystemExit as error:
         advice = 'put its script under `if __name__ == "__main__":`'
-        raise PolicyNameError(f"`{shortened(str(path))}` exits when it is loaded: {advice}") from error
+        raise PolicyNameError(f"`{file}` exits when it is loaded: {advice}") from error
+    finally:
+        sys.dont_write_bytecode = wrote_no_bytecode
+        _latest.modules = {name: sys.modules[name] for name in own_modules() - before}
     return module
 
 
@@ -76,5 +112,4 @@ def _add_to_path(folder: Path) -> None:
             if neighbour.is_file() and neighbour.resolve() != imported.resolve():
                 both = f"`{shortened(str(imported))}` and `{shortened(str(neighbour))}`"
                 raise PolicyNameError(f"{both} would both be the module {name}: rename one of them")
-    if str(folder) not in sys.path:
-        sys.path.insert(0, str(folder))
+    sys.path[:] = [str(folder), *(other for other in sys.path if other != str(folder))]

@@ -15,7 +15,7 @@ import pyarrow as pa
 
 from . import _native
 from ._display import Text
-from ._folders import by_name, restored
+from ._folders import by_name, description_of, restored
 from ._hooks import is_class_policy
 from ._options import named_in_python, written
 from ._policy import PolicyLike
@@ -48,7 +48,7 @@ class Explanation:
     def _repr_html_(self) -> str:
         if not self.page.is_file() or self.page.stat().st_size > _INLINE_BYTES_MAX:
             return Text(self.summary())._repr_html_()
-        page = html.escape(self.page.read_text("utf-8"))
+        page = html.escape(self.page.read_text("utf-8").replace('<a href="../index.html">', "<a>"))
         return f'<iframe sandbox="allow-scripts" width="100%" height="1100" srcdoc="{page}"></iframe>'
 
     def __str__(self) -> str:
@@ -69,8 +69,8 @@ def why(
     `{"offered-load": 0.9}`. By default, it is the case that the policy loses most clearly.
 
     The other keywords are the options of `experiments why`: `policy`, `against`, `seed`, `metric`,
-    `higher_is_better` and `factor`. Like `verify`, this runs the Python code in the folder, and the functions
-    in `policies` replace the stored ones.
+    `higher_is_better` and `factor`. Like `verify`, this runs the Python code in the folder. Pass in
+    `policies` the functions that the folder could not store.
     """
     return explain(Path(folder), case, by_name(policies), options, is_own_folder=False)
 
@@ -88,6 +88,14 @@ def explain(
         key: _name_of(options[key]) for key in ("policy", "against", "metric") if options.get(key) is not None
     }
     arguments = [*(f"--case={part}" for part in parts), *written(**{**options, **names})]
+
+    # The page stays in the folder, so it has to be about the code of the stored runs.
+    stored = description_of(folder).get("code", {}).get("details", {}).get("functions", [])
+    for code in stored:
+        if code["name"] in given and not code["missing"]:
+            raise ValueError(
+                f"the folder has the code of {code['name']}: to explain a new version, run it first"
+            )
 
     absolute = str(folder.absolute())
     with restored(folder, given, None if is_own_folder else "why") as host, named_in_python():

@@ -32,6 +32,7 @@ import fauxmaster as fm
 from . import _native
 from ._options import named_in_python, written
 from ._traces import named
+from ._warnings import warn
 
 try:
     import gymnasium
@@ -223,7 +224,7 @@ class ReplayEnv(_Env):
 
     """
 
-    _has_fixed_cell = False
+    _is_fixed = False
 
     def __init__(
         self,
@@ -237,7 +238,7 @@ class ReplayEnv(_Env):
     ) -> None:
         _refuse_rendering(render_mode)
         with named_in_python():
-            self._replays = _native.Replays(written(trace=trace, **options), self._has_fixed_cell)
+            self._replays = _native.Replays(written(trace=trace, **options), self._is_fixed)
         self._truncates = truncates
         hour = gymnasium.spaces.Box(0, _HOURS_MAX, (1,), np.float32)
         super().__init__(self._replays.machine_count, reward, ahead, hour=hour)
@@ -255,7 +256,8 @@ class ReplayEnvV2(ReplayEnv):
 
     The return of an episode is minus the machine-hours that tasks have waited after the warm-up, whether or
     not they ever start. A task counts as its share of an average machine, averaged over those of CPU, RAM and
-    GPUs that the cell has. All episodes have the same machines, also at an `offered_load`.
+    GPUs that the cell has. All episodes have the same machines, also at an `offered_load`. Where a replay
+    would drain, as that of a job table does, episodes end at the time at which best fit has run all jobs.
 
     Arguments:
         trace: As in `fauxmaster.replay`. The default is two hours of synthetic GPU jobs on 200 machines.
@@ -270,7 +272,7 @@ class ReplayEnvV2(ReplayEnv):
 
     """
 
-    _has_fixed_cell = True
+    _is_fixed = True
 
     def __init__(
         self,
@@ -281,17 +283,21 @@ class ReplayEnvV2(ReplayEnv):
         render_mode: str | None = None,
         **options: Any,
     ) -> None:
-        if options.get("drain"):
-            raise ValueError(
-                "drain would reward an agent that ends the episode by placing nothing: use until"
-            )
+        if "policy" in options:
+            raise TypeError("the agent takes the place of the policy, so there is no option policy")
         if options.get("scale") or options.get("auto_limits"):
             raise ValueError("scale and auto_limits take two replays, and an episode is one")
         if trace is None:
-            options = _BUSY_CELL | options
+            # The default load would resize the user's cluster.
+            options = _BUSY_CELL | ({"offered_load": None} if "cluster" in options else {}) | options
         else:
             options["trace"] = named(trace, columns=options.pop("columns", None))
         super().__init__(reward=reward, ahead=ahead, render_mode=render_mode, truncates=True, **options)
+        if self._replays.has_dependencies and reward is less_waiting:
+            warn(
+                "a job that is held for another job does not count as waiting, so an agent can earn more by "
+                "starving the first job: pass a reward of your own"
+            )
 
         self.machine_types: list[str] = self._replays.machine_types
         self._types = np.zeros(self._machine_count, np.int64)

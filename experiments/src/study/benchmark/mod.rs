@@ -162,6 +162,10 @@ impl Benchmark {
         self.printing.explains_losses
     }
 
+    pub(super) fn has_built_in_suite(&self) -> bool {
+        [suite::VERSION_1, suite::VERSION_2].contains(&self.text.as_str())
+    }
+
     pub(super) const fn is_brief(&self) -> bool {
         self.printing.is_brief
     }

@@ -18,7 +18,7 @@ use crate::public_traces::{PUBLIC_TRACES, PublicTrace};
 use crate::study::file::{Map, Mistake, Run, Source, error_in, hint, mistake, parse};
 
 pub(super) const VERSION_1: &str = include_str!("../../../suite.yaml");
-const VERSION_2: &str = include_str!("../../../suite-v2.yaml");
+pub(super) const VERSION_2: &str = include_str!("../../../suite-v2.yaml");
 
 /// The defaults of a suite with paired statistics.
 const HARM_MAX: &str = "0.1%";

@@ -47,6 +47,11 @@ impl Contender<'_> {
         self.name == name || self.name.rsplit([' ', '=']).next() == Some(name)
     }
 
+    fn is_recorded(&self) -> bool {
+        self.samples.first().and_then(|sample| policy_of(sample.request))
+            == Some(replay::Scenario::RECORDED)
+    }
+
     fn is_custom(&self, plan: &Plan) -> bool {
         self.samples.first().and_then(|sample| policy_of(sample.request)).is_some_and(|name| {
             plan.own_policies.as_ref().is_some_and(|own| own.policies.contains_key(name))
@@ -171,7 +176,12 @@ pub(super) fn wanted_duel<'p>(
     let mut pairings = Vec::new();
     for ranking in rankings {
         let is_wanted = |contender: &&Contender<'_>| {
-            wanted.policy.as_ref().map_or(!contender.is_variant, |name| contender.is_named(name))
+            wanted
+                .policy
+                .as_ref()
+                .map_or(!contender.is_variant && !contender.is_recorded(), |name| {
+                    contender.is_named(name)
+                })
         };
         pairings.extend(
             ranking
@@ -184,7 +194,9 @@ pub(super) fn wanted_duel<'p>(
     if pairings.iter().any(|pairing| pairing.policy.is_custom(plan)) {
         pairings.retain(|pairing| pairing.policy.is_custom(plan));
     }
-    clearest(&pairings).context("there is no second policy to compare with")?.duel(wanted)
+    clearest(&pairings)
+        .context("no case has two policies whose runs have all finished")?
+        .duel(wanted)
 }
 
 /// Whether two parts of a case's name are equal, where `offered_load=1.0` equals `offered-load=1`.

@@ -1,9 +1,9 @@
 //! The sentences and tables of an explanation, for a terminal, a page and other programs.
 
-use fauxmaster::internal::custom_quantity;
+use fauxmaster::internal::{Units, custom_quantity};
 use fauxmaster::measure::{Command, Quantity, quantity};
 use fauxmaster::metrics::{amount, distinct};
-use replay::internal::{Demand, Wait};
+use replay::internal::Wait;
 use serde::Serialize;
 use serde_json::json;
 
@@ -11,8 +11,8 @@ use super::choice::{Duel, Side};
 use super::observer::{Observed, Stuck};
 use super::pages;
 use super::ranking::{MACHINES, measures_waiting};
-use super::rerun::{Rerun, Round};
-use super::waiting::{Resource, Shape, Weight, shapes, short};
+use super::rerun::{LastStep, Rerun, Round};
+use super::waiting::{Resource, Shape, shapes, short};
 use crate::chart::table::Table;
 use crate::explorer;
 use crate::number::{count, counted, percent};
@@ -52,7 +52,7 @@ pub struct Explanation {
     metric: String,
     machine_count: usize,
     same_machines: bool,
-    reproduced: bool,
+    pub(super) reproduced: bool,
     unit: String,
     shapes: Vec<Compared>,
     metrics: Vec<Compared>,
@@ -82,7 +82,8 @@ struct Section {
 }
 
 impl Explanation {
-    pub(super) fn of(duel: &Duel<'_>, rerun: &Rerun) -> Self {
+    /// `warnings` are those of the whole study.
+    pub(super) fn of(duel: &Duel<'_>, rerun: &Rerun, warnings: &[String]) -> Self {
         let Round { loser, winner, .. } = &rerun.round;
         let writer = Writer {
             duel,
@@ -94,7 +95,9 @@ impl Explanation {
         let shapes = writer.shapes();
         let metrics = writer.metrics();
         let title = writer.title();
-        let setting = writer.setting();
+        let mut setting = writer.setting();
+        setting
+            .extend(warnings.iter().map(|warning| format!("Warning about the study: {warning}.")));
         let sections = [writer.waiting(&shapes), writer.stranding(&metrics), writer.divergence()];
 
         let lines = |sentences: &[String]| -> String {
@@ -103,7 +106,15 @@ impl Explanation {
                 .map(|sentence| sentence.replace(char::is_control, " ") + "\n")
                 .collect()
         };
-        let mut text = lines(std::slice::from_ref(&title)) + &lines(&setting);
+        let mut text = lines(std::slice::from_ref(&title));
+        // The page outlives a change of the seeds, so only the text counts them.
+        if duel.seed_count > 1 {
+            text += &lines(&[format!(
+                "{} is behind in {} of {} seeds.",
+                writer.loser, duel.lost_count, duel.seed_count
+            )]);
+        }
+        text += &lines(&setting);
         for Section { heading, sentences, table } in &sections {
             text += &format!("\n{heading}\n{}", lines(sentences));
             text.extend(table.iter().map(|table| format!("{}\n{}\n", table.text(), table.note)));
@@ -115,7 +126,7 @@ impl Explanation {
         let context = json!({
             "trace": short_source(&duel.loser.sample.request.trace),
             "policies": [writer.loser, writer.winner],
-            "why": { "title": title, "setting": setting, "sections": sections, "start_s": writer.opening_us() as f64 / 1e6 },
+            "why": { "title": title, "setting": setting, "sections": sections, "job": loser.stuck.as_ref().map_or("", |stuck| &stuck.job), "start_s": writer.opening_us() as f64 / 1e6 },
         });
         Self {
             title,
@@ -126,7 +137,9 @@ impl Explanation {
             seed: duel.loser.sample.seed,
             metric: duel.metric.to_owned(),
             machine_count: winner.machines.len(),
-            same_machines: loser.machines == winner.machines,
+            same_machines: loser.machines == winner.machines
+                && !loser.is_rented
+                && !winner.is_rented,
             reproduced: rerun.is_reproduced,
             unit: writer.unit(),
             shapes,
@@ -175,6 +188,7 @@ impl Writer<'_> {
     fn setting(&self) -> Vec<String> {
         let Self { duel, rerun, loser, winner, .. } = self;
         let Quantity { title, unit, .. } = self.quantity(duel.metric);
+        let format = Units::PerColumn.column([duel.loser.value, duel.winner.value]);
         let value = |side: Side<'_>| {
             let record = side.sample.record;
             let is_bound = record
@@ -182,7 +196,11 @@ impl Writer<'_> {
                 .split(' ')
                 .zip(record.values())
                 .any(|(name, (_, is_bound))| name == duel.metric && is_bound);
-            format!("{}{}", if is_bound { "at least " } else { "" }, amount(side.value, unit))
+            format!(
+                "{}{}",
+                if is_bound { "at least " } else { "" },
+                format.amount(side.value, unit)
+            )
         };
         let direction = match duel.higher_is_better {
             true => ", where higher is better",
@@ -201,27 +219,21 @@ impl Writer<'_> {
             value(duel.loser),
             value(duel.winner)
         ));
-        sentences.push(format!(
-            "{loser} is behind in {} of {}.",
-            duel.lost_count,
-            counted(duel.seed_count, "seed")
-        ));
+        let own_machines =
+            [duel.loser, duel.winner].map(|side| side.sample.record.number(MACHINES));
+        if let [Some(of_loser), Some(of_winner)] = own_machines
+            && duel.metric != MACHINES
+        {
+            sentences.push(format!("These values come from the {of_loser} and {of_winner} machines that the two policies need."));
+        }
 
-        let Round { loser: of_loser, winner: of_winner, trial } = &rerun.round;
-        let machines = counted(of_winner.machines.len(), "machine");
-        sentences.push(if of_loser.machines != of_winner.machines {
-            format!("The study gives the two runs different machines: {} under {loser}, and {} under {winner}.", count(of_loser.machines.len()), count(of_winner.machines.len()))
-        } else if rerun.is_search {
-            format!("Below, both run with that seed on the {machines} that {winner} needs.")
-        } else {
-            format!("Below, both run with that seed on the same {machines}.")
-        });
+        sentences.push(self.machines());
         sentences.extend(self.other_options());
         if rerun.trial_count > 1 {
             sentences.push(format!(
                 "Of the {} trials, this is number {}, in which the pending tasks differ the most.",
                 rerun.trial_count,
-                trial + 1
+                rerun.round.trial + 1
             ));
         }
         if !rerun.is_reproduced {
@@ -230,12 +242,38 @@ impl Writer<'_> {
         sentences
     }
 
+    /// Says on which machines the runs were repeated.
+    fn machines(&self) -> String {
+        let Self { rerun, loser, winner, .. } = self;
+        let Round { loser: of_loser, winner: of_winner, .. } = &rerun.round;
+        let machines = counted(of_winner.machines.len(), "machine");
+        if of_loser.is_rented || of_winner.is_rented {
+            "Machines are rented as the runs go, so the two cells differ. A machine that is not rented is shown as down.".to_owned()
+        } else if of_loser.machines != of_winner.machines {
+            format!(
+                "The study gives the two runs different machines: {} under {loser}, and {} under {winner}.",
+                count(of_loser.machines.len()),
+                count(of_winner.machines.len())
+            )
+        } else if of_winner.is_pool {
+            "Below, both run on the same pool of processors, which the explorer shows as one machine.".to_owned()
+        } else if rerun.is_search {
+            format!("Below, both run on the {machines} that {winner} needs.")
+        } else {
+            format!("Below, both run on the same {machines}.")
+        }
+    }
+
     /// Names the options beside the policy in which the runs differ.
     fn other_options(&self) -> impl Iterator<Item = String> {
         let Duel { loser, winner, .. } = self.duel;
         [[loser, winner], [winner, loser]].into_iter().filter_map(|[own, other]| {
             let differs = |argument: &&String| {
-                !argument.starts_with("--policy=")
+                let is_in_name = argument
+                    .split_once('=')
+                    .is_some_and(|(_, value)| own.name.rsplit(' ').next() == Some(value));
+                !is_in_name
+                    && !argument.starts_with("--policy=")
                     && !other.sample.request.arguments.contains(argument)
             };
             let options: Vec<&str> =
@@ -280,16 +318,21 @@ impl Writer<'_> {
         )];
         if of_loser > of_winner {
             sentences.push(format!(
-                "Tasks with {} add the most, and have {} of the {measure} under {loser}.",
+                "The increase is largest for tasks with {}, which make up {} of the total under {loser}.",
                 first.name,
                 percent(first.loser / of_loser, 0)
             ));
+            sentences.extend(self.last_step());
             if !measures_waiting(duel.metric) {
                 sentences.push(format!(
                     "The metric {} may have other causes than waiting.",
                     duel.metric
                 ));
             }
+        } else if measures_waiting(duel.metric) {
+            sentences.push(format!(
+                "The total is not higher under {loser}, but the table shows how it is distributed."
+            ));
         } else {
             sentences.push("So the total waiting does not explain the result.".to_owned());
         }
@@ -315,6 +358,20 @@ impl Writer<'_> {
         Section { heading, sentences, table: Some(table) }
     }
 
+    /// Names the shape that keeps the loser from doing with one machine fewer.
+    fn last_step(&self) -> Option<String> {
+        let LastStep { machine_count, waits } = self.rerun.last_step.as_ref()?;
+        let weight = self.rerun.weight;
+        let shape = shapes(waits, &[], weight).into_iter().next()?;
+        Some(format!(
+            "Even {} are too few for {}, and there tasks with {} make up {}.",
+            counted(*machine_count, "machine"),
+            self.loser,
+            shape.label(),
+            percent(weight.hours(&shape.of_loser) / weight.hours(waits), 0)
+        ))
+    }
+
     fn metrics(&self) -> Vec<Compared> {
         let Round { loser, winner, .. } = &self.rerun.round;
         let row = |key: &str| {
@@ -333,13 +390,27 @@ impl Writer<'_> {
             .collect()
     }
 
-    /// Returns the resource of which the loser strands the most beyond the winner.
+    /// Returns the scarce resource of which the loser strands the most beyond the winner. Nobody misses the others.
     fn stranded_resource(&self) -> Option<Resource> {
-        let excess = |resource: &Resource| self.rerun.round.excess(resource.stranded_key());
+        let round = &self.rerun.round;
+        let excess = |resource: &Resource| round.excess(resource.stranded_key());
+        let rarest = round.loser.stuck.as_ref().and_then(Stuck::rarest_resource);
+        let matters = |resource: &Resource| {
+            excess(resource) >= NOTABLE_SHARE
+                && excess(resource) >= round.winner.numbers[resource.stranded_key()] / 10.0
+                && (round.loser.is_scarce(*resource) || rarest == Some(*resource))
+        };
         Resource::ALL
             .into_iter()
-            .filter(|resource| excess(resource) >= NOTABLE_SHARE)
+            .filter(|_| self.has_comparable_packing())
+            .filter(matters)
             .max_by(|a, b| excess(a).total_cmp(&excess(b)))
+    }
+
+    /// Whether the metrics of packing cover the machines that run tasks. An autoscaler may rent a machine for one task alone.
+    fn has_comparable_packing(&self) -> bool {
+        let Round { loser, winner, .. } = &self.rerun.round;
+        [loser, winner].iter().all(|observed| !(observed.is_rented && observed.has_closed_hosts))
     }
 
     fn stranding(&self, metrics: &[Compared]) -> Section {
@@ -355,17 +426,17 @@ impl Writer<'_> {
                     resource.name()
                 )
             }
-            None => format!("{loser} does not strand notably more of any resource than {winner}."),
+            None if self.has_comparable_packing() => format!("{loser} does not strand notably more of a scarce resource than {winner}."),
+            None => "Some rented machines take no further tasks. The metrics of packing leave these out, so they cannot be compared.".to_owned(),
         }];
-        let extra_empty = round.excess("empty_machines");
-        if extra_empty.abs() >= 10.0 * NOTABLE_SHARE {
+        if round.excess("empty_machines").abs() >= 10.0 * NOTABLE_SHARE
+            && self.has_comparable_packing()
+            && !round.loser.is_pool
+        {
             let [own, other] = both("empty_machines");
-            let manner = if extra_empty < 0.0 {
-                "spreads its tasks over more machines"
-            } else {
-                "concentrates its tasks on fewer machines"
-            };
-            sentences.push(format!("{loser} {manner}: {own} are empty, compared with {other}."));
+            sentences.push(format!(
+                "{loser} leaves {own} of the machines empty, and {winner} leaves {other}."
+            ));
         }
 
         let mut table = Table::new(1, ["metric", loser, winner]);
@@ -408,64 +479,20 @@ impl Writer<'_> {
                 "A packing has no clock, so the explorer shows the finished packings.".to_owned()
             }
             Some(_) => format!(
-                "The explorer opens at {time}, when more begins to wait under {}.",
+                "The explorer opens at {time}, when the queue starts to grow longer under {}.",
                 self.loser
             ),
             None => format!(
                 "The explorer opens at {time}, when the numbers of empty machines differ the most."
             ),
         }];
-        sentences.extend(self.rerun.round.loser.stuck.iter().flat_map(about_room));
+        sentences.extend(self.rerun.round.loser.stuck.iter().flat_map(Stuck::sentences));
+        if self.rerun.round.loser.is_rented && self.rerun.round.loser.stuck.is_some() {
+            sentences.push(
+                "This does not count the machines that are booting, or that could be rented."
+                    .to_owned(),
+            );
+        }
         Section { heading: "Where the policies diverge", sentences, table: None }
     }
-}
-
-/// Says what keeps a task from the free resources of the cell.
-fn about_room(Stuck { task, need, gang_size, free, reason }: &Stuck) -> [String; 2] {
-    let needed: Vec<Resource> =
-        Resource::ALL.into_iter().filter(|resource| resource.in_demand(*need) > 0).collect();
-    let shown =
-        |resource: Resource, amount: u64| Weight::Of(resource).range(std::iter::once(amount));
-    let request: Vec<String> =
-        needed.iter().map(|&resource| shown(resource, resource.in_demand(*need))).collect();
-    let gang = if *gang_size > 1 {
-        format!(", in a gang of {}", counted(*gang_size, "task"))
-    } else {
-        String::new()
-    };
-
-    let amounts = |resource: Resource| free.iter().map(move |&free| resource.in_demand(free));
-    let has_enough =
-        |free: &Demand, resource: Resource| resource.in_demand(*free) >= resource.in_demand(*need);
-    let enough_count =
-        |resource: Resource| free.iter().filter(|free| has_enough(free, resource)).count();
-    let lacking = needed.iter().copied().find(|&resource| {
-        amounts(resource).sum::<u64>() < resource.in_demand(*need).saturating_mul(*gang_size)
-    });
-    let scattered = needed.iter().copied().find(|&resource| enough_count(resource) == 0);
-
-    let cause = if let Some(resource) = lacking {
-        format!("The whole cell has only {} free.", shown(resource, amounts(resource).sum()))
-    } else if let Some(resource) = scattered {
-        format!(
-            "The cell has {} free, but no machine has more than {} free.",
-            shown(resource, amounts(resource).sum()),
-            shown(resource, amounts(resource).max().unwrap_or(0))
-        )
-    } else if free.iter().any(|free| needed.iter().all(|&resource| has_enough(free, resource))) {
-        reason.replace("Its oldest task", "The task")
-    } else {
-        let counts: Vec<String> = needed
-            .iter()
-            .map(|&resource| {
-                format!(
-                    "enough {} on {}",
-                    resource.name(),
-                    counted(enough_count(resource), "machine")
-                )
-            })
-            .collect();
-        format!("There is {}, but no machine has enough of each.", counts.join(" and "))
-    };
-    [format!("Task {task} waits for {}{gang}.", request.join(", ")), cause]
 }

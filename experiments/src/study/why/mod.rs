@@ -6,7 +6,8 @@
 //! - `ranking`: the cases, with the runs of each policy. `choice`: the two runs that the user means.
 //! - `rerun`: repeats these runs. `observer`: what is collected meanwhile.
 //! - `waiting`: the shapes of the waiting tasks, and the moment of divergence.
-//! - `explanation`: sentences and tables. `pages`: their files in the study's folder.
+//! - `explanation`: sentences and tables. `room`: the sentences about one waiting task.
+//! - `pages`: their files in the study's folder.
 
 mod choice;
 mod explanation;
@@ -14,6 +15,7 @@ mod observer;
 mod pages;
 mod ranking;
 mod rerun;
+mod room;
 mod waiting;
 
 use std::path::Path;
@@ -32,7 +34,10 @@ use super::plan::Plan;
 use super::report::{self, Manifest};
 use super::results::Records;
 use super::store::Store;
-use super::{Host, inputs, is_study};
+use super::{Host, inputs, is_study, traps};
+
+const ABOUT_PRIVATE_INPUTS: &str =
+    "the pages in the subfolder `why` show names and requests from your input files";
 
 /// Which loss to explain.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -40,7 +45,7 @@ pub struct WhyArgs {
     /// Case to explain [default: the one that the policy loses most clearly]
     ///
     /// In a benchmark, give the name of a case. In a study, give the level of another factor as FACTOR=LEVEL. Repeat
-    /// the option for several factors, or to add a tolerance of suite v2, as in tolerance=1%.
+    /// the option for several factors, or to add a tolerance of suite v2, as in tolerance=2%.
     #[arg(long, value_name = "CASE")]
     case: Vec<String>,
     /// Policy to explain [default: a custom policy, or else the worst one]
@@ -92,7 +97,11 @@ pub fn why(folder: &Path, wanted: &WhyArgs, host: &dyn Host) -> anyhow::Result<E
     if let Err(missing) = inputs::check(folder, &manifest.inputs, &|text| host.note(text)) {
         host.note(&format!("warning: {missing}"));
     }
-    let explanation = Explanation::of(&duel, &rerun::both(&lab, &duel)?);
+    let explanation =
+        Explanation::of(&duel, &rerun::both(&lab, &duel)?, &traps::warnings(&plan, &records));
+    if has_private_inputs(&plan) {
+        host.note(ABOUT_PRIVATE_INPUTS);
+    }
 
     let _lock = report::lock(folder)?;
     Pages::read(folder).add(&duel, &explanation)?;
@@ -110,13 +119,14 @@ pub(super) fn update_pages(
     let mut pages = Pages::read(folder);
     pages.remove_outdated(records)?;
 
-    if let Some(lab) =
-        lab.filter(|_| plan.benchmark.as_ref().is_some_and(Benchmark::explains_losses))
-    {
+    if let Some(lab) = lab.filter(|_| wants_pages(plan) && !has_private_inputs(plan)) {
         let rankings = ranking::all(plan, records, &WhyArgs::default())?;
         let mut duels = choice::lost_duels(plan, &rankings);
         duels.retain(|duel| !pages.has(duel));
-        let explain = |duel: &Duel<'_>| anyhow::Ok(Explanation::of(duel, &rerun::both(lab, duel)?));
+        let warnings = traps::warnings(plan, records);
+        let explain = |duel: &Duel<'_>| {
+            anyhow::Ok(Explanation::of(duel, &rerun::both(lab, duel)?, &warnings))
+        };
         for (duel, explanation) in
             duels.iter().zip(duels.par_iter().map(explain).collect::<Vec<_>>())
         {
@@ -134,13 +144,31 @@ pub(super) fn update_pages(
     Ok(pages.into_links())
 }
 
-/// Returns the lines of a benchmark's summary that lead to the pages.
+fn wants_pages(plan: &Plan) -> bool {
+    plan.benchmark.as_ref().is_some_and(Benchmark::explains_losses)
+}
+
+/// Whether the runs read files that the user has not agreed to put into the folder. The built-in suites read only public ones.
+fn has_private_inputs(plan: &Plan) -> bool {
+    plan.inputs.iter().any(|input| input.copy.is_none())
+        && !plan.benchmark.as_ref().is_some_and(Benchmark::has_built_in_suite)
+}
+
+/// Returns the lines of a summary that are about the pages.
 pub(super) fn pointers(plan: &Plan, links: &[Link], folder: &Path) -> String {
-    let is_wanted = plan.benchmark.as_ref().is_some_and(|benchmark| !benchmark.is_brief());
-    let line = |link: &Link| {
-        format!("{}: {}", link.title, folder.join(&link.page).display())
-            .replace(char::is_control, " ")
-            + "\n"
-    };
-    links.iter().filter(|_| is_wanted).map(line).collect()
+    let mut lines = Vec::new();
+    if plan.benchmark.as_ref().is_some_and(|benchmark| !benchmark.is_brief()) {
+        lines.extend(
+            links
+                .iter()
+                .map(|link| format!("{}: {}", link.title, folder.join(&link.page).display())),
+        );
+        if wants_pages(plan) && has_private_inputs(plan) {
+            lines.push("Lost cases get no page, which would show your input files' jobs: use `experiments why`, or add --with-inputs.".to_owned());
+        }
+    }
+    if !links.is_empty() && has_private_inputs(plan) {
+        lines.push(format!("Note: {ABOUT_PRIVATE_INPUTS}."));
+    }
+    lines.iter().map(|line| line.replace(char::is_control, " ") + "\n").collect()
 }

@@ -11,7 +11,8 @@ use scheduler::{Plan, Policy, Snapshot};
 use traces::history::History;
 
 use super::waiting::{HOUR_US, Resource};
-use crate::explorer::{Moment, Recorder, reason};
+use crate::explorer::{Fit, Moment, Recorder};
+use crate::study::reads::Reads;
 
 #[derive(Default)]
 pub(super) struct Observed {
@@ -29,6 +30,15 @@ pub(super) struct Observed {
     pub empty_shares: BTreeMap<u64, f64>,
     /// The capacity of each machine, by its name and the number of its copy.
     pub machines: BTreeMap<String, Demand>,
+    /// The sum of the allocated shares of each resource over all looks. A resource that no machine has is missing.
+    pub allocated_shares: BTreeMap<Resource, f64>,
+    pub is_rented: bool,
+    /// Whether the processors of a job log are one pool, which the explorer shows as one machine.
+    pub is_pool: bool,
+    /// Whether tasks ran on machines that took no others. Metrics of packing leave such machines out.
+    pub has_closed_hosts: bool,
+    /// The files that the policy has read.
+    pub reads: Reads,
     pub recorder: Option<Recorder>,
 }
 
@@ -40,14 +50,15 @@ pub(super) struct Question {
 
 /// A waiting task, and the room that there is for it.
 pub(super) struct Stuck {
-    pub task: String,
+    pub job: String,
     /// What the task is charged.
     pub need: Demand,
     pub gang_size: u64,
     /// What is free on each machine that is up.
     pub free: Vec<Demand>,
-    /// The scheduler's own reason.
-    pub reason: String,
+    pub fit: Fit,
+    /// The job that has waited the longest, if that is another one.
+    pub oldest_job: Option<String>,
 }
 
 fn demand_of(resources: Resources) -> Demand {
@@ -65,6 +76,12 @@ fn free_on(snapshot: &Snapshot<'_>, row: usize) -> Demand {
     Demand { task_count: 0, milli_cpu, bytes, milli_gpu }
 }
 
+fn capacity_of(snapshot: &Snapshot<'_>, row: usize) -> Demand {
+    let capacity = &snapshot.cell().machine(snapshot.slot(row).machine).capacity;
+    let milli_gpu = u64::from(capacity.gpu_count) * 1000;
+    Demand { task_count: 0, milli_cpu: capacity.cpu.0, bytes: capacity.ram.0, milli_gpu }
+}
+
 impl Observed {
     fn look(&mut self, moment: Moment<'_>) {
         let (Some(time_us), Some(recorder)) = (self.looks_us.pop_front(), &mut self.recorder)
@@ -78,19 +95,32 @@ impl Observed {
         }
 
         let snapshot = moment.snapshot;
-        if self.machines.is_empty() {
-            for slot in (0..snapshot.machine_count()).map(|row| snapshot.slot(row)) {
-                let cell::Machine { name, capacity, .. } = snapshot.cell().machine(slot.machine);
-                let milli_gpu = u64::from(capacity.gpu_count) * 1000;
-                let capacity = Demand {
-                    task_count: 0,
-                    milli_cpu: capacity.cpu.0,
-                    bytes: capacity.ram.0,
-                    milli_gpu,
-                };
-                self.machines.insert(format!("{name} {}", slot.clone), capacity);
+        let rows = 0..snapshot.machine_count();
+        self.has_closed_hosts |=
+            rows.clone().any(|row| snapshot.is_closed(row) && !snapshot.tasks_on(row).is_empty());
+        for resource in Resource::ALL {
+            let open_rows = || rows.clone().filter(|&row| !snapshot.is_closed(row));
+            let capacity: u64 =
+                open_rows().map(|row| resource.in_demand(capacity_of(snapshot, row))).sum();
+            let free: u64 = open_rows().map(|row| resource.in_demand(free_on(snapshot, row))).sum();
+            if capacity > 0 {
+                *self.allocated_shares.entry(resource).or_default() +=
+                    1.0 - free as f64 / capacity as f64;
             }
         }
+        if self.machines.is_empty() {
+            for row in rows {
+                let slot = snapshot.slot(row);
+                let name = format!("{} {}", snapshot.cell().machine(slot.machine).name, slot.clone);
+                self.machines.insert(name, capacity_of(snapshot, row));
+            }
+        }
+    }
+
+    /// Whether a resource is allocated at least nine tenths as much as the scarcest one.
+    pub(super) fn is_scarce(&self, resource: Resource) -> bool {
+        let highest = self.allocated_shares.values().copied().fold(0.0, f64::max);
+        self.allocated_shares.get(&resource).is_some_and(|&share| share >= 0.9 * highest)
     }
 }
 
@@ -104,18 +134,32 @@ fn stuck(
     let has_limits =
         |task: TaskId| demand_of(cell.task(task).limit) == Demand { task_count: 1, ..wait.demand };
     let alike = waiting.iter().filter(|(task, _)| has_limits(*task));
-    let &(task, _) = alike.min_by_key(|(_, since_us)| since_us.abs_diff(wait.from_us))?;
+    let &(task, own_since_us) =
+        alike.min_by_key(|(_, since_us)| since_us.abs_diff(wait.from_us))?;
+    let earlier = waiting
+        .iter()
+        .filter(|(other, since_us)| other.job != task.job && *since_us < own_since_us);
+    let oldest = earlier.min_by_key(|(_, since_us)| *since_us);
     let open_rows = (0..snapshot.machine_count()).filter(|&row| !snapshot.is_closed(row));
     Some(Stuck {
-        task: cell.task_name(task).to_string(),
+        job: cell.job(task.job).name.clone(),
         need: demand_of(snapshot.accounting().charge(cell.task(task))),
         gang_size: wait.gang_size / wait.demand.task_count.max(1),
         free: open_rows.map(|row| free_on(snapshot, row)).collect(),
-        reason: reason(policy, snapshot, task),
+        fit: Fit::of(policy, snapshot, task),
+        oldest_job: oldest.map(|(other, _)| cell.job(other.job).name.clone()),
     })
 }
 
 impl Watch for Observed {
+    fn begins(&mut self, history: &History) {
+        self.is_pool = !history.nodes.is_empty();
+    }
+
+    fn wants_waits(&self) -> bool {
+        true
+    }
+
     fn wait_ended(&mut self, wait: Wait) {
         self.waits.push(wait);
     }
@@ -142,7 +186,11 @@ impl Watch for Observed {
 
 impl Observer for Observed {
     fn policy_is(&mut self, policy: &Policy) {
-        self.recorder = Some(Recorder::new(policy.clone()));
+        self.recorder.insert(Recorder::new(policy.clone())).shows_closed_machines = true;
+    }
+
+    fn machines_are_rented(&mut self) {
+        self.is_rented = true;
     }
 
     fn packed(&mut self, plan: &Plan<'_>, tasks: &[TaskId]) {
@@ -150,7 +198,13 @@ impl Observer for Observed {
         self.waits = plan
             .pending
             .iter()
-            .map(|task| Wait { demand: limits(task), gang_size: 1, from_us: 0, until_us: HOUR_US })
+            .map(|task| Wait {
+                demand: limits(task),
+                gang_size: 1,
+                is_of_job: false,
+                from_us: 0,
+                until_us: HOUR_US,
+            })
             .collect();
 
         let PackedCell { packing, stranded } = PackedCell::of(&plan.end);

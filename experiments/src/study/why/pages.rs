@@ -26,6 +26,9 @@ pub(in crate::study) struct Link {
     pub page: String,
     pub title: String,
     headline: String,
+    seed: u64,
+    /// A page whose runs came out differently is removed when the study is repeated.
+    is_reproduced: bool,
     sha256: String,
     /// The hash of each run's file, by the name of the run.
     runs: BTreeMap<String, String>,
@@ -88,6 +91,8 @@ impl<'a> Pages<'a> {
             page: page.clone(),
             title: title.clone(),
             headline: headline.clone(),
+            seed: duel.loser.sample.seed,
+            is_reproduced: explanation.reproduced,
             sha256: sha256(html.as_bytes()),
             runs: runs.into(),
         });
@@ -97,10 +102,10 @@ impl<'a> Pages<'a> {
     /// Removes the pages whose runs have left the study, or were repeated.
     pub(super) fn remove_outdated(&mut self, records: &Records) -> anyhow::Result<()> {
         for link in self.links.clone() {
-            if !link
-                .runs
-                .iter()
-                .all(|(id, hash)| records.get(id).is_some_and(|record| record.sha256() == *hash))
+            if !link.is_reproduced
+                || !link.runs.iter().all(|(id, hash)| {
+                    records.get(id).is_some_and(|record| record.sha256() == *hash)
+                })
             {
                 self.remove(&link.page)?;
                 self.save()?;

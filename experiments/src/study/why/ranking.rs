@@ -162,7 +162,9 @@ fn compared_factor(study: &Planned, wanted: Option<&str>) -> anyhow::Result<usiz
         .next()
         .context("the study varies nothing, so there are no two runs to compare")?;
     if let Some(wanted) = wanted {
-        let found = varied.clone().find(|&factor| name(factor) == wanted);
+        let found = varied
+            .clone()
+            .find(|&factor| name(factor).replace('_', "-") == wanted.replace('_', "-"));
         return found.with_context(|| {
             format!(
                 "--factor: the study does not vary `{wanted}`; {}",

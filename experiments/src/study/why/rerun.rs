@@ -1,6 +1,7 @@
 //! Repeats the two runs of a duel. A first round finds the moment of divergence, and a second round records the cells.
 
 use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, ensure};
 use fauxmaster::internal::Stage;
@@ -17,6 +18,9 @@ use crate::study::store::key_of;
 /// The number of evenly spaced moments that the explorer shows.
 const LOOK_COUNT: u64 = 50;
 
+/// Above this ratio of machines, the tasks that wait on the winner's machines may not be those that decide the loser's result.
+const FAR_BEHIND: f64 = 1.1;
+
 /// The two runs of a duel.
 pub(super) struct Round {
     pub loser: Observed,
@@ -25,12 +29,19 @@ pub(super) struct Round {
     pub trial: u64,
 }
 
+pub(super) struct LastStep {
+    pub machine_count: usize,
+    pub waits: Vec<Wait>,
+}
+
 pub(super) struct Rerun {
     pub round: Round,
     pub trial_count: u64,
     /// Whether the stored runs were searches, so that both policies now have the winner's machines.
     pub is_search: bool,
     pub weight: Weight,
+    /// The loser of a search on one machine fewer than it needs, if it needs far more than the winner.
+    pub last_step: Option<LastStep>,
     /// `None` unless more waits under the loser.
     pub divergence_us: Option<u64>,
     /// Whether the runs agree with the first round, and with the stored runs as far as these can be compared.
@@ -42,23 +53,28 @@ pub(super) fn both(lab: &Lab<'_>, duel: &Duel<'_>) -> anyhow::Result<Rerun> {
     let of_loser = lab.again(duel.loser.sample.request)?;
     let of_winner = lab.again(duel.winner.sample.request)?;
     let machine_count = duel.winner.sample.record.number(MACHINES).map(|count| count as usize);
-    let observe = |side: Side<'_>, request: &Request, trial, mut observed: Observed| {
-        let stage = Stage {
-            seed: side.sample.seed,
-            machine_count,
-            trial,
-            decisions: side.sample.record.decisions(),
+    let observe =
+        |side: Side<'_>, request: &Request, machine_count, trial, mut observed: Observed| {
+            let stage = Stage {
+                seed: side.sample.seed,
+                machine_count,
+                trial,
+                decisions: side.sample.record.decisions(),
+            };
+            let reads = Mutex::default();
+            let measured =
+                lab.observe(request, stage, &mut observed, &reads).context(side.name.to_owned())?;
+            observed.reads = reads.into_inner().unwrap_or_else(PoisonError::into_inner);
+            check_files(side, &observed)?;
+            observed
+                .numbers
+                .extend(measured.numbers.into_iter().map(|number| (number.name, number.value)));
+            anyhow::Ok(observed)
         };
-        let measured = lab.observe(request, stage, &mut observed).context(side.name.to_owned())?;
-        observed
-            .numbers
-            .extend(measured.numbers.into_iter().map(|number| (number.name, number.value)));
-        anyhow::Ok(observed)
-    };
     let play = |Round { loser, winner, trial }| {
         anyhow::Ok(Round {
-            loser: observe(duel.loser, &of_loser, trial, loser)?,
-            winner: observe(duel.winner, &of_winner, trial, winner)?,
+            loser: observe(duel.loser, &of_loser, machine_count, trial, loser)?,
+            winner: observe(duel.winner, &of_winner, machine_count, trial, winner)?,
             trial,
         })
     };
@@ -94,16 +110,53 @@ pub(super) fn both(lab: &Lab<'_>, duel: &Duel<'_>) -> anyhow::Result<Rerun> {
         );
     }
 
-    let is_search = machine_count.is_some();
-    let is_reproduced = first.loser.waits == round.loser.waits
-        && first.winner.waits == round.winner.waits
+    let loser_on =
+        |count| observe(duel.loser, &of_loser, Some(count), round.trial, Observed::default());
+    let own_count = duel.loser.sample.record.number(MACHINES).map(|count| count as usize);
+    let is_far_behind = duel.metric == MACHINES
+        && trial_count == 1
+        && duel.loser.value > FAR_BEHIND * duel.winner.value + 1.0;
+    let last_step = match own_count.filter(|_| is_far_behind) {
+        Some(count) => {
+            Some(LastStep { machine_count: count - 1, waits: loser_on(count - 1)?.waits })
+        }
+        None => None,
+    };
+
+    let loser_agrees = match own_count {
+        None => agrees_with_record(duel.loser, &round.loser, duel.metric),
+        Some(count) if lab.follows_records => {
+            agrees_with_record(duel.loser, &loser_on(count)?, duel.metric)
+        }
+        // This process has just done the run, or found it current.
+        Some(_) => true,
+    };
+    let is_reproduced = loser_agrees
         && agrees_with_record(duel.winner, &round.winner, duel.metric)
-        && (is_search || agrees_with_record(duel.loser, &round.loser, duel.metric));
-    Ok(Rerun { round, trial_count, is_search, weight, divergence_us, is_reproduced })
+        && first.loser.waits == round.loser.waits
+        && first.winner.waits == round.winner.waits;
+    Ok(Rerun {
+        round,
+        trial_count,
+        is_search: machine_count.is_some(),
+        weight,
+        last_step,
+        divergence_us,
+        is_reproduced,
+    })
+}
+
+/// Refuses a run that has read other contents than the stored run did.
+fn check_files(side: Side<'_>, observed: &Observed) -> anyhow::Result<()> {
+    for (path, then) in &side.sample.record.header().reads.files {
+        let is_same = observed.reads.files.get(path).is_none_or(|now| now == then);
+        ensure!(is_same, "`{path}` has changed since {} read it: run the study again", side.name);
+    }
+    Ok(())
 }
 
 fn agrees_with_record(side: Side<'_>, observed: &Observed, metric: &str) -> bool {
-    [metric, "cpu_waiting", "stranded_cpu"].into_iter().all(|key| {
+    [metric, "cpu_waiting", "stranded_cpu", "spread"].into_iter().all(|key| {
         side.sample
             .record
             .number(key)
@@ -134,6 +187,7 @@ impl Round {
                 .rev()
                 .filter(|resource| excess(resource) > 0.0)
                 .max_by(|a, b| excess(a).total_cmp(&excess(b))),
+            "wait_s" | "bounded_slowdown" => return Weight::Jobs,
             key => Resource::ALL.into_iter().find(|resource| resource.waiting_key() == key),
         };
         resource.map_or(Weight::Tasks, Weight::Of)

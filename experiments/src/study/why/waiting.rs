@@ -12,10 +12,12 @@ pub(super) const HOUR_US: u64 = 3_600_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Weight {
     Tasks,
+    /// Only the wait until the first start of each job counts.
+    Jobs,
     Of(Resource),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Resource {
     Gpu,
     Cpu,
@@ -60,9 +62,10 @@ impl Resource {
 }
 
 impl Weight {
-    fn raw(self, demand: Demand) -> u64 {
+    fn raw(self, &Wait { demand, is_of_job, .. }: &Wait) -> u64 {
         match self {
             Self::Tasks => demand.task_count,
+            Self::Jobs => is_of_job.into(),
             Self::Of(resource) => resource.in_demand(demand),
         }
     }
@@ -70,7 +73,7 @@ impl Weight {
     /// Converts thousandths or bytes to the unit that people read.
     fn in_units(self, raw: u64) -> f64 {
         match self {
-            Self::Tasks => raw as f64,
+            Self::Tasks | Self::Jobs => raw as f64,
             Self::Of(Resource::Gpu | Resource::Cpu) => raw as f64 / 1000.0,
             Self::Of(Resource::Memory) => raw as f64 / f64::from(1 << 30),
         }
@@ -79,6 +82,7 @@ impl Weight {
     pub(super) const fn unit(self) -> &'static str {
         match self {
             Self::Tasks => "task",
+            Self::Jobs => "job",
             Self::Of(Resource::Gpu) => "GPU",
             Self::Of(Resource::Cpu) => "core",
             Self::Of(Resource::Memory) => "GiB",
@@ -99,14 +103,13 @@ impl Weight {
 
     /// Returns the sum of the requests, however long they wait.
     pub(super) fn total(self, waits: &[Wait]) -> u128 {
-        waits.iter().map(|wait| u128::from(self.raw(wait.demand))).sum()
+        waits.iter().map(|wait| u128::from(self.raw(wait))).sum()
     }
 
     /// Returns the sum of the waits in resource-hours or task-hours.
     pub(super) fn hours(self, waits: &[Wait]) -> f64 {
         let hours = |wait: &Wait| {
-            self.in_units(self.raw(wait.demand)) * (wait.until_us - wait.from_us) as f64
-                / HOUR_US as f64
+            self.in_units(self.raw(wait)) * (wait.until_us - wait.from_us) as f64 / HOUR_US as f64
         };
         waits.iter().fold(0.0, |sum, wait| sum + hours(wait))
     }
@@ -175,10 +178,10 @@ impl Shape {
 /// Groups the waits by shape. The shape with the most extra waiting under the loser comes first.
 pub(super) fn shapes(of_loser: &[Wait], of_winner: &[Wait], weight: Weight) -> Vec<Shape> {
     let mut by_class: BTreeMap<Class, Shape> = BTreeMap::new();
-    for wait in of_loser.iter().filter(|wait| weight.raw(wait.demand) > 0) {
+    for wait in of_loser.iter().filter(|wait| weight.raw(wait) > 0) {
         by_class.entry(Class::of(wait)).or_default().of_loser.push(*wait);
     }
-    for wait in of_winner.iter().filter(|wait| weight.raw(wait.demand) > 0) {
+    for wait in of_winner.iter().filter(|wait| weight.raw(wait) > 0) {
         by_class.entry(Class::of(wait)).or_default().of_winner.push(*wait);
     }
 
@@ -204,7 +207,7 @@ pub(super) fn divergence_us(of_loser: &[Wait], of_winner: &[Wait], weight: Weigh
     let mut changes: BTreeMap<u64, i128> = BTreeMap::new();
     for (waits, sign) in [(of_loser, 1), (of_winner, -1)] {
         for wait in waits {
-            let amount = sign * i128::from(weight.raw(wait.demand));
+            let amount = sign * i128::from(weight.raw(wait));
             *changes.entry(wait.from_us).or_default() += amount;
             *changes.entry(wait.until_us).or_default() -= amount;
         }
@@ -242,7 +245,13 @@ mod tests {
 
     fn wait(cores: u64, hours: std::ops::Range<u64>) -> Wait {
         let demand = Demand { task_count: 1, milli_cpu: cores * 1000, ..Demand::default() };
-        Wait { demand, gang_size: 1, from_us: hours.start * HOUR_US, until_us: hours.end * HOUR_US }
+        Wait {
+            demand,
+            gang_size: 1,
+            is_of_job: true,
+            from_us: hours.start * HOUR_US,
+            until_us: hours.end * HOUR_US,
+        }
     }
 
     #[test]

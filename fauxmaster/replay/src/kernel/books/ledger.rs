@@ -83,13 +83,23 @@ impl Kernel<'_, '_> {
         self.tasks[number].log.waited_us += self.now_us - since_us;
         self.emit_task(number, TaskEvent::Waited { since_us, is_over, is_initial });
         let from_us = since_us.max(self.clock().warm_us);
-        if from_us < self.now_us {
+        if from_us < self.now_us && self.books.watch.wants_waits() {
             let history = self.setup.history;
             let demand = Demand::of(self.tasks[number].load);
             let job = history.cell.job(self.tasks.id(number).job);
             let gang_size =
                 if history.gangs { job.tasks.len() as u64 * demand.task_count } else { 1 };
-            self.books.watch.wait_ended(Wait { demand, gang_size, from_us, until_us: self.now_us });
+            let is_of_job = self.books.keeps_ledger
+                && !self.tasks[number].log.is_initial
+                && (is_over || self.tasks.id(number).position == 0)
+                && self.record.jobs.of_task(&self.setup, &self.tasks, number).started_us.is_none();
+            self.books.watch.wait_ended(Wait {
+                demand,
+                gang_size,
+                is_of_job,
+                from_us,
+                until_us: self.now_us,
+            });
         }
         if std::mem::take(&mut self.tasks[number].is_recovering) {
             let is_replica = self.setup.history.is_service(self.tasks.id_of_version(number).job);
