@@ -11,6 +11,7 @@ from project import LONG_FIRST, OPTIONS, POLICY, SHORT_FIRST, last_value
 from support import command, program
 
 import fauxmaster as fm
+from fauxmaster import _commands
 
 JOBS = "--trace jobs.csv --cluster 1:cpu=4"
 CELL = "part:20:google-2011-t0"
@@ -213,3 +214,10 @@ def test_an_export_of_a_named_policy_can_be_replayed_and_does_not_run_it(project
     command(f"fauxmaster replay {JOBS} --policy mine.py:Mine --export export")
     assert mean_wait("fauxmaster replay --trace export") == SHORT_FIRST
     assert mean_wait("fauxmaster replay --trace export --policy mine.py:Mine") == LONG_FIRST
+
+
+def test_a_name_that_the_user_has_not_typed_runs_no_code(project):
+    project.write({"mine.py": "open('ran', 'w')"})
+    with pytest.raises(ValueError, match="only if you name it on the command line"):
+        _commands.shared_policy("mine.py:score")
+    assert not Path("ran").exists()

@@ -143,7 +143,7 @@ def test_each_lost_case_of_a_benchmark_has_a_page_on_the_machines_of_the_winner(
     for case, unit in [("waves", "GPU-hours"), ("moment", "GPUs")]:
         explanation = card.why(case)
         assert explanation.page in written and explanation.results["reproduced"]
-        assert "Even 6 machines are too few for spread, and there tasks with 8 GPUs" in explanation.summary()
+        assert "On 6 machines, one fewer than spread needs, tasks with 8 GPUs" in explanation.summary()
         assert (explanation.results["machine_count"], explanation.results["unit"]) == (2, unit)
         assert explanation.shapes["name"][0].as_py() == "8 GPUs, 2 cores"
     assert fm.verify("out")

@@ -1,7 +1,9 @@
 //! The Python interpreter, if this program runs within one.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+
+use anyhow::Context;
 
 use crate::fidelity::play::Served;
 use crate::study::Host;
@@ -34,9 +36,11 @@ pub(super) fn interpreter() -> Option<&'static dyn Interpreter> {
 }
 
 /// Lets the interpreter take over stored code, and returns a path that still leads to the folder or the bundle.
-pub(super) fn restore(path: &Path) -> anyhow::Result<std::path::PathBuf> {
+pub(super) fn restore(path: &Path) -> anyhow::Result<PathBuf> {
     let Some(interpreter) = interpreter() else { return Ok(path.to_owned()) };
     let directory = std::env::current_dir()?;
-    interpreter.restore(path)?;
+    interpreter
+        .restore(path)
+        .with_context(|| format!("cannot use the code in `{}`", path.display()))?;
     Ok(if std::env::current_dir()? == directory { path.to_owned() } else { directory.join(path) })
 }

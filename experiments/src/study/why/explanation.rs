@@ -364,7 +364,7 @@ impl Writer<'_> {
         let weight = self.rerun.weight;
         let shape = shapes(waits, &[], weight).into_iter().next()?;
         Some(format!(
-            "Even {} are too few for {}, and there tasks with {} make up {}.",
+            "On {}, one fewer than {} needs, tasks with {} make up {}.",
             counted(*machine_count, "machine"),
             self.loser,
             shape.label(),

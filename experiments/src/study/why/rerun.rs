@@ -113,9 +113,8 @@ pub(super) fn both(lab: &Lab<'_>, duel: &Duel<'_>) -> anyhow::Result<Rerun> {
     let loser_on =
         |count| observe(duel.loser, &of_loser, Some(count), round.trial, Observed::default());
     let own_count = duel.loser.sample.record.number(MACHINES).map(|count| count as usize);
-    let is_far_behind = duel.metric == MACHINES
-        && trial_count == 1
-        && duel.loser.value > FAR_BEHIND * duel.winner.value + 1.0;
+    let is_far_behind =
+        duel.metric == MACHINES && duel.loser.value > FAR_BEHIND * duel.winner.value + 1.0;
     let last_step = match own_count.filter(|_| is_far_behind) {
         Some(count) => {
             Some(LastStep { machine_count: count - 1, waits: loser_on(count - 1)?.waits })
