@@ -1,6 +1,7 @@
 """The commands that the package installs, and policies that are named as `FILE.py:NAME`."""
 
 import csv
+import importlib
 import json
 import shutil
 import subprocess
@@ -221,3 +222,15 @@ def test_a_name_that_the_user_has_not_typed_runs_no_code(project):
     with pytest.raises(ValueError, match="only if you name it on the command line"):
         _commands.shared_policy("mine.py:score")
     assert not Path("ran").exists()
+
+
+def test_files_change_neither_each_others_modules_nor_those_of_the_caller(project):
+    project.write({"settings.py": "SIGN = 0"})
+    for file, sign in [("long.py", -1), ("short.py", 1)]:
+        project.write(
+            {file: POLICY.format(head=f"import settings\nsettings.SIGN = {sign}", sign="settings.SIGN")}
+        )
+    settings = importlib.import_module("settings")
+    project.study(None, vary={"policy": ["long.py:Mine", "short.py:Mine"]})
+    assert study_waits() == [LONG_FIRST, SHORT_FIRST]
+    assert importlib.import_module("settings") is settings and settings.SIGN == 0

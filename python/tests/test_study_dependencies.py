@@ -322,6 +322,40 @@ def test_collected_results_reach_the_script_while_other_state_stays_private(proj
     study = project.study(policy, seeds=2, with_inputs=True)
     assert last_value(study) == LONG_FIRST
     assert sys.modules["helper"].SEEN and sys.modules["helper"].SIGNS == [-1]
-    assert project.study(policy, seeds=2, with_inputs=True).reused_count == 4
+    in_new_process = project.policy("import helper", "helper.sign()")
+    assert project.study(in_new_process, seeds=2, with_inputs=True).reused_count == 4
     (project.folder / "sign.txt").unlink()
     assert fm.verify("out")
+
+
+@pytest.mark.filterwarnings("ignore:.*differs from a fresh import")
+def test_a_variable_that_only_looks_write_only_keeps_its_aliases_and_stays_in_the_key(project):
+    project.write(
+        {
+            "helper.py": """
+        import numpy as np
+        WEIGHTS = np.ones(1)
+        BUFFER = np.zeros(1)
+        VIEW = BUFFER[:]
+
+        def sign():
+            out = np.zeros(1)
+            WEIGHTS.cumsum(out=out)
+            BUFFER[:] = out
+            return VIEW[0]
+    """
+        }
+    )
+    policy = project.policy("import helper", "helper.sign()")
+    assert last_value(project.study(policy)) == SHORT_FIRST
+    sys.modules["helper"].WEIGHTS[:] = -1
+    assert last_value(project.study(policy)) == LONG_FIRST
+
+
+def test_a_run_is_not_reused_once_an_object_of_its_module_has_changed(project):
+    project.write({"helper.py": "class Rule:\n    sign = 1\n\nRULE = Rule()\n"})
+    policy = project.policy("import helper", "helper.RULE.sign")
+    assert last_value(project.study(policy)) == SHORT_FIRST
+    sys.modules["helper"].RULE.sign = -1
+    with pytest.warns(UserWarning, match="differs from a fresh import"):
+        assert last_value(project.study(policy)) == LONG_FIRST

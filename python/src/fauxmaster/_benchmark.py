@@ -135,7 +135,7 @@ def benchmark(
         cases=",".join(cases) or None,
         quick=quick,
         scores_only=scores_only,
-        threads=threads,
+        threads=1 if host.collects else threads,
         **options,
     )
     with named_in_python(), Bar("runs") as bar:

@@ -18,9 +18,8 @@ from types import ModuleType
 from typing import Any
 
 from ._code import StoredCode
-from ._collectors import is_plain
 from ._hidden_inputs import HiddenInputs, hidden_inputs
-from ._module_state import changed_attributes, is_faithful_copy
+from ._module_state import changed_attributes, have_shared_parts, is_faithful_copy
 from ._modules import Importer, Imports
 from ._places import own_modules
 from ._policy_files import module_name
@@ -43,7 +42,7 @@ def capture_file(function: Any, label: str, name: str, distributions: Mapping[st
     """Capture the policy `FILE.py:NAME` that was just loaded. If it cannot stand alone, capture its file."""
     script = _script_with_one_copy_of_each_value(function, name)
     code = _capture_script(script, name, distributions, has_caller=False)
-    if code.missing:
+    if code.missing or code.shares_modules:
         file, _, attribute = label.partition(":")
         script = Script(imports={f"from {module_name(file)} import {attribute} as {name}": None})
         whole = _capture_script(script, name, distributions, has_caller=False)
@@ -54,13 +53,11 @@ def capture_file(function: Any, label: str, name: str, distributions: Mapping[st
 def _capture_script(
     script: Script, name: str, distributions: Mapping[str, list[str]], has_caller: bool = True
 ) -> StoredCode:
-    """Capture a script. Without a caller that has imported its modules, nobody reads what it collects."""
+    """Capture a script. Without a caller that has imported its modules, these are fresh and private."""
     imports = _imports_of(script)
     hidden = hidden_inputs(script.text(), imports)
-    if not has_caller:
-        hidden = replace(hidden, collectors=[])
     obstacle = (
-        _try_private_modules(script, imports, hidden, name)
+        _try_private_modules(script, imports, hidden, name if has_caller else None)
         if imports.modules and not script.missing
         else None
     )
@@ -76,11 +73,10 @@ def _capture_script(
         packages=sorted(packages | {"numpy"}),
         untracked=[
             *hidden.actions,
-            *(f"collects results in the object {name}" for name in hidden.collectors if not is_plain(name)),
             *([obstacle] if obstacle else []),
             *(f"imports the unversioned package {module}" for module in unknown),
         ],
-        collectors=hidden.collectors,
+        collectors=hidden.collectors if has_caller else [],
         named_files=hidden.named_files,
     )
     if missing := script.missing or _lost_in_copy(script, code):
@@ -123,12 +119,17 @@ def _imports_of(script: Script) -> Imports:
     return imports
 
 
-def _try_private_modules(script: Script, imports: Imports, hidden: HiddenInputs, name: str) -> str | None:
-    """Add to the script what this process has assigned in the modules, or say why copies cannot be used."""
+def _try_private_modules(
+    script: Script, imports: Imports, hidden: HiddenInputs, name: str | None
+) -> str | None:
+    """Add to the script what this process has assigned in the modules, or say why copies cannot be used.
+
+    With the `name` of the function, the user is told of each module that differs from a fresh import.
+    """
     if hidden.finds_modules_by_name:
         return "may look up one of your modules by its name, as unpickling does"
 
-    importer = Importer(imports.modules, Trial(name, Reads(), Relocation()), Relocation())
+    importer = Importer(imports.modules, Trial(name or "", Reads(), Relocation()), Relocation())
     try:
         # Runs import their modules outside the main thread too.
         with ThreadPoolExecutor(1) as thread:
@@ -145,21 +146,27 @@ def _try_private_modules(script: Script, imports: Imports, hidden: HiddenInputs,
     return None
 
 
-def _add_assignments(script: Script, copy: ModuleType, hidden: HiddenInputs, function_name: str) -> None:
+def _add_assignments(
+    script: Script, copy: ModuleType, hidden: HiddenInputs, function_name: str | None
+) -> None:
     imported = sys.modules[copy.__name__]
-    for attribute in changed_attributes(imported, copy, hidden.uses):
+    changed = changed_attributes(imported, copy, hidden.uses)
+    are_aliased = have_shared_parts([getattr(imported, attribute) for attribute in changed])
+    for attribute in changed:
         name, value = f"{copy.__name__}.{attribute}", getattr(imported, attribute)
-        if name in hidden.collectors or (isinstance(value, ModuleType) and value.__name__ == name):
+        if isinstance(value, ModuleType) and value.__name__ == name:
             continue
 
         message = (
             f"{function_name} uses {name} as it is in this process, which differs from a fresh import; "
             f"if you have edited a file, call importlib.reload({copy.__name__})"
         )
-        if not script.set_in_module(copy.__name__, attribute, value):
-            warn(message)
+        if are_aliased or not script.set_in_module(copy.__name__, attribute, value):
+            if function_name:
+                warn(message)
             raise _ChangedModuleError(name)
-        note(message)
+        if function_name and name not in hidden.collectors:
+            note(message)
 
 
 def _lost_in_copy(script: Script, code: StoredCode) -> list[str]:

@@ -74,7 +74,7 @@ class StoredCode:
         """Return a hash of the code, and of the packages as they are installed in this process."""
         data_folders = [module.file for module in self.modules.values() if "__file__" in module.text]
         packages = {package: _installation(package) for package in ["fauxmaster", *self.packages]}
-        parts = [self.files(), data_folders, packages, self.named_files]
+        parts = [self.files(), data_folders, packages, self.named_files, self.untracked]
         return hashlib.sha256(json.dumps(parts, sort_keys=True).encode()).hexdigest()
 
     def check_complete(self) -> None:
@@ -103,10 +103,11 @@ class StoredCode:
         # A module, because decorators and pickles look up the module of a function.
         module = ModuleType(f"fauxmaster_policy_{self.name}")
         sys.modules[module.__name__] = module
+        importer = Importer(self.modules, watcher, relocation)
         if self.shares_modules:
             vars(module)["__builtins__"] = vars(builtins) | watcher.builtin_names()
         else:
-            vars(module)["__builtins__"] = Importer(self.modules, watcher, relocation, collecting).builtins
+            vars(module)["__builtins__"] = importer.builtins
         for statement in relocation.parse(self.source).body:
             file = f"<policy {self.name}>"
             origin = next((origin for origin in self.origins if origin.has(statement.lineno)), None)
@@ -115,6 +116,8 @@ class StoredCode:
                 ast.increment_lineno(statement, origin.line - origin.first_line_in_script)
             code = compile(ast.Module([statement], []), file, "exec", __future__.annotations.compiler_flag)
             exec(code, vars(module))
+        if collecting and not self.shares_modules:
+            collecting.begin(importer.load)
         return module
 
 

@@ -1,19 +1,20 @@
 """Finds the variables of the user's modules in which a function collects results for its caller.
 
 The function writes to such a variable and never uses its value. Each run has a private copy of the module,
-which would lose what was collected, so the copy takes these variables from the module of the process.
+which would lose what was collected. So the content of these variables is copied in before a run, and out
+after it. Their values at the start of the study are part of the cache key, like those of any other variable.
 """
 
 from __future__ import annotations
 
 import ast
 import numbers
-import queue
 import sys
 from collections import deque
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
-from types import ModuleType
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import chain, repeat
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import numpy as np
@@ -28,9 +29,11 @@ def only_written(trees: Iterable[ast.AST]) -> set[str]:
 
     def visit(node: ast.AST, being_written: set[str]) -> None:
         match node:
-            case ast.Assign(targets=targets):
-                being_written = {part for target in targets for part in _parts_of(target)}
-            case ast.AugAssign(target=target) | ast.Expr(value=ast.Call(func=ast.Attribute(value=target))):
+            case (
+                ast.Assign(targets=[target])
+                | ast.AugAssign(target=target)
+                | ast.Expr(value=ast.Call(func=ast.Attribute(value=target)))
+            ):
                 being_written = set(_parts_of(target))
             case ast.Name(id=name) | ast.Attribute(attr=name):
                 (written if being_written and ast.unparse(node) in being_written else read).add(name)
@@ -62,46 +65,75 @@ def collectors(modules: Iterable[str], written_names: set[str]) -> list[str]:
     ]
 
 
-def is_plain(collector: str) -> bool:
-    """Return whether a variable has no methods of the user's, through which it could change a decision."""
-    module, _, name = collector.rpartition(".")
-    value = getattr(sys.modules[module], name)
-    return is_installed(type(value).__module__)
-
-
 def _holds_data(value: Any) -> bool:
     """Tell data apart from modules, functions and the objects of libraries, such as loggers."""
-    if isinstance(value, list | dict | set | deque | np.ndarray | numbers.Number | queue.Queue | None):
-        return True
-    return not callable(value) and not is_installed(type(value).__module__)
+    plain = (list, dict, set, deque, np.ndarray, numbers.Number, str, tuple, type(None))
+    return isinstance(value, plain) or _is_record(value)
 
 
+def _is_record(value: Any) -> bool:
+    is_own = hasattr(value, "__dict__") and not callable(value) and not is_installed(type(value).__module__)
+    return is_own or isinstance(value, SimpleNamespace)
+
+
+@dataclass
 class Collecting:
-    """Connects the collecting variables in one run's private modules with those of the process."""
+    """The collecting variables of one function during one run."""
 
-    def __init__(self, variables: Iterable[str] = ()) -> None:
-        self._variables = list(variables)
-        self._loans: list[_Loan] = []
+    variables: Sequence[str] = ()
+    copies: dict[str, ModuleType] = field(default_factory=dict)
+    """The run's private modules that have such variables."""
 
-    def lend_to(self, copy: ModuleType) -> None:
-        """Give a module that was just imported the present values of the original."""
-        original = sys.modules.get(copy.__name__)
-        for variable in self._variables:
+    def begin(self, private_module: Callable[[str], ModuleType]) -> None:
+        """Give the run what has been collected so far."""
+        for variable in self.variables:
             module, _, name = variable.rpartition(".")
-            if original and module == copy.__name__ and hasattr(original, name):
-                setattr(copy, name, getattr(original, name))
-                self._loans.append(_Loan(original, copy, name, getattr(original, name)))
+            self.copies[module] = private_module(module)
+            _copy_variable(name, sys.modules[module], self.copies[module])
 
-    def give_back(self) -> None:
-        """Pass on the variables that the run has assigned to, such as a counter."""
-        for loan in self._loans:
-            if (value := getattr(loan.copy, loan.name)) is not loan.value:
-                setattr(loan.original, loan.name, value)
+    def end(self) -> None:
+        """Give the process what has been collected, if the run had private modules."""
+        for variable in self.variables if self.copies else ():
+            module, _, name = variable.rpartition(".")
+            _copy_variable(name, self.copies[module], sys.modules[module])
 
 
-@dataclass(frozen=True)
-class _Loan:
-    original: ModuleType
-    copy: ModuleType
-    name: str
-    value: Any
+def _copy_variable(name: str, source: ModuleType, target: ModuleType) -> None:
+    setattr(target, name, _updated(getattr(target, name, None), getattr(source, name), set()))
+
+
+def _updated(old: Any, new: Any, begun: set[int]) -> Any:
+    """Return the content of `new`, if possible within `old`, to which other names may refer."""
+    if old is new or type(old).__name__ != type(new).__name__:
+        return new
+    if (
+        isinstance(old, np.ndarray)
+        and old.shape == new.shape
+        and old.dtype == new.dtype
+        and old.flags.writeable
+    ):
+        old[...] = new
+        return old
+    if not (isinstance(old, list | deque | set | dict) or _is_record(old)):
+        return new
+    if id(old) in begun:
+        return old
+
+    begun = begun | {id(old)}
+    if isinstance(old, set):
+        old.intersection_update(new)
+        old.update(new)
+    elif isinstance(old, list | deque):
+        items = [
+            _updated(earlier, item, begun)
+            for earlier, item in zip(chain(old, repeat(None)), new, strict=False)
+        ]
+        old.clear()
+        old.extend(items)
+    elif isinstance(old, dict):
+        entries = {key: _updated(old.get(key), value, begun) for key, value in new.items()}
+        old.clear()
+        old.update(entries)
+    else:
+        _updated(vars(old), vars(new), begun)
+    return old

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import Any
 
 from . import _policy_files
 from ._host import Host, language, version
+from ._places import is_installed_package
 from ._policy import PolicyLike
 from ._stored_inputs import stored_inputs, stored_modules
 from ._warnings import note, warn
@@ -31,6 +33,10 @@ def description_of(folder: str | os.PathLike[str]) -> dict[str, Any]:
     return dict(json.loads((plan if plan.is_file() else plan.with_name("manifest.json")).read_bytes()))
 
 
+def _imports_own_module(source: str) -> bool:
+    return not all(map(is_installed_package, re.findall(r"(?m)^\s*(?:from|import) (\w+)", source)))
+
+
 @contextmanager
 def restored(folder: str | os.PathLike[str], given: Mapping[str, Any], command: str | None) -> Iterator[Host]:
     """Provide the host that repeats the runs of a folder. The working directory may change meanwhile.
@@ -48,7 +54,8 @@ def restored(folder: str | os.PathLike[str], given: Mapping[str, Any], command: 
     given = dict(given)
     for name, policy in own["policies"].items():
         # The report of a comparison stores no modules.
-        if (policy.get("missing") or "code" not in description) and _policy_files.is_named(name):
+        lacks_modules = "code" not in description and _imports_own_module(policy["source"])
+        if (policy.get("missing") or lacks_modules) and _policy_files.is_named(name):
             note(f"the folder does not have all code of {name}, so its file will run as it is now")
             given[name] = _policy_files.load(name)
     host = Host(description, given)

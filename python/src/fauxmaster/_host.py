@@ -26,7 +26,7 @@ from ._reads import Reads
 from ._replay import replay_of
 from ._stored_inputs import Relocation
 from ._traces import frame_folder
-from ._warnings import note, warn
+from ._warnings import PolicyNameError, note, warn
 
 
 def language() -> str:
@@ -68,9 +68,8 @@ def store(
         identifier = name.partition(":")[2]
         while identifier in functions or any(code.name == identifier for code in stored.values()):
             identifier += "_"
-        # Loading another file has replaced the modules that this one imported.
-        current = function if _policy_files.is_latest(function) else _policy_files.load(name)
-        stored[name] = capture_file(current, name, identifier, distributions)
+        with _policy_files.loaded(name) as current:
+            stored[name] = capture_file(current, name, identifier, distributions)
 
     for name, code in stored.items():
         if code.missing:
@@ -113,6 +112,8 @@ class Host:
         code: Any = (plan or {}).get("code")
         self._policies: dict[str, Any] = own["policies"] if own else {}
         self.given = dict(given or {})
+        self.collects = False
+        """Whether the runs collect results in the modules of this process, so that they must take turns."""
         self._originals: Sequence[Policy] = ()
         self._metrics: Mapping[str, MetricFunction] = {}
         self._relocation = relocation or Relocation()
@@ -162,7 +163,9 @@ class Host:
         files: dict[str, str] = {}
         for path, text in (file for code in stored.values() for file in code.files().items()):
             if files.setdefault(path, text) != text:
-                raise ValueError(f"two different modules would both be stored as code/{path}: rename one")
+                raise PolicyNameError(
+                    f"two different modules would both be stored as code/{path}: rename one"
+                )
         code = {
             "files": files,
             "metrics": list(metrics),
@@ -182,6 +185,7 @@ class Host:
         incomplete = {name: function for name, function in functions.items() if stored[name].missing}
         host = cls({"own_policies": describe(policies, stored), "code": code}, incomplete)
         host._originals, host._metrics = policies, metrics
+        host.collects = any(code.collectors for code in stored.values())
         return host
 
     def with_files(self, names: Sequence[str], with_inputs: bool) -> Host:
@@ -191,7 +195,7 @@ class Host:
     @property
     def shares_functions(self) -> bool:
         """Whether runs share a function, which may keep state between calls, or variables for results."""
-        return bool(self.given) or any(code.collectors for code in self._stored.values())
+        return bool(self.given) or self.collects
 
     @property
     def obstacle(self) -> str | None:
@@ -209,21 +213,21 @@ class Host:
             if name not in self.given:
                 code.check_complete()
 
-    def function(self, name: str, reads: Reads, loans: list[Collecting]) -> Any:
+    def function(self, name: str, reads: Reads, collections: list[Collecting]) -> Any:
         """Return a policy or a metric function for one run. It is rebuilt from its source, if possible."""
         if name not in self.given:
-            loans.append(Collecting(self._stored[name].collectors))
-            return self._stored[name].rebuild(reads, self._relocation, loans[-1])
+            collections.append(Collecting(self._stored[name].collectors if self.collects else ()))
+            return self._stored[name].rebuild(reads, self._relocation, collections[-1])
         given = self.given[name]
         return deepcopy(given) if is_class_policy(given) else given
 
     def policy(
-        self, name: str, parameters: Mapping[str, Any], reads: Reads, loans: list[Collecting]
+        self, name: str, parameters: Mapping[str, Any], reads: Reads, collections: list[Collecting]
     ) -> Policy:
         """Return a built-in or a custom policy for one run."""
         if name not in self._policies:
             return resolve(name)
-        function = with_parameters(self.function(name, reads, loans), parameters)
+        function = with_parameters(self.function(name, reads, collections), parameters)
         policy = resolve(function, None if name in self.given else self._policies[name]["asked"])
         # Spot checks are further calls, which would change the results of an older study's score with state.
         return replace(policy, name=name, is_in_study=True, checks_class=self.code is not None)
@@ -241,22 +245,22 @@ class Run:
         self._policy = policy
         self._parameters = parameters
         self._reads = Reads()
-        self._loans: list[Collecting] = []
+        self._collections: list[Collecting] = []
 
     def policy(self) -> Policy:
         """Return the run's policy."""
-        return self._host.policy(self._policy, self._parameters, self._reads, self._loans)
+        return self._host.policy(self._policy, self._parameters, self._reads, self._collections)
 
     def measure(self, replayed: dict[str, Any]) -> list[tuple[str, float]]:
         """Return the names and values that the metric functions compute from a finished replay."""
         replay = replay_of(replayed)
         numbers: dict[str, float] = {}
         for name in self._host.metric_names:
-            numbers |= measure(self._host.function(name, self._reads, self._loans), name, replay)
+            numbers |= measure(self._host.function(name, self._reads, self._collections), name, replay)
         return list(numbers.items())
 
     def finish(self) -> str:
         """Pass on what the code has collected, and return what it has read, as JSON."""
-        for collecting in self._loans:
-            collecting.give_back()
+        for collecting in self._collections:
+            collecting.end()
         return self._reads.to_json()

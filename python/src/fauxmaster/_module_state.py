@@ -30,6 +30,23 @@ def changed_attributes(imported: ModuleType, fresh: ModuleType, is_used: Callabl
     return changed
 
 
+def have_shared_parts(values: list[Any]) -> bool:
+    """Return whether a container or an array occurs twice in some values. Literals would separate the two."""
+    seen: set[int] = set()
+    waiting = list(values)
+    while waiting:
+        value = waiting.pop()
+        if isinstance(value, np.ndarray) and isinstance(value.base, np.ndarray):
+            value = value.base
+        if isinstance(value, list | dict | set | np.ndarray):
+            if id(value) in seen:
+                return True
+            seen.add(id(value))
+        if isinstance(value, list | tuple | dict):
+            waiting.extend(value.values() if isinstance(value, dict) else value)
+    return False
+
+
 def is_faithful_copy(original: Any, copy: Any) -> bool:
     """Return whether a function or a class has the attributes and defaults that its source gives it."""
     return _Comparison(_parts_beside_source).same(original, copy)

@@ -16,7 +16,6 @@ from importlib.util import find_spec, resolve_name, spec_from_file_location
 from types import ModuleType
 from typing import Any
 
-from ._collectors import Collecting
 from ._places import is_installed, is_library_file, shortened
 from ._reads import Watcher
 from ._stored_inputs import Relocation
@@ -112,14 +111,7 @@ def _text_of(file: str) -> str:
 class Importer:
     """Imports the user's modules from their stored source, so that no state passes between runs."""
 
-    def __init__(
-        self,
-        modules: Mapping[str, Module],
-        watcher: Watcher,
-        relocation: Relocation,
-        collecting: Collecting | None = None,
-    ) -> None:
-        self._collecting = collecting or Collecting()
+    def __init__(self, modules: Mapping[str, Module], watcher: Watcher, relocation: Relocation) -> None:
         self._sources = modules
         self._watcher = watcher
         self._relocation = relocation
@@ -134,7 +126,6 @@ class Importer:
             parent = self.load(parent_name) if parent_name else None
             if name not in self._imported:
                 self._execute(name)
-                self._collecting.lend_to(self._imported[name])
                 if parent:
                     setattr(parent, last, self._imported[name])
             return self._imported[name]

@@ -6,40 +6,28 @@ import hashlib
 import re
 import sys
 import threading
-from dataclasses import dataclass, field
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from importlib import invalidate_caches
-from importlib.util import spec_from_file_location
+from importlib.util import decode_source, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
 from typing import Any
 
 from ._hooks import Policy
-from ._places import own_modules, shortened
+from ._modules import Imports
+from ._places import shortened
 from ._warnings import PolicyNameError
 
 _LOCK = threading.RLock()
 
-
-@dataclass
-class _Latest:
-    """What the last call of `load` has left behind."""
-
-    policy: Any = None
-    modules: dict[str, ModuleType] = field(default_factory=dict)
-    """The user's modules that the file was the first to import."""
-
-
-_latest = _Latest()
+_modules_of_files: dict[str, Path] = {}
+"""The user's modules that only the files of policies have imported, each with that file's folder."""
 
 
 def is_named(name: str) -> bool:
     """Return whether a policy's name refers to a Python file."""
     return name.partition(":")[0].endswith(".py")
-
-
-def is_latest(policy: Any) -> bool:
-    """Return whether no file was loaded after that of a policy."""
-    return policy is _latest.policy
 
 
 def module_name(file: str) -> str:
@@ -58,15 +46,25 @@ def is_loading() -> bool:
 
 def load(name: str) -> Any:
     """Run the file of a policy, and return the function, class or instance that the name refers to."""
+    with loaded(name) as policy:
+        return policy
+
+
+@contextmanager
+def loaded(name: str) -> Iterator[Any]:
+    """Do what `load` does. Within the block, `sys.modules` has the modules that the file has imported."""
     file, _, attribute = name.partition(":")
     if not Path(file).is_file():
         raise PolicyNameError(f"{name}: there is no file `{file}`; paths start at the working directory")
     if attribute.endswith("+optimizer"):
         raise PolicyNameError(f"{name}: the optimizer improves only built-in policies")
-    with _LOCK:
-        module = _run(file)
-        policy = _latest.policy = vars(module).get(attribute)
+    with _LOCK, _fresh_modules(Path(file).resolve()):
+        yield _policy_in(_run(file), name)
 
+
+def _policy_in(module: ModuleType, name: str) -> Any:
+    file, _, attribute = name.partition(":")
+    policy = vars(module).get(attribute)
     if not callable(policy) and not isinstance(policy, Policy):
         defined = [
             f"{file}:{known}"
@@ -79,37 +77,64 @@ def load(name: str) -> Any:
 
 
 def _run(file: str) -> ModuleType:
-    """Run a file like a script. Its modules are imported again, so edits count and no state stays."""
     path = Path(file).resolve()
-    _add_to_path(path.parent)
-    for name, earlier in _latest.modules.items():
-        if sys.modules.get(name) is earlier:
-            del sys.modules[name]
-    invalidate_caches()
-
     module = sys.modules[module_name(file)] = ModuleType(module_name(file))
     module.__file__ = str(path)
     module.__spec__ = spec_from_file_location(module.__name__, path)
-    before = own_modules()
-    # Cached bytecode would hide an edit that is made within a second and keeps the file's size.
-    wrote_no_bytecode, sys.dont_write_bytecode = sys.dont_write_bytecode, True
     try:
         exec(compile(path.read_bytes(), str(path), "exec", dont_inherit=True), vars(module))
     except SystemExit as error:
         advice = 'put its script under `if __name__ == "__main__":`'
         raise PolicyNameError(f"`{file}` exits when it is loaded: {advice}") from error
-    finally:
-        sys.dont_write_bytecode = wrote_no_bytecode
-        _latest.modules = {name: sys.modules[name] for name in own_modules() - before}
     return module
 
 
-def _add_to_path(folder: Path) -> None:
-    """Let a file import its neighbours. Python keeps one module of each name, so a second one is refused."""
-    for name in sorted(own_modules()):
-        imported = Path(str(sys.modules[name].__file__))
-        for neighbour in (folder / f"{name}.py", folder / name / "__init__.py"):
-            if neighbour.is_file() and neighbour.resolve() != imported.resolve():
-                both = f"`{shortened(str(imported))}` and `{shortened(str(neighbour))}`"
-                raise PolicyNameError(f"{both} would both be the module {name}: rename one of them")
+@contextmanager
+def _fresh_modules(path: Path) -> Iterator[None]:
+    """Let a file import the user's modules again, so that edits count and no state is left in them.
+
+    The caller gets its own modules back afterwards.
+    """
+    names = _modules_imported_by(path)
+    of_caller = {name: sys.modules[name] for name in (names & sys.modules.keys()) - _modules_of_files.keys()}
+    for name in names:
+        sys.modules.pop(name, None)
+    _modules_of_files.update(dict.fromkeys(names - of_caller.keys(), path.parent))
+
+    # Cached bytecode would hide an edit that is made within a second and keeps the file's size.
+    wrote_no_bytecode, sys.dont_write_bytecode = sys.dont_write_bytecode, True
+    try:
+        yield
+    finally:
+        sys.dont_write_bytecode = wrote_no_bytecode
+        packages = {name.partition(".")[0] for name in of_caller}
+        for name in names:
+            if name.partition(".")[0] in packages:
+                sys.modules.pop(name, None)
+        sys.modules.update(of_caller)
+
+
+def _modules_imported_by(path: Path) -> set[str]:
+    """Let a file find its neighbours, and return the user's modules that it imports anywhere."""
+    folder = path.parent
     sys.path[:] = [str(folder), *(other for other in sys.path if other != str(folder))]
+    invalidate_caches()
+    imports = Imports()
+    # Running the file reports such a mistake with its place.
+    with suppress(SyntaxError, ValueError):
+        imports.add_imports_of(decode_source(path.read_bytes()))
+
+    for name, earlier in list(_modules_of_files.items()):
+        if str(earlier) not in sys.path:
+            del _modules_of_files[name]
+
+    # Python keeps one module of each name.
+    for name, module in imports.modules.items():
+        folders = [folder, _modules_of_files.get(name, folder)]
+        files = [place / file for place in folders for file in (f"{name}.py", f"{name}/__init__.py")]
+        found = {shortened(str(file.resolve())) for file in [*files, Path(module.file)] if file.is_file()}
+        if len(found) > 1:
+            raise PolicyNameError(
+                f"{' and '.join(sorted(found))} would both be the module {name}: rename one"
+            )
+    return set(imports.modules)

@@ -124,7 +124,9 @@ def _add(script: Script, name: str, value: Any) -> None:
     """Add a definition of `name`, after those of what it uses."""
     if not script.claim(name, value):
         return
-    if isinstance(value, ModuleType):
+    if isinstance(value, ModuleType) and _is_replaced(value):
+        script.missing.append(f"an earlier import of {value.__name__}")
+    elif isinstance(value, ModuleType):
         script.imports[f"import {value.__name__} as {name}"] = None
     elif statement := _import_of(script, value):
         script.imports[f"{statement} as {name}"] = None
@@ -134,6 +136,11 @@ def _add(script: Script, name: str, value: Any) -> None:
         script.parts[name] = f"{name} = {text}"
     else:
         script.missing.append(name)
+
+
+def _is_replaced(module: ModuleType) -> bool:
+    """Return whether importing one of the user's modules now gives another object."""
+    return sys.modules.get(module.__name__) is not module and not is_installed(module.__name__)
 
 
 def _import_of(script: Script, value: Any) -> str | None:

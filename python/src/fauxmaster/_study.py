@@ -162,7 +162,7 @@ def study(
         quick=quick,
         with_inputs=with_inputs,
         dry_run=dry_run,
-        threads=threads,
+        threads=1 if host.collects else threads,
         on=on,
         bundle=bundle,
         retries=retries,

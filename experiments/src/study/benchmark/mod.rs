@@ -66,7 +66,7 @@ pub struct BenchmarkArgs {
     /// By default, each case that your custom policies lose gets the page of `experiments why`. Without custom
     /// policies, the cases of the first policy do.
     #[arg(long)]
-    pub no_why: bool,
+    no_why: bool,
     /// Benchmark suite: v1, v2 or your own suite file [default: v1]
     ///
     /// Suite v1 measures only how many machines a policy needs. Suite v2 also measures the harm of tight packing,

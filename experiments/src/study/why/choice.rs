@@ -5,7 +5,7 @@ use fauxmaster::metrics::distinct;
 use scheduler::Policy;
 
 use super::WhyArgs;
-use super::ranking::{Contender, MACHINES, Ranking, Sample, policy_of};
+use super::ranking::{Contender, MACHINES, Ranking, Sample, can_be_shown, policy_of};
 use crate::study::file::hint;
 use crate::study::plan::Plan;
 
@@ -45,11 +45,6 @@ impl Contender<'_> {
     /// Whether the user means this contender. A bare level such as `0.5` has the name of its factor before it.
     fn is_named(&self, name: &str) -> bool {
         self.name == name || self.name.rsplit([' ', '=']).next() == Some(name)
-    }
-
-    fn is_recorded(&self) -> bool {
-        self.samples.first().and_then(|sample| policy_of(sample.request))
-            == Some(replay::Scenario::RECORDED)
     }
 
     fn is_custom(&self, plan: &Plan) -> bool {
@@ -176,12 +171,11 @@ pub(super) fn wanted_duel<'p>(
     let mut pairings = Vec::new();
     for ranking in rankings {
         let is_wanted = |contender: &&Contender<'_>| {
-            wanted
-                .policy
-                .as_ref()
-                .map_or(!contender.is_variant && !contender.is_recorded(), |name| {
-                    contender.is_named(name)
-                })
+            wanted.policy.as_ref().map_or(
+                !contender.is_variant
+                    && contender.samples.iter().all(|sample| can_be_shown(sample.request)),
+                |name| contender.is_named(name),
+            )
         };
         pairings.extend(
             ranking
@@ -195,7 +189,7 @@ pub(super) fn wanted_duel<'p>(
         pairings.retain(|pairing| pairing.policy.is_custom(plan));
     }
     clearest(&pairings)
-        .context("no case has two policies whose runs have all finished")?
+        .context("no case has two policies whose runs have all finished, other than recorded schedules and runs with --transform")?
         .duel(wanted)
 }
 

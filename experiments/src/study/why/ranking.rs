@@ -69,6 +69,15 @@ pub(super) fn policy_of(request: &Request) -> Option<&str> {
     request.arguments.iter().find_map(|argument| argument.strip_prefix("--policy="))
 }
 
+/// Whether a run certainly has one cell with tasks on its machines. Other runs are explained only if the user names them.
+pub(super) fn can_be_shown(request: &Request) -> bool {
+    let hides_cell = |argument: &String| {
+        argument == "--recorded"
+            || argument.strip_prefix("--transform=").is_some_and(|name| name != "none")
+    };
+    policy_of(request) != Some(Scenario::RECORDED) && !request.arguments.iter().any(hides_cell)
+}
+
 /// Returns the rankings of a folder, by the wanted metric.
 pub(super) fn all<'p>(
     plan: &'p Plan,
@@ -142,7 +151,7 @@ fn of_study<'p>(
         ranking.contenders.push(Contender {
             name: design.spoken(compared, design.configurations[configuration][compared]),
             value: if wanted.higher_is_better { -mean } else { mean },
-            can_win: policy_of(request) != Some(Scenario::RECORDED),
+            can_win: can_be_shown(request),
             has_lost: false,
             is_variant: false,
             samples: runs.map(|(&seed, record)| Sample { request, seed, record }).collect(),
