@@ -79,7 +79,7 @@ def _allow(names: Iterable[str]) -> None:
 
 
 def _default_to_one_thread() -> None:
-    """Outside studies, runs share a policy's modules, so the order of the runs could change their results."""
+    """Outside studies, packings share one function, so their order could change their results."""
     os.environ["RAYON_NUM_THREADS"] = "1"
 
 
