@@ -35,6 +35,7 @@
 //!   any index in the file can be replayed from it.
 //! - [`borglet`]: the messages between a master and a borglet: wanted state with its fence, reports
 //!   and refusals.
+//! - `ending`: why a run of a task ended, and whether the task or the cell caused that.
 //!
 //! Source: Verma et al., "Large-scale cluster management at Google with Borg", EuroSys '15, §2.
 
@@ -46,8 +47,11 @@ pub mod container;
 pub mod cost;
 mod cow;
 pub mod directory;
+mod ending;
 pub mod file;
 mod id;
+#[doc(hidden)]
+pub mod internal;
 mod job;
 pub mod kube;
 pub mod live;

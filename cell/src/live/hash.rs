@@ -107,7 +107,10 @@ impl Flavor for &mut Buffer {
 }
 
 pub(super) fn of_task(uid: u64, index: u32, record: &TaskRecord) -> u128 {
-    of(Kind::Task, &(uid, index, record))
+    match &record.past {
+        None => of(Kind::Task, &(uid, index, record)),
+        Some(past) => of(Kind::Task, &(uid, index, record, past)),
+    }
 }
 
 /// Returns the hash of a job without its tasks, and with its specs by their own hash.

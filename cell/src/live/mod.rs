@@ -13,6 +13,7 @@
 //!   restored.
 //! - `record`, `quota`, `session`, `settings`, `members`: the records that a state consists of.
 //! - `details`: what borglets tell about single tasks. `choice`: who placed a task, and where it moves.
+//! - `past`: how each task's last run ended. `closure`: machines that get no tasks because they do not work.
 //! - `history`: earlier specs of jobs, and canaries. `services`: where the tasks of jobs listen.
 //! - `schedule`: jobs that run at given times. `home`: tasks that belong to a machine.
 //! - `charge`: what tasks use of quota. `sooner`: where a task that waits for its room could start instead.
@@ -35,6 +36,7 @@ mod blob;
 mod charge;
 mod check;
 mod choice;
+pub(crate) mod closure;
 mod details;
 mod disruption;
 pub mod estimate;
@@ -46,6 +48,7 @@ mod home;
 mod members;
 mod op;
 mod outcome;
+pub(crate) mod past;
 mod ports;
 mod queue;
 mod quota;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::Account;
 use super::op::{EvictCause, Timestamp};
+use super::past::Past;
 use super::quota::Amounts;
 use crate::band::Band;
 use crate::borglet::{ExitCause, Incarnation};
@@ -99,6 +100,9 @@ pub struct TaskRecord {
     pub is_disrupted: bool,
     /// Number of times that the task was placed.
     pub placed_count: u32,
+    /// What the task remembers of earlier runs. It is saved separately.
+    #[serde(skip)]
+    pub(super) past: Option<Arc<Past>>,
     /// Hash of this record, which is part of the state's hash.
     #[serde(skip)]
     pub(super) hash: u128,
@@ -210,6 +214,9 @@ pub struct MachineRecord {
     pub is_removed: bool,
     /// Index of the log entry that last changed what the machine should run.
     pub generation: u64,
+    /// Whether the machine is closed to all users because it does not work.
+    #[serde(skip)]
+    pub(super) is_closed: bool,
     /// Hash of the spec, which is part of the machine's hash.
     #[serde(skip)]
     pub(super) spec_hash: u64,
@@ -273,6 +280,7 @@ impl TaskRecord {
     /// Forgets the failures, and the machines on which they happened.
     pub(super) fn forget_failures(&mut self) {
         self.failures = 0;
+        self.forget_failed_starts();
         self.forgive_machines();
     }
 
@@ -352,6 +360,7 @@ impl MachineRecord {
             is_drained: self.is_drained,
             is_removed: self.is_removed,
             generation: self.generation,
+            is_closed: self.is_closed,
             spec_hash: self.spec_hash,
             hash: self.hash,
             tasks: Vec::new(),
@@ -375,7 +384,7 @@ impl MachineRecord {
     /// Returns whether new tasks may be placed on the machine.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        self.health == Health::Up && !self.is_drained && !self.is_removed
+        self.health == Health::Up && !self.is_drained && !self.is_removed && !self.is_closed
     }
 
     /// Returns whether the machine is down.

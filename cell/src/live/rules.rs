@@ -48,6 +48,11 @@
 //!
 //! Version 5:
 //! - The policy may be `shape-fit-2` or `load-aware`.
+//! - A task remembers how its last run ended. A fault of the cell evicts a task, and a failed start is tried elsewhere.
+//! - Machines that do not work are closed.
+//! - The leader decides when a time limit is reached, by the run time that the machine has measured.
+//! - A job passes the jobs that wait for quota of a resource which it does not ask for.
+//! - A restore from another cell's state skips numbers, and a cell can be recovered.
 //!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart
@@ -77,6 +82,11 @@ impl State {
     /// Whether version 4 of the rules holds.
     pub(super) const fn has_rules_4(&self) -> bool {
         self.rules >= 4
+    }
+
+    /// Whether version 5 of the rules holds.
+    pub(super) const fn has_rules_5(&self) -> bool {
+        self.rules >= 5
     }
 }
 

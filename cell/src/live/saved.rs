@@ -12,6 +12,7 @@ use super::account::Account;
 use super::extended::SavedExtended;
 use super::home::with_format;
 use super::op::Timestamp;
+use super::past::Past;
 use super::quota::{Capability, Quota};
 use super::record::{JobRecord, MachineRecord, Phase};
 use super::rules::RULES_NEWEST;
@@ -77,6 +78,9 @@ pub struct Saved {
     /// Missing before the fourth format, and while it is empty.
     #[serde(default)]
     pub(crate) extended: Option<SavedExtended>,
+    /// Missing before the fifth format, and while it is empty.
+    #[serde(default)]
+    pub(crate) pasts: Vec<(TaskId, Past)>,
 }
 
 /// State as it is written: the fields of [`Saved`], borrowed.
@@ -108,6 +112,8 @@ pub(crate) struct Saving<'a> {
     pub(crate) queue: Option<&'a QueueRecord>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) extended: Option<SavedExtended>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) pasts: Vec<(TaskId, &'a Past)>,
 }
 
 /// Reason why a state cannot be read.
@@ -259,7 +265,7 @@ impl State {
             return Err(SavedError::TooNew { found, newest });
         }
         // Earlier versions wrote fewer fields. If a missing one was not empty, the hash tells.
-        let whole = [rest, &NOTHING_NEW, &[0, 0]].concat();
+        let whole = [rest, &NOTHING_NEW, &[0, 0, 0]].concat();
         let saved: Saved = postcard::from_bytes(&whole).map_err(SavedError::Malformed)?;
         Self::from_saved_under(found, saved)
     }
@@ -271,7 +277,9 @@ impl State {
     }
 
     pub(crate) fn saving(&self) -> Saving<'_> {
-        let extended = self.saved_extended();
+        let pasts = self.pasts();
+        let placeholder = || (!pasts.is_empty()).then(|| SavedExtended(Arc::default()));
+        let extended = self.saved_extended().or_else(placeholder);
         Saving {
             settings: &self.settings,
             now: self.now,
@@ -298,6 +306,7 @@ impl State {
             // Fields of a binary record have no names, so only the last ones may be missing.
             queue: self.queue_record().or(extended.as_ref().map(|_| &*self.queue)),
             extended,
+            pasts,
         }
     }
 
@@ -351,6 +360,10 @@ impl State {
         }
         state.enter_jobs(saved.slot_count as usize, saved.jobs)?;
         state.extended = saved.extended.map(|it| it.0).unwrap_or_default();
+        if state.closures().any(|(machine, _)| machine.index() >= state.machines.len()) {
+            return Err(wrong("a machine that is not there is closed".to_owned()));
+        }
+        state.mark_closed_machines();
         state.queue = Arc::new(saved.queue.unwrap_or_default());
         state.queue.settings.check().map_err(|error| wrong(error.to_string()))?;
         if state
@@ -368,6 +381,16 @@ impl State {
                 return Err(wrong("it tells about a task that is not there".to_owned()));
             }
             state.put_details(id, Some(details));
+        }
+        for (id, past) in saved.pasts {
+            if !state.has_task(id)
+                || past.machines().any(|machine| machine.index() >= state.machines.len())
+            {
+                return Err(wrong(
+                    "a past run has a task or a machine that is not there".to_owned(),
+                ));
+            }
+            state.change_task(id, |record| record.past = Some(Arc::new(past)));
         }
         for (slot, history) in saved.histories {
             if state.jobs.get(slot.index()).is_none_or(Option::is_none) {

@@ -1,11 +1,12 @@
 //! Admission: whether quota allows a job or its change, and the jobs and tasks that wait for quota instead of being
 //! refused.
 //!
-//! Those of a user in a band are admitted in the order of their submission. A sweep is admitted task by task, like a job
+//! Those of a user in a band are admitted in the order of their submission. From version 5 of the rules on, a job
+//! passes one that waits for a resource which it does not ask for. A sweep is admitted task by task, like a job
 //! array of Slurm: it is a job with `run.max_running`, or one that waits for quota and is larger than all of it.
 //! Source: the batch scheduler in Tirmazi et al., "Borg: the Next Generation" (EuroSys '20) §3.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Context;
@@ -46,6 +47,34 @@ pub enum QuotaWait {
     Predecessors,
     /// Other tasks of its owner use the quota, or wait for it ahead of this one.
     InUse,
+}
+
+/// A set of the resources that quota limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct ResourceSet {
+    cpu: bool,
+    ram: bool,
+    disk: bool,
+    gpu: bool,
+}
+
+impl ResourceSet {
+    /// Returns the resources whose amounts are not zero.
+    const fn of(amounts: Amounts) -> Self {
+        Self {
+            cpu: amounts.cpu_milli > 0,
+            ram: amounts.ram_bytes > 0,
+            disk: amounts.disk_bytes > 0,
+            gpu: amounts.gpu_milli > 0,
+        }
+    }
+
+    fn is_within(self, other: Self) -> bool {
+        self.cpu <= other.cpu
+            && self.ram <= other.ram
+            && self.disk <= other.disk
+            && self.gpu <= other.gpu
+    }
 }
 
 /// Returns the quota that the tasks of a job that have not ended need by its newest spec.
@@ -137,7 +166,7 @@ impl State {
         }
         let waiting = self.queue.held.iter().chain(self.unadmitted.keys());
         let is_behind =
-            || waiting.filter(|it| is_ahead(it)).any(|it| self.holds_up_later_jobs(self.slots[it]));
+            || waiting.filter(|it| is_ahead(it)).any(|it| self.holds_up(self.slots[it], asked));
         // It would hold quota that the jobs before it, or their next attempts, may need.
         let is_early =
             || self.has_rules_4() && band != Band::Free && before().any(|it| !lets_start(it, spec));
@@ -153,13 +182,39 @@ impl State {
         }
     }
 
-    /// Returns whether later jobs of the same account wait behind a job that is not admitted whole.
-    fn holds_up_later_jobs(&self, slot: JobId) -> bool {
+    /// Returns whether a later job of the same account, which asks for `asked`, waits behind a job that is not admitted whole.
+    fn holds_up(&self, slot: JobId, asked: Amounts) -> bool {
         let job = self.job_at(slot);
         let first = self.unadmitted.get(&job.uid).and_then(BTreeSet::first);
         let id = TaskId { job: slot, position: first.copied().unwrap_or(0) };
         !self.has_rules_4()
-            || (job.ended.is_none() && self.quota_wait(id) == Some(QuotaWait::InUse))
+            || (job.ended.is_none()
+                && self.quota_wait(id) == Some(QuotaWait::InUse)
+                && self
+                    .awaited_resources(&job.spec, self.next_charge(slot))
+                    .is_within(ResourceSet::of(asked)))
+    }
+
+    /// Returns the quota that a waiting job needs next: for all its tasks, or for the next task of a sweep.
+    fn next_charge(&self, slot: JobId) -> Amounts {
+        let job = self.job_at(slot);
+        match self.unadmitted.get(&job.uid).and_then(BTreeSet::first) {
+            Some(&position) if !self.waits_for_quota(job.uid) => {
+                self.charge_to_admit(TaskId { job: slot, position })
+            }
+            Some(_) | None => charge_of_living(job),
+        }
+    }
+
+    /// Returns the resources of which a job's owner has too little quota left. Only jobs that ask for all of them wait behind
+    /// the job. It cannot starve: once these resources are free, it holds up the jobs that use whatever else it lacks.
+    fn awaited_resources(&self, spec: &JobSpec, asked: Amounts) -> ResourceSet {
+        if !self.has_rules_5() {
+            return ResourceSet::default();
+        }
+        let band = band_of(spec);
+        let used = self.quota_used(&spec.user, band).plus(self.surge_quota(&spec.user, band));
+        ResourceSet::of(asked.minus(self.granted(&spec.user, band).minus(used)))
     }
 
     /// Returns the quota that a job would use with another spec. Tasks from the present count on are new.
@@ -241,7 +296,8 @@ impl State {
 
     /// Admits the waiting jobs and tasks for which there is quota now.
     pub(super) fn admit_held_jobs(&mut self, context: &mut Context) {
-        let mut blocked = BTreeSet::new();
+        // What the earlier jobs of each account wait for.
+        let mut awaited: BTreeMap<_, BTreeSet<ResourceSet>> = BTreeMap::new();
         let mut all: Vec<u64> =
             self.queue.held.iter().chain(self.unadmitted.keys()).copied().collect();
         all.sort_unstable();
@@ -251,8 +307,16 @@ impl State {
             let account = (view.user, view.priority.band());
             // A job that does not wait for quota has no place in that order.
             let is_in_order = job.spec.run.wait_for_quota || !self.has_rules_4();
+            let is_behind = |earlier: &BTreeSet<ResourceSet>| {
+                // The tasks of most jobs are alike, and one of them is quicker to look at than all.
+                let asked = match job.tasks.first().filter(|_| job.spec.tasks.is_empty()) {
+                    Some(task) => Amounts::of(&task.limit),
+                    None => self.next_charge(slot),
+                };
+                earlier.iter().any(|resources| resources.is_within(ResourceSet::of(asked)))
+            };
             if job.ended.is_some()
-                || (is_in_order && blocked.contains(&account))
+                || (is_in_order && awaited.get(&account).is_some_and(is_behind))
                 || self.defers_admission(job)
             {
                 continue;
@@ -262,10 +326,11 @@ impl State {
                 false => self.admit_tasks(context, slot),
             };
             // What is larger than a grant that has shrunk holds nobody up.
-            if lacking
-                .is_some_and(|it| self.beyond_whole_quota(&self.job_at(slot).spec, it).is_none())
+            let spec = &self.job_at(slot).spec;
+            if let Some(asked) =
+                lacking.filter(|&asked| self.beyond_whole_quota(spec, asked).is_none())
             {
-                blocked.insert(account);
+                awaited.entry(account).or_default().insert(self.awaited_resources(spec, asked));
             }
         }
     }

@@ -193,6 +193,7 @@ impl State {
             avoid: Vec::new(),
             is_disrupted: false,
             placed_count: 0,
+            past: None,
             hash: 0,
         }
     }

@@ -1,4 +1,4 @@
-//! Operations on machines: adding, changing health, draining, repairing and removing them.
+//! Operations on machines: adding, changing health, closing, draining, repairing and removing them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Context, Tally};
 use crate::id::{JobId, MachineId, TaskId};
 use crate::live::account::{Account, Size};
+use crate::live::closure::{Closure, ClosureChange, ClosureReason};
 use crate::live::outcome::{Change, Done, MachineStep, Outcome, Rejected, What};
 use crate::live::record::{AfterStop, Health, MachineRecord, Phase};
 use crate::live::{DataOf, EvictCause, State, hash};
@@ -106,6 +107,7 @@ impl State {
                         is_drained: false,
                         is_removed: false,
                         generation: 0,
+                        is_closed: false,
                         spec_hash,
                         hash: 0,
                         tasks: Vec::new(),
@@ -195,6 +197,37 @@ impl State {
         }
     }
 
+    pub(super) fn change_closures(&mut self, context: &mut Context, changes: Vec<ClosureChange>) {
+        for ClosureChange { machine, closure } in changes {
+            if self.machines.get(machine.index()).is_some_and(|record| !record.is_removed) {
+                self.put_closure(context, machine, closure);
+            }
+        }
+    }
+
+    pub(super) fn put_closure(
+        &mut self,
+        context: &mut Context,
+        id: MachineId,
+        closure: Option<Closure>,
+    ) {
+        if self.closure(id) == closure.as_ref() {
+            return;
+        }
+        self.machines[id.index()].is_closed =
+            closure.as_ref().is_some_and(Closure::keeps_everyone_out);
+        let closures = &mut Arc::make_mut(&mut self.extended).closures;
+        if let Some(closure) = closure {
+            closures.insert(id.0, closure);
+        } else if closures
+            .remove(&id.0)
+            .is_some_and(|lifted| lifted.reason == ClosureReason::FailedStarts)
+        {
+            self.forgive_failed_starts(context, id);
+        }
+        context.change(Change::Open(id, self.machine_at(id).is_open()));
+    }
+
     fn known_machine(&self, name: &str) -> Result<MachineId, Rejected> {
         self.machine(name)
             .ok_or_else(|| Rejected::Unknown { kind: "machine".to_owned(), name: name.to_owned() })
@@ -207,6 +240,12 @@ impl State {
         is_drained: bool,
     ) -> Outcome {
         let id = self.known_machine(name)?;
+        // An operator can vouch for a machine's starts, but only its borglet knows about the disk and the tasks.
+        if !is_drained
+            && self.closure(id).is_some_and(|closure| closure.reason == ClosureReason::FailedStarts)
+        {
+            self.put_closure(context, id, None);
+        }
         if self.machines[id.index()].is_drained == is_drained {
             return Ok(Done::Done);
         }
@@ -227,6 +266,7 @@ impl State {
             return Err(Rejected::InUse { machine: name.to_owned(), count });
         }
         self.give_data_up(id)?;
+        self.put_closure(context, id, None);
         let jobs = self.jobs_on_every_machine();
         let was_taken: Vec<bool> =
             jobs.iter().map(|&job| self.is_taken(&self.cell.job(job).constraints, id.0)).collect();

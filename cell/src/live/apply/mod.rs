@@ -5,6 +5,8 @@ mod assign;
 mod canary;
 mod cell_limits;
 mod dependencies;
+mod failed_starts;
+mod faults;
 mod gang;
 mod job;
 mod limits;
@@ -14,6 +16,7 @@ mod migration;
 mod moves;
 mod observe;
 mod reassign;
+mod recover;
 mod release;
 mod restart;
 mod restore;
@@ -25,6 +28,8 @@ mod try_out;
 mod update;
 mod user;
 
+use std::collections::BTreeMap;
+
 pub use self::admission::QuotaWait;
 pub use self::try_out::TryOut;
 use super::op::{Command, Entry, EvictCause, Needs, Op, Proposal, Request, Timestamp};
@@ -33,6 +38,8 @@ use super::record::{Phase, Place};
 use super::session::Session;
 use super::staged::check_part;
 use super::{Capability, ExtendedOp, ExtendedSettings, Member, State};
+use crate::borglet::Incarnation;
+use crate::ending::EndFacts;
 use crate::id::{TaskId, UserId};
 use crate::job::{Job, JobKind};
 use crate::resources::{Bytes, MilliCpu};
@@ -44,11 +51,13 @@ pub(super) struct Context {
     index: u64,
     /// Machines that may no longer have to keep room for an assigned task, so that others can start there.
     unblocked: Vec<crate::id::MachineId>,
+    /// Facts about the exits that the entry observes.
+    ends: BTreeMap<Incarnation, EndFacts>,
 }
 
 impl Context {
     fn new(index: u64) -> Self {
-        Self { applied: Applied::default(), index, unblocked: Vec::new() }
+        Self { applied: Applied::default(), index, unblocked: Vec::new(), ends: BTreeMap::new() }
     }
 
     fn event(&mut self, at: Timestamp, what: What) {
@@ -80,14 +89,15 @@ impl State {
                 self.settle_gangs(&mut context, first);
                 self.promote_unblocked(&mut context);
                 // These come all the time, and free quota only by the end of a task.
-                let is_frequent = matches!(
-                    op,
-                    Op::Assign { .. }
-                        | Op::Observe { .. }
-                        | Op::Reserve { .. }
-                        | Op::Submit { .. }
-                        | Op::OpenSession
-                );
+                let is_frequent = !context.ends.is_empty()
+                    || matches!(
+                        op,
+                        Op::Assign { .. }
+                            | Op::Observe { .. }
+                            | Op::Reserve { .. }
+                            | Op::Submit { .. }
+                            | Op::OpenSession
+                    );
                 // A task that leaves its place gives up an old limit, and a sweep begins with no task admitted.
                 let waits = |it: &Change| matches!(it, Change::Waits(_));
                 if !is_frequent
@@ -215,6 +225,10 @@ impl State {
                 ExtendedOp::Set(changes) => self.set_extended(&changes)?,
                 ExtendedOp::Migrate(migration) => self.migrate(context, &migration)?,
                 ExtendedOp::Reassign(tasks) => return self.reassign(context, &tasks),
+                ExtendedOp::DescribeEnds(ends) => context.ends = ends,
+                ExtendedOp::TimeOut(tasks) => self.stop_at_time_limit(context, &tasks),
+                ExtendedOp::Close(changes) => self.change_closures(context, changes),
+                ExtendedOp::Recover { saved_at } => self.recover(context, saved_at),
             }
             return Ok(Done::Done);
         }
@@ -275,6 +289,10 @@ impl State {
             Op::Adopt { rules } => {
                 if !self.has_rules_2() && *rules >= 2 {
                     self.split_machines();
+                }
+                if !self.has_rules_5() && *rules >= 5 {
+                    self.mark_timed_out_tasks();
+                    std::sync::Arc::make_mut(&mut self.extended).lineage = Some(self.now);
                 }
                 self.rules = self.rules.max(*rules);
                 self.recharge_all();
@@ -364,6 +382,7 @@ impl State {
         }
         self.drop_dead_jobs(context);
         self.forgive_stuck_tasks(context);
+        self.retry_failed_starts(context);
         self.stop_overdue_tasks(context);
         self.settle_surges(context);
     }
@@ -371,7 +390,7 @@ impl State {
     /// Returns whether [`Op::Expire`] would stop or start a task at this time, so that it should not wait for its turn.
     #[must_use]
     pub fn is_expiry_urgent(&self, now: Timestamp) -> bool {
-        self.overdue_tasks(now).next().is_some() || self.is_surge_due(now)
+        (!self.has_rules_5() && self.overdue_tasks(now).next().is_some()) || self.is_surge_due(now)
     }
 
     /// Records that a machine should run something else than before, because of this task, which
@@ -425,7 +444,7 @@ fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
         Op::Members(change) => change.check()?,
         Op::RestorePart { offset, data, .. } => match op.extended() {
             Some(ExtendedOp::Set(changes)) => _ = ExtendedSettings::default().with(&changes)?,
-            Some(ExtendedOp::Migrate(_) | ExtendedOp::Reassign(_)) => {}
+            Some(_) => {}
             None => check_part(*offset, data)?,
         },
         Op::Propose(proposal) => assign::check_proposal(proposal)?,

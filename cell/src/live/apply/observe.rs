@@ -6,12 +6,13 @@ use std::sync::Arc;
 use super::task::not_again;
 use super::{Context, Tally, is_voluntary};
 use crate::borglet::{ExitCause, Incarnation, TaskKey};
+use crate::ending::EndCause;
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind, TaskState};
 use crate::live::account::{Account, Size};
 use crate::live::op::{EvictCause, Observation, Seen};
 use crate::live::outcome::{Change, Outcome, TaskStep};
-use crate::live::record::{AfterStop, DeathCause, Left, MachineRecord, Phase, Place, TaskRecord};
+use crate::live::record::{AfterStop, DeathCause, Left, Phase, Place, TaskRecord};
 use crate::live::{State, UNSET};
 use crate::resources::Resources;
 use crate::spec::RestartPolicy;
@@ -70,7 +71,10 @@ impl State {
             (Phase::Running { place, started_at, .. }, Seen::Exited(cause)) => {
                 let ran_ms = started_at.map_or(0, |at| self.now.since_ms(at));
                 self.leave(context, id, place, true);
-                self.exited(context, id, place, cause, ran_ms);
+                if !self.excuse_exit(context, id, place, cause) {
+                    self.note_end(context, id, place, EndCause::of_exit(cause));
+                    self.exited(context, id, place, cause, ran_ms);
+                }
                 self.after_leave(context, place);
             }
             (Phase::Stopping { .. }, Seen::Exited(_)) => self.finish_stop(context, id),
@@ -163,7 +167,7 @@ impl State {
     }
 
     /// Returns how long a task waits after this many failures in a row, in milliseconds.
-    fn back_off_ms(&self, failures: u32) -> u64 {
+    pub(super) fn back_off_ms(&self, failures: u32) -> u64 {
         let doublings = failures.saturating_sub(1).min(40);
         let wait = self.settings.back_off_first_ms.saturating_mul(1 << doublings);
         wait.min(self.settings.back_off_max_ms)
@@ -205,16 +209,22 @@ impl State {
         if let Some(home) = self.home(id) {
             return record.avoid.contains(&home);
         }
+        !self
+            .possible_machines(id)
+            .any(|machine| self.machine_at(machine).is_open() && !record.avoid.contains(&machine))
+    }
+
+    /// Iterates over the machines that a task's constraints and limit allow, whatever their state and their other tasks.
+    pub(super) fn possible_machines(&self, id: TaskId) -> impl Iterator<Item = MachineId> {
         // Any devices will do on an empty machine, so the first ones are as good as others.
-        let need = self.need(id, u16::MAX.checked_shr(16 - record.limit.gpu.count).unwrap_or(0));
-        let may_run = |(machine, of): (MachineId, &MachineRecord)| {
+        let need =
+            self.need(id, u16::MAX.checked_shr(16 - self.record(id).limit.gpu.count).unwrap_or(0));
+        let constraints = &self.cell.job(id.job).constraints;
+        self.machines().map(|(machine, _)| machine).filter(move |&machine| {
             let there = self.cell.machine(machine);
-            of.is_open()
-                && !record.avoid.contains(&machine)
-                && job.constraints.iter().all(|constraint| constraint.allows(&there.attributes))
+            constraints.iter().all(|constraint| constraint.allows(&there.attributes))
                 && Account::default().lacks(&need, &Size::of_machine(&there.capacity)).is_none()
-        };
-        !self.machines().any(may_run)
+        })
     }
 
     pub(super) fn evict(
@@ -294,6 +304,9 @@ impl State {
     }
 
     fn lose(&mut self, context: &mut Context, id: TaskId, place: Place) {
+        if matches!(self.record(id).phase, Phase::Running { .. }) {
+            self.note_end(context, id, place, EndCause::Evicted(EvictCause::MachineLost));
+        }
         match self.record(id).phase {
             Phase::Running { .. } if self.may_not_run_again(id, EvictCause::MachineLost) => {
                 self.leave(context, id, place, true);

@@ -4,7 +4,8 @@
 //! name and admins), and which machines are drained. The current state keeps its index and time,
 //! its sessions with their answers (so that every request is still carried out once), its members
 //! with their keys, and what the machines are: ids, specs, addresses and health. Numbers of jobs and of placements go on from the
-//! higher of both states, so that none is ever given out twice.
+//! higher of both states, so that none is ever given out twice. If the saved state is another cell's, the
+//! numbers that this other cell may have given out since are skipped.
 //!
 //! A task that still runs exactly where the saved state has it goes on undisturbed. All other tasks
 //! that have a place in the saved state are pending again, because nobody knows what became of
@@ -83,6 +84,9 @@ impl State {
         state.next_uid = self.next_uid.max(saved.next_uid);
         state.next_incarnation = self.next_incarnation.max(saved.next_incarnation);
         state.allowance = self.allowance;
+        if self.has_rules_5() && saved.extended.lineage != self.extended.lineage {
+            state.skip_lost_numbers(saved.now);
+        }
         #[cfg(debug_assertions)]
         {
             state.set_mutations(self.mutations.clone());
@@ -145,6 +149,7 @@ impl State {
         // What migration has cost and used up has happened, whichever state follows.
         state.extended = Arc::clone(&self.extended);
         Arc::make_mut(&mut state.extended).settings = saved.extended.settings.clone();
+        state.mark_closed_machines();
         state.share_ports(|_| true);
         state.enter_places()?;
         state.settle_on_machines(index);
@@ -240,7 +245,7 @@ impl State {
             let limit = crate::spec::task_limit(&job.spec, index);
             // A task that was stopped at its time limit has not done its work, and runs again.
             let is_overdue = matches!(job.tasks[position].phase, Phase::Stopping { place, deadline, .. }
-                if job.is_overdue(index, place.since, deadline));
+                if job.is_overdue(index, place.since, deadline) || job.has_timed_out(index, &place));
             let task = &mut job.tasks[position];
             task.failed_on = std::mem::take(&mut task.failed_on)
                 .into_iter()
@@ -248,6 +253,9 @@ impl State {
                 .collect();
             task.avoid = task.avoid.iter().filter_map(|&id| here(id)).collect();
             task.avoid.sort_unstable();
+            if task.past.is_some() {
+                task.past_mut().translate(here);
+            }
             let was_running = matches!(task.phase, Phase::Running { .. });
             match &task.phase {
                 Phase::Waiting { .. } | Phase::Dead { .. } => {}

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::Context;
 use crate::borglet::{ExitCause, Incarnation};
+use crate::ending::EndCause;
 use crate::id::{MachineId, TaskId};
 use crate::job::{Host, JobKind, TaskState};
 use crate::live::op::EvictCause;
@@ -24,7 +25,7 @@ impl State {
         self.task_event_at(context, id, place, step);
     }
 
-    fn task_event_at(
+    pub(super) fn task_event_at(
         &self,
         context: &mut Context,
         id: TaskId,
@@ -288,9 +289,17 @@ impl State {
         then: AfterStop,
         has_run: bool,
     ) {
-        let is_overdue = || self.job_at(id.job).is_overdue(id.position, place.since, self.now);
+        let is_overdue = has_run && self.is_at_time_limit(id, &place);
+        if has_run {
+            let cause = match then {
+                AfterStop::Die if is_overdue => EndCause::TimeLimit,
+                AfterStop::Die => EndCause::Killed,
+                AfterStop::Requeue(cause) => EndCause::Evicted(cause),
+            };
+            self.note_end(context, id, place, cause);
+        }
         match then {
-            AfterStop::Die if has_run && is_overdue() => self.time_out(context, id, place),
+            AfterStop::Die if is_overdue => self.time_out(context, id, place),
             AfterStop::Die => self.die_at(context, id, Some(place), DeathCause::Killed),
             AfterStop::Requeue(cause) if has_run && self.may_not_run_again(id, cause) => {
                 self.die_at(context, id, Some(place), not_again(cause.name()));

@@ -19,7 +19,8 @@ use serde_json::Value;
 pub(super) use self::op::{ENVELOPE_OFFSET, needs_of_envelope};
 pub use self::op::{ExtendedOp, Migration};
 pub use self::settings::ExtendedSettings;
-use super::State;
+use super::closure::Closure;
+use super::{State, Timestamp};
 use crate::spec::SpecError;
 
 /// Settings by their names.
@@ -61,6 +62,13 @@ pub(crate) struct ExtendedRecord {
     /// The hour of the last migration, counted from 1970, and the moves in it.
     #[serde(skip_serializing_if = "is_default")]
     pub migration_hour: (u64, u32),
+    /// The closed machines, by their ids.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub closures: BTreeMap<u32, Closure>,
+    /// Time at which the cell adopted version 5 of the rules, or was last recovered. It tells this cell's saved states from
+    /// those of another cell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Timestamp>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

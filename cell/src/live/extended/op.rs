@@ -4,11 +4,15 @@
 //! variant. The envelope is an [`Op::RestorePart`] at an offset that no saved state reaches: its bytes are the operation
 //! as JSON, and its number names the permission. To a program that does not open it, it is a part that restores nothing.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{ExtendedSettings, NamedSettings};
 use crate::borglet::{Incarnation, TaskKey};
-use crate::live::{Assignment, Blob, Capability, Destination, Needs, Op};
+use crate::ending::EndFacts;
+use crate::live::closure::ClosureChange;
+use crate::live::{Assignment, Blob, Capability, Destination, Needs, Op, Timestamp};
 
 /// Operation on a cell that [`Op`] has no variant for. `Op::from` wraps it, and [`Op::extended`] unwraps it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +26,21 @@ pub enum ExtendedOp {
     /// Gives tasks that wait for the room at their places other places, where they start sooner. Each comes with the
     /// placement that is to end.
     Reassign(Vec<(Incarnation, Assignment)>),
+    /// Adds facts to the exits that the next command of the same entry observes.
+    #[doc(hidden)]
+    DescribeEnds(BTreeMap<Incarnation, EndFacts>),
+    /// Stops these placements, because they have run for as long as their jobs' time limits allow.
+    #[doc(hidden)]
+    TimeOut(BTreeMap<Incarnation, TaskKey>),
+    /// Closes machines that do not work, and opens those that work again.
+    #[doc(hidden)]
+    Close(Vec<ClosureChange>),
+    /// Prepares a state that may lack the cell's latest changes to take the machines over.
+    #[doc(hidden)]
+    Recover {
+        /// Time of the state's last entry before the recovery.
+        saved_at: Timestamp,
+    },
 }
 
 /// Moves, and the task or the gang that starts in the room that they free.
@@ -43,6 +62,10 @@ impl ExtendedOp {
             Self::Set(_) => "settings",
             Self::Migrate(_) => "migrate",
             Self::Reassign(_) => "reassign",
+            Self::DescribeEnds(_) => "describe-ends",
+            Self::TimeOut(_) => "time-out",
+            Self::Close(_) => "close",
+            Self::Recover { .. } => "recover",
         }
     }
 
@@ -54,6 +77,7 @@ impl ExtendedOp {
                 changes.keys().filter_map(|it| ExtendedSettings::rules_of(it)).fold(4, u32::max)
             }
             Self::Migrate(_) | Self::Reassign(_) => 4,
+            Self::DescribeEnds(_) | Self::TimeOut(_) | Self::Close(_) | Self::Recover { .. } => 5,
         }
     }
 
@@ -62,7 +86,12 @@ impl ExtendedOp {
     pub const fn needs(&self) -> Needs {
         match self {
             Self::Set(_) => Needs::Capability(Capability::Cell),
-            Self::Migrate(_) | Self::Reassign(_) => Needs::Master,
+            Self::Migrate(_)
+            | Self::Reassign(_)
+            | Self::DescribeEnds(_)
+            | Self::TimeOut(_)
+            | Self::Close(_)
+            | Self::Recover { .. } => Needs::Master,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Describes events and causes in words, one line each, without a full stop.
 
 use crate::borglet::ExitCause;
+use crate::ending::CellFault;
 use crate::id::MachineId;
 use crate::live::{DeathCause, Event, JobEnd, Left, MachineStep, State, TaskStep, What};
 
@@ -34,7 +35,8 @@ pub fn describe(state: &State, event: &Event) -> String {
                     format!("{name} told to stop{}: {}", at("on"), cause.name())
                 }
                 TaskStep::Evicted(cause) => {
-                    format!("{name} evicted{}: {}", at("from"), cause.name())
+                    let cause = state.fault_behind(event).map_or(cause.name(), CellFault::text);
+                    format!("{name} evicted{}: {cause}", at("from"))
                 }
                 TaskStep::Exited(cause) => {
                     format!("{name} ended{}: {}", at("on"), describe_exit(cause))

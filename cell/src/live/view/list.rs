@@ -274,7 +274,12 @@ impl State {
             Phase::Waiting { since, not_before: until, after } => {
                 not_before = (until > since && *until < UNADMITTED).then_some(*until);
                 let is_unhealthy = *after == Some(Left::Exited(ExitCause::Unhealthy));
-                let left = after.as_ref().map(describe_left);
+                let left = match (after, record.last_fault()) {
+                    (Some(Left::Evicted(_)), Some(fault)) => {
+                        Some(format!("evicted: {}", fault.text()))
+                    }
+                    _ => after.as_ref().map(describe_left),
+                };
                 last_cause = left.map(|it| self.with_failed_check(id, it, is_unhealthy));
                 if self.job_at(id.job).is_on_every_machine()
                     && self.home(id).is_some_and(|home| self.machine_at(home).is_drained)

@@ -11,11 +11,13 @@
 
 mod ask;
 mod describe;
+pub(crate) mod extended;
 mod json;
 mod list;
 mod plan;
 mod queue;
 mod scaling;
+pub(crate) mod script;
 
 pub use ask::{Answer, Question};
 pub use describe::{describe, describe_death, describe_exit, describe_left};

@@ -1,0 +1,182 @@
+//! Starts that fail, from version 5 of the rules on.
+//!
+//! The error does not tell whose fault a failed start is: "no such file" may be a typing error, or a file system that one
+//! machine has not mounted. So the task tries other machines, and fails only once these have failed too. While the other
+//! machines are busy, the task tries its earlier machines again now and then, because they may have been repaired.
+//!
+//! All numbers in this module are our choice.
+
+use super::Context;
+use crate::borglet::ExitCause;
+use crate::ending::{CellFault, EndCause};
+use crate::id::{MachineId, TaskId};
+use crate::job::TaskState;
+use crate::live::past::FailedStarts;
+use crate::live::{Change, Health, Left, Phase, Place, State};
+
+/// Number of machines in working order on which a start has to fail before the task is to blame, in a cell that has more.
+const MACHINE_COUNT_MAX: usize = 8;
+
+/// Number of machines that a task tries without a pause. Later attempts leave the leader time to close broken machines.
+const QUICK_MACHINE_COUNT: usize = 3;
+const NEXT_MACHINE_PAUSE_MS: u64 = 1_000;
+
+/// Pause before a machine is tried again. It doubles with each repetition, up to the maximum.
+const REPEAT_PAUSE_FIRST_MS: u64 = 15_000;
+const REPEAT_PAUSE_MAX_MS: u64 = 600_000;
+
+/// Number of repetitions after which a task gives up, which takes about a day.
+const REPEAT_COUNT_MAX: u32 = 150;
+
+/// Time for which a machine that is down or closed is expected to come back.
+const ABSENCE_MS_MAX: u64 = 600_000;
+
+/// The machines that a task has not tried yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Untried {
+    None,
+    /// Some have been down or closed for a short time.
+    Absent,
+    /// Some are open, though perhaps busy.
+    Open,
+}
+
+impl State {
+    /// Lets a task whose start has failed wait for another one. Returns false, and changes nothing, if the failure counts as
+    /// the task's own.
+    pub(super) fn try_another_start(
+        &mut self,
+        context: &mut Context,
+        id: TaskId,
+        place: Place,
+        exit: &ExitCause,
+    ) -> bool {
+        let record = self.record(id);
+        let is_known_to_fail = record.failures > 0
+            && record.last_run().is_some_and(|run| run.cause == EndCause::CannotStart);
+        if is_known_to_fail
+            || !matches!(record.phase, Phase::Running { started_at: None, .. })
+            || !self.may_start_again(context, id, &place)
+        {
+            return false;
+        }
+
+        let mut failed =
+            record.past.as_ref().map(|past| past.failed_starts.clone()).unwrap_or_default();
+        failed.repeat_count += u32::from(failed.machines.contains(&place.machine));
+        failed.machines.retain(|&machine| machine != place.machine);
+        failed.machines.push(place.machine);
+        let untried = self.untried_machines(id, &failed);
+        if self.is_task_to_blame(id, &failed, untried) {
+            return false;
+        }
+
+        let pause_ms =
+            (REPEAT_PAUSE_FIRST_MS << failed.repeat_count.min(10)).min(REPEAT_PAUSE_MAX_MS);
+        let wait_ms = match untried {
+            Untried::Open if failed.machines.len() < QUICK_MACHINE_COUNT => 0,
+            Untried::Open => NEXT_MACHINE_PAUSE_MS,
+            Untried::Absent | Untried::None => pause_ms,
+        };
+        failed.retry_at = Some(self.now.plus_ms(pause_ms));
+        self.change_task(id, |record| {
+            record.avoid.clone_from(&failed.machines);
+            record.avoid.sort_unstable();
+            record.past_mut().failed_starts = failed;
+        });
+        self.note_end(context, id, place, EndCause::Fault(CellFault::StartFailed));
+        self.requeue(context, id, Left::Exited(exit.clone()), wait_ms, false);
+        self.exit_event(context, id, place, exit);
+        true
+    }
+
+    fn is_task_to_blame(&self, id: TaskId, failed: &FailedStarts, untried: Untried) -> bool {
+        let owner = &self.job_at(id.job).spec.user;
+        let is_working = |machine: &&MachineId| {
+            self.closure(**machine).is_none_or(|closure| !closure.concerns(owner))
+        };
+        let working_count = failed.machines.iter().filter(is_working).count();
+        let has_tried_long_enough = failed.repeat_count >= REPEAT_COUNT_MAX;
+        match untried {
+            Untried::Open => {
+                working_count >= MACHINE_COUNT_MAX || (working_count > 0 && has_tried_long_enough)
+            }
+            Untried::Absent => working_count > 1 || has_tried_long_enough,
+            Untried::None => working_count > 0 || has_tried_long_enough,
+        }
+    }
+
+    fn untried_machines(&self, id: TaskId, failed: &FailedStarts) -> Untried {
+        if self.home(id).is_some() {
+            return Untried::None;
+        }
+        let job = self.cell.job(id.job);
+        let mut best = Untried::None;
+        for machine in self.possible_machines(id) {
+            let record = self.machine_at(machine);
+            let has_host = job
+                .alloc_set
+                .is_none_or(|set| record.tasks().iter().any(|(_, task)| task.job == set));
+            if record.is_removed
+                || record.is_drained
+                || !has_host
+                || failed.machines.contains(&machine)
+            {
+                continue;
+            }
+            let closure = self.closure(machine).filter(|closure| !closure.is_on_trial);
+            let closure =
+                closure.filter(|closure| closure.concerns(&self.job_at(id.job).spec.user));
+            let absent_since = match (record.health, closure) {
+                (Health::Up, None) => return Untried::Open,
+                (Health::Up, Some(closure)) => closure.since,
+                (Health::Down { since }, _) => since,
+                (Health::Unknown, _) => continue,
+            };
+            if self.now.since_ms(absent_since) < ABSENCE_MS_MAX {
+                best = Untried::Absent;
+            }
+        }
+        best
+    }
+
+    /// Lets the waiting tasks whose pause is over try the machines of their failed starts again.
+    pub(super) fn retry_failed_starts(&mut self, context: &mut Context) {
+        for id in self.waiting_after_failed_starts() {
+            let retry_at =
+                self.record(id).past.as_ref().and_then(|past| past.failed_starts.retry_at);
+            if retry_at.is_none_or(|at| at > self.now) {
+                continue;
+            }
+            // One more machine becomes available in each round, beginning with the one that was tried longest ago.
+            self.change_task(id, |record| {
+                let mut machines = record.failed_start_machines().iter().copied();
+                match machines.find(|machine| record.avoid.contains(machine)) {
+                    Some(oldest) => record.avoid.retain(|&machine| machine != oldest),
+                    None => record.past_mut().failed_starts.retry_at = None,
+                }
+            });
+            self.update_view(id, TaskState::Pending);
+            context.change(Change::Waits(id));
+        }
+    }
+
+    /// Forgets the starts that have failed on a machine, because the machine works again.
+    pub(super) fn forgive_failed_starts(&mut self, context: &mut Context, repaired: MachineId) {
+        for id in self.waiting_after_failed_starts() {
+            if self.record(id).failed_start_machines().contains(&repaired) {
+                self.change_task(id, |record| {
+                    record.avoid.retain(|&machine| machine != repaired);
+                    record.past_mut().failed_starts.machines.retain(|&machine| machine != repaired);
+                });
+                self.update_view(id, TaskState::Pending);
+                context.change(Change::Waits(id));
+            }
+        }
+    }
+
+    fn waiting_after_failed_starts(&self) -> Vec<TaskId> {
+        let waiting = self.waiting().filter_map(|key| self.task_id(key));
+        waiting.filter(|&id| !self.record(id).failed_start_machines().is_empty()).collect()
+    }
+}

@@ -1,0 +1,97 @@
+//! What the closed views of tasks and machines have no fields for.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Answer;
+use super::script::ArrayIds;
+use crate::borglet::Incarnation;
+use crate::id::TaskId;
+use crate::live::State;
+use crate::live::closure::Closure;
+
+/// The latest run of a task that has ended, as users see it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastRunStatus {
+    /// The number of the placement.
+    pub incarnation: Incarnation,
+    /// Name of the machine.
+    pub machine: String,
+    /// Why the run ended, such as `exit-code` or `reboot`.
+    pub cause: String,
+    /// Whose cause that is: `task` or `cell`.
+    pub caused_by: String,
+    /// Time for which the program ran, in milliseconds.
+    pub run_time_ms: Option<u64>,
+    /// Highest memory usage, in bytes.
+    pub peak_ram_bytes: Option<u64>,
+}
+
+/// Additions to the status of a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ExtendedTaskStatus {
+    /// The latest run that has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<LastRunStatus>,
+    /// The task's id in a Slurm job array.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub array_id: Option<u32>,
+}
+
+/// Additions to the items of an [`Answer`], by the items' names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ExtendedAnswer {
+    /// Additions to tasks.
+    pub tasks: BTreeMap<String, ExtendedTaskStatus>,
+    /// The machines that are closed or on trial.
+    pub closures: BTreeMap<String, Closure>,
+}
+
+impl State {
+    /// Returns the latest run of a task that has ended.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_run_status(&self, id: TaskId) -> Option<LastRunStatus> {
+        let run = self.record(id).last_run()?;
+        Some(LastRunStatus {
+            incarnation: run.incarnation,
+            machine: self.cell.machine(run.machine).name.clone(),
+            cause: run.cause.name(),
+            caused_by: if run.cause.is_of_cell() { "cell" } else { "task" }.to_owned(),
+            run_time_ms: run.ran_ms,
+            peak_ram_bytes: run.peak_ram_bytes,
+        })
+    }
+
+    /// Returns the additions to an answer of this state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn extend_answer(&self, answer: &Answer) -> ExtendedAnswer {
+        let mut extended = ExtendedAnswer::default();
+        if let Answer::Tasks(page) = answer {
+            let mut arrays = BTreeMap::new();
+            for task in &page.items {
+                let Some(id) = self.task_named(&task.name) else { continue };
+                let array =
+                    arrays.entry(id.job).or_insert_with(|| ArrayIds::of(&self.job_at(id.job).spec));
+                let status = ExtendedTaskStatus {
+                    last_run: self.last_run_status(id),
+                    array_id: array.get(id.position),
+                };
+                if status != ExtendedTaskStatus::default() {
+                    extended.tasks.insert(task.name.clone(), status);
+                }
+            }
+        } else if let Answer::Machines(page) = answer {
+            for machine in &page.items {
+                if let Some(closure) = self.machine(&machine.name).and_then(|id| self.closure(id)) {
+                    extended.closures.insert(machine.name.clone(), closure.clone());
+                }
+            }
+        }
+        extended
+    }
+}
