@@ -5,6 +5,9 @@
 //! ahead or because its own was set back. The leader cannot wait for it to catch up: back-offs and
 //! deadlines would stand still. So the cell's time goes on from the log's, slightly slower than the
 //! machine's clock, until that has caught up.
+//!
+//! The cell's time does follow a clock that jumps ahead. So whatever can end a task, such as the silence of a machine or a
+//! time limit, is measured by the leader's *steady time*, which leaves jumps out.
 
 use cell::live::Timestamp;
 
@@ -16,6 +19,10 @@ const SLOWED_BY: u64 = 10;
 /// is a correction of the clock.
 const STEP_MS_MAX: u64 = 5_000;
 
+/// Longest step that counts for the steady time, in milliseconds. A leader reads its clock at every tick, so a longer step
+/// means that the clock has jumped, or that the leader was frozen and could not have heard any machine.
+const STEADY_STEP_MS_MAX: u64 = 1_000;
+
 /// Clock of a leader.
 #[derive(Debug)]
 pub(crate) struct Clock {
@@ -24,18 +31,27 @@ pub(crate) struct Clock {
     cell: Timestamp,
     /// Milliseconds passed while the cell's time was ahead, not yet slowed; below [`SLOWED_BY`].
     slowed_ms: u64,
+    steady_ms: u64,
 }
 
 impl Clock {
     /// Creates the clock of a new leader. `logged` is the time of the last entry.
     pub(crate) fn new(machine: Timestamp, logged: Timestamp) -> Self {
-        Self { machine, cell: machine.max(logged), slowed_ms: 0 }
+        Self { machine, cell: machine.max(logged), slowed_ms: 0, steady_ms: 0 }
+    }
+
+    /// Returns the steady time: the milliseconds since the election, without jumps.
+    pub(crate) const fn steady_ms(&self) -> u64 {
+        self.steady_ms
     }
 
     /// Returns the cell's time for a time of the machine's clock. It never goes back.
     pub(crate) fn read(&mut self, machine: Timestamp, logged: Timestamp) -> Timestamp {
         let passed_ms = machine.since_ms(self.machine);
         self.machine = machine;
+        if passed_ms <= STEADY_STEP_MS_MAX {
+            self.steady_ms += passed_ms;
+        }
         let mut ahead_ms = self.cell.since_ms(Timestamp(machine.0 - passed_ms));
         if ahead_ms > 0 {
             self.slowed_ms += passed_ms.min(STEP_MS_MAX);

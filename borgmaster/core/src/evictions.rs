@@ -1,6 +1,8 @@
 //! Evictions that follow from the state alone.
 
-use cell::live::{EvictCause, Op, State, Timestamp};
+use std::collections::BTreeMap;
+
+use cell::live::{EvictCause, ExtendedOp, Op, State, Timestamp};
 
 use crate::drain::drained_tasks;
 use crate::health::lost_tasks;
@@ -19,5 +21,11 @@ pub fn evictions(state: &State, now: Timestamp) -> Vec<Op> {
     all.extend(updated.map(|tasks| off(tasks, EvictCause::Updated)));
     all.retain(|op| !matches!(op, Op::Evict { tasks, .. } if tasks.is_empty()));
     all.extend(state.is_expiry_urgent(now).then_some(Op::Expire));
+    if state.rules() >= 5 {
+        // Without machines that measure run times, the times in the log have to do.
+        let placement = |id| Some((state.task_place(id)?.incarnation, state.key(id)));
+        let overdue: BTreeMap<_, _> = state.overdue_tasks(now).filter_map(placement).collect();
+        all.extend((!overdue.is_empty()).then(|| ExtendedOp::TimeOut(overdue).into()));
+    }
     all
 }

@@ -20,10 +20,10 @@ const EVICTION_COUNT_MAX: usize = 2_000;
 /// Number of machines that a new leader connects to in about a second, by `scripts/measure-reconnect.sh`.
 const CONNECTED_PER_SECOND: u64 = 1_000;
 
-/// Time at which this leader last heard each machine.
+/// Steady time at which this leader last heard each machine.
 #[derive(Debug)]
 pub(crate) struct Contacts {
-    heard_at: Vec<Timestamp>,
+    heard_at: Vec<u64>,
     /// Whether the machine was heard since this leader took over. Only then is it certain to be up.
     is_heard: Vec<bool>,
 }
@@ -31,17 +31,17 @@ pub(crate) struct Contacts {
 impl Contacts {
     /// Creates the contacts of a new leader, which gives every machine the full time to be heard. That time begins
     /// when the leader can have connected to all: the last ones of a large cell are silent only because it has not.
-    pub(crate) fn new(now: Timestamp, machine_count: usize) -> Self {
-        let connected = now.plus_ms(machine_count as u64 / CONNECTED_PER_SECOND * 1_000);
+    pub(crate) fn new(machine_count: usize) -> Self {
+        let connected = machine_count as u64 / CONNECTED_PER_SECOND * 1_000;
         Self { heard_at: vec![connected; machine_count], is_heard: vec![false; machine_count] }
     }
 
-    pub(crate) fn grow(&mut self, now: Timestamp, machine_count: usize) {
+    pub(crate) fn grow(&mut self, now: u64, machine_count: usize) {
         self.heard_at.resize(machine_count, now);
         self.is_heard.resize(machine_count, false);
     }
 
-    pub(crate) fn heard(&mut self, machine: MachineId, now: Timestamp) {
+    pub(crate) fn heard(&mut self, machine: MachineId, now: u64) {
         if let Some(at) = self.heard_at.get_mut(machine.index()) {
             let was_heard = std::mem::replace(&mut self.is_heard[machine.index()], true);
             *at = if was_heard { (*at).max(now) } else { now };
@@ -62,7 +62,9 @@ impl Core {
             if machine.is_removed {
                 continue;
             }
-            let is_silent = now.since_ms(leader.contacts.heard_at[id.index()]) > silent_after;
+            let silence_ms =
+                leader.clock.steady_ms().saturating_sub(leader.contacts.heard_at[id.index()]);
+            let is_silent = silence_ms > silent_after;
             let is_heard = leader.contacts.is_heard[id.index()] && !is_silent;
             match machine.health {
                 Health::Up if is_silent => changed.push((id, false)),

@@ -15,7 +15,8 @@ pub(crate) struct HiddenRules {
     spared: Vec<JobId>,
     /// Jobs in allocs of a lower band, with the priority of those.
     demoted: Vec<(JobId, Priority)>,
-    /// Machines that waiting tasks have to avoid, because others of their job are stopping there.
+    /// Machines that waiting tasks have to avoid, because others of their job are stopping there, or because
+    /// the machines are closed to the job's owner.
     avoided: BTreeMap<JobId, Vec<MachineId>>,
 }
 
@@ -32,7 +33,8 @@ impl HiddenRules {
                 .entry(priority.band())
                 .and_modify(|it| *it = priority.max(*it))
                 .or_insert(priority);
-            let machines = state.kept_by_stopping_tasks(slot);
+            let mut machines = state.kept_by_stopping_tasks(slot);
+            machines.extend(state.closed_to_owner(slot));
             rules.avoided.extend((!machines.is_empty()).then_some((slot, machines)));
         }
         if state.preempts_within_band() && !state.has_allocs() {

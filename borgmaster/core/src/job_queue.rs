@@ -147,7 +147,7 @@ impl QueuePass {
                 let (task, mut ticket) = (state.cell().task(id), ticket);
                 ticket.submitted = submitted(job, &state.record(id).phase);
                 let more = if since.is_none() { hidden.avoided_by(slot) } else { &[] };
-                let avoided = more.iter().map(|it| scheduler::mix(it.0.into()));
+                let avoided = more.iter().chain(&task.avoid).map(|it| scheduler::mix(it.0.into()));
                 let avoided = avoided.fold(task.avoid.len() as u64, u64::wrapping_add);
                 let needs = (task.limit, avoided, task.only_on);
                 let claim = Claim { key, version: job.version, ticket, since, needs };

@@ -37,6 +37,8 @@
 //!
 //! Periodic rounds of the leader:
 //! - `health`: marks machines up or down, and evicts tasks from lost machines.
+//! - `broken_machines`: closes machines whose disks are full or on which starts fail, and opens them again.
+//! - `time_limits`: stops tasks that have run for as long as their jobs allow.
 //! - `drain`: moves tasks off machines that are taken out of service.
 //! - `rollout`: restarts tasks that run an older version of their job. `trial` gives up updates that stall.
 //! - `autoscale`: lets the number of tasks and their limits follow the load.
@@ -61,6 +63,7 @@
 pub mod ask;
 mod autoscale;
 mod backlog;
+mod broken_machines;
 mod clock;
 mod codec;
 mod drain;
@@ -84,17 +87,20 @@ mod rollout;
 mod schedule;
 mod single_replica;
 mod stats;
+mod time_limits;
 mod trial;
 mod usage_log;
 mod wanted;
 
 use std::collections::BTreeMap;
 
-use cell::borglet::{Incarnation, TaskKey, TaskReport, Usage, WantedTask};
+use cell::borglet::{
+    ExitCause, Incarnation, ReportedState, TaskKey, TaskReport, Usage, WantedTask,
+};
 use cell::live::view::PlanningStatus;
 use cell::live::{
-    Change, Command, Entry, Event, Health, Observation, Op, Outcome, RULES_NEWEST, Request, State,
-    Timestamp,
+    Change, Command, Entry, Event, ExtendedOp, Health, Observation, Op, Outcome, RULES_NEWEST,
+    Request, State, Timestamp,
 };
 use cell::{MachineId, TaskId};
 
@@ -220,6 +226,8 @@ pub struct WantedSet {
     pub tasks: Vec<WantedTask>,
     /// Placements that the machine no longer has to run; always empty if `is_whole`.
     pub gone: Vec<Incarnation>,
+    /// Whether the machine must not be sent its tasks yet, but only asked which of them it has.
+    pub is_withheld: bool,
 }
 
 /// Decisions of one replica, with its copy of the replicated state.
@@ -269,6 +277,8 @@ struct Leader {
     /// Clients that wait for the answer to a proposed request, by its session, sequence number and user.
     asked: BTreeMap<request::Name, Vec<Token>>,
     contacts: Contacts,
+    broken_machines: broken_machines::BrokenMachines,
+    run_times: time_limits::RunTimes,
     estimates: Estimates,
     usage_log: usage_log::UsageLog,
     autoscale: Autoscale,
@@ -372,12 +382,13 @@ impl Core {
 
     fn elected(&mut self, now: Timestamp, term: u64, out: &mut Vec<Output>) {
         let clock = Clock::new(now, self.state.now());
-        let now = now.max(self.state.now());
         self.leader = Some(Leader {
             term,
             clock,
             asked: BTreeMap::new(),
-            contacts: Contacts::new(now, self.state.cell().machines.len()),
+            contacts: Contacts::new(self.state.cell().machines.len()),
+            broken_machines: broken_machines::BrokenMachines::default(),
+            run_times: time_limits::RunTimes::default(),
             estimates: Estimates::default(),
             usage_log: usage_log::UsageLog::default(),
             autoscale: Autoscale::default(),
@@ -399,10 +410,12 @@ impl Core {
     fn tick(&mut self, now: Timestamp, out: &mut Vec<Output>) {
         let Some(leader) = &mut self.leader else { return };
         leader.usage_log.tick(&self.state, now);
+        self.closure_round(now, out);
         self.propose_seen(now, out);
         self.plan(now, out);
         self.health_round(now, out);
         self.rollout_round(now, out);
+        self.time_limit_round(now, out);
         self.schedule_round(now, out);
         self.reclaim_round(now, out);
         self.autoscale_round(now, out);
@@ -463,6 +476,7 @@ impl Core {
             self.planner.entry_applied(&self.state, &entry, &applied, count);
             leader.seen.entry_applied(&entry);
             leader.autoscale.follow(&applied.events);
+            leader.broken_machines.follow(&self.state, &applied.events, leader.clock.steady_ms());
         }
         let is_configured = |command: &Command| matches!(command.op, Op::Configure(_));
         let mut has_machines = entry.commands.iter().any(is_configured);
@@ -474,7 +488,9 @@ impl Core {
                     touched.entry(machine).or_default().insert(incarnation, task);
                 }
                 Change::Machines => has_machines = true,
-                Change::Open(id, _) => has_machines |= self.state.machine_at(id).is_removed,
+                Change::Open(id, _) if self.state.machine_at(id).is_removed => has_machines = true,
+                // The machine's tasks may have been withheld until now.
+                Change::Open(id, _) => _ = touched.entry(id).or_default(),
                 Change::Restored => {
                     // Passes and proposals under way belong to the state before the restore.
                     self.planner.forget();
@@ -497,7 +513,7 @@ impl Core {
         }
         if has_machines {
             if let Some(leader) = &mut self.leader {
-                leader.contacts.grow(self.state.now(), self.state.cell().machines.len());
+                leader.contacts.grow(leader.clock.steady_ms(), self.state.cell().machines.len());
                 let term = leader.term;
                 for (id, machine) in self.state.machines() {
                     let is_new = machine.health == Health::Unknown;
@@ -514,11 +530,16 @@ impl Core {
     /// Processes a machine's report.
     fn heard(&mut self, now: Timestamp, heard: Heard, out: &mut Vec<Output>) {
         let Some(leader) = &mut self.leader else { return };
-        let Heard { machine, changed, missing, usages } = heard;
+        let Heard { machine, changed, missing, usages, ends, is_disk_full } = heard;
         if machine.index() >= self.state.cell().machines.len() {
             return;
         }
-        leader.contacts.heard(machine, now);
+        let steady_ms = leader.clock.steady_ms();
+        leader.contacts.heard(machine, steady_ms);
+        let condition =
+            broken_machines::Condition { is_disk_full, has_all_tasks: missing.is_empty() };
+        leader.broken_machines.heard(&self.state, machine, condition);
+        leader.run_times.sample(&self.state, steady_ms, &usages);
         // Clients of a service should not wait for the next tick to hear of its tasks.
         let is_urgent =
             changed.iter().any(|it| it.details.as_ref().is_some_and(|it| !it.ports.is_empty()));
@@ -526,14 +547,21 @@ impl Core {
             if let Some(observation) = link::told(&self.state, &report) {
                 leader.seen.note(&self.state, observation);
             }
-            let TaskReport { key, incarnation, state, healthy, .. } = report;
+            let TaskReport { key, incarnation, state, healthy, age_ms, .. } = report;
             for observation in link::observations(key, incarnation, &state, healthy) {
                 leader.seen.note(&self.state, observation);
+            }
+            if let ReportedState::Exited(exit) = &state {
+                leader.seen.describe_end(
+                    incarnation,
+                    link::end_facts(exit, age_ms, ends.get(&incarnation)),
+                );
             }
         }
         for (task, incarnation) in missing {
             let observation = Observation { task, incarnation, seen: link::lost() };
             leader.seen.note(&self.state, observation);
+            leader.seen.describe_end(incarnation, link::end_facts(&ExitCause::Lost, 0, None));
         }
         leader.estimates.sample(&self.state, now, &usages);
         leader.usage_log.sample(&self.state, machine, &usages);
@@ -551,7 +579,15 @@ impl Core {
             due.extend(leader.seen.take_lost(&self.state, now));
         }
         for observations in due.chunks(OBSERVATION_COUNT_MAX) {
-            self.propose(now, Op::Observe { observations: observations.to_vec() }, out);
+            let ends = leader.seen.ends_of(observations);
+            let description = (self.state.rules() >= 5 && !ends.is_empty())
+                .then(|| ExtendedOp::DescribeEnds(ends).into());
+            let ops = description
+                .into_iter()
+                .chain([Op::Observe { observations: observations.to_vec() }]);
+            let entry =
+                Entry { at: now, commands: ops.map(|op| Command { request: None, op }).collect() };
+            out.push(Output::Propose { token: None, data: encode(&entry) });
         }
     }
 }

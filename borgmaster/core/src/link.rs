@@ -14,9 +14,10 @@ use std::sync::Arc;
 
 use cell::MachineId;
 use cell::borglet::{
-    Details, ExitCause, Fence, Incarnation, Poll, Refusal, RefusalReason, Report, ReportedState,
-    TaskKey, TaskReport, Wanted, WantedTask,
+    Details, ExitCause, Fence, Incarnation, Poll, Refusal, RefusalReason, ReportedState, TaskKey,
+    TaskReport, Wanted, WantedTask,
 };
+use cell::internal::{CellFault, EndFacts, ExtendedReport};
 use cell::live::{Observation, Phase, Seen, State, Timestamp};
 
 use crate::{UsageSample, WantedSet};
@@ -32,6 +33,10 @@ pub struct Heard {
     pub missing: Vec<(TaskKey, Incarnation)>,
     /// Usage of the running tasks, and for how long each has run.
     pub usages: Vec<UsageSample>,
+    /// What the machine knows about its exited tasks.
+    pub ends: BTreeMap<Incarnation, EndFacts>,
+    /// Whether the machine's disk has no room for new tasks.
+    pub is_disk_full: bool,
 }
 
 /// Inputs that advance a link shard.
@@ -40,7 +45,7 @@ pub enum ShardInput {
     /// New wanted tasks of a machine, from the core.
     Wanted(WantedSet),
     /// A machine's report arrived.
-    Report(MachineId, Report),
+    Report(MachineId, ExtendedReport),
     /// A machine refused a message.
     Refused(MachineId, Refusal),
     /// The stream to a machine's borglet broke, so messages may be lost.
@@ -79,6 +84,8 @@ struct Link {
     /// Generation of `tasks`.
     generation: u64,
     tasks: BTreeMap<Incarnation, WantedTask>,
+    /// Whether the machine is only polled, as [`WantedSet::is_withheld`] demands.
+    is_withheld: bool,
     /// Last message to the machine; `None` if it is unknown what the machine holds.
     sent: Option<Sent>,
     /// Time and generation of the last message with all tasks, until the machine confirms it.
@@ -150,6 +157,7 @@ impl LinkShard {
             Entry::Vacant(place) => place.insert(Link {
                 generation: wanted.generation,
                 tasks: BTreeMap::new(),
+                is_withheld: false,
                 sent: None,
                 whole: None,
                 polled_at: None,
@@ -208,7 +216,7 @@ impl LinkShard {
         &mut self,
         now: Timestamp,
         machine: MachineId,
-        report: Report,
+        report: ExtendedReport,
         out: &mut Vec<ShardOutput>,
     ) {
         let Some(link) = self.links.get_mut(&machine) else { return };
@@ -217,7 +225,8 @@ impl LinkShard {
             return;
         }
         let (changed, missing, usages) = (Vec::new(), Vec::new(), Vec::new());
-        let mut heard = Heard { machine, changed, missing, usages };
+        let ExtendedReport { report, ends, is_disk_full } = report;
+        let mut heard = Heard { machine, changed, missing, usages, ends, is_disk_full };
         let before = std::mem::take(&mut link.reported);
         for task in &report.tasks {
             if task.state == ReportedState::Running {
@@ -236,7 +245,12 @@ impl LinkShard {
             link.reported.insert(task.incarnation, seen);
         }
         let is_current = report.term == self.term && report.generation == link.generation;
-        if is_current && !report.needs_whole {
+        // A machine that has not heard this term yet may still get orders from an earlier master.
+        if link.is_withheld && report.term < self.term {
+            link.reported.clear();
+            return;
+        }
+        if link.is_withheld || (is_current && !report.needs_whole) {
             let missing = |task: &&WantedTask| !link.reported.contains_key(&task.incarnation);
             let tasks = link.tasks.values().filter(missing);
             heard.missing = tasks.map(|task| (task.key, task.incarnation)).collect();
@@ -255,7 +269,9 @@ impl LinkShard {
 
 impl Link {
     fn take(&mut self, wanted: WantedSet) {
-        let WantedSet { machine: _, term: _, generation, is_whole, tasks, mut gone } = wanted;
+        let WantedSet { machine: _, term: _, generation, is_whole, tasks, mut gone, is_withheld } =
+            wanted;
+        self.is_withheld = is_withheld;
         self.generation = generation;
         if is_whole {
             let is_wanted = |incarnation: &&Incarnation| {
@@ -293,6 +309,9 @@ impl Link {
         now: Timestamp,
         out: &mut Vec<ShardOutput>,
     ) {
+        if self.is_withheld {
+            return;
+        }
         let generation = self.generation;
         let fence = Fence { term, generation };
         let message = match &self.sent {
@@ -336,6 +355,27 @@ pub(crate) fn observations(
         ReportedState::Exited(cause) => vec![Seen::Exited(cause.clone())],
     };
     seen.into_iter().map(|seen| Observation { task, incarnation, seen }).collect()
+}
+
+/// Completes what a borglet has told about an exit. Borglets before version 0.5 tell only the cause and the age.
+pub(crate) fn end_facts(exit: &ExitCause, age_ms: u64, told: Option<&EndFacts>) -> EndFacts {
+    let told = told.copied().unwrap_or_default();
+    let evident_fault = match exit {
+        // `Stopped` is news only if the order to stop was lost with a part of the log.
+        ExitCause::Lost | ExitCause::Stopped => Some(CellFault::Vanished),
+        ExitCause::Disconnected => Some(CellFault::Disconnected),
+        ExitCause::Finished
+        | ExitCause::Failed { .. }
+        | ExitCause::Signal { .. }
+        | ExitCause::OutOfMemory
+        | ExitCause::Unhealthy
+        | ExitCause::StartFailed { .. } => None,
+    };
+    EndFacts {
+        fault: told.fault.or(evident_fault),
+        ran_ms: told.ran_ms.or((age_ms > 0).then_some(age_ms)),
+        ..told
+    }
 }
 
 /// Returns the observation of what a borglet tells about a task; `None` if the state has it, or if the
@@ -397,7 +437,7 @@ pub(crate) const fn lost() -> Seen {
 #[cfg(test)]
 mod tests {
     use cell::Resources;
-    use cell::borglet::MachineCapacity;
+    use cell::borglet::{MachineCapacity, Report};
 
     use super::*;
 
@@ -423,7 +463,7 @@ mod tests {
 
     fn whole(generation: u64, tasks: Vec<WantedTask>) -> WantedSet {
         let (machine, term, gone) = (MACHINE, 1, Vec::new());
-        WantedSet { machine, term, generation, is_whole: true, tasks, gone }
+        WantedSet { machine, term, generation, is_whole: true, tasks, gone, is_withheld: false }
     }
 
     fn changed(generation: u64, tasks: Vec<WantedTask>, gone: &[u64]) -> WantedSet {
@@ -490,7 +530,7 @@ mod tests {
             capacity: MachineCapacity::default(),
             tasks: Vec::new(),
         };
-        let told = sent(shard.step(Timestamp(2), ShardInput::Report(MACHINE, crossed)));
+        let told = sent(shard.step(Timestamp(2), ShardInput::Report(MACHINE, crossed.into())));
         assert_eq!(told, []);
         let next = changed(6, vec![task(1, 0)], &[]);
         let told = sent(shard.step(Timestamp(3), ShardInput::Wanted(next)));

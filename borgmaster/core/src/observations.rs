@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use cell::borglet::Incarnation;
-use cell::live::{Entry, Observation, Op, State, Timestamp};
+use cell::internal::EndFacts;
+use cell::live::{Entry, Observation, Op, Seen, State, Timestamp};
 
 use crate::{PROPOSE_AGAIN_MS, link};
 
@@ -23,6 +24,8 @@ pub(crate) struct SeenTasks {
     new: BTreeMap<Key, Observation>,
     /// Observations that were proposed and not applied yet, with the time of the proposal.
     proposed: BTreeMap<Key, (Observation, Timestamp)>,
+    /// Facts about the exits among these observations.
+    ends: BTreeMap<Incarnation, EndFacts>,
 }
 
 impl SeenTasks {
@@ -44,6 +47,20 @@ impl SeenTasks {
         } else {
             self.new.remove(&key);
         }
+    }
+
+    /// Keeps the facts about an exit for as long as its observation is under way.
+    pub(crate) fn describe_end(&mut self, incarnation: Incarnation, facts: EndFacts) {
+        self.ends.insert(incarnation, facts);
+    }
+
+    /// Returns the facts about the exits among some observations.
+    pub(crate) fn ends_of(&self, observations: &[Observation]) -> BTreeMap<Incarnation, EndFacts> {
+        let exits =
+            observations.iter().filter(|observation| matches!(observation.seen, Seen::Exited(_)));
+        exits
+            .filter_map(|exit| Some((exit.incarnation, *self.ends.get(&exit.incarnation)?)))
+            .collect()
     }
 
     /// Returns the number of observations that were not proposed yet.
@@ -79,6 +96,10 @@ impl SeenTasks {
             }
             is_news
         });
+        self.ends.retain(|&incarnation, _| {
+            let exit = (incarnation, link::kind(&link::lost()));
+            self.new.contains_key(&exit) || self.proposed.contains_key(&exit)
+        });
         due
     }
 
@@ -101,7 +122,7 @@ impl SeenTasks {
 #[cfg(test)]
 mod tests {
     use cell::borglet::TaskKey;
-    use cell::live::{Command, Seen};
+    use cell::live::Command;
 
     use super::*;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cell::borglet::{FORMAT_ATTRIBUTE, Incarnation, PATH_VARIABLES, Stop, WantedTask};
 use cell::container::ContainerSpec;
+use cell::internal::ClosureReason;
 use cell::live::{GRACE_MS_MAX_IN_THE_WAY, Phase, State};
 use cell::spec::RunSpec;
 use cell::{JobKind, MachineId, TaskId};
@@ -19,7 +20,15 @@ pub(crate) fn of(state: &State, machine: MachineId, term: u64) -> WantedSet {
     let record = state.machine_at(machine);
     let tasks = record.tasks().iter().filter_map(|&(incarnation, id)| task(state, incarnation, id));
     let (generation, gone) = (record.generation, Vec::new());
-    WantedSet { machine, term, generation, is_whole: true, tasks: tasks.collect(), gone }
+    WantedSet {
+        machine,
+        term,
+        generation,
+        is_whole: true,
+        tasks: tasks.collect(),
+        gone,
+        is_withheld: is_withheld(state, machine),
+    }
 }
 
 /// Returns the changes among a machine's tasks. `touched` are the placements that may have changed.
@@ -37,7 +46,20 @@ pub(crate) fn changed(
             None => gone.push(incarnation),
         }
     }
-    WantedSet { machine, term, generation, is_whole: false, tasks, gone }
+    WantedSet {
+        machine,
+        term,
+        generation,
+        is_whole: false,
+        tasks,
+        gone,
+        is_withheld: is_withheld(state, machine),
+    }
+}
+
+/// Returns whether the state may have placements that a machine has already run and forgotten.
+fn is_withheld(state: &State, machine: MachineId) -> bool {
+    state.closure(machine).is_some_and(|closure| closure.reason == ClosureReason::Recovery)
 }
 
 /// Returns a task as its machine has to run it; `None` if the machine must not run it. Allocs are

@@ -89,7 +89,18 @@ pub fn why_with_usage(
     why.notes.extend(choice(state, id, policy, seed, usage.clone()));
     lines.extend(why.notes.iter().cloned());
     if why.phase == PhaseKind::Pending {
-        ask_hosts(&mut why, state, &snapshot_with(state, usage), id, policy, seed);
+        let mut occupancy = present_occupancy(state);
+        let closed: Vec<MachineId> = state.closed_to_owner(id.job).collect();
+        for (row, (machine, _)) in
+            state.machines().filter(|(_, record)| !record.is_removed).enumerate()
+        {
+            if closed.contains(&machine) {
+                occupancy.close(row);
+            }
+        }
+        let mut snapshot = Snapshot::resume(state.cell(), occupancy);
+        snapshot.set_usage_history(usage);
+        ask_hosts(&mut why, state, &snapshot, id, policy, seed);
         why.next_pass.take_if(|_| !may_start);
         lines.extend(describe_hosts(&why, state.job_at(id.job).alloc_set.is_some()));
         lines.extend(budgets_in_the_way(state, id).filter(|_| why.next_pass.is_none()));
@@ -178,10 +189,12 @@ fn notes(state: &State, now: Timestamp, id: TaskId, task: &TaskStatus) -> Vec<St
             Some(_) if task.failures == 0 => {
                 format!("it runs next at the time of its job's schedule, in {more}")
             }
+            _ if state.record(id).last_fault().is_some() => format!("it pauses for another {more}"),
             _ => format!("it backs off after failures for another {more}"),
         });
     }
     notes.extend(home(state, id));
+    notes.extend(broken_machines(state, id));
     let budget = state.extended_settings().migration_moves_per_hour;
     if budget > 0 && state.migration_moves_left(now) == 0 {
         notes.push(format!("migration has used up the moves of this hour, which are {budget}"));
@@ -382,6 +395,28 @@ fn in_queue(
         );
     }
     (row.reason == "starts" || !state.is_eligible(state.key(id), now) && !run.gang, notes)
+}
+
+/// Names the machines that a pending task keeps away from because they may be broken.
+fn broken_machines(state: &State, id: TaskId) -> Vec<String> {
+    const NAMED_COUNT_MAX: usize = 3;
+    let name = |machine: MachineId| state.machine_at(machine).spec.name.as_str();
+    let owner = &state.job_at(id.job).spec.user;
+    let closed =
+        state.closures().filter(|(_, closure)| !closure.is_on_trial && closure.concerns(owner));
+    let mut notes: Vec<String> = closed
+        .take(NAMED_COUNT_MAX)
+        .map(|(machine, closure)| format!("machine {} is {}", name(machine), closure.text()))
+        .collect();
+    let failed: Vec<&str> =
+        state.record(id).failed_start_machines().iter().map(|&machine| name(machine)).collect();
+    if !failed.is_empty() {
+        notes.push(format!(
+            "its start has failed on {}; another machine has to show whether the task is to blame",
+            failed.join(", ")
+        ));
+    }
+    notes
 }
 
 /// Says which machine a task waits for, if it may run on one alone.

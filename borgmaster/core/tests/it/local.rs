@@ -5,13 +5,16 @@ use borglet_agent::{Action, Input as AgentInput, TaskEvent};
 use borgmaster_core::{Config, Input, Machines, ShardInput, ShardOutput, SingleReplica};
 use cell::MachineId;
 use cell::borglet::{ExitCause, MachineCapacity, TaskKey, Usage, WantedTask};
-use cell::live::{Done, JobRecord, Op, Outcome, Quota, RULES_NEWEST, Settings, State, Timestamp};
+use cell::internal::LastRunStatus;
+use cell::live::{
+    Done, JobEnd, JobRecord, Op, Outcome, Quota, RULES_NEWEST, Settings, State, Timestamp,
+};
 use serde_json::{Value, json};
 
 /// Returns what a task does, by its job's name: `crash…` fails at once, `short…` finishes after a
 /// second, `stubborn…` ignores SIGTERM, `idle…` uses a tenth of its limit, and the rest runs for
 /// ever. These words also count in a command, as `crash0` and `short0` do for task 0 alone. With `long` there, tasks
-/// take thirty times as long, and with `sick` they fail their health check.
+/// take thirty times as long, and with `sick` they fail their health check. With `typo`, no machine can start them.
 fn behaviour(task: &WantedTask) -> Behaviour {
     let says = |word: &str| task.command.iter().any(|it| it == word);
     let is = |word: &str| {
@@ -27,7 +30,13 @@ fn behaviour(task: &WantedTask) -> Behaviour {
             () if is("short") => Some(1_000 * factor),
             () => None,
         },
-        exit: if is("crash") { ExitCause::Failed { code: 1 } } else { ExitCause::Finished },
+        exit: match () {
+            () if is("crash") => ExitCause::Failed { code: 1 },
+            () if is("typo") => {
+                ExitCause::StartFailed { reason: "No such file or directory".to_owned() }
+            }
+            () => ExitCause::Finished,
+        },
         is_healthy: !says("sick"),
         usage: Usage {
             cpu_milli: if is("hungry") { 1900 } else { task.limit.cpu.0 / share },
@@ -212,6 +221,32 @@ impl Local {
             self.tick(20);
             assert_eq!(self.master.core.state().faults(), []);
         }
+    }
+
+    /// Advances until a condition holds, and returns the milliseconds that this took. Fails after `within_ms`.
+    #[track_caller]
+    pub(crate) fn run_until(&mut self, within_ms: u64, holds: impl Fn(&Self) -> bool) -> u64 {
+        let began = self.now;
+        while !holds(self) {
+            assert!(self.now - began < within_ms, "not within {within_ms} ms");
+            self.tick(100);
+        }
+        assert_eq!(self.state().faults(), []);
+        self.now - began
+    }
+
+    /// Advances until a job has ended, and returns how.
+    #[track_caller]
+    pub(crate) fn run_to_end(&mut self, name: &str, within_ms: u64) -> JobEnd {
+        self.run_until(within_ms, |local| local.job(name).ended.is_some());
+        self.state().job_status(name).and_then(|job| job.ended).expect("the job has ended").1
+    }
+
+    /// Returns the latest run of a task, such as `web/0`, that has ended.
+    #[track_caller]
+    pub(crate) fn last_run(&self, task: &str) -> LastRunStatus {
+        let id = self.state().task_named(task).expect("the task is there");
+        self.state().last_run_status(id).expect("a run has ended")
     }
 
     /// Advances in one step.

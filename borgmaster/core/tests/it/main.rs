@@ -2,7 +2,9 @@
 #![cfg(test)]
 
 mod batch;
+mod broken_machines;
 mod cell_limits;
+mod faults;
 mod learning;
 mod life;
 mod local;
@@ -17,3 +19,4 @@ mod search;
 mod services;
 mod sharing;
 mod starts;
+mod time_limits;

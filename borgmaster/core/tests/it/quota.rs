@@ -308,3 +308,40 @@ fn newer_fields_are_checked_and_need_the_newest_rules() {
     local.run_ms(5_000);
     assert_eq!(running(&local, ["job"]), [1]);
 }
+
+#[test]
+fn a_job_that_waits_for_gpu_quota_holds_up_only_jobs_with_gpus() {
+    let mut local = Local::newest();
+    local.add_machine(4, "r");
+    let amounts = Amounts { cpu_milli: 4000, ram_bytes: 4096, disk_bytes: 0, gpu_milli: 2000 };
+    local
+        .ask(Op::SetQuota(Quota {
+            user: "ann".to_owned(),
+            band: Band::Batch,
+            amounts,
+            until: None,
+        }))
+        .unwrap();
+    local.run_ms(3_000);
+    let job = |cpu, gpu_count: u32| {
+        let mut job = batch(1, cpu, json!({ "wait_for_quota": true }));
+        job["limit"]["gpu"] = json!((gpu_count > 0).then(|| json!({ "count": gpu_count })));
+        job
+    };
+    let names = ["first", "two-gpus", "one-gpu", "plot", "next-plot"];
+    for (name, job) in
+        names.into_iter().zip([job("1", 1), job("2", 2), job("1", 1), job("3", 0), job("1", 0)])
+    {
+        start_with(&mut local, name, job);
+    }
+    let running_counts = |local: &mut Local| {
+        local.run_ms(6_000);
+        names.map(|name| local.count(name, "running"))
+    };
+    assert_eq!(running_counts(&mut local), [1, 0, 0, 1, 0]);
+    // Now the GPU job lacks only CPU quota, so no further CPU job may pass it.
+    kill(&mut local, "first");
+    assert_eq!(running_counts(&mut local), [0, 0, 0, 1, 0]);
+    kill(&mut local, "plot");
+    assert_eq!(running_counts(&mut local), [0, 1, 0, 0, 1]);
+}

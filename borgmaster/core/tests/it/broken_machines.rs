@@ -1,0 +1,118 @@
+//! Machines that do not work are closed and opened again, and a user's own mistake closes none.
+
+use cell::MachineId;
+use cell::live::{JobEnd, Op};
+use serde_json::{Value, json};
+
+use crate::faults::{script, start};
+use crate::local::Local;
+
+const BROKEN: MachineId = MachineId(0);
+
+fn state_of_broken(local: &Local) -> String {
+    local.state().closure(BROKEN).map_or_else(|| "open".to_owned(), |closure| closure.text())
+}
+
+/// Runs forty short tasks, which are more than the cell has room for. Returns how many of them ended on the broken machine.
+#[track_caller]
+fn run_sweep(local: &mut Local, name: &str, user: &str, run: Value) -> usize {
+    let mut job = script(40, run);
+    job["user"] = json!(user);
+    local.apply(name, job).unwrap();
+    assert_eq!(local.run_to_end(name, 120_000), JobEnd::Finished);
+    let tasks = &local.job(name).tasks;
+    assert!(tasks.iter().all(|task| task.failures == 0));
+    tasks.iter().filter(|task| task.last_run().unwrap().machine == BROKEN).count()
+}
+
+#[test]
+fn a_machine_that_fails_starts_costs_no_task_and_returns_after_its_repair() {
+    for discipline in [None, Some("fcfs"), Some("easy"), Some("fair-share"), Some("slurm")] {
+        let mut local = discipline.map_or_else(Local::newest, crate::queue::under);
+        local.machines.all[0].set_fails_starts(true);
+        run_sweep(&mut local, "short-1", "ann", json!({}));
+        assert_eq!(
+            state_of_broken(&local),
+            "closed to ann: tasks failed to start (No such file or directory)"
+        );
+        run_sweep(&mut local, "short-2", "ann", json!({}));
+        assert!(
+            local.job("short-2").tasks.iter().all(|task| task.placed_count == 1),
+            "{discipline:?}"
+        );
+        run_sweep(&mut local, "short-3", "ben", json!({ "at_most_once": true }));
+        assert!(state_of_broken(&local).starts_with("closed: "), "{discipline:?}");
+
+        local.another_leads(2, 0);
+        let is_on_trial = |local: &Local| state_of_broken(local).starts_with("on trial");
+        local.run_until(60_000, is_on_trial);
+        run_sweep(&mut local, "short-4", "ann", json!({}));
+        assert!(state_of_broken(&local).starts_with("closed: "), "{discipline:?}");
+
+        local.machines.all[0].set_fails_starts(false);
+        local.run_until(301_000, is_on_trial);
+        assert!(run_sweep(&mut local, "short-5", "ann", json!({})) > 0);
+        assert_eq!(state_of_broken(&local), "open");
+    }
+}
+
+#[test]
+fn an_operator_can_open_a_repaired_machine_at_once() {
+    let mut local = Local::newest();
+    local.machines.all[0].set_fails_starts(true);
+    run_sweep(&mut local, "short", "ann", json!({}));
+    assert_ne!(state_of_broken(&local), "open");
+    local.ask(Op::Repair { machine: "m0".to_owned() }).unwrap();
+    assert_eq!(state_of_broken(&local), "open");
+}
+
+#[test]
+fn a_gang_and_a_task_that_has_to_wait_for_another_machine_get_past_a_broken_one() {
+    let mut local = Local::newest();
+    local.machines.all[0].set_fails_starts(true);
+    let whole_machines = |count, run| {
+        let mut job = script(count, run);
+        job["limit"] = json!({ "cpu": 4, "ram": 256 });
+        job
+    };
+    local.apply("gang", whole_machines(3, json!({ "gang": true }))).unwrap();
+    local.run_until(60_000, |local| local.count("gang", "running") == 3);
+    local.apply("short", whole_machines(1, json!({}))).unwrap();
+    local.run_ms(120_000);
+    assert_eq!(local.last_run("short/0").cause, "start-failed");
+    crate::queue::kill(&mut local, "gang");
+    assert_eq!(local.run_to_end("short", 60_000), JobEnd::Finished);
+}
+
+#[test]
+fn a_wrong_path_closes_nothing_and_fails_after_at_most_eight_machines() {
+    for added_count in [0, 16] {
+        let mut local = Local::newest();
+        (0..added_count).for_each(|_| local.add_machine(0, "r"));
+        start(&mut local, "neighbour", script(4, json!({})));
+        local.apply("typo", script(10, json!({}))).unwrap();
+        // Only the first task of this job has a wrong path, as if its output folder were missing.
+        local.apply("short", script(10, json!({ "command": ["typo0"] }))).unwrap();
+        local.run_until(120_000, |local| {
+            assert_eq!(local.state().closures().count(), 0);
+            local.job("typo").ended.is_some() && local.job("short").ended.is_some()
+        });
+        let run = local.last_run("typo/0");
+        assert_eq!([run.cause, run.caused_by], ["cannot-start", "task"]);
+        for task in &local.job("typo").tasks {
+            assert_eq!((task.placed_count, task.failures), (8.min(4 + added_count), 1));
+        }
+        assert_eq!(local.last_run("short/1").cause, "finished");
+    }
+}
+
+#[test]
+fn a_full_disk_closes_a_machine_for_as_long_as_it_lasts() {
+    let mut local = Local::newest();
+    local.machines.all[0].set_no_room(true);
+    assert_eq!(run_sweep(&mut local, "short-1", "ann", json!({})), 0);
+    assert_eq!(state_of_broken(&local), "closed: its disk is full");
+    local.machines.all[0].set_no_room(false);
+    local.run_until(10_000, |local| state_of_broken(local) == "open");
+    assert!(run_sweep(&mut local, "short-2", "ann", json!({})) > 0);
+}
