@@ -10,6 +10,8 @@ use proto::reply::Unserved;
 
 use crate::show;
 
+const RECOVERY_HINT: &str = "if most replicas are lost for good, see `borgmaster recover --help`";
+
 /// Reason why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
@@ -73,14 +75,14 @@ impl From<client::Error> for Failure {
             Error::NotInLog(unserved) => Self::NotInLog(unserved),
             Error::NobodyThere { .. } => Self::Unanswered(format!(
                 "{error}; is a master running? `borgmaster --data DIR` starts one, \
-                 --cell HOST:PORT or $BORGCFG_CELL tells borgcfg where it listens"
+                 --cell HOST:PORT or $BORGCFG_CELL tells borgcfg where it listens; {RECOVERY_HINT}"
             )),
-            Error::TimedOut { .. } => {
-                Self::Unanswered(format!("{error}; a larger --timeout waits longer"))
-            }
-            Error::Unknown(_) => {
-                Self::Failed(format!("{error}: see `borgcfg status` and `borgcfg replicas`"))
-            }
+            Error::TimedOut { .. } => Self::Unanswered(format!(
+                "{error}; a larger --timeout waits longer; {RECOVERY_HINT}"
+            )),
+            Error::Unknown(_) => Self::Failed(format!(
+                "{error}: see `borgcfg status` and `borgcfg replicas` before you repeat it"
+            )),
             Error::Refused(problem) | Error::Failed(problem) => Self::Failed(problem),
         }
     }

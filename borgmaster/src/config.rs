@@ -103,6 +103,17 @@ pub(crate) enum Command {
         #[arg(long, value_name = "STORE")]
         to: Store,
     },
+    /// Rebuild a cell that has lost most of its replicas for good
+    ///
+    /// Stop the surviving replica, run this command on its data folder, and start the replica again. It then is the cell's
+    /// only replica. Machines rejoin by themselves, and their tasks keep running. If several replicas survive, choose the one
+    /// for which this command prints the highest index. If none survives, use --from with a backup.
+    ///
+    /// If the other replicas are only switched off or unreachable, bring them back instead: a recovery locks them out for good.
+    /// Without --yes, the command changes nothing and exits with code 2.
+    ///
+    /// Example: borgmaster recover --data /var/lib/borgmaster --yes
+    Recover(crate::recover::RecoverArgs),
 }
 
 /// Time for which a new cell keeps ended jobs: a weekend. `Settings::default` has to stay, because logs begin with it.
@@ -363,7 +374,7 @@ fn read_ticket(path: &Path) -> anyhow::Result<(u64, Ticket)> {
 }
 
 /// Checks that a text has the form HOST:PORT. The name need not resolve yet.
-fn check_address(text: &str) -> anyhow::Result<()> {
+pub(crate) fn check_address(text: &str) -> anyhow::Result<()> {
     let is_name = |host: &str| {
         let is_of_names = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
         !host.is_empty() && host.chars().all(is_of_names)

@@ -7,6 +7,7 @@
 //! - [`replica_thread`] owns the replica and runs its loop: it takes in messages, then some of the
 //!   machines' reports, and carries out what follows. Questions to the state are closures that run
 //!   in this thread, so nothing is locked.
+//! - [`wall_clock`] gives that thread the time, without short-lived jumps.
 //! - [`disk`] writes in order, and syncs once for all waiting writes. It repeats a failed write
 //!   until it succeeds; the replica accepts no changes meanwhile. Damaged storage ends the daemon.
 //! - [`planners`] run scheduling passes.
@@ -25,7 +26,8 @@
 //! - [`identity`]: the note in the data folder that says which replica of which cell it belongs to.
 //! - [`store`]: the store that keeps the data, RocksDB or the embedded one.
 //!
-//! [`convert`] is a command of its own: it moves the data from one store to the other.
+//! [`convert`] is a command of its own: it moves the data from one store to the other. So is [`recover`], which
+//! rebuilds a cell that has lost its majority.
 
 mod checkpoints;
 mod config;
@@ -38,10 +40,12 @@ mod metrics;
 mod peers;
 mod planners;
 mod priority;
+mod recover;
 mod replica_thread;
 mod rpc;
 mod store;
 mod time_zones;
+mod wall_clock;
 mod web;
 
 use std::collections::BTreeMap;
@@ -107,6 +111,16 @@ fn main() -> ExitCode {
     if let Some(Command::Convert { data, to }) = args.command {
         return match convert::convert(&data, to) {
             Ok(done) => say(&done),
+            Err(error) => fail(&error, 1),
+        };
+    }
+    if let Some(Command::Recover(recovery)) = &args.command {
+        return match recover::recover(recovery) {
+            Ok(report) if recovery.yes => say(&report),
+            Ok(report) => {
+                say(&report);
+                ExitCode::from(BAD_INPUT)
+            }
             Err(error) => fail(&error, 1),
         };
     }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use borgmaster_replica::replica::Replica;
 use borgmaster_web::{Leadership, Load, Snapshot};
 use cell::borglet::ExitCause;
+use cell::internal::ClosureReason;
 use cell::live::view::{PhaseKind, PlanningStatus};
 use cell::live::{Amounts, DeathCause, Event, EvictCause, State, TaskStep, Timestamp, What};
 use monitoring::metrics::{
@@ -240,6 +241,20 @@ fn add_cell(scrape: &mut Scrape, snapshot: &Snapshot) {
         "drained_machines",
         "Machines that are out of service",
         cell.machine_drained_count.into(),
+    );
+    let reasons = [
+        ("disk-full", ClosureReason::DiskFull),
+        ("failed-starts", ClosureReason::FailedStarts),
+        ("recovery", ClosureReason::Recovery),
+    ];
+    let closed = reasons.map(|(name, reason)| {
+        let closures = snapshot.state.closures().filter(|(_, closure)| closure.reason == reason);
+        ([("reason", name)], closures.count() as f64)
+    });
+    scrape.gauges(
+        "closed_machines",
+        "Machines that are closed or on trial because they do not work",
+        closed,
     );
     scrape.gauge(
         "mass_loss",

@@ -15,6 +15,8 @@ use borgmaster_replica::node::Membership;
 use borgmaster_replica::replica::{Answer, Input, Output, Replica};
 use borgmaster_replica::{CheckpointRequest, Write};
 use callers::Trust;
+use cell::MachineId;
+use cell::internal::Closure;
 use cell::live::{Event, Member, MemberChange, Op, Request, Settings, Timestamp};
 use crossbeam_channel::{Receiver, Sender, TryRecvError, select};
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
@@ -22,6 +24,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use crate::links::Links;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
+use crate::wall_clock::WallClock;
 
 /// Tick of the log. An election takes 10 to 20 ticks.
 const TICK: Duration = Duration::from_millis(50);
@@ -90,6 +93,9 @@ pub(crate) struct ReplicaThread {
     pub known: BTreeMap<u64, String>,
     settings: Option<Settings>,
     waiting: BTreeMap<Token, Waiting>,
+    clock: WallClock,
+    /// The closures of machines as they were last logged.
+    closures: BTreeMap<MachineId, Closure>,
     next_token: u64,
     peers: Peers,
     links: Links,
@@ -206,6 +212,8 @@ impl ReplicaThread {
             known,
             settings,
             waiting: BTreeMap::new(),
+            clock: WallClock::default(),
+            closures: BTreeMap::new(),
             next_token: 1,
             peers,
             links,
@@ -261,21 +269,41 @@ impl ReplicaThread {
                 }
             }
             for heard in first_heard.into_iter().chain(heard.try_iter()).take(HEARD_COUNT_MAX) {
-                self.replica.input(now(), Input::Heard(heard), &mut out);
+                self.replica.input(self.clock.now(), Input::Heard(heard), &mut out);
             }
             let at = Instant::now();
             if at >= next_tick {
                 // Missed ticks are skipped: this thread was late, and nobody else was silent.
                 next_tick = at + TICK;
-                self.replica.input(now(), Input::Tick, &mut out);
+                self.replica.input(self.clock.now(), Input::Tick, &mut out);
                 self.promote(&mut out);
+                self.log_closures();
                 self.trust.set_overseers(self.replica.state().overseers());
                 self.metrics.tick(&self.replica, now());
             }
-            has_more = self.replica.advance(now(), &mut out);
+            has_more = self.replica.advance(self.clock.now(), &mut out);
             self.follow(&mut out)?;
             if end_by.is_some_and(|by| self.replica.node().leads().is_none() || at >= by) {
                 return Ok(());
+            }
+        }
+    }
+
+    /// Logs the machines that were closed or opened since the last tick. The cell has no event for that.
+    fn log_closures(&mut self) {
+        let state = self.replica.state();
+        let name = |id| state.machine_at(id).spec.name.as_str();
+        for (id, _) in self.closures.extract_if(.., |&id, _| state.closure(id).is_none()) {
+            tracing::info!(machine = name(id), "a machine is no longer closed");
+        }
+        for (id, closure) in state.closures() {
+            if self.closures.get(&id) != Some(closure) {
+                tracing::warn!(
+                    machine = name(id),
+                    state = closure.text(),
+                    "a machine may not be working"
+                );
+                self.closures.insert(id, closure.clone());
             }
         }
     }
@@ -285,7 +313,7 @@ impl ReplicaThread {
         match (self.replica.node().leads(), successor) {
             (Some(_), Some(to)) => {
                 tracing::info!(to, "handing leadership over");
-                self.replica.input(now(), Input::Transfer { to }, out);
+                self.replica.input(self.clock.now(), Input::Transfer { to }, out);
                 Instant::now() + HAND_OVER_MAX
             }
             _ => Instant::now(),
@@ -304,7 +332,7 @@ impl ReplicaThread {
             Message::Input(input) => input,
             Message::Peer { from, messages, _permit } => {
                 for bytes in messages {
-                    self.replica.input(now(), Input::Message { from, bytes }, out);
+                    self.replica.input(self.clock.now(), Input::Message { from, bytes }, out);
                 }
                 return;
             }
@@ -323,7 +351,7 @@ impl ReplicaThread {
             Message::Peek(question) => return question(Ok(self)),
             Message::Stop | Message::Broken(_) => return,
         };
-        self.replica.input(now(), input, out);
+        self.replica.input(self.clock.now(), input, out);
     }
 
     /// Returns whether a snapshot replaced entries since outputs were last carried out. Those
@@ -465,7 +493,7 @@ impl ReplicaThread {
         if let Some(settings) = self.settings.take().filter(|_| is_new) {
             let mut out = Vec::new();
             let input = Input::Own(Op::Configure(settings));
-            self.replica.input(now(), input, &mut out);
+            self.replica.input(self.clock.now(), input, &mut out);
             // The only result is a proposal, which the log keeps until the next `advance`.
             debug_assert!(out.is_empty());
         }
@@ -494,7 +522,7 @@ impl ReplicaThread {
                 None => Membership::Promote { id },
             };
             let token = self.token(Waiting::Nobody);
-            self.replica.input(now(), Input::Membership { token, change }, out);
+            self.replica.input(self.clock.now(), Input::Membership { token, change }, out);
         }
     }
 
@@ -516,7 +544,7 @@ impl ReplicaThread {
         let gone = self.gone.iter().filter(|&&id| has_key(id));
         let gone = gone.map(|&id| MemberChange::Revoke { member: Member::Replica(id) });
         for change in new.chain(gone).collect::<Vec<_>>() {
-            self.replica.input(now(), Input::Own(Op::Members(change)), out);
+            self.replica.input(self.clock.now(), Input::Own(Op::Members(change)), out);
         }
     }
 

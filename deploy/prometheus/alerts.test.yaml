@@ -103,6 +103,18 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: Over 5 % of the machines are down. See borgcfg machines.
+  - name: "CellMachinesClosed: a disk stays full"
+    interval: 1m
+    input_series:
+      - { series: 'borgmaster_closed_machines{reason="disk-full"}', values: 0x5 1x10 }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CellMachinesClosed }
+      - eval_time: 12m
+        alertname: CellMachinesClosed
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: A machine gets no tasks because it does not work. See borgcfg machines.
   - name: "CellMassLoss: at once"
     interval: 1m
     input_series:

@@ -52,6 +52,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Over 5 % of the machines are down. See borgcfg machines.
+      - alert: CellMachinesClosed
+        expr: sum(borgmaster_closed_machines) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A machine gets no tasks because it does not work. See borgcfg machines.
       - alert: CellMassLoss
         expr: max(borgmaster_mass_loss) == 1
         labels: { severity: critical }

@@ -34,10 +34,10 @@ pub const PAGE_COUNT_MAX: u32 = 2_000;
 /// Maximum size of a task's ports on a page of a list, in bytes.
 pub const PORTS_BYTES_MAX: usize = 2048;
 
-// A page of tasks always fits into a message: each task has four names, one text, its ports, and less
-// than 256 bytes of numbers.
+// A page of tasks always fits into a message: each task has six names, one text, its ports, and less
+// than 512 bytes of numbers and keys.
 const _: () = assert!(
-    PAGE_COUNT_MAX as usize * (4 * NAME_BYTES_MAX + TEXT_BYTES_MAX + PORTS_BYTES_MAX + 256)
+    PAGE_COUNT_MAX as usize * (6 * NAME_BYTES_MAX + TEXT_BYTES_MAX + PORTS_BYTES_MAX + 512)
         <= MESSAGE_BYTES_MAX
 );
 

@@ -9,10 +9,11 @@ use cell::borglet::{
     Details, ExitCause, Fence, Incarnation, METRIC_MILLI_MAX, MachineCapacity, Poll, Refusal,
     RefusalReason, Report, ReportedState, Stop, TaskKey, TaskReport, Usage, Wanted, WantedTask,
 };
+use cell::internal::{EndCause, EndFacts, ExtendedReport};
 use cell::{GPU_DEVICE_COUNT_MAX, Priority};
 
 use crate::error::{Inside, WireError, required};
-use crate::field::{Field, Ports, TaskList, message, part};
+use crate::field::{Field, Ports, part};
 use crate::limits::{
     AMOUNT_MAX, ARGUMENT_BYTES_MAX, COMMAND_COUNT_MAX, LINK_BATCH_BYTES_MAX, LINK_BATCH_COUNT_MAX,
     MACHINE_TASK_COUNT_MAX, NAME_BYTES_MAX, at_most, cut, list, name, plain_list, sized, text,
@@ -43,7 +44,7 @@ pub enum MasterMessage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FromMachine {
     /// Full state of the machine.
-    Report(Report),
+    Report(ExtendedReport),
     /// Refusal: the machine did not act on a message.
     Refusal(Refusal),
 }
@@ -160,7 +161,9 @@ impl TryFrom<wire::FromMachine> for FromMachine {
     fn try_from(message: wire::FromMachine) -> Result<Self, WireError> {
         use wire::from_machine::Message;
         Ok(match required("message", message.message)? {
-            Message::Report(report) => Self::Report(Report::try_from(report).inside("report")?),
+            Message::Report(report) => {
+                Self::Report(ExtendedReport::try_from(report).inside("report")?)
+            }
             Message::Refusal(refusal) => {
                 Self::Refusal(Refusal::try_from(refusal).inside("refusal")?)
             }
@@ -262,9 +265,58 @@ impl TryFrom<wire::WantedTask> for WantedTask {
     }
 }
 
-message!(
-    Report = wire::Report { machine, term, generation, needs_whole, capacity, tasks: TaskList }
-);
+impl TryFrom<ExtendedReport> for wire::Report {
+    type Error = WireError;
+
+    fn try_from(own: ExtendedReport) -> Result<Self, WireError> {
+        let ExtendedReport { report, ends, is_disk_full } = own;
+        let end = |(incarnation, facts): (Incarnation, EndFacts)| {
+            Ok(wire::TaskEnd {
+                incarnation: incarnation.0,
+                fault: facts.fault.map(|fault| EndCause::Fault(fault).name()),
+                ran_ms: facts.ran_ms,
+                peak_ram_bytes: facts.peak_ram_bytes,
+                never_ran: facts.never_ran,
+            })
+        };
+        Ok(Self {
+            machine: name("machine", report.machine)?,
+            term: report.term,
+            generation: report.generation,
+            needs_whole: report.needs_whole,
+            capacity: report.capacity.write("capacity")?,
+            tasks: list("tasks", report.tasks, MACHINE_TASK_COUNT_MAX, TryFrom::try_from)?,
+            ends: list("ends", ends.into_iter().collect(), MACHINE_TASK_COUNT_MAX, end)?,
+            disk_full: is_disk_full,
+        })
+    }
+}
+
+impl TryFrom<wire::Report> for ExtendedReport {
+    type Error = WireError;
+
+    fn try_from(message: wire::Report) -> Result<Self, WireError> {
+        let report = Report {
+            machine: name("machine", message.machine)?,
+            term: message.term,
+            generation: message.generation,
+            needs_whole: message.needs_whole,
+            capacity: Field::read("capacity", message.capacity)?,
+            tasks: list("tasks", message.tasks, MACHINE_TASK_COUNT_MAX, TryFrom::try_from)?,
+        };
+        let ends = list("ends", message.ends, MACHINE_TASK_COUNT_MAX, |end: wire::TaskEnd| {
+            let facts = EndFacts {
+                fault: end.fault.and_then(|fault| serde_json::from_value(fault.into()).ok()),
+                ran_ms: end.ran_ms,
+                peak_ram_bytes: end.peak_ram_bytes,
+                never_ran: end.never_ran,
+            };
+            Ok((Incarnation(end.incarnation), facts))
+        })?;
+        Ok(Self { report, ends: ends.into_iter().collect(), is_disk_full: message.disk_full })
+    }
+}
+
 part!(MachineCapacity = wire::MachineCapacity);
 
 impl TryFrom<MachineCapacity> for wire::MachineCapacity {

@@ -15,6 +15,8 @@ use crate::wire;
 pub struct Checkpoint {
     /// Last index of the log that the file should have; `None` for the newest.
     pub until_index: Option<u64>,
+    /// Whether the replica's own log will do, even if there is no leader.
+    pub stale: bool,
 }
 
 /// Next piece of a cell file, at most [`CHUNK_BYTES_MAX`] bytes.
@@ -144,7 +146,7 @@ coded!(ReplicaRole = wire::replica_status::Role {
 reply!(RestoreReply, wire::restore_reply::Result { Restored, "restored" }, Restored);
 reply!(ReplicasReply, wire::replicas_reply::Result { Replicas, "replicas" }, ReplicaList);
 
-same_fields!(Checkpoint = wire::CheckpointRequest { until_index });
+same_fields!(Checkpoint = wire::CheckpointRequest { until_index, stale });
 
 impl TryFrom<FileChunk> for wire::CheckpointReply {
     type Error = WireError;

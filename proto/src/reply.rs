@@ -13,8 +13,8 @@ use crate::wire;
 /// one why the cell rejected it.
 pub type Reply<T> = Result<Result<T, Rejected>, Unserved>;
 
-/// Reason why a replica does not serve a request. Nothing was done. Another replica may serve the
-/// request, or the same one later.
+/// Reason why a replica does not serve a request. This attempt has done nothing, but an earlier attempt of the
+/// same request may still take effect. Another replica may serve the request, or the same one later.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unserved {
     /// Another replica is the leader, or there is none.

@@ -1,6 +1,7 @@
 //! Questions about a cell, and their answers.
 
 use cell::borglet::Usage;
+use cell::internal::ExtendedAnswer;
 use cell::live::view::{
     Answer, CellStatus, Filter, JobStatus, MachineStatus, OptimizerStatus, Page, Paging,
     PhaseCounts, PhaseKind, PlanningStatus, Question, QuotaStatus, Rollout, Room, TaskStatus,
@@ -9,7 +10,7 @@ use cell::live::{Health, JobEnd, Timestamp};
 
 use crate::error::{Inside, WireError, required};
 use crate::field::{Field, FirstPorts, Names, Not, Text, message, part, same_fields};
-use crate::limits::{PAGE_COUNT_MAX, list, name, name_if};
+use crate::limits::{PAGE_COUNT_MAX, cut, list, name, name_if};
 use crate::parts::{Coded, coded, decode, read_job, write_job};
 use crate::reply::reply;
 use crate::wire;
@@ -41,6 +42,8 @@ pub struct Status {
     pub index: u64,
     /// Answer to the question.
     pub answer: Answer,
+    /// Additions to the answer's items. A master before version 0.5 sends none.
+    pub extended: ExtendedAnswer,
 }
 
 reply!(StatusReply, wire::status_reply::Result { Status, "status" }, Status);
@@ -165,7 +168,11 @@ impl TryFrom<Status> for wire::Status {
             Answer::Cell(it) => What::Cell((*it).try_into().inside("cell")?),
             Answer::Spec(it) => What::Spec(write_job("spec", &it)?),
         };
-        Ok(Self { index: own.index, what: Some(what) })
+        let extended = (own.extended != ExtendedAnswer::default())
+            .then(|| serde_json::to_string(&own.extended));
+        let extended =
+            extended.transpose().map_err(|error| WireError::new("extended", error.to_string()))?;
+        Ok(Self { index: own.index, what: Some(what), extended })
     }
 }
 
@@ -198,7 +205,10 @@ impl TryFrom<wire::Status> for Status {
             What::Cell(it) => Answer::Cell(Box::new(it.try_into().inside("cell")?)),
             What::Spec(it) => Answer::Spec(read_job("spec", it)?),
         };
-        Ok(Self { index: message.index, answer })
+        let extended = message.extended.as_deref().map(serde_json::from_str).transpose();
+        let extended =
+            extended.map_err(|error| WireError::new("extended", cut(error.to_string())))?;
+        Ok(Self { index: message.index, answer, extended: extended.unwrap_or_default() })
     }
 }
 

@@ -4,17 +4,20 @@
 //! place, so the file there is always whole. A file to restore is read and checked before anything
 //! is sent.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufReader, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use cell::file::CellFile;
+use cell::live::{Member, Roster};
 use clap::Args;
 use client::{Client, Error, Repeat, Session, answer};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use jobfile::read_up_to;
 use proto::limits::CHUNK_BYTES_MAX;
 use proto::operate::{Checkpoint, FileChunk, RestorePart, Restored};
+use proto::status::Consistency;
 use proto::wire;
 use serde::Serialize;
 use tempfile::NamedTempFile;
@@ -133,7 +136,10 @@ async fn receive(
     until_index: Option<u64>,
     client: &mut Client,
 ) -> Result<u64, Failure> {
-    let request = wire::CheckpointRequest::from(Checkpoint { until_index });
+    let request = wire::CheckpointRequest::from(Checkpoint {
+        until_index,
+        stale: client.consistency() == Consistency::Stale,
+    });
     let stream = client.ask(Repeat::Freely, |mut service| async move {
         Ok(service.checkpoint(request).await?.into_inner())
     });
@@ -211,9 +217,37 @@ pub(crate) async fn restore(
             let parts = parts.clone();
             async move { answer(service.restore(tokio_stream::iter(parts)).await) }
         })
-        .await?;
+        .await
+        .map_err(Error::of_sent_change)?;
     report.restored_index = Some(restored.index);
+    if let Ok(saved) = held.state_at(until_index.unwrap_or(held.last_index()))
+        && let Ok(members) = session.client().members(None).await
+    {
+        note_unknown_members(saved.roster(), &members.roster);
+    }
     output::answer(options.json, &report, |report| {
         format!("{}; restored, the cell goes on from index {}", report.text(), restored.index)
     })
+}
+
+/// Names the machines and users of a restored state whose keys the cell does not have.
+fn note_unknown_members(saved: &Roster, present: &Roster) {
+    const NAMED_COUNT_MAX: usize = 20;
+    let known: BTreeSet<&Member> = present.keys.values().collect();
+    let is_unknown =
+        |member: &&Member| !matches!(member, Member::Replica(_)) && !known.contains(member);
+    let unknown: BTreeSet<&Member> = saved.keys.values().filter(is_unknown).collect();
+    if unknown.is_empty() {
+        return;
+    }
+    let mut names: Vec<String> =
+        unknown.iter().take(NAMED_COUNT_MAX).map(ToString::to_string).collect();
+    if unknown.len() > NAMED_COUNT_MAX {
+        names.push(format!("and {} more", unknown.len() - NAMED_COUNT_MAX));
+    }
+    output::note(&format!(
+        "keys are not restored, and this cell does not know {}; if it requires authentication, they need join tokens from \
+         `borgcfg machines invite NAME` or `borgcfg users invite NAME`; `borgmaster recover` rebuilds a lost cell with its keys",
+        names.join(", ")
+    ));
 }

@@ -19,6 +19,7 @@ mod printed;
 use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
 
+use cell::internal::{OutputFiles, RunNames};
 use clap::Args;
 use client::Client;
 use proto::node::{LogStream, LogsPiece};
@@ -29,7 +30,7 @@ use self::place::{Output, Places};
 use crate::failure::Failure;
 use crate::node;
 use crate::options::{Options, duration};
-use crate::output::say;
+use crate::output::{note, say};
 
 #[derive(Args, Debug)]
 pub(crate) struct LogsArgs {
@@ -83,6 +84,11 @@ pub(crate) async fn run(
     if let Some(back) = args.earlier {
         return earlier::run(back, args, options, client).await;
     }
+    if !options.json
+        && let Some(files) = output_files(&args.name, client).await?
+    {
+        note(&format!("{} {files}", args.name));
+    }
     if !args.name.contains('/') {
         return job::run(args, options, client).await;
     }
@@ -99,6 +105,22 @@ pub(crate) async fn run(
     }
     let Some(output) = found else { return Err(places.nothing_of(&task.name)) };
     print_pieces(output, &task.name, options.json).await
+}
+
+/// Names the files to which a task or a job writes instead of its log. Wrong names and missing rights are left to the search for the log.
+async fn output_files(name: &str, client: &mut Client) -> Result<Option<String>, Failure> {
+    let (job, index) =
+        name.rsplit_once('/').map_or((name, None), |(job, index)| (job, index.parse().ok()));
+    let spec = match client.spec(job).await {
+        Err(client::Error::Rejected(_) | client::Error::BadInput(_)) => return Ok(None),
+        spec => spec?,
+    };
+    let index = index.or((spec.count == 1).then_some(0));
+    if index.is_some_and(|index| index >= spec.count) {
+        return Ok(None);
+    }
+    let names = RunNames { job: client.job(job).await?.uid, index, machine: None };
+    Ok(OutputFiles::of(&spec, names).text())
 }
 
 async fn print_pieces(mut output: Output, task: &str, is_json: bool) -> Result<(), Failure> {

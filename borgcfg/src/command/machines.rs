@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cell::internal::Closure;
 use cell::live::view::{Filter, MachineStatus};
 use cell::live::{Member, Op};
 use clap::{Args, Subcommand};
-use client::{Client, Session};
+use client::{Client, ExtendedList, Session};
 use jobfile::read_machines;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -84,6 +85,8 @@ enum Change {
     },
     /// Put machines back into service
     ///
+    /// This ends a drain, and opens a machine that was closed because tasks failed to start there.
+    ///
     /// Example: borgcfg machines open m-3
     Open {
         /// Machines to put back
@@ -110,9 +113,17 @@ struct Changed {
 /// Answer in JSON: the list of machines.
 #[derive(Debug, Serialize)]
 struct Machines {
-    machines: Vec<MachineStatus>,
+    machines: Vec<MachineReport>,
     /// Whether the cell has more machines than the limit.
     has_more: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct MachineReport {
+    #[serde(flatten)]
+    status: MachineStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    closure: Option<Closure>,
 }
 
 pub(crate) async fn run(
@@ -125,7 +136,13 @@ pub(crate) async fn run(
     let (names, word, op): (_, _, fn(String) -> Op) = match change {
         None => {
             let limit = limit.unwrap_or(if options.json { usize::MAX } else { COUNT_SHOWN });
-            let (machines, has_more) = client.list(&Filter::default(), limit).await?;
+            let ExtendedList { items, mut extended, has_more } =
+                client.list_extended(&Filter::default(), limit).await?;
+            let report = |status: MachineStatus| MachineReport {
+                closure: extended.closures.remove(&status.name),
+                status,
+            };
+            let machines = items.into_iter().map(report).collect();
             return answer(options.json, &Machines { machines, has_more }, machines_text);
         }
         Some(Change::Add { file, address }) => return add(file, &address, options, client).await,
@@ -250,11 +267,11 @@ fn machines_text(list: &Machines) -> String {
         Column::Words("address"),
     ];
     let now = show::now();
-    let rows = machines.iter().map(|machine| {
+    let rows = machines.iter().map(|MachineReport { status: machine, closure }| {
         let [limits, reservations] = [&machine.free_by_limits, &machine.free_by_reservations];
         vec![
             machine.name.clone(),
-            show::machine_state(machine, now),
+            show::machine_state(machine, closure.as_ref(), now),
             show::grouped(machine.task_count),
             show::room(&machine.capacity),
             show::room(&show::least(limits, reservations)),

@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 
 use cell::JobKind;
-use cell::live::Rejected;
+use cell::internal::{ExtendedTaskStatus, LastRunStatus};
 use cell::live::view::{
     CellStatus, Filter, JobStatus, MachineStatus, PhaseKind, PlanningStatus, TaskStatus,
 };
+use cell::live::{Rejected, Timestamp};
 use clap::Args;
-use client::Client;
+use client::{Client, ExtendedList};
 use proto::operate::ReplicaRole;
 use proto::status::Consistency;
 use serde::Serialize;
@@ -68,9 +69,24 @@ struct CellReport {
 #[derive(Debug, Serialize)]
 struct JobReport {
     job: JobStatus,
-    tasks: Vec<TaskStatus>,
+    tasks: Vec<TaskReport>,
     /// Whether the job has more tasks than the limit.
     has_more: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct TaskReport {
+    #[serde(flatten)]
+    status: TaskStatus,
+    #[serde(flatten)]
+    extended: ExtendedTaskStatus,
+}
+
+impl TaskReport {
+    /// Returns the run that the task's row describes, unless the task has a machine again.
+    fn ended_run(&self) -> Option<&LastRunStatus> {
+        self.extended.last_run.as_ref().filter(|_| self.status.machine.is_none())
+    }
 }
 
 pub(crate) async fn run(
@@ -102,7 +118,13 @@ pub(crate) async fn run(
         }
         Some(name) => {
             let job = client.job(name).await?;
-            let (tasks, has_more) = client.list::<TaskStatus>(&filter, limit).await?;
+            let ExtendedList { items, mut extended, has_more } =
+                client.list_extended::<TaskStatus>(&filter, limit).await?;
+            let report = |status: TaskStatus| TaskReport {
+                extended: extended.tasks.remove(&status.name).unwrap_or_default(),
+                status,
+            };
+            let tasks: Vec<TaskReport> = items.into_iter().map(report).collect();
             check_machine(machine.as_deref().filter(|_| tasks.is_empty()), client).await?;
             answer(options.json, &JobReport { job, tasks, has_more }, job_text)
         }
@@ -296,36 +318,72 @@ fn job_text(report: &JobReport) -> String {
     if tasks.is_empty() {
         return format!("{head}\nno tasks match");
     }
-    let columns = [
+    format!("{head}\n{}{}", tasks_table(job, tasks, now), more(*has_more))
+}
+
+fn tasks_table(job: &JobStatus, tasks: &[TaskReport], now: Timestamp) -> String {
+    let has_ended_runs = tasks.iter().any(|task| task.ended_run().is_some());
+    let is_array = tasks.iter().any(|task| task.extended.array_id.is_some());
+    let mut columns = vec![
         Column::Words("task"),
         Column::Words("phase"),
         Column::Numbers("for"),
         Column::Words("machine"),
         Column::Numbers("placed"),
         Column::Numbers("failures"),
-        Column::Words("ports"),
-        Column::Words("remarks"),
     ];
-    let rows = tasks.iter().map(|task| {
-        vec![
+    if is_array {
+        columns.push(Column::Numbers("array id"));
+    }
+    if has_ended_runs {
+        columns.extend([Column::Numbers("run time"), Column::Numbers("peak memory")]);
+    }
+    columns.extend([Column::Words("ports"), Column::Words("remarks")]);
+
+    let rows = tasks.iter().map(|report| {
+        let task = &report.status;
+        let mut row = vec![
             task.name.clone(),
             task.phase.name().to_owned(),
             show::since(task.since, now),
-            place(task),
+            place(report),
             show::grouped(task.placed_count),
             show::grouped(task.failures),
-            ports(task),
-            show::remarks(task, job, now),
-        ]
+        ];
+        if is_array {
+            row.push(report.extended.array_id.map(|id| id.to_string()).unwrap_or_default());
+        }
+        if has_ended_runs {
+            row.push(
+                report
+                    .ended_run()
+                    .and_then(|run| run.run_time_ms)
+                    .map(show::run_time)
+                    .unwrap_or_default(),
+            );
+            row.push(
+                report
+                    .ended_run()
+                    .and_then(|run| run.peak_ram_bytes)
+                    .map(show::bytes)
+                    .unwrap_or_default(),
+            );
+        }
+        row.extend([ports(task), show::remarks(task, job, now)]);
+        row
     });
-    format!("{head}\n{}{}", table(&columns, rows), more(*has_more))
+    table(&columns, rows)
 }
 
-fn place(task: &TaskStatus) -> String {
-    match (&task.machine, &task.alloc) {
-        (Some(machine), Some(alloc)) => format!("{machine} in {alloc}"),
-        (Some(machine), None) => machine.clone(),
-        (None, _) => String::new(),
+fn place(task: &TaskReport) -> String {
+    match (&task.status.machine, &task.status.alloc, task.ended_run()) {
+        (Some(machine), Some(alloc), _) => format!("{machine} in {alloc}"),
+        (Some(machine), None, _) => machine.clone(),
+        (None, _, Some(run)) if task.status.phase == PhaseKind::Pending => {
+            format!("was on {}", run.machine)
+        }
+        (None, _, Some(run)) => run.machine.clone(),
+        (None, _, None) => String::new(),
     }
 }
 

@@ -110,6 +110,16 @@ impl FileName {
         self.parts.iter().map(part).collect()
     }
 
+    /// Returns the name with `${NAME}` or `${NAME:DIGITS}` for each variable, so that it can be shown to users.
+    pub(super) fn pattern(&self) -> String {
+        let part = |(text, variable): &(String, Option<(&str, usize)>)| match variable {
+            Some((name, 0)) => format!("{text}${{{name}}}"),
+            Some((name, width)) => format!("{text}${{{name}:{width}}}"),
+            None => text.clone(),
+        };
+        self.parts.iter().map(part).collect()
+    }
+
     /// Returns the name as a word of the launcher, and adds its texts to the arguments.
     fn for_launcher(&self, arguments: &mut Vec<String>) -> String {
         let mut word = String::new();

@@ -12,6 +12,8 @@ mod options;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use cell::container::PARTS_COUNT_MAX;
+use cell::internal::{ARRAY_IDS_VARIABLE, SCRIPT_ERROR_VARIABLE, SCRIPT_OUTPUT_VARIABLE};
 use cell::spec::JobSpec;
 use proto::limits::ARGUMENT_BYTES_MAX;
 use serde_json::json;
@@ -273,6 +275,7 @@ impl Script {
         let files = files.filter(|_| !appends);
         let of_launcher = files.is_none().then_some(Files { output, errors, appends });
         let mut env = self.take_environment(environment)?;
+        let descriptions = descriptions(of_launcher.as_ref(), array.as_ref());
         let mut command =
             launcher::command(shell_for(&env), &self.text, array.as_ref(), of_launcher);
         command.extend(arguments);
@@ -286,6 +289,9 @@ impl Script {
         let texts =
             [("SLURM_JOB_NAME", &title), ("SLURM_SUBMIT_DIR", &here), ("SLURM_JOB_USER", &user)];
         env.extend(texts.map(|(name, value)| (name.to_owned(), value.clone())));
+        // These only inform, so they must not push a script over the limit on variables.
+        let free_count = PARTS_COUNT_MAX.saturating_sub(env.len());
+        env.extend(descriptions.into_iter().take(free_count));
         let requeues =
             self.options.extract_if(.., |it| ["requeue", "no-requeue"].contains(&&*it.name)).last();
         let named = |needs_success| {
@@ -325,6 +331,22 @@ impl Script {
         }
         serde_json::from_value(job).map_err(|error| format!("{}: {error}", self.file))
     }
+}
+
+/// Returns the variables from which `status`, `logs` and the web page learn what only the launcher would know.
+fn descriptions(files: Option<&Files>, array: Option<&Array>) -> BTreeMap<String, String> {
+    let mut variables = BTreeMap::new();
+    if let Some(Files { output, errors, .. }) = files {
+        variables.insert(SCRIPT_OUTPUT_VARIABLE.to_owned(), output.pattern());
+        variables.extend(
+            errors.as_ref().map(|errors| (SCRIPT_ERROR_VARIABLE.to_owned(), errors.pattern())),
+        );
+    }
+    if let Some(array) = array.filter(|array| array.step().is_none()) {
+        let ids: Vec<String> = array.ids.iter().map(u32::to_string).collect();
+        variables.insert(ARRAY_IDS_VARIABLE.to_owned(), ids.join(","));
+    }
+    variables
 }
 
 /// Returns the numbers among Slurm's variables that are the same for all tasks.

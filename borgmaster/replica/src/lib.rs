@@ -10,6 +10,7 @@
 //! - [`node`]: the log, by raft-rs's Ready loop with asynchronous appends.
 //! - [`engine`]: the storage trait, the encoding of its records, an engine in memory with faults,
 //!   and the tests that every engine must pass.
+//! - [`recovery`]: the log of a single replica that carries a cell on after the others are lost.
 //! - `log`: the log in memory, as raft reads it.
 //! - `transfer`: snapshots in parts, for replicas that are far behind.
 //! - `checkpoint`: the data of a snapshot, made on any thread.
@@ -23,6 +24,7 @@
 
 pub mod engine;
 pub mod node;
+pub mod recovery;
 pub mod replica;
 
 /// Instruction to let a replica join its cell again, for errors that leave no other way.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use borgmaster_core::{Heard, LinkShard, ShardInput, ShardOutput, WantedSet};
+use borgmaster_replica::recovery::are_eras_apart;
 use borgmaster_replica::replica::Input;
 use callers::Trust;
 use cell::MachineId;
@@ -113,6 +114,7 @@ impl Links {
                 places: Arc::clone(&self.places),
                 began: (now(), Instant::now()),
                 later_term: term,
+                has_met_later_era: false,
                 later_terms: Arc::clone(&self.later_terms),
                 revoked: Arc::default(),
                 shard: LinkShard::new(term, state.settings().poll_interval_ms),
@@ -182,6 +184,7 @@ struct Task {
     began: (Timestamp, Instant),
     /// Highest term that a borglet has reported.
     later_term: u64,
+    has_met_later_era: bool,
     later_terms: Arc<LaterTerms>,
     /// Machines that are neither told nor heard, so that they count as lost.
     revoked: Arc<BTreeSet<String>>,
@@ -290,6 +293,14 @@ impl Task {
                 // If nobody receives the news, the replica has ended.
                 ShardOutput::Heard(heard) => {
                     let _ = self.replica.send(heard);
+                }
+                ShardOutput::Deposed { term } if are_eras_apart(term, self.term) => {
+                    if !std::mem::replace(&mut self.has_met_later_era, true) {
+                        tracing::error!(
+                            "a machine obeys a master that was made by `borgmaster recover`, and ignores this one; stop this \
+                             replica for good, or run `borgmaster recover` on it if this is the cell to keep"
+                        );
+                    }
                 }
                 ShardOutput::Deposed { term } => {
                     if term > self.later_term {

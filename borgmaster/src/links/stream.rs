@@ -95,12 +95,23 @@ pub(super) fn open(at: At, shard: mpsc::UnboundedSender<ToShard>) -> Stream {
 /// Keeps a stream to an address open, and reports to the shard whenever it breaks.
 async fn keep(at: At, queue: Arc<Queue>, shard: mpsc::UnboundedSender<ToShard>) {
     let mut back_off = BACK_OFF_FIRST;
+    let mut has_warned = false;
     loop {
         let places = if back_off == BACK_OFF_FIRST { &at.places.first } else { &at.places.again };
         let Ok(place) = places.acquire().await else { return };
         match stream(&at, place, &queue, &shard).await {
-            Ok(true) => back_off = BACK_OFF_FIRST,
+            Ok(true) => {
+                back_off = BACK_OFF_FIRST;
+                has_warned = false;
+            }
             Ok(false) => {}
+            Err(error) if !has_warned && is_distrust(&*error) => {
+                has_warned = true;
+                tracing::warn!(
+                    address = at.address,
+                    "this replica and a borglet do not know each other's keys; `borgcfg machines invite NAME` lets the machine join again"
+                );
+            }
             Err(error) => tracing::debug!(address = at.address, %error, "cannot reach borglet"),
         }
         *lock(&queue) = None;
@@ -110,6 +121,15 @@ async fn keep(at: At, queue: Arc<Queue>, shard: mpsc::UnboundedSender<ToShard>) 
         tokio::time::sleep(back_off).await;
         back_off = (back_off * 2).min(BACK_OFF_MAX);
     }
+}
+
+/// Returns whether a connection has failed because one side does not know the other's key.
+fn is_distrust(error: &(dyn std::error::Error + 'static)) -> bool {
+    let is_refusal = |status: &tonic::Status| status.code() == Code::Unauthenticated;
+    let is_denial = |error: &std::io::Error| error.kind() == std::io::ErrorKind::PermissionDenied;
+    error.downcast_ref().is_some_and(is_refusal)
+        || error.downcast_ref().is_some_and(is_denial)
+        || error.source().is_some_and(is_distrust)
 }
 
 /// Opens a stream and serves it until it breaks. Returns whether the borglet sent anything.

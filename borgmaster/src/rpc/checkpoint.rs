@@ -29,7 +29,9 @@ impl Service {
         checkpoint: Checkpoint,
     ) -> Result<Streamed<wire::CheckpointReply>, Status> {
         let place = Arc::clone(&self.files).try_acquire_owned().map_err(|_| busy())?;
-        let past = self.ask(Consistency::Linearizable, |thread| thread.replica.past()).await??;
+        let consistency =
+            if checkpoint.stale { Consistency::Stale } else { Consistency::Linearizable };
+        let past = self.ask(consistency, |thread| thread.replica.past()).await??;
         let indexes = past.indexes();
         let (oldest_index, newest_index) = (*indexes.start(), *indexes.end());
         let until = checkpoint.until_index.unwrap_or(newest_index);

@@ -345,8 +345,11 @@ impl Service {
         };
         let held = Arc::new(permit);
         let give_up = Instant::now() + WAIT_MAX;
+        // Once the operation may be in some log, no later refusal can say that nothing was done.
+        let mut may_be_logged = false;
         loop {
             let answer = self.mutate_here(request.clone(), op.clone(), &held).await?;
+            may_be_logged |= answer == Answer::Unknown;
             match &answer {
                 Answer::Outcome(outcome) => return mutate_reply(Ok(outcome.clone())),
                 Answer::NotLeader { leader: Some(leader) } if !is_last => {
@@ -356,7 +359,9 @@ impl Service {
                             // The replica has stopped leading or is gone: find the next leader.
                             Ok(reply) if has_stopped_leading(reply.get_ref()) => {}
                             Ok(reply) => return Ok(reply),
-                            Err(status) if status.code() == tonic::Code::Unavailable => {}
+                            Err(status) if status.code() == tonic::Code::Unavailable => {
+                                may_be_logged = true
+                            }
                             Err(status) => return Err(status),
                         }
                     }
@@ -373,14 +378,14 @@ impl Service {
                 | Answer::Readable
                 | Answer::Membership
                 | Answer::Refused(_) => {
-                    if answer == Answer::Unknown {
+                    if may_be_logged {
                         return Err(unknown());
                     }
                     return mutate_reply(Err(self.unserved(answer).await?));
                 }
             }
             if Instant::now() >= give_up {
-                if answer == Answer::Unknown {
+                if may_be_logged {
                     return Err(unknown());
                 }
                 return mutate_reply(Err(self.unserved(answer).await?));
@@ -435,7 +440,8 @@ impl Cell for Service {
             if let cell::live::view::Answer::Spec(spec) = &answer {
                 check_reader(core.state(), &caller, Some(&spec.user))?;
             }
-            Ok(proto::status::Status { index: core.state().index(), answer })
+            let extended = core.state().extend_answer(&answer);
+            Ok(proto::status::Status { index: core.state().index(), answer, extended })
         });
         let reply: Reply<proto::status::Status> = self.note_reader(answer.await?);
         wire::StatusReply::try_from(reply).map(Response::new).map_err(too_large)

@@ -25,7 +25,7 @@ pub(crate) async fn checkpoint(
 }
 
 async fn checkpoint_bytes(address: &str, until_index: Option<u64>) -> Result<Vec<u8>, Status> {
-    let request = wire::CheckpointRequest::from(Checkpoint { until_index });
+    let request = wire::CheckpointRequest::from(Checkpoint { until_index, stale: false });
     let mut stream = connect(address).await.checkpoint(request).await?.into_inner();
     let mut bytes = Vec::new();
     while let Some(piece) = stream.message().await? {

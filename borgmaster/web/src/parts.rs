@@ -78,9 +78,9 @@ pub(crate) fn machine_link(name: &str) -> Markup {
 
 /// Renders a state as a word. Its colour only repeats that.
 pub(crate) fn badge(state: &str) -> Markup {
-    let class = match state.split([' ', ',']).next().unwrap_or_default() {
+    let class = match state.split([' ', ',', ':']).next().unwrap_or_default() {
         "running" | "up" => "good",
-        "failed" | "down" | "backing" => "bad",
+        "failed" | "down" | "closed" | "backing" => "bad",
         "finished" | "killed" | "drained" | "removed" | "next" | "without" => "over",
         _ => "waits",
     };

@@ -35,7 +35,7 @@ pub enum Error {
         why: String,
     },
     /// Nobody knows whether the request was carried out, and it may not be sent again.
-    #[error("{0}; the change may have been made or not")]
+    #[error("{0}; the change may have been made or not, and may still take effect later")]
     Unknown(String),
     /// The replica does not know the caller, or does not let the caller ask this.
     #[error("{0}")]
@@ -43,6 +43,24 @@ pub enum Error {
     /// Any other failure.
     #[error("{0}")]
     Failed(String),
+}
+
+impl Error {
+    /// Turns the error of a change that was sent, but got no verdict of the cell, into [`Error::Unknown`]. A replica may have
+    /// the change in its log, and commit it once it has room on its disk or a majority again.
+    #[must_use]
+    pub fn of_sent_change(self) -> Self {
+        match self {
+            Self::NobodyThere { .. } | Self::TimedOut { .. } | Self::Failed(_) => {
+                Self::Unknown(self.to_string())
+            }
+            Self::BadInput(_)
+            | Self::Rejected(_)
+            | Self::NotInLog(_)
+            | Self::Unknown(_)
+            | Self::Refused(_) => self,
+        }
+    }
 }
 
 /// Reports a value that is too large or malformed for a request.

@@ -19,6 +19,7 @@ pub mod show;
 use std::time::Duration;
 
 use callers::Connector;
+use cell::internal::ExtendedAnswer;
 use cell::live::view::{
     Answer, CellStatus, Filter, JobStatus, MachineStatus, Page, Paging, Question, QuotaStatus,
     TaskStatus,
@@ -58,6 +59,9 @@ const AGAIN: Duration = Duration::from_millis(20);
 
 /// Longest pause that a busy replica can ask for, in milliseconds.
 const RETRY_AFTER_MS_MAX: u32 = 5_000;
+
+/// What a client reports if replicas answer, but none of them knows a leader.
+const NO_LEADER: &str = "no leader is known, and an election needs a majority of the replicas";
 
 /// Replicas that a client asks, and how it asks them.
 #[derive(Clone, Debug)]
@@ -186,6 +190,7 @@ impl Client {
     ) -> Result<T, Error> {
         let give_up = Instant::now() + self.config.timeout;
         self.full_count = 0;
+        let mut lacks_leader = false;
         loop {
             let left = give_up.saturating_duration_since(Instant::now());
             let trouble = match self.service().await {
@@ -204,7 +209,11 @@ impl Client {
                     }
                 }
             };
-            let why = words(&trouble);
+            // The last attempt is often cut short, or goes to a replica that is down, and so says less than an earlier one.
+            if let Trouble::Unserved(unserved) = &trouble {
+                lacks_leader = *unserved == Unserved::NotLeader { leader_address: None };
+            }
+            let why = if lacks_leader { NO_LEADER.to_owned() } else { words(&trouble) };
             let pause = match self.next(trouble, repeat)? {
                 Next::Same(pause) => pause,
                 Next::Other => {
@@ -271,7 +280,7 @@ impl Client {
             Trouble::Silent => Ok(Next::Other),
             Trouble::Status(status) => match status.code() {
                 Code::InvalidArgument => Err(Error::BadInput(status.message().to_owned())),
-                Code::PermissionDenied | Code::Unauthenticated => {
+                Code::PermissionDenied | Code::Unauthenticated | Code::FailedPrecondition => {
                     Err(Error::Refused(status.message().to_owned()))
                 }
                 Code::Unimplemented if status.message().is_empty() => {
@@ -281,7 +290,6 @@ impl Client {
                 | Code::OutOfRange
                 | Code::NotFound
                 | Code::AlreadyExists
-                | Code::FailedPrecondition
                 | Code::DataLoss => Err(Error::Failed(status.message().to_owned())),
                 Code::Ok
                 | Code::Cancelled
@@ -435,21 +443,44 @@ impl Client {
         filter: &Filter,
         count_max: usize,
     ) -> Result<(Vec<T>, bool), Error> {
+        self.list_extended(filter, count_max).await.map(|list| (list.items, list.has_more))
+    }
+
+    /// Reads a list as [`Client::list`] does, together with the additions to its items.
+    pub async fn list_extended<T: Listed>(
+        &mut self,
+        filter: &Filter,
+        count_max: usize,
+    ) -> Result<ExtendedList<T>, Error> {
         let mut items: Vec<T> = Vec::new();
+        let mut extended = ExtendedAnswer::default();
         let mut after = None;
         while items.len() < count_max {
             let wanted = u32::try_from(count_max - items.len()).unwrap_or(PAGE_COUNT_MAX);
             let paging = Paging { limit: wanted.min(PAGE_COUNT_MAX), after: after.take() };
-            let answer = self.status(T::question(filter.clone(), paging)).await?.answer;
-            let page = T::page(answer).ok_or_else(wrong_answer)?;
+            let status = self.status(T::question(filter.clone(), paging)).await?;
+            extended.tasks.extend(status.extended.tasks);
+            extended.closures.extend(status.extended.closures);
+            let page = T::page(status.answer).ok_or_else(wrong_answer)?;
             items.extend(page.items);
             match page.next {
                 Some(next) => after = Some(next),
-                None => return Ok((items, false)),
+                None => return Ok(ExtendedList { items, extended, has_more: false }),
             }
         }
-        Ok((items, true))
+        Ok(ExtendedList { items, extended, has_more: true })
     }
+}
+
+/// The pages of a list together.
+#[derive(Debug)]
+pub struct ExtendedList<T> {
+    /// The items.
+    pub items: Vec<T>,
+    /// Additions to the items.
+    pub extended: ExtendedAnswer,
+    /// Whether the cell has more items.
+    pub has_more: bool,
 }
 
 /// Item of a list that a cell gives page by page.

@@ -53,12 +53,14 @@ impl<C: BorrowMut<Client>> Session<C> {
     /// # Errors
     /// If the cell rejects the change, or no replica answers in time.
     pub async fn change(&mut self, op: Op) -> Result<Done, Error> {
+        // An unused session harms nobody.
+        let matters = op != Op::OpenSession;
         let message = wire::MutateRequest::try_from(Mutation { request: self.next_request(), op })?;
         let done = self.client().ask(Repeat::Freely, |mut service| {
             let message = message.clone();
             async move { answer(service.mutate(message).await) }
         });
-        done.await
+        done.await.map_err(|error| if matters { error.of_sent_change() } else { error })
     }
 
     /// Returns the client, for questions between two changes.

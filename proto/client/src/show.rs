@@ -71,6 +71,14 @@ pub fn since(at: Timestamp, now: Timestamp) -> String {
     }
 }
 
+/// Formats a run time: `0.4 s` below a minute, and `1:02:03` otherwise.
+pub fn run_time(ms: u64) -> String {
+    match ms / 1000 {
+        seconds @ 0..60 => format!("{seconds}.{} s", ms % 1000 / 100),
+        seconds => format!("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60),
+    }
+}
+
 /// Formats how soon something is expected: `in 3 min`, or `now`.
 pub fn until(at: Timestamp, now: Timestamp) -> String {
     if at > now { format!("in {}", since(now, at)) } else { "now".to_owned() }
@@ -86,5 +94,6 @@ mod tests {
         assert_eq!([cores(500), cores(1_000), cores(0)], ["0.5 cores", "1 core", "0 cores"]);
         assert_eq!(time(Timestamp(1_700_000_000_123)), "2023-11-14T22:13:20.123Z");
         assert_eq!(since(Timestamp(0), Timestamp(7_200_000)), "2 h");
+        assert_eq!([run_time(59_999), run_time(3_723_000)], ["59.9 s", "1:02:03"]);
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cell::borglet::{Refusal, *};
 use cell::container::ContainerSpec;
+use cell::internal::{CellFault, EndFacts, ExtendedAnswer, ExtendedReport};
 use cell::live::view::*;
 use cell::live::*;
 use cell::spec::{JobSpec, MachineSpec};
@@ -188,6 +189,18 @@ pub(crate) fn from_machine() -> BoxedStrategy<FromMachine> {
             tasks,
         },
     );
+    let faults = one_of(&[CellFault::Reboot, CellFault::DiskFull, CellFault::MemoryReclaimed]);
+    let facts = (option::of(faults), any::<(Option<u64>, Option<u64>, bool)>()).prop_map(
+        |(fault, (ran_ms, peak_ram_bytes, never_ran))| EndFacts {
+            fault,
+            ran_ms,
+            peak_ram_bytes,
+            never_ran,
+        },
+    );
+    let ends = btree_map(any::<u64>().prop_map(Incarnation), facts, 0..3);
+    let report = (report, ends, any::<bool>())
+        .prop_map(|(report, ends, is_disk_full)| ExtendedReport { report, ends, is_disk_full });
     let reason = one_of(&[
         RefusalReason::Older,
         RefusalReason::Busy,
@@ -564,7 +577,9 @@ pub(crate) fn status() -> BoxedStrategy<Status> {
         cell_status().prop_map(|status| Answer::Cell(Box::new(status))),
         spec().prop_map(Answer::Spec),
     ];
-    (any::<u64>(), answer).prop_map(|(index, answer)| Status { index, answer }).boxed()
+    (any::<u64>(), answer)
+        .prop_map(|(index, answer)| Status { index, answer, extended: ExtendedAnswer::default() })
+        .boxed()
 }
 
 pub(crate) fn why_query() -> BoxedStrategy<WhyQuery> {
@@ -699,7 +714,9 @@ pub(crate) fn chunk() -> BoxedStrategy<FileChunk> {
 }
 
 pub(crate) fn checkpoint() -> BoxedStrategy<Checkpoint> {
-    option::of(any::<u64>()).prop_map(|until_index| Checkpoint { until_index }).boxed()
+    any::<(Option<u64>, bool)>()
+        .prop_map(|(until_index, stale)| Checkpoint { until_index, stale })
+        .boxed()
 }
 
 pub(crate) fn restore_part() -> BoxedStrategy<RestorePart> {

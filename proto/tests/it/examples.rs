@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cell::borglet::{Refusal, *};
+use cell::internal::{CellFault, EndFacts, ExtendedAnswer, ExtendedReport};
 use cell::live::view::*;
 use cell::live::*;
 use cell::spec::JobSpec;
@@ -185,15 +186,27 @@ fn links() -> Vec<Example> {
     };
     let served = TaskReport { metric_milli: Some(1_500), ..told.clone() };
     let details = Report { tasks: vec![told], ..report.clone() };
+    let facts = EndFacts {
+        fault: Some(CellFault::DiskFull),
+        ran_ms: Some(1_200),
+        peak_ram_bytes: Some(1 << 20),
+        never_ran: true,
+    };
+    let with_ends = ExtendedReport {
+        report: details.clone(),
+        ends: [(Incarnation(901), facts)].into(),
+        is_disk_full: true,
+    };
     examples! {
         "wanted-whole": ToMachine = to(MasterMessage::Wanted(whole)),
         "wanted-container": ToMachine = to(MasterMessage::Wanted(contained)),
         "wanted-difference": ToMachine = to(MasterMessage::Wanted(difference)),
         "poll": ToMachine = to(MasterMessage::Poll(Poll { fence })),
-        "report": FromMachine = FromMachine::Report(report),
+        "report": FromMachine = FromMachine::Report(report.into()),
+        "report-ends": FromMachine = FromMachine::Report(with_ends),
         "task-draining": WantedTask = draining,
         "task-metric": TaskReport = served,
-        "report-details": FromMachine = FromMachine::Report(details),
+        "report-details": FromMachine = FromMachine::Report(details.into()),
         "refusal-older": FromMachine = refusal(RefusalReason::Older),
         "refusal-busy": FromMachine = refusal(RefusalReason::Busy),
         "refusal-not-persisted": FromMachine = refusal(RefusalReason::NotPersisted),
@@ -442,7 +455,27 @@ fn mutations() -> Vec<Example> {
 }
 
 fn status(answer: Answer) -> Reply<Status> {
-    Ok(Ok(Status { index: 4711, answer }))
+    Ok(Ok(Status { index: 4711, answer, extended: ExtendedAnswer::default() }))
+}
+
+fn extended_status() -> Reply<Status> {
+    let extended = serde_json::from_str(
+        r#"{
+        "tasks": { "web/0": { "array_id": 100, "last_run": {
+            "incarnation": 900, "machine": "m-17", "cause": "reboot", "caused_by": "cell",
+            "run_time_ms": 1200, "peak_ram_bytes": 4096
+        } } },
+        "closures": { "m-17": {
+            "reason": "failed-starts", "since": 1000, "is_for_everyone": false, "users": ["ann"],
+            "error": "No such file", "trial_at": 31000, "is_on_trial": false
+        } }
+    }"#,
+    );
+    Ok(Ok(Status {
+        index: 4711,
+        answer: Answer::Tasks(page(Vec::new())),
+        extended: extended.unwrap(),
+    }))
 }
 
 fn query(question: Question) -> StatusQuery {
@@ -644,6 +677,7 @@ fn statuses() -> Vec<Example> {
         "status-cell": StatusReply = status(Answer::Cell(Box::new(cell))),
         "status-cell-leads": StatusReply = status(Answer::Cell(Box::new(leads))),
         "status-cell-optimised": StatusReply = status(Answer::Cell(Box::new(optimised))),
+        "status-extended": StatusReply = extended_status(),
         "status-spec": StatusReply = status(Answer::Spec(spec())),
         "status-unknown": StatusReply = Ok(Err(unknown)),
         "status-busy": StatusReply = Err(Unserved::Busy { retry_after_ms: 250 }),
@@ -792,7 +826,8 @@ fn others() -> Vec<Example> {
             one_event(What::Restored { from_index: 4000, kept_count: 12, pending_count: 3 }),
         "events-scaled": EventsReply =
             one_event(What::Scaled { job: "web".into(), version: 2, how: text("from 1 to 2 tasks") }),
-        "ask-checkpoint": CheckpointRequest = Checkpoint { until_index: Some(0) },
+        "ask-checkpoint": CheckpointRequest = Checkpoint { until_index: Some(0), stale: false },
+        "ask-checkpoint-stale": CheckpointRequest = Checkpoint { until_index: None, stale: true },
         "checkpoint": CheckpointReply = chunk(),
         "restore-start": RestoreRequest = RestorePart::Start {
             user: user(),

@@ -19,7 +19,9 @@ fn report(machine: String, fence: Fence) -> FromMachine {
     let capacity = MachineCapacity::default();
     let Fence { term, generation } = fence;
     let needs_whole = true;
-    FromMachine::Report(Report { machine, term, generation, needs_whole, capacity, tasks: vec![] })
+    FromMachine::Report(
+        Report { machine, term, generation, needs_whole, capacity, tasks: vec![] }.into(),
+    )
 }
 
 fn answer(batch: wire::FromMaster) -> Result<wire::FromBorglet, Status> {

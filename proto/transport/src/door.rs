@@ -89,7 +89,7 @@ pub fn caller_of<T>(request: &Request<T>) -> Caller {
 pub(crate) fn unknown() -> Status {
     Status::unauthenticated(
         "this cell does not know you: `borgcfg login` with a join token changes that, and an administrator \
-         makes one with `borgcfg users invite`; tasks get no answer",
+         makes one with `borgcfg users invite`; a task is known only if it runs under its owner's account",
     )
 }
 

@@ -62,7 +62,11 @@ impl Key {
         }
     }
 
-    fn keep(&self, path: &Path) -> io::Result<()> {
+    /// Writes the key to a file that only its owner can read.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn keep(&self, path: &Path) -> io::Result<()> {
         let beside = path.with_extension("new");
         let _ = fs::remove_file(&beside);
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;

@@ -26,7 +26,7 @@ const PROGRAMS: [Program; 6] = [
             services endpoints why queue fits machines repack quota capabilities settings events logs exec top web \
             dev checkpoint export restore replicas users login revoke security schema render completions",
     },
-    Program { name: "borgmaster", commands: "convert" },
+    Program { name: "borgmaster", commands: "convert recover" },
     Program { name: "borglet", commands: "clean hash" },
 ];
 

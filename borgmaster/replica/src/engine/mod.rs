@@ -49,8 +49,8 @@ pub enum StorageError {
     /// The storage is damaged.
     #[error(
         "{place} is damaged: {what}; remove the whole folder, and let the replica join the cell again, {how}: \
-         it will get the state from the other replicas. If the cell has only this replica, start it with an \
-         empty folder and restore the last cell file with `borgcfg restore`",
+         it will get the state from the other replicas. If the cell has only this replica, rebuild it \
+         from the last cell file with `borgmaster recover --from`, for which you should first save the folder's key.pem",
         how = crate::JOIN_AGAIN
     )]
     Corrupt {

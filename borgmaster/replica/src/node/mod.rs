@@ -226,7 +226,7 @@ const COMMITTED_BYTE_COUNT_MAX: usize = 4 << 10;
 
 /// Distance to this replica's term from which on a reported term is ignored, because terms must not
 /// run out.
-const TERM_LEAP_MAX: u64 = 1 << 32;
+pub(crate) const TERM_LEAP_MAX: u64 = 1 << 32;
 
 impl Node {
     /// Creates a node from what its engine holds. With an empty engine it waits to be added to
@@ -463,6 +463,11 @@ impl Node {
     }
 
     fn step(&mut self, message: eraftpb::Message) {
+        // A replica without a log joins any era. Forwarded requests carry no term.
+        let has_era = self.last_index() > 0 && message.term > 0;
+        if has_era && crate::recovery::are_eras_apart(message.term, self.term()) {
+            return;
+        }
         // A leader's heartbeat never names a commit index beyond what its receiver acknowledged, so
         // this replica has lost entries. raft-rs would panic.
         let is_lost = message.get_msg_type() == MessageType::MsgHeartbeat

@@ -35,7 +35,7 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
         }
     };
     let body = html! {
-        div.heading { h1 { "Machine " bdi { (name) } } (badge(&show::machine_state(&machine, view.now))) }
+        div.heading { h1 { "Machine " bdi { (name) } } (state_badge(view, id, &machine)) }
         @if findings.is_empty() {
             p.no { "The machine reports to the master and accepts tasks. No task has failed here " (view.snapshot.events.recent_span(view.now)) "." }
         } @else {
@@ -56,11 +56,17 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
         (events::latest(view, &[("machine", name)], |event| events::machine_of(event) == Some(id)))
         (commands([
             ("Drain", when(!machine.is_drained, "machines drain")),
-            ("Put into service", when(machine.is_drained, "machines open")),
+            ("Put into service", when(machine.is_drained || state.closure(id).is_some_and(|closure| closure.trial_at.is_some()), "machines open")),
             ("Remove", when(machine.task_count == 0, "machines remove")),
         ]))
     };
     Ok(Page { title: format!("Machine {name}"), section: "/machines", body })
+}
+
+/// Renders a machine's state, without the reason for a closure.
+pub(super) fn state_badge(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Markup {
+    let text = show::machine_state(machine, view.snapshot.state.closure(id), view.now);
+    badge(text.split_once(": ").map_or(&text, |(state, _)| state))
 }
 
 /// Renders the page of a machine that only events still name.
@@ -86,6 +92,16 @@ fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Mark
             @if summary.cell.is_mass_loss { "So many machines are down that no task is moved." }
             @else { "Its tasks are moved to other machines where possible." }
         }),
+    }
+    if let Some(closure) = state.closure(id) {
+        all.push(html! {
+            "It is " (closure.text()) ". "
+            @match closure.trial_at {
+                Some(_) if closure.is_on_trial => "The next start shows whether it works again.",
+                Some(at) => { "It gets tasks on trial " (show::until(at, view.now)) "." },
+                None => "It opens by itself once that is over.",
+            }
+        });
     }
     if machine.is_drained {
         all.push(html! {

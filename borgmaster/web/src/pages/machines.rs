@@ -7,14 +7,15 @@ use cell::live::{Amounts, Health, MachineRecord};
 use client::show::{self, count, grouped};
 use maud::{Markup, html};
 
+use super::machine::state_badge;
 use super::{Page, View};
-use crate::parts::{CPU, GPU, RAM, Resource, badge, filters, input, machine_link, meter, select};
+use crate::parts::{CPU, GPU, RAM, Resource, filters, input, machine_link, meter, select};
 use crate::query::Problem;
 use crate::snapshot::Snapshot;
 use crate::summary::Load;
 use crate::table::{self, Column, row};
 
-const STATES: [&str; 4] = ["up", "down", "not heard yet", "drained"];
+const STATES: [&str; 5] = ["up", "down", "not heard yet", "drained", "closed"];
 const ORDERS: [&str; 2] = ["as added", "by value"];
 
 /// A share of a machine's capacity.
@@ -53,15 +54,20 @@ pub(super) fn page(view: &View<'_>) -> Result<Page, Problem> {
     let names = MEASURES.each_ref().map(|it| it.name);
     let measure = &MEASURES[query.choice("colour", &names)?.unwrap_or(0)];
     let (wanted, name) = (query.choice("state", &STATES)?, query.text("name"));
-    let is_wanted = |it: &MachineRecord| {
-        let states =
-            [it.health == Health::Up, it.is_down(), it.health == Health::Unknown, it.is_drained];
+    let is_wanted = |id: MachineId, it: &MachineRecord| {
+        let states = [
+            it.health == Health::Up,
+            it.is_down(),
+            it.health == Health::Unknown,
+            it.is_drained,
+            state.closure(id).is_some(),
+        ];
         !it.is_removed
             && wanted.is_none_or(|at| states[at])
             && name.is_none_or(|name| it.spec.name.contains(name))
     };
     let ids: Vec<MachineId> =
-        state.machines().filter(|(_, it)| is_wanted(it)).map(|it| it.0).collect();
+        state.machines().filter(|(id, it)| is_wanted(*id, it)).map(|it| it.0).collect();
     let body = html! {
         h1 { "Machines" }
         (filters(&[
@@ -91,7 +97,7 @@ fn map(view: &View<'_>, measure: &Measure, ids: &[MachineId]) -> Result<Markup, 
         shares.extend((next..id.index()).map(|_| ','));
         next = id.index();
         let record = snapshot.state.machine_at(id);
-        let mark = if record.is_drained { "d" } else { "" };
+        let mark = if record.is_drained || snapshot.state.closure(id).is_some() { "d" } else { "" };
         let _ = match record.health {
             Health::Up => write!(shares, "{}{mark}", measure.percent(snapshot, id).min(999)),
             Health::Down { .. } | Health::Unknown => write!(shares, "x"),
@@ -102,7 +108,7 @@ fn map(view: &View<'_>, measure: &Measure, ids: &[MachineId]) -> Result<Markup, 
     Ok(html! {
         p.note.no {
             (measure.name) ": 0\u{a0}%" canvas.legend width="100" height="12" aria-hidden="true" {}
-            "100\u{a0}% of a machine; × is down, / is drained"
+            "100\u{a0}% of a machine; × is down, / is drained or closed"
             @if !measure.is_known(snapshot, first) { ". Usage is unknown at the moment." }
         }
         canvas.map tabindex="0" role="application" aria-label="Map of machines: arrow keys choose one, Enter opens it"
@@ -115,7 +121,7 @@ fn map(view: &View<'_>, measure: &Measure, ids: &[MachineId]) -> Result<Markup, 
                 }
             }
             @if let Some((it, &id)) = status.as_ref().zip(chosen) {
-                " " (badge(&show::machine_state(it, view.now))) ", " (count(it.task_count, "task")) " on "
+                " " (state_badge(view, id, it)) ", " (count(it.task_count, "task")) " on "
                 (show::room(&it.capacity))
                 @if measure.is_known(snapshot, id) { "; " (measure.name) " " (measure.percent(snapshot, id)) "\u{a0}%" }
             }
@@ -128,7 +134,7 @@ fn list(view: &View<'_>, ids: &[MachineId]) -> Result<Markup, Problem> {
     let name = |id: &MachineId| &*state.cell().machine(*id).name;
     let trouble = |id: &MachineId| match state.machine_at(*id) {
         it if it.health != Health::Up => 0,
-        it => 2 - u64::from(it.is_drained),
+        it => 2 - u64::from(it.is_drained || state.closure(*id).is_some()),
     };
     let measures = &MEASURES[..if snapshot.summary.capacity.gpu_milli > 0 { 5 } else { 4 }];
     let mut columns = vec![
@@ -144,7 +150,7 @@ fn list(view: &View<'_>, ids: &[MachineId]) -> Result<Markup, Problem> {
         let Some(it) = state.machine_status(name(id)) else { return Vec::new() };
         let mut cells = row![
             machine_link(&it.name),
-            badge(&show::machine_state(&it, view.now)),
+            state_badge(view, *id, &it),
             grouped(it.task_count),
             show::room(&it.capacity),
         ];

@@ -70,6 +70,7 @@ fn findings(view: &View<'_>) -> Vec<Markup> {
         (cell.machine_down_count, "down"),
         (unheard, "not heard yet"),
         (cell.machine_drained_count, "drained"),
+        (state.closures().map(|_| 1).sum(), "closed"),
     ] {
         if number > 0 {
             all.push(html! { a href=(address("/machines", [("state", what)])) { (count(number, "machine")) " " (what) } "." });

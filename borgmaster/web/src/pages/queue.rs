@@ -31,7 +31,12 @@ pub(super) async fn page(view: &View<'_>) -> Result<Page, Problem> {
                 Some(name) => { "The queue discipline is " b { (name) } ". " },
                 None => { "There is no queue discipline, so only gangs queue: " (command("settings queue=easy", &[])) " sets one. " },
             }
-            "Services bypass the batch queue. Waiting services are listed under " a href="/jobs?phase=pending" { "jobs with pending tasks" } "."
+            @if view.snapshot.state.extended_settings().services_queue && view.snapshot.state.queue_settings().discipline.is_some() {
+                "Services below the production band queue too, and other services bypass the batch queue. "
+            } @else {
+                "Services bypass the batch queue. "
+            }
+            "Waiting services are listed under " a href="/jobs?phase=pending" { "jobs with pending tasks" } "."
         }
         (list.unwrap_or_else(coming))
     };
@@ -77,7 +82,7 @@ fn meaning(reason: &str) -> &'static str {
         "reservation" => ": it would delay a job that has a reservation",
         "order" => ": it may not overtake the jobs ahead of it",
         "too-large" => ": it would not fit even if the machines were empty",
-        "quota" => ": the owner's other jobs are using the quota",
+        "quota" => ": the owner's quota or the job's max_running allows no more tasks",
         "dependency" => ": another job has to finish",
         "back-off" => ": it is waiting to retry after a failure",
         _ => "",

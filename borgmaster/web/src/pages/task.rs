@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use borgmaster_core::ask;
 use cell::borglet::{Incarnation, TaskKey};
+use cell::internal::{ArrayIds, CellFault, LastRunStatus, OutputFiles, RunNames};
 use cell::live::view::{PhaseKind, TaskStatus, Why, describe_death, describe_exit};
 use cell::live::{Amounts, TaskStep, Timestamp, What};
 use cell::{Host, JobKind, MachineId, TaskId};
@@ -74,7 +75,11 @@ pub(super) async fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
         }
         // Without events, the state still tells on which machine a task failed.
         None => runs.iter().find(|run| run.has_started).cloned().or_else(|| {
-            state.record(id).failed_on.last().map(|&(machine, _)| Run::on(machine, None))
+            let last =
+                state.record(id).last_run().map(|run| Run::on(run.machine, Some(run.incarnation)));
+            last.or_else(|| {
+                state.record(id).failed_on.last().map(|&(machine, _)| Run::on(machine, None))
+            })
         }),
     };
     let inside = async {
@@ -82,7 +87,9 @@ pub(super) async fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
             true => Ok(
                 html! { h2 { "Tasks in it" } (tasks::list(view, tasks_in(view, id).into_iter())?) },
             ),
-            false => Ok(html! { h2 { "Logs" } (logs(view, id, shown.as_ref()).await) }),
+            false => Ok(
+                html! { h2 { "Logs" } (output_files(view, id, shown.as_ref())) (logs(view, id, shown.as_ref()).await) },
+            ),
         }
     };
     let (why, inside) = tokio::join!(why(view, key, &task), inside);
@@ -157,6 +164,14 @@ fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
         ("Since", html! { (time(task.since)) " UTC, " (show::since(task.since, view.now)) " ago" }),
         ("Machine", task.machine.as_deref().map(machine_link).unwrap_or_default()),
         ("Alloc", alloc.unwrap_or_default()),
+        (
+            "Array id",
+            ArrayIds::of(&job.spec).get(id.position).map(|id| id.render()).unwrap_or_default(),
+        ),
+        (
+            "Last run",
+            view.snapshot.state.last_run_status(id).as_ref().map(last_run).unwrap_or_default(),
+        ),
         ("CPU", resource(CPU)),
         ("Memory", resource(RAM)),
         ("GPU", html! { @if limit.gpu_milli > 0 { (GPU.text(&limit)) } }),
@@ -166,6 +181,15 @@ fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
             html! { @if task.failures > 0 { (grouped(task.failures)) " since it last ran well" } },
         ),
     ])
+}
+
+fn last_run(run: &LastRunStatus) -> Markup {
+    html! {
+        "on " (machine_link(&run.machine))
+        @if let Some(ms) = run.run_time_ms { " for " (show::run_time(ms)) }
+        @if let Some(bytes) = run.peak_ram_bytes { ", peak memory " (show::bytes(bytes)) }
+        "; cause of its end: " (run.cause) " (the " (run.caused_by) "'s)"
+    }
 }
 
 /// Lists a task's last placements, newest first, as far as events and the state tell of them.
@@ -200,7 +224,10 @@ fn runs(view: &View<'_>, id: TaskId) -> Vec<Run> {
                 continue;
             }
             TaskStep::Started | TaskStep::Notified(_) | TaskStep::Health(_) => continue,
-            TaskStep::Evicted(cause) => format!("evicted: {}", cause.name()),
+            TaskStep::Evicted(cause) => format!(
+                "evicted: {}",
+                state.fault_behind(event).map_or(cause.name(), CellFault::text)
+            ),
             TaskStep::Exited(cause) => describe_exit(cause),
             TaskStep::Died(cause) => describe_death(cause),
             TaskStep::Unassigned => "was unassigned from its machine before it started".to_owned(),
@@ -247,6 +274,17 @@ fn history(
     table::plain(&caption, &columns, runs.iter().map(of_run))
 }
 
+/// Names the files to which the task writes instead of its log, for those who may read its job's spec.
+fn output_files(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
+    let state = &view.snapshot.state;
+    let job = state.job_at(id.job);
+    let machine = run.map(|run| state.cell().machine(run.machine).name.as_str());
+    let files =
+        OutputFiles::of(&job.spec, RunNames { job: job.uid, index: Some(id.position), machine });
+    let text = files.text().filter(|_| view.snapshot.may_read(view.user, &job.spec.user));
+    html! { @if let Some(text) = text { p { "The task " (text) } } }
+}
+
 async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
     let state = &view.snapshot.state;
     let (name, key, owner) = (state.task_name(id), state.key(id), &state.job_at(id.job).spec.user);
@@ -288,7 +326,7 @@ async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
         None => coming(),
         Some(Err(problem)) => html! { p.no { "No logs: " (problem) "." } },
         Some(Ok(text)) if text.is_empty() => {
-            html! { p.no { "There is no output of " (source) "." } }
+            html! { p.no { "The log of " (source) " is empty." } }
         }
         Some(Ok(text)) => html! {
             p.no.note { "Standard output and error of " (source) ", at most the last " (count(LINE_COUNT, "line")) "." }

@@ -1,6 +1,7 @@
 //! The table of tasks, on the pages of a job and of a machine.
 
 use cell::TaskId;
+use cell::internal::ArrayIds;
 use cell::live::Phase;
 use cell::live::view::{JobStatus, PhaseKind};
 use client::show::{self, grouped};
@@ -22,8 +23,17 @@ pub(super) fn list(
     let tasks: Vec<Row> = (0..).zip(tasks).collect();
     let record = |it: &Row| state.record(it.1);
     let usage = |it: &Row| snapshot.usage_of(it.1).unwrap_or_default();
-    let machine =
-        |it: &Row| record(it).phase.place().map(|it| &*state.cell().machine(it.machine).name);
+    let final_run = |row: &Row| {
+        record(row).last_run().filter(|_| matches!(record(row).phase, Phase::Dead { .. }))
+    };
+    let machine = |it: &Row| {
+        let machine = record(it)
+            .phase
+            .place()
+            .map(|place| place.machine)
+            .or(final_run(it).map(|run| run.machine));
+        machine.map(|id| &*state.cell().machine(id).name)
+    };
     let since = |it: &Row| match record(it).phase {
         Phase::Waiting { since, .. } | Phase::Dead { at: since, .. } => since,
         Phase::Running { place, started_at, .. } => started_at.unwrap_or(place.since),
@@ -41,7 +51,8 @@ pub(super) fn list(
     ];
     // A job's status walks all its tasks, so neighbouring rows share it.
     let last_job = std::cell::RefCell::new(None::<JobStatus>);
-    table::paged(&view.query, "Tasks", &columns, "task", &tasks, |&(_, id)| {
+    table::paged(&view.query, "Tasks", &columns, "task", &tasks, |entry| {
+        let id = entry.1;
         let (name, mut job) = (state.job_at(id.job).name(), last_job.borrow_mut());
         if job.as_ref().is_none_or(|job| job.name != name) {
             *job = state.job_status(name);
@@ -54,15 +65,28 @@ pub(super) fn list(
             let used = used.map_or_else(|| "–".to_owned(), |it| show::amount(resource, it));
             html! { (used) span.no { @if limit == 0 { ", no limit" } @else { " of " (show::amount(resource, limit)) } } }
         };
+        let mut remarks = vec![show::remarks(&task, job, *now)];
+        remarks.retain(|remark| !remark.is_empty());
+        remarks.extend(
+            ArrayIds::of(&state.job_at(id.job).spec)
+                .get(id.position)
+                .map(|id| format!("array id {id}")),
+        );
+        if let Some(run) = final_run(entry) {
+            remarks.extend(run.ran_ms.map(|ms| format!("ran for {}", show::run_time(ms))));
+            remarks.extend(
+                run.peak_ram_bytes.map(|bytes| format!("peak memory {}", show::bytes(bytes))),
+            );
+        }
         row![
             task_link(name, id.position),
             badge(task.phase.name()),
             show::since(task.since, *now),
-            task.machine.as_deref().map(machine_link).unwrap_or_default(),
+            machine(entry).map(machine_link).unwrap_or_default(),
             of("cpu", used.map(|it| it.cpu_milli), task.limit.cpu.0),
             of("ram", used.map(|it| it.ram_bytes), task.limit.ram.0),
             grouped(task.failures),
-            show::remarks(&task, job, *now),
+            remarks.join("; "),
         ]
     })
 }

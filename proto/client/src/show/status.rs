@@ -1,5 +1,6 @@
 //! States of jobs, tasks and machines in words.
 
+use cell::internal::Closure;
 use cell::live::view::{JobStatus, MachineStatus, PhaseCounts, PhaseKind, Room, TaskStatus, Why};
 use cell::live::{Health, JobEnd, Timestamp};
 
@@ -80,7 +81,7 @@ pub fn remarks(task: &TaskStatus, job: &JobStatus, now: Timestamp) -> String {
 }
 
 /// Describes the state of a machine in a few words.
-pub fn machine_state(machine: &MachineStatus, now: Timestamp) -> String {
+pub fn machine_state(machine: &MachineStatus, closure: Option<&Closure>, now: Timestamp) -> String {
     match (machine.health, machine.is_drained) {
         (Health::Down { since }, _) => format!("down for {}", show::since(since, now)),
         (Health::Unknown, _) => "not heard yet".to_owned(),
@@ -89,7 +90,7 @@ pub fn machine_state(machine: &MachineStatus, now: Timestamp) -> String {
         }
         (Health::Up, true) if machine.task_count > 0 => "draining".to_owned(),
         (Health::Up, true) => "drained".to_owned(),
-        (Health::Up, false) => "up".to_owned(),
+        (Health::Up, false) => closure.map_or_else(|| "up".to_owned(), Closure::text),
     }
 }
 
