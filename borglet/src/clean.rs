@@ -13,6 +13,8 @@ use crate::secrets::Secrets;
 /// `cri` is the runtime's socket.
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn run(place: &Place, cri: &Path) -> anyhow::Result<()> {
+    let place =
+        &Place { name: place.name.clone().or(Folder::machine_of(&place.data)?), ..place.clone() };
     let machine = place.machine()?;
     let folder = Folder::open(&place.data, &machine)?;
     names::proxy::end(&place.data).await;

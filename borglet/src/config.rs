@@ -70,7 +70,7 @@ pub(crate) struct Place {
     /// Folder for the state that a restarted borglet recovers from
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
-    /// Name of the machine [default: the host name]
+    /// Name of the machine [default: the name in the data folder]
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
     /// Parent cgroup, as a path from the top of the cgroup hierarchy

@@ -1,6 +1,7 @@
 //! Enforces `limit.disk` by measuring what a task has in its `/tmp`, and killing it.
 //!
 //! A task without that limit is best effort: it is killed only on a disk that is nearly full.
+//! A [`Space`] also says whether the disk is so full that the machine should get no more tasks.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -19,6 +20,10 @@ use crate::machine::{Event, Events};
 /// A disk is nearly full with less than this many bytes free, and less than a twentieth. Our choice.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 
+/// A disk is full with fewer free bytes or inodes than these. Our choice.
+const FULL_BYTES: u64 = 64 << 20;
+const FULL_INODE_COUNT: u64 = 32;
+
 /// Pause after a measurement, as a multiple of its duration, so that a tree of millions of files keeps no thread busy.
 const PAUSE_FACTOR: u32 = 20;
 
@@ -36,7 +41,10 @@ pub(crate) async fn watch(task: Arc<Contained>, every: Duration, events: Events)
         if let Ok(Some(why)) = excess.await {
             tracing::warn!(task = task.record.task.name, why, "killing a task");
             let _ = events.send(Event::Checked(incarnation, Some(why)));
-            let _ = events.send(Event::Condemned(incarnation, ExitCause::Unhealthy));
+            let _ = events.send(match limit {
+                Some(_) => Event::Condemned(incarnation, ExitCause::Unhealthy),
+                None => Event::Displaced(incarnation, ExitCause::Unhealthy),
+            });
         }
         pause = every.max(began.elapsed() * PAUSE_FACTOR);
     }
@@ -59,7 +67,34 @@ fn excess(used: u64, limit: Option<u64>, left: Option<u64>) -> Option<String> {
     (used > most).then(|| format!("{OUT_OF_DISK}: it had {} MiB, and {what}", mib(used)))
 }
 
-fn left_if_nearly_full(folder: &Path) -> Option<u64> {
+/// How much room a disk has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Space {
+    /// Less than [`FULL_BYTES`] and less than a twentieth of the disk are free, or nothing can be written.
+    Full,
+    /// Less than twice as much is free. A closed machine stays closed, so that it does not open and close all the time.
+    Scarce,
+    Enough,
+}
+
+impl Space {
+    pub(crate) fn of(folder: &Path) -> Self {
+        let Ok(disk) = rustix::fs::statvfs(folder) else { return Self::Enough };
+        let needed = FULL_BYTES.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 20);
+        // Some file systems have no fixed number of inodes, and report none.
+        let lacks_inodes = disk.f_files > 0 && disk.f_favail < FULL_INODE_COUNT;
+        match disk.f_bavail.saturating_mul(disk.f_frsize) {
+            _ if lacks_inodes || disk.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY) => {
+                Self::Full
+            }
+            free if free < needed => Self::Full,
+            free if free < 2 * needed => Self::Scarce,
+            _ => Self::Enough,
+        }
+    }
+}
+
+pub(crate) fn left_if_nearly_full(folder: &Path) -> Option<u64> {
     let disk = rustix::fs::statvfs(folder).ok()?;
     let left = disk.f_bavail.saturating_mul(disk.f_frsize);
     (left < FREE_BYTES_MIN && disk.f_bavail < disk.f_blocks / 20).then_some(left)

@@ -7,7 +7,7 @@
 //! DIR/unenforced           says which limits do not hold, if the borglet has no cgroups
 //! DIR/journal              the highest fence that was accepted, and the records of tasks
 //! DIR/tasks/INCARNATION/   task.json (the record, used to find logs), run.json and exit.json
-//!                          (written by the first process), end.json (why the task ended), home/,
+//!                          (written by the first process), end.json and end-facts.json (why the task ended), home/,
 //!                          stdout, stderr, and their marks (written by the first process, too)
 //! DIR/ended/INCARNATION/   logs of tasks that no master wants any more, kept for a while
 //! DIR/packages/SHA256/     unpacked packages
@@ -31,6 +31,7 @@ use anyhow::{Context, bail, ensure};
 use cell::Bytes;
 use cell::borglet::{ExitCause, Incarnation, WantedTask};
 use cell::container::{ContainerSpec, SecretSpec};
+use cell::internal::EndFacts;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -182,6 +183,16 @@ impl Folder {
         Ok(Self { path: path.to_owned(), journal, _lock: lock })
     }
 
+    /// Returns the name of the machine that a folder belongs to; `None` if the folder is new.
+    pub(crate) fn machine_of(path: &Path) -> anyhow::Result<Option<String>> {
+        Ok(read::<Identity>(&path.join("borglet.json"))?.map(|identity| identity.machine))
+    }
+
+    /// Returns the folder that holds the folders of all tasks.
+    pub(crate) fn tasks(&self) -> PathBuf {
+        self.path.join("tasks")
+    }
+
     /// Returns the folder of packages.
     pub(crate) fn packages(&self) -> PathBuf {
         self.path.join("packages")
@@ -253,6 +264,20 @@ impl Folder {
         cause: &ExitCause,
     ) -> anyhow::Result<()> {
         place(&self.task(incarnation).join("end.json"), cause, false)
+    }
+
+    /// Records the facts about a task's end. They have a file of their own, because earlier versions read `end.json`.
+    pub(crate) fn keep_end_facts(
+        &self,
+        incarnation: Incarnation,
+        facts: &EndFacts,
+    ) -> anyhow::Result<()> {
+        place(&self.task(incarnation).join("end-facts.json"), facts, false)
+    }
+
+    /// Returns the facts about a task's end, as far as they were recorded and can be read.
+    pub(crate) fn end_facts(&self, incarnation: Incarnation) -> EndFacts {
+        read(&self.task(incarnation).join("end-facts.json")).ok().flatten().unwrap_or_default()
     }
 
     /// Returns why a task ended, if that was recorded.

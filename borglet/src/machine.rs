@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use borglet_agent::{Action, Agent, Config, Found, FoundState, Input, TaskEvent};
 use borglet_init::Exit;
 use cell::borglet::{Details, ExitCause, Incarnation, MachineCapacity, Usage, WantedTask};
+use cell::internal::{CellFault, EndFacts};
 use proto::link::{FromMachine, MasterMessage};
 use proto::node::{MachineUsage, TaskUsage};
 use tokio::sync::{mpsc, watch};
@@ -19,6 +20,8 @@ use tokio::task::{AbortHandle, spawn_blocking};
 
 use crate::cgroup::{Group, Hierarchy, Limits, Sample};
 use crate::container::{self, Contained, Containers, Spares};
+use crate::disk::Space;
+use crate::ending::{Ending, Witnessed};
 use crate::folder::{Folder, Grants, Record};
 use crate::gpus::Gpus;
 use crate::grants::{Granter, is_port_free};
@@ -30,7 +33,7 @@ use crate::names::Names;
 use crate::oom::{self, Candidate, Expected};
 use crate::packages::Packages;
 use crate::secrets::Secrets;
-use crate::task_lifecycle::{self, Start, cause, end, terminate};
+use crate::task_lifecycle::{self, Start, end, terminate};
 
 /// Shortest time between two reports that no master asked for.
 const REPORT_PAUSE: Duration = Duration::from_millis(50);
@@ -51,6 +54,12 @@ pub(crate) enum Event {
     Ended(Incarnation, Option<Exit>),
     /// This borglet has to kill a task, for the given cause.
     Condemned(Incarnation, ExitCause),
+    /// This borglet has to kill a task because the whole machine is short of a resource.
+    Displaced(Incarnation, ExitCause),
+    /// Nothing is left of an ended task.
+    Gone(Incarnation, Ending),
+    /// The room on the borglet's disk was measured.
+    Space(Space),
     /// The last health check of a task failed in the given way, or passed.
     Checked(Incarnation, Option<String>),
     /// The usage of all running tasks, sampled at the given time.
@@ -131,11 +140,8 @@ struct Live {
     is_over: Arc<AtomicBool>,
     /// The tokio task that starts the container and watches it.
     task: AbortHandle,
-    /// The cause for which this borglet killed the task, if it did.
-    verdict: Option<ExitCause>,
+    seen: Witnessed,
     is_running: bool,
-    /// Whether the task was already running when this borglet started.
-    is_found: bool,
     /// Whether the record changed after the start began, and has yet to be written.
     is_adjusted: bool,
     /// Whether the limits changed after the start began, and have yet to be applied.
@@ -177,8 +183,9 @@ impl Machine {
             ram_low: None,
         };
         let mut found = Vec::new();
+        let mut ends = BTreeMap::new();
         for record in host.folder.records()? {
-            found.push(machine.find(record).await?);
+            found.push(machine.find(record, &mut ends).await?);
         }
         // A control group without a record holds a task whose removal was cut off, or a spare
         // container.
@@ -202,17 +209,27 @@ impl Machine {
         let running = machine.live.len();
         tracing::info!(running, known = found.len(), term = fence.term, "recovered tasks");
         machine.agent = Agent::recover(config, 0, fence, found);
+        for (incarnation, facts) in ends {
+            machine.step(Input::Task(incarnation, TaskEvent::Ending(facts)));
+        }
+        machine.measured_space(Space::of(&host.folder.tasks()));
         let running: Vec<Incarnation> = machine.live.keys().copied().collect();
         running.into_iter().for_each(|incarnation| machine.unchecked(incarnation));
         Ok(machine)
     }
 
-    /// Finds out what became of a recorded task, and watches it if it still runs.
-    async fn find(&mut self, record: Arc<Record>) -> anyhow::Result<Found> {
+    /// Finds out what became of a recorded task, and watches it if it still runs. The facts about an ended task
+    /// are added to `ends`.
+    async fn find(
+        &mut self,
+        record: Arc<Record>,
+        ends: &mut BTreeMap<Incarnation, EndFacts>,
+    ) -> anyhow::Result<Found> {
         let host = Arc::clone(&self.host);
         let incarnation = record.task.incarnation;
         let task = Arc::new(record.task.clone());
         if let Some(cause) = host.folder.end(incarnation)? {
+            ends.insert(incarnation, host.folder.end_facts(incarnation));
             return Ok(Found { task, state: FoundState::Exited(cause) });
         }
         let group = host.hierarchy.group(&record.group);
@@ -228,21 +245,16 @@ impl Machine {
                 let mut live = Live::new(record, group, watched.abort_handle());
                 live.contained = Some(contained);
                 live.is_running = true;
-                live.is_found = true;
                 live.since =
                     self.began.checked_sub(Duration::from_millis(age_ms)).unwrap_or(self.began);
                 self.live.insert(incarnation, live);
                 Ok(Found { task, state: FoundState::Running { age_ms } })
             }
             container::Found::Exited(exit) => {
-                let cause = match exit {
-                    Some(_) => cause(None, exit, group.oom_kill_count()),
-                    None if group.oom_kill_count() > 0 => ExitCause::OutOfMemory,
-                    None => ExitCause::Lost,
-                };
-                group.end()?;
-                host.containers_of(&contained).clean(Arc::clone(&contained)).await?;
-                host.folder.keep_end(incarnation, &cause)?;
+                let ending =
+                    Ending::of_run(&contained, exit, Witnessed::default(), host.capacity.ram_bytes);
+                let Ending { cause, facts, .. } = end(&host, &contained, ending).await;
+                ends.insert(incarnation, facts);
                 Ok(Found { task, state: FoundState::Exited(cause) })
             }
         }
@@ -320,6 +332,9 @@ impl Machine {
             Event::Started(incarnation) => self.started(incarnation),
             Event::Ended(incarnation, exit) => self.ended(incarnation, exit),
             Event::Condemned(incarnation, cause) => self.condemn(incarnation, cause),
+            Event::Displaced(incarnation, cause) => self.displace(incarnation, cause),
+            Event::Gone(incarnation, ending) => self.gone(incarnation, ending),
+            Event::Space(space) => self.measured_space(space),
             Event::Checked(incarnation, failed_check) => self.checked(incarnation, failed_check),
             Event::Sampled(at, samples) => self.sampled(at, samples),
             Event::OutOfMemory => self.give_up_one(),
@@ -348,6 +363,7 @@ impl Machine {
                     self.protect_ram();
                 }
                 TaskEvent::Started
+                | TaskEvent::Ending(_)
                 | TaskEvent::Sampled(_)
                 | TaskEvent::Metric(_)
                 | TaskEvent::Details(_) => {}
@@ -418,6 +434,7 @@ impl Machine {
         let task = tokio::spawn(start.run());
         let mut live = Live::new(record, group, task.abort_handle());
         live.is_over = is_over;
+        live.seen.has_started_it = true;
         self.live.insert(incarnation, live);
         self.share_cpus();
         self.protect_ram();
@@ -525,8 +542,39 @@ impl Machine {
 
     fn condemn(&mut self, incarnation: Incarnation, cause: ExitCause) {
         if let Some(live) = self.live.get_mut(&incarnation) {
-            live.verdict.get_or_insert(cause);
+            live.seen.verdict.get_or_insert(cause);
             self.kill(incarnation);
+        }
+    }
+
+    fn displace(&mut self, incarnation: Incarnation, cause: ExitCause) {
+        if let Some(live) = self.live.get_mut(&incarnation) {
+            live.seen.was_displaced |= live.seen.verdict.is_none();
+        }
+        self.condemn(incarnation, cause);
+    }
+
+    fn gone(&mut self, incarnation: Incarnation, ending: Ending) {
+        // The master should close the machine before it places the task again.
+        if ending.facts.fault == Some(CellFault::DiskFull) {
+            self.measured_space(Space::of(&self.host.folder.tasks()));
+        }
+        self.step(Input::Task(incarnation, TaskEvent::Ending(ending.facts)));
+        self.step(Input::Task(incarnation, TaskEvent::Exited(ending.cause)));
+    }
+
+    fn measured_space(&mut self, space: Space) {
+        if space == Space::Scarce || !self.agent.set_disk_full(space == Space::Full) {
+            return;
+        }
+        self.has_news = true;
+        match space {
+            Space::Full => {
+                tracing::warn!("the disk of the data folder is full: asking for no more tasks")
+            }
+            Space::Scarce | Space::Enough => {
+                tracing::info!("the disk of the data folder has room again")
+            }
         }
     }
 
@@ -543,18 +591,14 @@ impl Machine {
         let Some(live) = self.live.get_mut(&incarnation) else { return };
         live.is_running = false;
         let Some(contained) = live.contained.take() else { return };
-        let (verdict, is_found) = (live.verdict.clone(), live.is_found);
+        let seen = Witnessed {
+            ran_ms: live.since.elapsed().as_millis().try_into().ok(),
+            ..live.seen.clone()
+        };
         let (host, events) = (Arc::clone(&self.host), self.events.clone());
         tokio::spawn(async move {
-            let killed = contained.group.oom_kill_count();
-            let cause = match (&verdict, exit, killed) {
-                // The previous borglet may have died before it let the program run. The first
-                // process then ends without noting an exit, although nothing killed it.
-                (None, None, 0) if is_found => ExitCause::Lost,
-                _ => cause(verdict, exit, killed),
-            };
-            end(&host, &contained, &cause).await;
-            let _ = events.send(Event::Agent(Input::Task(incarnation, TaskEvent::Exited(cause))));
+            let ending = Ending::of_run(&contained, exit, seen, host.capacity.ram_bytes);
+            let _ = events.send(Event::Gone(incarnation, end(&host, &contained, ending).await));
         });
     }
 
@@ -566,7 +610,9 @@ impl Machine {
             .map(|(&incarnation, live)| (incarnation, live.group.clone()))
             .collect();
         let events = self.events.clone();
+        let folder = self.host.folder.tasks();
         spawn_blocking(move || {
+            let _ = events.send(Event::Space(Space::of(&folder)));
             let samples = groups.into_iter().filter_map(|(incarnation, group)| {
                 // A task that has just ended has no control group any more.
                 group.sample().ok().map(|sample| (incarnation, sample))
@@ -593,6 +639,7 @@ impl Machine {
                 ram_bytes: sample.ram_bytes,
             };
             live.expected.sample(sample.ram_bytes, elapsed_us / 1000);
+            live.seen.sampled_ram_max = live.seen.sampled_ram_max.max(Some(sample.ram_bytes));
             // In cgroup version 1 the kernel kills single processes for lack of memory: kill the
             // rest of the task too.
             let lost = before.map_or(0, |(_, before)| before.oom_kill_count);
@@ -608,7 +655,7 @@ impl Machine {
     /// Kills a task for lack of memory, unless one is already ending for a reason of ours.
     fn give_up_one(&mut self) {
         // The report may be older than the end of the last task that had to go.
-        if self.live.values().any(|live| live.verdict.is_some()) || !oom::is_full(&self.host) {
+        if self.live.values().any(|live| live.seen.verdict.is_some()) || !oom::is_full(&self.host) {
             return;
         }
         let running = self.live.iter().filter(|(_, live)| live.is_running);
@@ -626,7 +673,7 @@ impl Machine {
             let name = self.live.get(&victim.incarnation).map(|live| live.record.task.name.clone());
             tracing::warn!(task = name, "machine is out of memory: killing a task");
             self.lend_ram(victim.used);
-            self.condemn(victim.incarnation, ExitCause::OutOfMemory);
+            self.displace(victim.incarnation, ExitCause::OutOfMemory);
         }
     }
 
@@ -724,7 +771,7 @@ impl Machine {
     /// Tells the ports of a running task, and how its last health check failed.
     fn checked(&mut self, incarnation: Incarnation, failed_check: Option<String>) {
         // A task that is being killed keeps the reason for that.
-        let live = self.live.get(&incarnation).filter(|live| live.verdict.is_none());
+        let live = self.live.get(&incarnation).filter(|live| live.seen.verdict.is_none());
         let Some(live) = live else { return };
         let details = Details { ports: live.record.given.ports.clone(), failed_check };
         if details != Details::default() || live.record.task.container.is_some() {
@@ -743,9 +790,8 @@ impl Live {
             contained: None,
             is_over: Arc::default(),
             task,
-            verdict: None,
+            seen: Witnessed::default(),
             is_running: false,
-            is_found: false,
             is_adjusted: false,
             has_new_limits: false,
             is_healthy: true,

@@ -38,6 +38,7 @@
 //!   them.
 //! - `service`: the gRPC services for masters and users.
 //! - `metrics`: what Prometheus scrapes.
+//! - `ending`: why a task has ended, and whether the machine is to blame.
 //! - `clean`: ends what a borglet has left.
 //! - `config`: the command line.
 
@@ -46,6 +47,7 @@ mod clean;
 mod config;
 mod container;
 mod disk;
+mod ending;
 mod enter;
 mod files;
 mod folder;

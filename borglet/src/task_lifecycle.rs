@@ -11,16 +11,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context;
-use borglet_agent::{Input, TaskEvent};
 use borglet_init::Exit;
 use cell::borglet::ExitCause;
 use cell::container::variable;
+use cell::internal::EndFacts;
 use rustix::process::{Pid, Signal};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
 use crate::cgroup::{Group, Limits};
-use crate::container::{Contained, Containers, Spare, has_own_files, without_private_words};
+use crate::container::{
+    Contained, Containers, Spare, StartError, has_own_files, without_private_words,
+};
+use crate::ending::Ending;
 use crate::folder::{self, Record};
 use crate::gpus::{DRIVER_FOLDER, Gpus, TOOLKIT_VARIABLE};
 use crate::machine::{Event, Events, Host};
@@ -49,14 +52,14 @@ pub(crate) struct Start {
 
 /// Why a task was not started.
 enum NotStarted {
-    Refused(String),
+    Refused(StartError),
     /// The task was told to end before its program ran.
     Over,
 }
 
 impl From<anyhow::Error> for NotStarted {
     fn from(error: anyhow::Error) -> Self {
-        Self::Refused(format!("{error:#}"))
+        Self::Refused(StartError::before_program(format!("{error:#}")))
     }
 }
 
@@ -71,14 +74,20 @@ impl Start {
             Ok(contained) => watch(host, contained, events).await,
             Err(not_started) => {
                 let contained = host.contained(&record, &group, Vec::new());
+                let never_ran = !matches!(
+                    not_started,
+                    NotStarted::Refused(StartError { may_have_run: true, .. })
+                );
                 let cause = match not_started {
                     // All users read it in the task's status.
-                    NotStarted::Refused(reason) if host.trust.needs_proof() => {
+                    NotStarted::Refused(StartError { reason, .. }) if host.trust.needs_proof() => {
                         ExitCause::StartFailed {
                             reason: without_private_words(&reason, &record.task, &contained.env),
                         }
                     }
-                    NotStarted::Refused(reason) => ExitCause::StartFailed { reason },
+                    NotStarted::Refused(StartError { reason, .. }) => {
+                        ExitCause::StartFailed { reason }
+                    }
                     NotStarted::Over => ExitCause::Signal { signal: SIGTERM },
                 };
                 // Record the task even now, so that a restarted borglet still reports how it ended.
@@ -91,9 +100,12 @@ impl Start {
                         "cannot write the record of a task that did not start"
                     ),
                 }
-                end(&host, &contained, &cause).await;
-                let _ =
-                    events.send(Event::Agent(Input::Task(incarnation, TaskEvent::Exited(cause))));
+                let ending = Ending {
+                    cause,
+                    facts: EndFacts { never_ran, ..EndFacts::default() },
+                    was_displaced: false,
+                };
+                let _ = events.send(Event::Gone(incarnation, end(&host, &contained, ending).await));
             }
         }
     }
@@ -101,7 +113,7 @@ impl Start {
     /// Starts the task's program.
     async fn attempt(mut self) -> Result<Arc<Contained>, NotStarted> {
         if let Some(refusal) = self.refusal.take() {
-            return Err(NotStarted::Refused(refusal));
+            return Err(NotStarted::Refused(StartError::before_program(refusal)));
         }
         for earlier in &mut self.before {
             let _gone = earlier.changed().await;
@@ -215,13 +227,19 @@ pub(crate) async fn terminate(host: &Host, contained: Arc<Contained>) {
     }
 }
 
-/// Removes what is left of a task, and records why it ended.
-pub(crate) async fn end(host: &Arc<Host>, contained: &Arc<Contained>, cause: &ExitCause) {
+/// Removes what is left of a task, and records why it ended. Returns the ending as it is to be reported.
+pub(crate) async fn end(
+    host: &Arc<Host>,
+    contained: &Arc<Contained>,
+    mut ending: Ending,
+) -> Ending {
     let name = &contained.record.task.name;
-    let (kept, own, why) = (Arc::clone(host), Arc::clone(contained), cause.clone());
+    let (kept, own, why) = (Arc::clone(host), Arc::clone(contained), ending.clone());
+    let incarnation = contained.record.task.incarnation;
     let ended = spawn_blocking(move || -> anyhow::Result<()> {
         // Do every step, even if an earlier one failed.
-        let noted = kept.folder.keep_end(own.record.task.incarnation, &why);
+        let noted = kept.folder.keep_end_facts(incarnation, &why.facts);
+        let noted = noted.and(kept.folder.keep_end(incarnation, &why.cause));
         let ended = own.group.end().context("cgroup");
         let removed = folder::remove(&own.folder.join("home"));
         files::remove(&own);
@@ -238,6 +256,12 @@ pub(crate) async fn end(host: &Arc<Host>, contained: &Arc<Contained>, cause: &Ex
             "cannot remove everything that an ended task left"
         );
     }
+    if ending.blame_full_disk(&host.folder.tasks()) {
+        let (host, facts) = (Arc::clone(host), ending.facts);
+        // If this fails for lack of room, so has `end.json`, and a restarted borglet judges the end again.
+        let _ = spawn_blocking(move || host.folder.keep_end_facts(incarnation, &facts)).await;
+    }
+    ending
 }
 
 /// Returns why a task ended. `verdict` is the cause for which the borglet killed it, if it did.

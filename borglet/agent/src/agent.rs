@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 
 use cell::borglet::{Fence, MachineCapacity, Poll, Refusal, RefusalReason, Report, Wanted};
+use cell::internal::ExtendedReport;
 
 use crate::input::{Action, Found, Input};
 use crate::tasks::Tasks;
@@ -49,6 +50,7 @@ pub struct Agent {
     now_ms: u64,
     /// Time of the last accepted message from a master; at first the start of the agent.
     contact_ms: u64,
+    is_disk_full: bool,
     /// Whether a deliberate bug is active; see [`Agent::skip_term_check`].
     #[cfg(debug_assertions)]
     skips_term_check: bool,
@@ -92,6 +94,7 @@ impl Agent {
             tasks: Tasks::found(now_ms, found),
             now_ms,
             contact_ms: now_ms,
+            is_disk_full: false,
             #[cfg(debug_assertions)]
             skips_term_check: false,
         }
@@ -146,15 +149,21 @@ impl Agent {
 
     /// Returns the full state of the machine, which is also the answer to a poll.
     #[must_use]
-    pub fn report(&self) -> Report {
-        Report {
+    pub fn report(&self) -> ExtendedReport {
+        let report = Report {
             machine: self.config.machine.clone(),
             term: self.fence.term,
             generation: self.held.unwrap_or(0),
             needs_whole: self.held.is_none() || self.missed,
             capacity: self.config.capacity,
             tasks: self.tasks.reports(self.now_ms),
-        }
+        };
+        ExtendedReport { report, ends: self.tasks.ends(), is_disk_full: self.is_disk_full }
+    }
+
+    /// Sets whether reports say that the machine's disk is full. Returns whether that is news.
+    pub const fn set_disk_full(&mut self, is_full: bool) -> bool {
+        std::mem::replace(&mut self.is_disk_full, is_full) != is_full
     }
 
     /// Returns when the next [`Input::Tick`] is due. After a tick at the present time, this is

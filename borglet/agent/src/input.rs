@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use cell::borglet::{
-    Details, ExitCause, Fence, Incarnation, Poll, Refusal, Report, Usage, Wanted, WantedTask,
+    Details, ExitCause, Fence, Incarnation, Poll, Refusal, Usage, Wanted, WantedTask,
 };
+use cell::internal::{EndFacts, ExtendedReport};
 
 /// An input of an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +31,8 @@ pub enum TaskEvent {
     Started,
     /// The container is gone with all its processes, or could not be started.
     Exited(ExitCause),
+    /// Facts about the task's end. They have to come before any report shows the exit.
+    Ending(EndFacts),
     /// A sample of the task's usage.
     Sampled(Usage),
     /// The number that the task served, in thousandths; `None`: it served none.
@@ -64,7 +67,7 @@ pub enum Action {
     /// Delete the record of an exited incarnation: no master needs it any more.
     Forget(Incarnation),
     /// Send the master a report.
-    Reply(Report),
+    Reply(ExtendedReport),
     /// Tell the master that its message was not acted on.
     Refuse(Refusal),
 }
@@ -73,7 +76,7 @@ impl Action {
     /// Returns the answer to the master, if the action is one: a report, or the refusal of a
     /// message.
     #[must_use]
-    pub fn answer(self) -> Option<Result<Report, Refusal>> {
+    pub fn answer(self) -> Option<Result<ExtendedReport, Refusal>> {
         match self {
             Self::Reply(report) => Some(Ok(report)),
             Self::Refuse(refusal) => Some(Err(refusal)),

@@ -11,6 +11,7 @@ use cell::borglet::{
     Details, ExitCause, GIVEN_UP_MS_MAX, Incarnation, RefusalReason, ReportedState, Stop, TaskKey,
     TaskReport, Usage, Wanted, WantedTask,
 };
+use cell::internal::EndFacts;
 
 use crate::input::{Action, Found, FoundState, TaskEvent};
 
@@ -47,6 +48,9 @@ struct Known {
     healthy: bool,
     details: Option<Arc<Details>>,
     metric_milli: Option<u64>,
+    /// Time for which the task had run when this borglet found it, in milliseconds.
+    found_age_ms: u64,
+    end: Option<EndFacts>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +58,7 @@ enum Phase {
     /// The incarnation waits for the end of another one, and has not been started.
     Waiting,
     Alive {
-        /// Start of the program; `None` while the container is being made.
+        /// Start of the program, or the time at which it was found; `None` while the container is being made.
         running_since_ms: Option<u64>,
         stopping: Option<Stopping>,
     },
@@ -78,17 +82,18 @@ impl Tasks {
     pub(crate) fn found(now_ms: u64, found: Vec<Found>) -> Self {
         let mut tasks = Self::default();
         for Found { task, state } in found {
+            let mut found_age_ms = 0;
             let phase = match state {
                 FoundState::Running { age_ms } => {
                     tasks.alive.insert(task.key, task.incarnation);
-                    let running_since_ms = Some(now_ms.saturating_sub(age_ms));
-                    Phase::Alive { running_since_ms, stopping: None }
+                    found_age_ms = age_ms;
+                    Phase::Alive { running_since_ms: Some(now_ms), stopping: None }
                 }
                 FoundState::Exited(cause) => Phase::Exited { cause, age_ms: 0 },
             };
             let incarnation = task.incarnation;
             // Assume that it is wanted until the master sends the whole wanted state.
-            let known = Known { phase, ..Known::new(task) };
+            let known = Known { phase, found_age_ms, ..Known::new(task) };
             tasks.known.insert(incarnation, known);
         }
         tasks
@@ -200,19 +205,24 @@ impl Tasks {
         out: &mut Vec<Action>,
     ) {
         let Some(known) = self.known.get_mut(&incarnation) else { return };
+        if let TaskEvent::Ending(facts) = event {
+            known.end = Some(facts);
+        }
         let Phase::Alive { running_since_ms, stopping } = &mut known.phase else { return };
         match event {
             TaskEvent::Started => {
                 running_since_ms.get_or_insert(now_ms);
             }
             TaskEvent::Sampled(usage) => known.usage = usage,
+            TaskEvent::Ending(_) => {}
             TaskEvent::Metric(milli) => known.metric_milli = milli,
             TaskEvent::Health { healthy } => known.healthy = healthy,
             TaskEvent::Details(details) => {
                 known.details = (details != Details::default()).then(|| Arc::new(details));
             }
             TaskEvent::Exited(cause) => {
-                let age_ms = running_since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms));
+                let age_ms = running_since_ms
+                    .map_or(0, |since_ms| known.found_age_ms + now_ms.saturating_sub(since_ms));
                 let cause = match stopping {
                     Some(stopping) if explained_by_stop(&cause) => stopping.cause.clone(),
                     _ => cause,
@@ -257,6 +267,13 @@ impl Tasks {
         self.known.values().filter_map(deadline).min()
     }
 
+    pub(crate) fn ends(&self) -> BTreeMap<Incarnation, EndFacts> {
+        self.known
+            .iter()
+            .filter_map(|(&incarnation, known)| Some((incarnation, known.end?)))
+            .collect()
+    }
+
     pub(crate) fn reports(&self, now_ms: u64) -> Vec<TaskReport> {
         let report = |(&incarnation, known): (&Incarnation, &Known)| {
             let (state, age_ms) = match &known.phase {
@@ -267,7 +284,12 @@ impl Tasks {
                         (None, Some(_)) => ReportedState::Running,
                         (None, None) => ReportedState::Starting,
                     };
-                    (state, running_since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms)))
+                    (
+                        state,
+                        running_since_ms.map_or(0, |since_ms| {
+                            known.found_age_ms + now_ms.saturating_sub(since_ms)
+                        }),
+                    )
                 }
                 Phase::Exited { cause, age_ms } => (ReportedState::Exited(cause.clone()), *age_ms),
             };
@@ -290,7 +312,17 @@ impl Tasks {
 impl Known {
     fn new(task: Arc<WantedTask>) -> Self {
         let (phase, usage) = (Phase::Waiting, Usage::default());
-        Self { task, wanted: true, phase, usage, healthy: true, details: None, metric_milli: None }
+        Self {
+            task,
+            wanted: true,
+            phase,
+            usage,
+            healthy: true,
+            details: None,
+            metric_milli: None,
+            found_age_ms: 0,
+            end: None,
+        }
     }
 
     /// Returns when the task has to stop for lack of a master; `None` if it never does or is

@@ -44,6 +44,10 @@ pub const RUN_FILE: &str = "run.json";
 /// Name of the file that says how the program ended, in the task's folder.
 pub const EXIT_FILE: &str = "exit.json";
 
+/// Name of an empty file that exists if the first process itself got SIGTERM, as all processes do when a machine shuts down.
+/// A borglet signals only the program.
+pub const TERMINATED_FILE: &str = "terminated";
+
 /// Name of the file with the program's standard output, in the task's folder.
 pub const STDOUT_FILE: &str = "stdout";
 
@@ -167,6 +171,9 @@ pub struct Paths {
     pub output: Option<PathBuf>,
     /// File for the standard error; `None`: that of the output, or else the log.
     pub errors: Option<PathBuf>,
+    /// Folders in which a batch script is going to open its output files by itself.
+    #[serde(default)]
+    pub output_folders: Vec<PathBuf>,
 }
 
 /// The answer to a [`Launch`] or a [`Spare`].
@@ -299,7 +306,8 @@ impl Exit {
 
 fn read<T: DeserializeOwned>(path: &Path, unwritten: Option<T>) -> io::Result<Option<T>> {
     match std::fs::read(path) {
-        Ok(bytes) if bytes.is_empty() => Ok(unwritten),
+        // After a power cut, a file may hold only the blanks that reserved its space, or zeros.
+        Ok(bytes) if bytes.iter().all(|byte| matches!(byte, b' ' | 0)) => Ok(unwritten),
         Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),

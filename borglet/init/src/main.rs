@@ -13,6 +13,7 @@
 //! - `run`: from the launch to the end of the program.
 //! - `setup`: namespaces, mounts and rights of a container with the machine's files.
 //! - `paths`: the working directory and the output files that a job names.
+//! - `exit_note`: the file that says how the program ended.
 //! - `seccomp`: the system calls that programs may not make.
 //! - `outputs`: the pipes from which the program's output is read.
 //! - `logs`: log files and their rotation.
@@ -20,6 +21,7 @@
 //! - `enter`: commands inside a running container.
 
 mod enter;
+mod exit_note;
 mod logs;
 mod outputs;
 mod paths;

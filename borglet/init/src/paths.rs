@@ -10,14 +10,14 @@ use std::process::Command;
 
 use borglet_init::{Paths, Process};
 use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
-use rustix::fs::OFlags;
+use rustix::fs::{Access, OFlags};
 
 use crate::run::{At, Step};
 
 /// Becomes the program's user for good, enters the directory, and gives the command its files. Errors name the job's
 /// field and not the path, because all users see them.
 pub(crate) fn open(command: &mut Command, process: &Process) -> Step<()> {
-    let Paths { directory, output, errors } = &process.paths;
+    let Paths { directory, output, errors, output_folders } = &process.paths;
     if let Some((uid, gid)) = process.ids {
         let groups: Vec<Gid> = process.groups.iter().copied().map(Gid::from_raw).collect();
         setgroups(&groups).at("groups")?;
@@ -26,6 +26,9 @@ pub(crate) fn open(command: &mut Command, process: &Process) -> Step<()> {
     }
     std::env::set_current_dir(directory.as_deref().unwrap_or(Path::new("/tmp")))
         .at("run.working_directory")?;
+    for folder in output_folders {
+        check_output_folder(folder).at("the folder of the output file")?;
+    }
     if let Some(path) = output {
         let file = emptied(path).at("run.output")?;
         command.stderr(file.try_clone().at("run.output")?).stdout(file);
@@ -34,6 +37,16 @@ pub(crate) fn open(command: &mut Command, process: &Process) -> Step<()> {
         command.stderr(emptied(path).at("run.error_output")?);
     }
     Ok(())
+}
+
+/// Fails if a folder is missing, or is empty and not writable like a mount point without its file system. The script would
+/// otherwise end with an ordinary exit code, and nobody would try another machine.
+fn check_output_folder(folder: &Path) -> std::io::Result<()> {
+    let Err(error) = rustix::fs::access(folder, Access::WRITE_OK) else { return Ok(()) };
+    // A folder such as `/dev` is not writable, but has files that are.
+    let may_have_files =
+        folder.read_dir().map_or_else(|_| folder.exists(), |mut files| files.next().is_some());
+    if may_have_files { Ok(()) } else { Err(error.into()) }
 }
 
 /// Opens a file for appending, so that tasks and streams which share it do not write over each other.

@@ -7,7 +7,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-use borglet_init::{Container, EXIT_FILE, Exit, Go, Launch, Run, Spare, Told};
+use borglet_init::{Container, EXIT_FILE, Exit, Go, Launch, Run, Spare, TERMINATED_FILE, Told};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
@@ -15,6 +15,7 @@ use nix::unistd::{ForkResult, Pid};
 use rustix::fs::{Mode, OFlags};
 use serde::de::DeserializeOwned;
 
+use crate::exit_note::{ExitNote, create_in};
 use crate::logs::Logs;
 use crate::outputs::Outputs;
 use crate::signals::Signals;
@@ -237,6 +238,7 @@ fn first(launch: &Launch, prepared: Prepared, mut messages: Messages, answers: &
     )
     .at(&launch.folder.to_string_lossy())?;
     let mut logs = Logs::open(&folder, launch).at("logs")?;
+    let exit_note = ExitNote::reserve(&folder).at(EXIT_FILE)?;
     if let (Container::Process(process), Some(program)) = (&launch.container, &program) {
         setup::enter(process, &launch.cgroups, program.pid)?;
         // The program's id is that of the new process namespace, which `/proc` shows only now. Set
@@ -270,8 +272,9 @@ fn first(launch: &Launch, prepared: Prepared, mut messages: Messages, answers: &
         // nothing.
         let _ = nix::sys::signal::kill(program, Signal::SIGKILL);
     }
-    let exit = watch(program, &signals, &mut outputs, &mut logs).at("waiting for the program")?;
-    note(&folder, &exit).at(EXIT_FILE)
+    let exit =
+        watch(program, &signals, &mut outputs, &mut logs, &folder).at("waiting for the program")?;
+    exit_note.write(exit).at(EXIT_FILE)
 }
 
 pub(crate) fn command(words: &[String], env: &[(String, String)]) -> Step<Command> {
@@ -410,11 +413,15 @@ fn watch(
     signals: &Signals,
     outputs: &mut Outputs,
     logs: &mut Logs,
+    folder: &OwnedFd,
 ) -> nix::Result<Exit> {
     loop {
         let waited = outputs.wait(logs);
         waited.map_err(|error| nix::errno::Errno::from_raw(error.raw_os_error()))?;
         for signal in signals.pending() {
+            if signal == Signal::SIGTERM {
+                let _ = create_in(folder, TERMINATED_FILE);
+            }
             if signal != Signal::SIGCHLD {
                 // The program may have ended just now.
                 let _ = nix::sys::signal::kill(program, signal);
@@ -440,14 +447,6 @@ fn watch(
             }
         }
     }
-}
-
-fn note(folder: &OwnedFd, exit: &Exit) -> std::io::Result<()> {
-    let draft = format!("{EXIT_FILE}.draft");
-    let flags = OFlags::CREATE | OFlags::TRUNC | OFlags::WRONLY | OFlags::CLOEXEC;
-    let file = rustix::fs::openat(folder, &draft, flags, Mode::from_raw_mode(0o600))?;
-    File::from(file).write_all(&serde_json::to_vec(exit)?)?;
-    Ok(rustix::fs::renameat(folder, &draft, folder, EXIT_FILE)?)
 }
 
 /// Returns how a child ended, as an exit code in the way of shells.

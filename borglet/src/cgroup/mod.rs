@@ -383,6 +383,26 @@ impl Group {
         .unwrap_or(0)
     }
 
+    /// Estimates the highest RAM usage of a group whose program has ended, in bytes. The kernel's own figure includes the page
+    /// cache, so the cache that the program has left is subtracted. `None`: the kernel keeps no such figure.
+    pub(crate) fn ram_peak(&self) -> Option<u64> {
+        match &self.kind {
+            Kind::V1(group) => group.ram_peak().ok(),
+            Kind::V2(group) => group.ram_peak().ok(),
+            Kind::None(_) => None,
+        }
+    }
+
+    /// Returns whether it is certain that the group's own RAM limit has not made the kernel kill anything.
+    pub(crate) fn has_stayed_below_ram_limit(&self) -> bool {
+        match &self.kind {
+            Kind::V1(group) => group.has_stayed_below_ram_limit(),
+            Kind::V2(group) => group.has_stayed_below_ram_limit(),
+            Kind::None(_) => Ok(false),
+        }
+        .unwrap_or(false)
+    }
+
     /// Kills every process in the group, waits until they are gone, and removes the group.
     pub(crate) fn end(&self) -> io::Result<()> {
         let give_up = Instant::now() + REMOVE_MAX;

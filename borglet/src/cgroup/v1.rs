@@ -229,6 +229,26 @@ impl Group {
         Ok(number(memory, "memory.usage_in_bytes")?.saturating_sub(cache))
     }
 
+    pub(super) fn ram_peak(&self) -> io::Result<u64> {
+        let memory = &self.folders["memory"];
+        let stat = read(memory, "memory.stat")?;
+        let cache: u64 = ["total_inactive_file", "total_active_file"]
+            .iter()
+            .filter_map(|name| value(&stat, name))
+            .sum();
+        Ok(number(memory, "memory.max_usage_in_bytes")?.saturating_sub(cache))
+    }
+
+    /// Version 1 does not say whose limit a kill was for, so this goes by the highest usage.
+    pub(super) fn has_stayed_below_ram_limit(&self) -> io::Result<bool> {
+        /// The kernel charges pages in batches, so it can refuse one a little below the limit.
+        const SLACK_BYTES: u64 = 4 << 20;
+        let memory = &self.folders["memory"];
+        let with_swap = number(memory, "memory.memsw.max_usage_in_bytes").unwrap_or(0);
+        let peak = number(memory, "memory.max_usage_in_bytes")?.max(with_swap);
+        Ok(peak + SLACK_BYTES < number(memory, "memory.limit_in_bytes")?)
+    }
+
     pub(super) fn sample(&self) -> io::Result<Sample> {
         let stat = read(&self.folders["cpu"], "cpu.stat")?;
         let memory_stat = read(&self.folders["memory"], "memory.stat")?;

@@ -242,6 +242,19 @@ impl Group {
         Ok(files::number(&self.folder, "memory.current")?.saturating_sub(cache))
     }
 
+    /// Needs Linux 5.19.
+    pub(super) fn ram_peak(&self) -> io::Result<u64> {
+        let stat = read(&self.folder, "memory.stat")?;
+        let cache: u64 =
+            ["inactive_file", "active_file"].iter().filter_map(|name| value(&stat, name)).sum();
+        Ok(files::number(&self.folder, "memory.peak")?.saturating_sub(cache))
+    }
+
+    /// The event `oom` counts in the group whose limit was reached, and `oom_kill` in the group of the victim.
+    pub(super) fn has_stayed_below_ram_limit(&self) -> io::Result<bool> {
+        Ok(value(&read(&self.folder, "memory.events")?, "oom") == Some(0))
+    }
+
     pub(super) fn sample(&self) -> io::Result<Sample> {
         let folder = &self.folder;
         let cpu = read(folder, "cpu.stat")?;

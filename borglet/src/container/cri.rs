@@ -40,7 +40,7 @@ use self::pod::{FOLDER_ANNOTATION, MACHINE_LABEL, labels, text};
 use self::seen::{Seen, Verbose, run_of};
 use self::wire::image_service_client::ImageServiceClient;
 use self::wire::runtime_service_client::RuntimeServiceClient;
-use super::{Contained, Containers, Found, Keep, Settings, Spare, make_tmp};
+use super::{Contained, Containers, Found, Keep, Settings, Spare, StartError, make_tmp};
 use crate::cgroup::Limits;
 
 #[allow(
@@ -414,12 +414,13 @@ impl Containers for Cri {
         limits: Limits,
         _: Option<Spare>,
         keep: Keep<'_>,
-    ) -> Result<(), String> {
-        keep()?;
-        let name = image_of(&task).ok_or("field `container.image`: is missing")?;
+    ) -> Result<(), StartError> {
+        keep().map_err(StartError::before_program)?;
+        let name =
+            image_of(&task).ok_or_else(|| "field `container.image`: is missing".to_owned())?;
         let failed = |what: &str, status: &Status| format!("{what}: {}", self.words(status));
         let group = groups::path(&task.group.folders())?;
-        let image = self.image(name).await?;
+        let image = self.image(name).await.map_err(StartError::before_program)?;
         // A pod with the same name belongs to an earlier borglet whose folder is gone.
         let remove_old = async || {
             let removed = self.remove_pods(&task).await;

@@ -90,6 +90,28 @@ fn kept_paths(task: &WantedTask, name: &str) -> Vec<String> {
 /// being made.
 pub(crate) type Keep<'a> = &'a (dyn Fn() -> Result<(), String> + Sync);
 
+/// Why a program was not started.
+#[derive(Debug)]
+pub(crate) struct StartError {
+    /// The reason, in words for users.
+    pub reason: String,
+    /// Whether the program may have begun before the start failed. A task that runs at most once is then not tried again.
+    pub may_have_run: bool,
+}
+
+impl StartError {
+    pub(crate) const fn before_program(reason: String) -> Self {
+        Self { reason, may_have_run: false }
+    }
+}
+
+/// Unless more is known about an error, the program may have begun.
+impl From<String> for StartError {
+    fn from(reason: String) -> Self {
+        Self { reason, may_have_run: true }
+    }
+}
+
 /// Starts programs in containers of one kind, and finds out how they end.
 #[tonic::async_trait]
 pub(crate) trait Containers: Debug + Send + Sync {
@@ -107,7 +129,7 @@ pub(crate) trait Containers: Debug + Send + Sync {
         limits: Limits,
         spare: Option<Spare>,
         keep: Keep<'_>,
-    ) -> Result<(), String>;
+    ) -> Result<(), StartError>;
 
     /// Waits until the program has ended, and returns how; `None` if nobody saw it.
     async fn wait(&self, task: Arc<Contained>) -> anyhow::Result<Option<Exit>>;

@@ -20,7 +20,7 @@ use tokio::task::spawn_blocking;
 
 use super::command::{filled, paths};
 use super::spare::{FirstProcess, NotLaunched};
-use super::{Contained, Containers, Found, Keep, Spare, oci};
+use super::{Contained, Containers, Found, Keep, Spare, StartError, oci};
 use crate::cgroup::Limits;
 use crate::files;
 use crate::hidden::Hidden;
@@ -168,32 +168,38 @@ impl Containers for Shim {
         limits: Limits,
         spare: Option<Spare>,
         keep: Keep<'_>,
-    ) -> Result<(), String> {
-        let launch = self.launch(&task)?;
+    ) -> Result<(), StartError> {
+        let launch = self.launch(&task).map_err(StartError::before_program)?;
         let failed = |error| format!("cgroup: {error}");
         let is_bundle = matches!(launch.container, Container::Oci { .. });
         if is_bundle {
             task.group.limit_all_but_cpu(&oci::limits_with_runtime(&limits)).map_err(failed)?;
         }
+        let not_launched = |error| match error {
+            // An OCI runtime can fail after it has started the program.
+            NotLaunched::Failed(reason) => StartError { reason, may_have_run: is_bundle },
+            NotLaunched::Gone(reason) => reason.into(),
+        };
         let anew = || {
-            let first = FirstProcess::start(&self.settings.init, "run")?;
-            first.launch(&launch, keep).map_err(NotLaunched::why)
+            let first = FirstProcess::start(&self.settings.init, "run")
+                .map_err(StartError::before_program)?;
+            first.launch(&launch, keep).map_err(not_launched)
         };
         match spare.map(|spare| spare.into_first().launch(&launch, keep)) {
             None => anew()?,
             Some(Ok(())) => {}
-            Some(Err(NotLaunched::Failed(why))) => return Err(why),
+            Some(Err(error @ NotLaunched::Failed(_))) => return Err(not_launched(error)),
             Some(Err(NotLaunched::Gone(why))) => match Run::read(&task.folder) {
                 // The spare container died before the task was assigned to it, for example for lack
                 // of memory: start a new one.
                 Ok(None) => anew()?,
-                _ => return Err(why),
+                _ => return Err(why.into()),
             },
         }
         if is_bundle {
             task.group.limit_all_but_cpu(&limits).map_err(failed)?;
         }
-        task.group.limit_cpu(&limits).map_err(failed)
+        Ok(task.group.limit_cpu(&limits).map_err(failed)?)
     }
 
     async fn wait(&self, task: Arc<Contained>) -> anyhow::Result<Option<Exit>> {

@@ -112,14 +112,6 @@ pub(super) enum NotLaunched {
     Failed(String),
 }
 
-impl NotLaunched {
-    pub(super) fn why(self) -> String {
-        match self {
-            Self::Gone(why) | Self::Failed(why) => why,
-        }
-    }
-}
-
 /// A container that waits for its program. Dropping it ends its processes.
 #[derive(Debug)]
 pub(crate) struct Spare {

@@ -17,7 +17,7 @@ use crate::cell::{
 use crate::host::{Host, MASTER, REPLICA, state};
 
 /// Starts a cell that needs proof, whose administrator has a key on the second host.
-fn closed_cell() -> Option<(Host, Cell)> {
+pub(crate) fn closed_cell() -> Option<(Host, Cell)> {
     let (host, cell) = Host::beside_a_cell()?;
     until("the cell is closed", || {
         (cell.borgcfg(&["security", "required"]).code == Some(0)).then_some(())

@@ -225,7 +225,7 @@ fn the_fake_machine() {
         MachineCapacity { cpu_milli: 1_000, ram_bytes: 1 << 30, disk_bytes: 0, gpu_count: 0 };
     let mut borglet = FakeBorglet::new(Config { machine: "m".to_owned(), capacity }, 0);
     let states = |borglet: &FakeBorglet| {
-        let tasks = borglet.agent().report().tasks.into_iter();
+        let tasks = borglet.agent().report().report.tasks.into_iter();
         tasks.map(|task| task.state).collect::<Vec<_>>()
     };
     let mut generation = 0;

@@ -10,12 +10,19 @@ fn a_memory_hog_dies_of_it_and_its_neighbour_lives() {
         return;
     }
     let cell = Cell::new(1);
+    cell.wait_for_newest_rules();
     cell.submit(&service("neighbour", 1));
     cell.wait("neighbour", "running");
     let pid = cell.pid("neighbour/0");
     cell.submit(&once("hog", &["python3", "-c", "x = bytearray(1 << 30); print('unreachable')"]));
     assert!(cell.cause("hog").contains("out of memory"), "{}", cell.cause("hog"));
     assert_eq!(cell.borgcfg(&["logs", "hog/0"]).out(), "");
+    let hog = &cell.tasks("hog")[0];
+    assert!(hog["last_run"]["caused_by"] == "task" && hog["placed_count"] == 1, "{hog}");
+    assert!(
+        (40 << 20..=65 << 20).contains(&hog["last_run"]["peak_ram_bytes"].as_u64().unwrap()),
+        "{hog}"
+    );
     // If a child process runs out of memory, the whole task is killed.
     let parent = "python3 -c 'x = bytearray(1 << 30)'; echo went on; sleep infinity";
     cell.submit(&once("parent", &["sh", "-c", parent]));
@@ -49,10 +56,16 @@ fn a_machine_that_runs_out_of_memory_gives_up_the_lowest_priority() {
     high["name"] = json!("high");
     high["priority"] = json!(200);
     high["run"]["command"] = eat(170);
+    cell.wait_for_newest_rules();
     cell.submit(&low);
     cell.wait_until_it_says("low", "ate");
     cell.submit(&high);
-    assert!(cell.cause("low").contains("out of memory"), "{}", cell.cause("low"));
+    let task = until("the task has been evicted", || {
+        cell.tasks("low").pop().filter(|task| task["last_run"].is_object())
+    });
+    assert_eq!(task["last_run"]["cause"], "memory-reclaimed", "{task}");
+    assert!(task["failures"] == 0 && task["phase"] != "failed", "{task}");
+    cell.borgcfg(&["kill", "low"]).out();
     cell.wait_until_it_says("high", "ate");
     cell.wait("high", "running");
 }

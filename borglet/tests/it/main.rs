@@ -12,6 +12,7 @@ mod closed;
 mod conformance;
 mod containerd;
 mod dev;
+mod faults;
 mod firewall;
 mod from_compose;
 mod guest;
@@ -26,6 +27,7 @@ mod networks;
 mod partition;
 #[path = "../../../borgcfg/tests/it/process.rs"]
 mod process;
+mod recovery;
 mod released;
 mod restart;
 mod rootless;

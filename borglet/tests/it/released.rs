@@ -173,7 +173,7 @@ async fn tasks_are_taken_up_or_reported_and_none_is_started_again() {
     let fence = Fence { term: refusal.highest.term + 1, generation: 7 };
     let wanted = Wanted { fence, base: None, tasks: tasks.clone(), gone: Vec::new() };
     let report_of = |said| match said {
-        FromMachine::Report(report) if report.generation == 7 => Some(report),
+        FromMachine::Report(report) if report.generation == 7 => Some(report.report),
         FromMachine::Report(_) | FromMachine::Refusal(_) => None,
     };
     let expected = [

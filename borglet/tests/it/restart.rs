@@ -73,7 +73,10 @@ fn tasks_are_known_after_a_crash_that_lost_their_files() {
     let mut cell = Cell::new(1);
     let names = ["nothing", "empty"];
     for name in names {
-        cell.submit(&once(name, &["sleep", "infinity"]));
+        let mut job = once(name, &["sleep", "infinity"]);
+        job["run"]["at_most_once"] = true.into();
+        cell.wait_for_newest_rules();
+        cell.submit(&job);
         cell.wait(name, "running");
     }
     let pids = names.map(|name| cell.pid(&format!("{name}/0")));
@@ -101,7 +104,7 @@ fn tasks_are_known_after_a_crash_that_lost_their_files() {
     std::fs::write(folders[1].join("exit.json"), "").unwrap();
     cell.machines[0].start();
     for name in names {
-        assert_eq!(cell.cause(name), "failed: unknown cause: no borglet was watching");
+        assert_eq!(cell.wait(name, "failed")[0]["last_run"]["cause"], "vanished");
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::address::free_address;
 use crate::cell::{Cell, Machine, can_run, machine_name, once, program, said, service, until};
 use crate::conformance::{bundle, installed};
-use crate::host::{Host, state};
+use crate::host::{Host, MASTER, state};
 
 fn script(name: &str, user: &str, script: &str) -> Value {
     let mut job = once(name, &["/bin/sh", "-ec", script]);
@@ -184,6 +184,8 @@ fn tasks_run_as_their_owners_but_never_as_root_and_revoking_names_and_kills_jobs
         assert!(output(&cell, &script("b", user, "id -u")).parse::<u32>().unwrap() >= 300_000);
     }
 
+    check_rights_of_tasks(&mut cell, &users);
+
     cell.submit(&once("private", &["/home/ann/private-plan"]));
     assert!(cell.cause("private").contains("could not be started: run.command: No such file"));
 
@@ -194,4 +196,44 @@ fn tasks_run_as_their_owners_but_never_as_root_and_revoking_names_and_kills_jobs
     cell.wait("stays", "running");
     cell.borgcfg(&["revoke", "user/ann", "--kill-jobs"]).out();
     cell.wait("stays", "killed");
+}
+
+/// Checks that a task on a master's host is known as its owner if it runs under that account, and otherwise not at all.
+fn check_rights_of_tasks(cell: &mut Cell, user_database: &str) {
+    // Now the master knows the account too.
+    let usual = cell.before.clone();
+    cell.masters.clear();
+    let start = "mount --bind $0 /etc/passwd; exec \"$@\"";
+    cell.before.extend(["unshare", "-m", "sh", "-ec", start, user_database].map(str::to_owned));
+    cell.start_masters();
+    cell.before = usual;
+
+    let folder = tempfile::tempdir_in("/var/lib").unwrap();
+    fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
+    let borgcfg = folder.path().join("borgcfg");
+    fs::copy(program("borgcfg"), &borgcfg).unwrap();
+    let ask = |user: &str, arguments: &str| {
+        let line =
+            format!("{} --cell {MASTER} {arguments} 2>&1 || echo refused", borgcfg.display());
+        let mut job = script("asks", user, &line);
+        job["limit"] = json!({ "cpu": "500m", "ram": "256MiB" });
+        output(cell, &job)
+    };
+    for user in ["ann", "ben"] {
+        cell.submit(&script(&format!("of-{user}"), user, "exec sleep infinity"));
+        cell.wait(&format!("of-{user}"), "running");
+    }
+    assert!(ask("ann", "kill of-ann").contains("of-ann: killed"));
+    for (user, arguments, reason) in [
+        ("ann", "kill of-ben", "`any-job`"),
+        ("ann", "kill of-ben --user admin", "you are ann"),
+        ("ann", "settings queue=easy", "`cell`"),
+        ("ann", "logs of-ben/0", "read-all"),
+        ("ann", "exec of-ben/0 -- true", "any-job"),
+        ("ben", "status", "does not know you"),
+    ] {
+        let answer = ask(user, arguments);
+        assert!(answer.ends_with("refused") && answer.contains(reason), "{arguments}: {answer}");
+    }
+    cell.wait("of-ben", "running");
 }

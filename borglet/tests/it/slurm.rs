@@ -11,13 +11,13 @@ use tempfile::TempDir;
 use crate::cell::{Cell, Said, can_run, once, said, until};
 
 /// A cell, and a directory that its tasks see and may write to.
-struct Lab {
-    cell: Cell,
-    work: TempDir,
+pub(crate) struct Lab {
+    pub cell: Cell,
+    pub work: TempDir,
 }
 
 impl Lab {
-    fn new(machine_count: usize) -> Option<Self> {
+    pub(crate) fn new(machine_count: usize) -> Option<Self> {
         can_run().then(|| {
             // Tasks have a `/tmp` and a `/var/tmp` of their own.
             let work = tempfile::Builder::new().prefix("work ").tempdir_in("/var/lib").unwrap();
@@ -42,12 +42,12 @@ impl Lab {
         command
     }
 
-    fn submit(&self, script: &str, more: &[&str]) -> Said {
+    pub(crate) fn submit(&self, script: &str, more: &[&str]) -> Said {
         fs::write(self.work.path().join("job.sh"), format!("#!/bin/sh\n{script}\n")).unwrap();
         said(&mut self.command(&[&["submit", "job.sh", "--json"], more].concat()))
     }
 
-    fn read(&self, name: &str) -> String {
+    pub(crate) fn read(&self, name: &str) -> String {
         fs::read_to_string(self.work.path().join(name)).unwrap()
     }
 }
@@ -69,6 +69,18 @@ fn a_batch_script_runs_once_where_it_was_submitted_and_others_follow_its_end() {
     lab.cell.wait(&name, "finished");
     assert_eq!(lab.cell.cause("first"), "failed: exit code 7");
     assert_eq!(lab.cell.tasks("first")[0]["placed_count"], 1);
+    let note = lab.cell.borgcfg(&["logs", "first/0"]).err;
+    assert!(
+        note.contains(&format!(
+            "writes its output to {}/slurm-{number}.out",
+            lab.work.path().display()
+        )),
+        "{note}"
+    );
+    let table = lab.cell.borgcfg(&["status", "first"]).out();
+    for text in ["run time", "peak memory", &lab.cell.machines[0].name] {
+        assert!(table.contains(text), "{table}");
+    }
     assert_eq!(
         lab.read(&format!("slurm-{number}.out")),
         format!("first {number} 1 64 fast two words\nhere\n")
@@ -84,7 +96,13 @@ fn an_array_has_its_ids_and_files_and_a_job_of_two_nodes_its_ranks() {
     let script = "#SBATCH -J sweep -a 2,5,11%1 -o '$(id) %x-%2a.out' -e %x-%a.err\n\
                   mkdir lock && echo $SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT && echo done >&2 && rmdir lock";
     lab.submit(script, &[]).out();
-    lab.cell.wait("sweep", "finished");
+    let tasks = lab.cell.wait("sweep", "finished");
+    assert_eq!(tasks.iter().map(|task| task["array_id"].clone()).collect::<Vec<_>>(), [2, 5, 11]);
+    let note = lab.cell.borgcfg(&["logs", "sweep/1"]).err;
+    assert!(
+        note.contains("/$(id) sweep-05.out and its errors to ") && note.contains("/sweep-5.err"),
+        "{note}"
+    );
     let files = ["02", "05", "11"].map(|id| lab.read(&format!("$(id) sweep-{id}.out")));
     assert_eq!(
         (files, lab.read("sweep-5.err")),
@@ -107,7 +125,7 @@ fn an_array_has_its_ids_and_files_and_a_job_of_two_nodes_its_ranks() {
         said(&mut lab.command(&["submit", example, "--json", "--sbatch=-J example -a 12"])).json()
             [0]["uid"]
             .clone();
-    lab.cell.wait("example", "finished");
+    assert_eq!(lab.cell.wait("example", "finished")[0]["array_id"], 12);
     assert!(lab.read(&format!("example-{number}_12.out")).starts_with("point 12 of 1 on "));
 }
 

@@ -117,7 +117,7 @@ impl VirtualCell {
     /// Returns every running task as its machine would report it.
     pub fn running(&self) -> impl Iterator<Item = TaskReport> {
         let reports =
-            self.machines.machines.iter().flat_map(|it| it.borglet.agent().report().tasks);
+            self.machines.machines.iter().flat_map(|it| it.borglet.agent().report().report.tasks);
         reports.filter(|task| task.state == ReportedState::Running)
     }
 
@@ -180,7 +180,7 @@ impl VirtualCell {
                 continue;
             }
             let mut report = machine.borglet.agent().report();
-            machine.tell(&mut report.tasks, self.machines.usage, self.now_ms);
+            machine.tell(&mut report.report.tasks, self.machines.usage, self.now_ms);
             let input = ShardInput::Report(MachineId::from_index(i), report);
             self.master.take_shard(Timestamp(self.now_ms), input, &mut self.machines);
         }
@@ -203,7 +203,7 @@ impl Machines for Fleet {
         for answer in actions.into_iter().filter_map(Action::answer) {
             said.push(match answer {
                 Ok(mut report) => {
-                    machine.tell(&mut report.tasks, self.usage, now.0);
+                    machine.tell(&mut report.report.tasks, self.usage, now.0);
                     ShardInput::Report(id, report)
                 }
                 Err(refusal) => ShardInput::Refused(id, refusal),
@@ -216,7 +216,7 @@ impl Machines for Fleet {
 impl Machine {
     /// Returns whether the machine's tasks have changed since its last report.
     fn is_news(&self) -> bool {
-        let tasks = self.borglet.agent().report().tasks;
+        let tasks = self.borglet.agent().report().report.tasks;
         let same = |(told, now): (&TaskReport, &TaskReport)| {
             (told.incarnation, &told.state, told.healthy)
                 == (now.incarnation, &now.state, now.healthy)

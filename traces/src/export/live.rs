@@ -9,6 +9,7 @@ use std::path::Path;
 
 use cell::borglet::ExitCause;
 use cell::file::CellFile;
+use cell::internal::CellFault;
 use cell::live::{
     Change, DeathCause, Entry, EvictCause, JobEnd, Phase, State, TaskRecord, TaskStep, Timestamp,
     What,
@@ -162,6 +163,10 @@ impl CellExport {
                     self.open_job(id.job);
                 }
                 let record = id.map(|id| self.state.record(id));
+                // A replay must not repeat a broken machine's failed start as a failure of the task.
+                let was_not_started =
+                    self.state.fault_behind(event) == Some(CellFault::StartFailed);
+                let step = if was_not_started { &TaskStep::Unassigned } else { step };
                 self.rows.step(
                     TaskKey { job: task.job, index: task.index },
                     step,

@@ -196,7 +196,7 @@ impl Link {
             let mut newest = None;
             for message in read_from_borglet(batch)? {
                 match message? {
-                    FromMachine::Report(report) => newest = Some(report.tasks),
+                    FromMachine::Report(report) => newest = Some(report.report.tasks),
                     FromMachine::Refusal(refusal) => bail!("the borglet refused: {refusal:?}"),
                 }
             }

@@ -106,6 +106,10 @@ impl FakeBorglet {
     pub fn restart(&mut self, now_ms: u64) {
         let found = self.machine.found(now_ms);
         self.agent = Agent::recover(self.config.clone(), now_ms, self.fence, found);
+        self.agent.set_disk_full(self.machine.has_no_room);
+        for ending in self.machine.endings() {
+            self.agent.step(now_ms, ending);
+        }
         #[cfg(debug_assertions)]
         if self.skips_term_check {
             self.agent.skip_term_check();
@@ -116,6 +120,17 @@ impl FakeBorglet {
     pub fn reboot(&mut self, now_ms: u64) {
         self.machine.reboot();
         self.restart(now_ms);
+    }
+
+    /// Makes every start fail, or work again.
+    pub const fn set_fails_starts(&mut self, fails: bool) {
+        self.machine.fails_starts = fails;
+    }
+
+    /// Fills the disk so that no task can start, or frees it. The journal has room of its own, and still takes fences.
+    pub const fn set_no_room(&mut self, has_no_room: bool) {
+        self.machine.has_no_room = has_no_room;
+        self.agent.set_disk_full(has_no_room);
     }
 
     /// Returns the agent.

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cell::borglet::{Details, ExitCause, Incarnation, Usage, WantedTask};
+use cell::internal::{CellFault, EndFacts};
 
 use crate::input::{Action, Found, FoundState, Input, TaskEvent};
 
@@ -51,6 +52,10 @@ pub struct FakeMachine {
     records: BTreeMap<Incarnation, Record>,
     /// The time of each task's next event; tasks without one have no entry.
     due: BTreeSet<(u64, Incarnation)>,
+    /// Whether every start fails, as on a machine that lacks a shared file system.
+    pub(super) fails_starts: bool,
+    /// Whether every start fails for lack of disk space.
+    pub(super) has_no_room: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -64,6 +69,7 @@ struct Record {
     runs_at_ms: u64,
     /// Time and cause of the task's end, as currently planned.
     end: Option<(u64, ExitCause)>,
+    facts: EndFacts,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,6 +134,20 @@ impl FakeMachine {
 
     fn start(&mut self, now_ms: u64, task: &Arc<WantedTask>, behaviour: Behaviour) {
         let Behaviour { start_up_ms, runtime_ms, exit, usage, is_healthy, on_sigterm } = behaviour;
+        let exit = match (self.has_no_room, self.fails_starts) {
+            (true, _) => ExitCause::StartFailed { reason: "No space left on device".to_owned() },
+            (false, true) => {
+                ExitCause::StartFailed { reason: "No such file or directory".to_owned() }
+            }
+            (false, false) => exit,
+        };
+        let never_ran = matches!(exit, ExitCause::StartFailed { .. });
+        let facts = EndFacts {
+            fault: self.has_no_room.then_some(CellFault::DiskFull),
+            peak_ram_bytes: (!never_ran).then_some(usage.ram_bytes),
+            never_ran,
+            ..EndFacts::default()
+        };
         let runs_at_ms = now_ms.saturating_add(start_up_ms);
         let runtime_ms = match &exit {
             ExitCause::StartFailed { .. } => Some(0),
@@ -149,6 +169,7 @@ impl FakeMachine {
             state: State::Starting,
             runs_at_ms,
             end,
+            facts,
         };
         self.due.extend(record.due_ms().map(|due_ms| (due_ms, task.incarnation)));
         let before = self.records.insert(task.incarnation, record);
@@ -185,7 +206,7 @@ impl FakeMachine {
         let events = match record.end.take_if(|(end_ms, _)| *end_ms <= due_ms) {
             Some((_, cause)) => {
                 record.state = State::Exited(cause.clone());
-                vec![TaskEvent::Exited(cause)]
+                vec![TaskEvent::Ending(record.facts), TaskEvent::Exited(cause)]
             }
             None => {
                 record.state = State::Running;
@@ -216,7 +237,11 @@ impl FakeMachine {
         for record in self.records.values_mut() {
             record.end = None;
             match record.state {
-                State::Starting | State::Running => record.state = State::Exited(ExitCause::Lost),
+                State::Starting | State::Running => {
+                    record.state = State::Exited(ExitCause::Lost);
+                    record.facts =
+                        EndFacts { fault: Some(CellFault::Reboot), ..EndFacts::default() };
+                }
                 State::Exited(_) => {}
             }
         }
@@ -244,6 +269,20 @@ impl FakeMachine {
             found.push(Found { task: Arc::clone(&record.task), state });
         }
         found
+    }
+
+    /// Returns what a restarted borglet finds out about the ends of the exited tasks.
+    pub(super) fn endings(&self) -> impl Iterator<Item = Input> {
+        let exited =
+            self.records.iter().filter(|(_, record)| matches!(record.state, State::Exited(_)));
+        exited
+            .map(|(&incarnation, record)| Input::Task(incarnation, TaskEvent::Ending(record.facts)))
+    }
+
+    /// Returns whether the program of a placement has run, or is about to.
+    #[must_use]
+    pub fn runs_program_of(&self, incarnation: Incarnation) -> bool {
+        self.records.get(&incarnation).is_some_and(|record| !record.facts.never_ran)
     }
 
     /// Returns the tasks that run or are being started.

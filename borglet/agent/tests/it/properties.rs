@@ -179,7 +179,7 @@ impl World {
             Op::Acknowledge => {
                 let report = self.borglet.agent().report();
                 self.change(|state| {
-                    for task in report.tasks {
+                    for task in report.report.tasks {
                         if matches!(task.state, ReportedState::Exited(_)) {
                             state.remove(&task.incarnation);
                         }
@@ -319,7 +319,7 @@ impl World {
         let known: Vec<Incarnation> = report.tasks.iter().map(|task| task.incarnation).collect();
         assert_eq!(known, wanted.keys().copied().collect::<Vec<_>>());
         let mut running = Vec::new();
-        for task in report.tasks {
+        for task in report.report.tasks {
             let wanted = &wanted[&task.incarnation];
             match task.state {
                 ReportedState::Running => {

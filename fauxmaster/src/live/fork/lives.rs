@@ -126,7 +126,11 @@ impl Recording {
             }
             for event in &applied.events {
                 if let What::Task { task, incarnation: Some(incarnation), step, .. } = &event.what {
-                    pending.step((*task, *incarnation), step, event.at, &mut lives);
+                    // A fault of the cell says nothing about how the task behaves.
+                    match side.state.fault_behind(event) {
+                        Some(_) => pending.forget((*task, *incarnation)),
+                        None => pending.step((*task, *incarnation), step, event.at, &mut lives),
+                    }
                 }
             }
             let begun = watch.follow(&side.state, &applied.changes);

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use borgmaster_core::{LiveOccupancy, LivePass, TimeZones, evictions, next_times};
 use cell::borglet::{ExitCause, Incarnation, TaskKey};
+use cell::internal::ClosureChange;
 use cell::live::{
-    Applied, Assignment, Change, Command, DeathCause, Done, Entry, MachineStep, Needs, Observation,
-    Op, Outcome, Phase, Rejected, Request, Seen, State, Target, TaskStep, Timestamp, What,
+    Applied, Assignment, Change, Command, DeathCause, Done, Entry, ExtendedOp, MachineStep, Needs,
+    Observation, Op, Outcome, Phase, Rejected, Request, Seen, State, Target, TaskStep, Timestamp,
+    What,
 };
 use cell::spec::MachineSpec;
 use cell::{Host, JobKind, MachineId, TaskId};
@@ -110,8 +112,7 @@ impl<'a> Replay<'a> {
     /// passes.
     fn begin(&mut self) {
         let now = self.side.begin;
-        let (_, next_number) = self.state().next_numbers();
-        for number in 0..next_number {
+        for number in self.side.state.jobs().map(|(_, job)| job.uid) {
             self.to_fork.insert(number, number);
             self.to_recorded.insert(number, number);
         }
@@ -328,6 +329,14 @@ impl<'a> Replay<'a> {
         reason = "only what machines and time do is repeated; the master's decisions are made afresh"
     )]
     fn translated(&self, op: &Op) -> Option<Op> {
+        if let Some(ExtendedOp::Close(changes)) = op.extended() {
+            let changes = changes.into_iter().filter_map(|change| {
+                let machine =
+                    self.state().machine(self.machine_names.get(change.machine.index())?)?;
+                Some(ClosureChange { machine, ..change })
+            });
+            return Some(ExtendedOp::Close(changes.collect()).into());
+        }
         match op {
             Op::Observe { observations } => {
                 let seen = observations.iter().filter_map(|observation| match observation.seen {
