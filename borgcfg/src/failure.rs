@@ -81,7 +81,7 @@ impl From<client::Error> for Failure {
                 "{error}; a larger --timeout waits longer; {RECOVERY_HINT}"
             )),
             Error::Unknown(_) => Self::Failed(format!(
-                "{error}: see `borgcfg status` and `borgcfg replicas` before you repeat it"
+                "{error}: see `borgcfg status` and `borgcfg replicas` before you repeat it; {RECOVERY_HINT}"
             )),
             Error::Refused(problem) | Error::Failed(problem) => Self::Failed(problem),
         }

@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cell::borglet::{ExitCause, OUT_OF_DISK, WantedTask};
@@ -91,6 +91,36 @@ impl Space {
             free if free < 2 * needed => Self::Scarce,
             _ => Self::Enough,
         }
+    }
+}
+
+/// Remembers when the disk was last full. The task that filled it may be gone, with its files, before its victims end.
+#[derive(Debug, Default)]
+pub(crate) struct LastFull(Mutex<Option<Instant>>);
+
+impl LastFull {
+    /// Time for which a program may go on after a failed write before it gives up. Our choice.
+    const AFTERMATH: Duration = Duration::from_secs(60);
+
+    /// Removes an ended task's files from the disk of `folder`. Returns whether files of others have filled that disk, now or
+    /// during the last part of the task's run.
+    pub(crate) fn is_due_to_others(
+        &self,
+        folder: &Path,
+        run_time: Duration,
+        remove_files: impl FnOnce(),
+    ) -> bool {
+        // On a full disk, tasks take turns, so that it is clear whose files have made the difference.
+        let mut full_at = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if Space::of(folder) == Space::Full {
+            remove_files();
+            *full_at = Some(Instant::now());
+            return Space::of(folder) == Space::Full;
+        }
+        let was_full = full_at.is_some_and(|at| at.elapsed() < run_time.min(Self::AFTERMATH));
+        drop(full_at);
+        remove_files();
+        was_full
     }
 }
 

@@ -8,13 +8,17 @@ use cell::borglet::ExitCause;
 use cell::internal::{CellFault, EndFacts};
 
 use crate::container::Contained;
-use crate::disk::{self, Space};
+use crate::disk;
 use crate::task_lifecycle::cause;
 
 /// Share of the machine's memory from which a task counts as the cause of a shortage, in percent. A task with a limit has
 /// been promised its memory, so it is to blame only if it would not fit on the machine alone. Our choice.
 const HOG_PERCENT_WITH_LIMIT: u64 = 90;
 const HOG_PERCENT_WITHOUT_LIMIT: u64 = 50;
+
+/// Name of an empty file in the folder of a task that was told to stop, perhaps for lack of a master. Without it, a restarted
+/// borglet would report the exit as the task's own. A master that has ordered the stop ignores the fault.
+pub(crate) const STOPPED_FILE: &str = "stopped";
 
 /// The end of a task, as it is stored and reported.
 #[derive(Clone, Debug)]
@@ -64,8 +68,7 @@ impl Ending {
             && (seen.was_displaced || task.group.has_stayed_below_ram_limit())
             && peak_ram_bytes.unwrap_or(0) < machine_ram_bytes / 100 * hog_percent;
         let fault = if !seen.has_started_it && was_ended_by_reboot(&task.folder, exit) {
-            Some(CellFault::Reboot)
-        } else {
+            Some(CellFault::Reboot) } else if task.folder.join(STOPPED_FILE).exists() { Some(CellFault::Disconnected) } else {
             is_reclaimed.then_some(CellFault::MemoryReclaimed)
         };
 
@@ -77,15 +80,15 @@ impl Ending {
         }
     }
 
-    /// Blames the machine for a failure if its disk is full. The task's own files must have been removed, so that a task
-    /// which has filled the disk by itself stays to blame. Returns whether the facts have changed.
-    pub(crate) fn blame_full_disk(&mut self, folder: &Path) -> bool {
+    /// Blames the machine for a failure if others have filled its disk. The task's own files must have been removed. Returns
+    /// whether the facts have changed.
+    pub(crate) fn blame_full_disk(&mut self, folder: &Path, was_filled_by_others: bool) -> bool {
         if self.facts.fault.is_some()
             || matches!(self.cause, ExitCause::Finished | ExitCause::OutOfMemory)
         {
             return false;
         }
-        let is_full = Space::of(folder) == Space::Full
+        let is_full = was_filled_by_others
             || (self.was_displaced && disk::left_if_nearly_full(folder).is_some());
         self.facts.fault = is_full.then_some(CellFault::DiskFull);
         is_full

@@ -20,8 +20,8 @@ use tokio::task::{AbortHandle, spawn_blocking};
 
 use crate::cgroup::{Group, Hierarchy, Limits, Sample};
 use crate::container::{self, Contained, Containers, Spares};
-use crate::disk::Space;
-use crate::ending::{Ending, Witnessed};
+use crate::disk::{LastFull, Space};
+use crate::ending::{Ending, STOPPED_FILE, Witnessed};
 use crate::folder::{Folder, Grants, Record};
 use crate::gpus::Gpus;
 use crate::grants::{Granter, is_port_free};
@@ -107,6 +107,7 @@ pub(crate) struct Host {
     /// Limits how many containers are set up at the same time.
     pub setups: tokio::sync::Semaphore,
     pub metrics: Metrics,
+    pub last_full: LastFull,
 }
 
 /// The state of the event loop.
@@ -523,7 +524,10 @@ impl Machine {
     fn terminate(&mut self, incarnation: Incarnation) {
         let Some(live) = self.live.get(&incarnation) else { return };
         live.is_over.store(true, Ordering::Release);
-        if let Some(contained) = live.contained.clone() {
+        if live.record.task.stop_after_disconnect_ms.is_some() {
+let _ = std::fs::write(self.host.folder.task(incarnation).join(STOPPED_FILE), "");
+}
+if let Some(contained) = live.contained.clone() {
             let host = Arc::clone(&self.host);
             tokio::spawn(async move { terminate(&host, contained).await });
         }

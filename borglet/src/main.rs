@@ -268,6 +268,7 @@ async fn serve(
         tracing::warn!(problem, "CUDA will fail in tasks until the device nvidia-uvm exists");
     }
     let surroundings = Host {
+        last_full: disk::LastFull::default(),
         hierarchy,
         spares,
         cri: Arc::new(Cri::new(&socket, &name, &settings)?),

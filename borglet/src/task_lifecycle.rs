@@ -9,6 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::Context;
 use borglet_init::Exit;
@@ -236,12 +237,20 @@ pub(crate) async fn end(
     let name = &contained.record.task.name;
     let (kept, own, why) = (Arc::clone(host), Arc::clone(contained), ending.clone());
     let incarnation = contained.record.task.incarnation;
+    let (disk_verdict, was_filled_by_others) = tokio::sync::oneshot::channel();
     let ended = spawn_blocking(move || -> anyhow::Result<()> {
         // Do every step, even if an earlier one failed.
         let noted = kept.folder.keep_end_facts(incarnation, &why.facts);
         let noted = noted.and(kept.folder.keep_end(incarnation, &why.cause));
         let ended = own.group.end().context("cgroup");
-        let removed = folder::remove(&own.folder.join("home"));
+        let mut removed = Ok(());
+        let remove_home = || removed = folder::remove(&own.folder.join("home"));
+        let run_time = Duration::from_millis(why.facts.ran_ms.unwrap_or(0));
+        let _ = disk_verdict.send(kept.last_full.is_due_to_others(
+            &kept.folder.tasks(),
+            run_time,
+            remove_home,
+        ));
         files::remove(&own);
         let forgotten =
             own.secrets.iter().chain(&own.shared_memory).try_for_each(|it| folder::remove(it));
@@ -256,7 +265,7 @@ pub(crate) async fn end(
             "cannot remove everything that an ended task left"
         );
     }
-    if ending.blame_full_disk(&host.folder.tasks()) {
+    if ending.blame_full_disk(&host.folder.tasks(), was_filled_by_others.await.unwrap_or(false)) {
         let (host, facts) = (Arc::clone(host), ending.facts);
         // If this fails for lack of room, so has `end.json`, and a restarted borglet judges the end again.
         let _ = spawn_blocking(move || host.folder.keep_end_facts(incarnation, &facts)).await;

@@ -85,7 +85,8 @@ fn from_survivor(args: &RecoverArgs) -> anyhow::Result<Vec<String>> {
     let folder = args.data.join("db");
     let no_data = || {
         format!(
-            "{} holds no log of a replica; --from recovers from a cell file",
+            "{} holds no log of a replica; name the folder that contains `db`, which with --config is a subfolder such as \
+             replica-1; if no replica has survived, --from recovers from a cell file",
             args.data.display()
         )
     };

@@ -111,6 +111,8 @@ def test_a_dead_task_shows_its_cause_its_logs_and_its_machine(cell, visit):
     page.get_by_role("list", name="Needs attention").get_by_role("link", name="crash/0").click()
     expect(page.get_by_role("region", name="Why")).to_contain_text("exit code 3")
     expect(page.get_by_role("group", name="Logs")).to_have_text("no such file")
+    last_run = rf"on py{cell.port}\S* for [\d.]+ s.*cause of its end: exit-code \(the task's\)"
+    expect(page.get_by_role("main")).to_contain_text(re.compile(last_run))
     placements = page.get_by_role("table", name="Placements: 1")
     expect(placements).to_contain_text("failed: exit code 3")
     placements.get_by_role("link", name=f"py{cell.port}").click()
@@ -155,6 +157,23 @@ def test_the_page_updates_itself_and_its_commands_work(cell, visit):
     expect(page.get_by_role("row", name="short;lived/0 killed", exact=False).first).to_be_visible()
     expect(spec).to_be_focused()
     expect(page.get_by_text('"exec sleep 1000"')).to_be_visible()
+
+
+def test_only_its_owner_sees_to_which_file_a_task_writes(cell, visit):
+    cell.submit("writer", "echo hello", run={"restart": "never", "output": "/tmp/out-${BORG_INDEX}"})
+    cell.wait("writer", "finished", 1)
+    expect(visit("ann", "/task/writer/0").get_by_role("main")).to_contain_text("its output to /tmp/out-0")
+    of_stranger = visit("stranger", "/task/writer/0").get_by_role("main")
+    expect(of_stranger).to_contain_text("Task writer/0")
+    expect(of_stranger).not_to_contain_text("/tmp/out-0")
+
+
+def test_the_queue_page_says_whether_services_queue(cell, visit):
+    main = visit("ann", "/queue").get_by_role("main")
+    expect(main).to_contain_text("Services bypass the batch queue")
+    cell("settings", "services_queue=true")
+    expect(main).to_contain_text("Services below the production band queue too")
+    cell("settings", "services_queue=false")
 
 
 def test_a_task_without_a_cpu_limit_is_shown_with_none(cell, visit):

@@ -173,9 +173,23 @@ pub(crate) async fn run(
     }
     tell(&done, options)?;
     failed?;
+    if word == "open" {
+        note_closures(client, &done).await;
+    }
     match wait {
         Some(most) => wait_until_empty(client, done, most).await,
         None => Ok(()),
+    }
+}
+
+/// Names the opened machines that stay closed for a reason which only their borglets can lift.
+async fn note_closures(client: &mut Client, opened: &[Changed]) {
+    for Changed { name, .. } in opened {
+        let filter = Filter { machine: Some(name.clone()), ..Filter::default() };
+        let Ok(list) = client.list_extended::<MachineStatus>(&filter, 1).await else { return };
+        if let Some(closure) = list.extended.closures.get(name) {
+            crate::output::note(&format!("{name} is still {}", closure.text()));
+        }
     }
 }
 

@@ -294,6 +294,11 @@ pub(super) async fn late(client: &mut Client, job: &JobStatus, most: Duration) -
     // If the list cannot be read, the rest of the message says enough.
     let pending = tasks(client, name, Some(PhaseKind::Pending), 1).await.unwrap_or_default();
     let hint = match pending.first() {
+        Some(TaskStatus { name, last_cause: Some(cause), .. })
+            if cause.contains("could not be started") =>
+        {
+            format!("{name} {cause}; `borgcfg why {name}` says why it is pending")
+        }
         Some(task) => format!("`borgcfg why {}` says why it is pending", task.name),
         None => format!("`borgcfg status {name}` shows its tasks"),
     };

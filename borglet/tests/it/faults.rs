@@ -51,7 +51,7 @@ fn a_machine_without_the_shared_folder_is_closed_and_fails_no_task() {
 #[test]
 fn a_script_runs_again_after_a_power_cut_unless_it_forbids_that() {
     let Some(mut lab) = Lab::new(2) else { return };
-    let script = "#SBATCH --mem=32M\ntest -e again || exec sleep infinity";
+    let script = "#SBATCH --mem=32M -o /dev/null\ntest -e again || exec sleep infinity";
     lab.submit(script, &["--sbatch=-J train"]).out();
     lab.submit(script, &["--sbatch=-J once --no-requeue"]).out();
     let pids = ["train/0", "once/0"].map(|task| lab.cell.pid(task));
@@ -110,10 +110,21 @@ fn a_full_disk_keeps_a_success_evicts_a_failure_and_closes_the_machine_until_the
         "evicted: its machine's disk was full"
     );
     assert!(lab.cell.borgcfg(&["why", "writer/0"]).out().contains("is closed: its disk is full"));
+    let opened = lab.cell.borgcfg(&["machines", "open", &lab.cell.machines[0].name]);
+    assert!(opened.err.contains("is still closed"), "{opened:?}");
 
     mount.empty();
     assert_eq!(lab.cell.wait("writer", "finished")[0]["failures"], 0);
     assert_eq!(closure_of_last_machine(&lab.cell), Value::Null);
+
+    // A task that fills the disk is to blame itself. Its neighbour is not, even if it fails after the files are gone.
+    let fails_once = "#SBATCH -J victim --mem=32M\ntest -e freed && exit; touch waits; until test -e freed; do sleep 0.1; done; exit 7";
+    lab.submit(fails_once, &[]).out();
+    until("the neighbour runs", || lab.work.path().join("waits").exists().then_some(()));
+    lab.submit("#SBATCH -J hog --mem=128M\ncat /dev/zero > /tmp/all", &[]).out();
+    assert_eq!(lab.cell.wait("hog", "failed")[0]["placed_count"], 1);
+    fs::write(lab.work.path().join("freed"), "").unwrap();
+    assert_eq!(lab.cell.wait("victim", "finished")[0]["placed_count"], 2);
 }
 
 #[test]
@@ -149,6 +160,22 @@ fn a_submission_that_a_full_master_may_still_carry_out_is_not_called_refused() {
     let exists = cell.borgcfg(&["status", &name]).code == Some(0);
     // Rarely, the disk is full at the opening of the session, before the job is sent.
     assert!(!exists || answer.err.contains("may still take effect"), "{answer:?}");
+}
+
+#[test]
+fn a_stop_for_lack_of_a_master_stays_an_eviction_across_a_restart_of_the_borglet() {
+    let Some(mut lab) = Lab::new(1) else { return };
+    let mut job = once("cautious", &["sleep", "infinity"]);
+    job["run"]["stop_after_disconnect_seconds"] = 5.into();
+    lab.cell.submit(&job);
+    let pid = lab.cell.pid("cautious/0");
+    lab.cell.masters.clear();
+    until("the borglet has stopped the task", || (!is_alive(pid)).then_some(()));
+    lab.cell.machines[0].kill();
+    lab.cell.start_masters();
+    lab.cell.machines[0].start();
+    let task = until("the master knows of the end", || lab.cell.tasks("cautious").pop().filter(|task| task["last_run"].is_object()));
+    assert!(task["last_run"]["cause"] == "disconnected" && task["failures"] == 0, "{task}");
 }
 
 #[test]

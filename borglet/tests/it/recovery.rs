@@ -76,7 +76,7 @@ fn one_replica_of_three_carries_on_and_the_two_that_return_change_nothing() {
     cell.masters.clear();
     let plan = recover(&cell, &[]);
     assert!(
-        plan.code == Some(2) && plan.out.contains("1 machine, 2 jobs, 1 running task"),
+        plan.code == Some(2) && plan.out.contains("1 machine, 1 job, 1 running task"),
         "{plan:?}"
     );
     recover(&cell, &["--yes"]).out();
@@ -147,4 +147,36 @@ fn a_backup_brings_a_cell_back_with_a_replicas_key_or_with_new_join_tokens() {
         assert!(is_alive(pid));
         assert_eq!(cell.wait("web", "running")[0]["placed_count"], 1);
     }
+}
+
+#[test]
+fn the_replica_whose_key_was_taken_over_exits_when_it_returns() {
+    let Some((host, mut cell)) = closed_cell() else { return };
+    let pid = start_service(&host, &mut cell);
+    host.add_machine(&mut cell, &machine_name(), 7301);
+    let [backup, lost] = ["backup.cell", "replica-9"].map(|name| host.folder.join(name));
+    cell.borgcfg(&["checkpoint", "--out", text(&backup)]).out();
+    cell.masters.clear();
+    fs::rename(host.folder.join("masters/replica-1"), &lost).unwrap();
+    let key = lost.join("db/key.pem");
+    let addresses = ["--advertise", MASTER, "--advertise-peer", "10.213.0.2:7200"];
+    recover(
+        &cell,
+        &[&["--from", text(&backup), "--key", text(&key), "--yes"], &addresses[..]].concat(),
+    )
+    .out();
+    cell.start_masters();
+    until("both machines are back", || {
+        (!cell.borgcfg(&["machines"]).out().contains("closed")).then_some(())
+    });
+
+    let mut returned = cell.command("borgmaster");
+    returned.args(["--listen", &address_of(9), "--security", "required", "--data", text(&lost)]);
+    let ended = said(&mut returned);
+    assert!(
+        ended.code == Some(1) && ended.err.contains("most machines obey a recovered cell"),
+        "{ended:?}"
+    );
+    run_job(&cell, "after");
+    assert!(is_alive(pid));
 }

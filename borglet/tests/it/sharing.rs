@@ -228,8 +228,8 @@ fn check_rights_of_tasks(cell: &mut Cell, user_database: &str) {
         ("ann", "kill of-ben", "`any-job`"),
         ("ann", "kill of-ben --user admin", "you are ann"),
         ("ann", "settings queue=easy", "`cell`"),
-        ("ann", "logs of-ben/0", "read-all"),
-        ("ann", "exec of-ben/0 -- true", "any-job"),
+        ("ann", "logs of-ben/0", "belongs to ben"),
+        ("ann", "exec of-ben/0 -- true", "belongs to ben"),
         ("ben", "status", "does not know you"),
     ] {
         let answer = ask(user, arguments);

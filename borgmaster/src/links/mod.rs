@@ -8,7 +8,7 @@ mod later_terms;
 mod stream;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use borgmaster_core::{Heard, LinkShard, ShardInput, ShardOutput, WantedSet};
@@ -105,6 +105,7 @@ impl Links {
     /// Starts the links, because this replica became leader.
     pub(crate) fn lead(&mut self, term: u64, state: &State) {
         self.stop();
+        let in_later_era = Arc::default();
         for number in 0..SHARD_COUNT {
             let (inputs, receiver) = mpsc::unbounded_channel();
             let task = Task {
@@ -114,7 +115,7 @@ impl Links {
                 places: Arc::clone(&self.places),
                 began: (now(), Instant::now()),
                 later_term: term,
-                has_met_later_era: false,
+                in_later_era: Arc::clone(&in_later_era),
                 later_terms: Arc::clone(&self.later_terms),
                 revoked: Arc::default(),
                 shard: LinkShard::new(term, state.settings().poll_interval_ms),
@@ -184,7 +185,8 @@ struct Task {
     began: (Timestamp, Instant),
     /// Highest term that a borglet has reported.
     later_term: u64,
-    has_met_later_era: bool,
+    /// The machines of all shards that obey a recovered cell.
+    in_later_era: Arc<Mutex<BTreeSet<MachineId>>>,
     later_terms: Arc<LaterTerms>,
     /// Machines that are neither told nor heard, so that they count as lost.
     revoked: Arc<BTreeSet<String>>,
@@ -265,6 +267,9 @@ impl Task {
         if self.machines.get(&id).is_none_or(|(_, at)| at != address) {
             return;
         }
+        if heard_term > self.term && are_eras_apart(heard_term, self.term) {
+            return self.note_later_era(id);
+        }
         let input = match message {
             FromMachine::Report(report) => ShardInput::Report(id, report),
             FromMachine::Refusal(refusal) => ShardInput::Refused(id, refusal),
@@ -276,6 +281,21 @@ impl Task {
             !is_later || self.later_terms.believes(id, heard_term, Instant::now())
         });
         self.follow(out);
+    }
+
+    /// Ends the replica once most machines obey a recovered cell, because it would accept jobs that never run. One machine
+    /// alone must not be able to do that.
+    fn note_later_era(&self, machine: MachineId) {
+        const ADVICE: &str = "stop this replica for good, or run `borgmaster recover` on it if this is the cell to keep";
+        let mut machines = self.in_later_era.lock().unwrap_or_else(PoisonError::into_inner);
+        if machines.insert(machine) && machines.len() == 1 {
+            tracing::error!("a machine obeys a recovered cell, and ignores this replica; {ADVICE}");
+        }
+        if machines.len() > (self.machines.len() / 2).max(1) {
+            let _ = self
+                .outranked
+                .send(Message::Broken(format!("most machines obey a recovered cell; {ADVICE}")));
+        }
     }
 
     fn step(&mut self, input: ShardInput) {
@@ -293,14 +313,6 @@ impl Task {
                 // If nobody receives the news, the replica has ended.
                 ShardOutput::Heard(heard) => {
                     let _ = self.replica.send(heard);
-                }
-                ShardOutput::Deposed { term } if are_eras_apart(term, self.term) => {
-                    if !std::mem::replace(&mut self.has_met_later_era, true) {
-                        tracing::error!(
-                            "a machine obeys a master that was made by `borgmaster recover`, and ignores this one; stop this \
-                             replica for good, or run `borgmaster recover` on it if this is the cell to keep"
-                        );
-                    }
                 }
                 ShardOutput::Deposed { term } => {
                     if term > self.later_term {

@@ -22,7 +22,7 @@ pub struct LastRun {
     pub placed_at: Timestamp,
     /// Why the run ended.
     pub cause: EndCause,
-    /// Time for which the program ran, in milliseconds; `None` if it is not known to have run.
+    /// Time for which the program ran, in milliseconds; `None` if it did not run, or nobody saw its end.
     pub ran_ms: Option<u64>,
     /// Highest memory usage in bytes; `None` if the machine could not tell.
     pub peak_ram_bytes: Option<u64>,
@@ -52,6 +52,8 @@ pub(crate) struct FailedStarts {
 pub(crate) struct Past {
     pub last_run: Option<LastRun>,
     pub failed_starts: FailedStarts,
+    /// The job's version in the latest ended run whose program was started.
+    pub started_version: Option<u32>,
     /// Number of runs that a shortage of memory or disk space has ended since the task last ended by itself.
     pub shortage_count: u32,
     /// The placement that was stopped at the job's time limit.
@@ -75,6 +77,14 @@ impl Past {
 impl TaskRecord {
     pub(super) fn past_mut(&mut self) -> &mut Past {
         Arc::make_mut(self.past.get_or_insert_default())
+    }
+
+    /// Returns the job's version in the latest run whose program was started.
+    pub(super) fn started_version(&self) -> Option<u32> {
+        if matches!(self.phase, Phase::Running { started_at: Some(_), .. }) {
+            return Some(self.version);
+        }
+        self.past.as_ref()?.started_version
     }
 
     /// Forgets the failed starts, and lets the task use their machines again.

@@ -13,6 +13,12 @@ fn state_of_broken(local: &Local) -> String {
     local.state().closure(BROKEN).map_or_else(|| "open".to_owned(), |closure| closure.text())
 }
 
+fn whole_machines(count: u32, run: Value) -> Value {
+    let mut job = script(count, run);
+    job["limit"] = json!({ "cpu": 4, "ram": 256 });
+    job
+}
+
 /// Runs forty short tasks, which are more than the cell has room for. Returns how many of them ended on the broken machine.
 #[track_caller]
 fn run_sweep(local: &mut Local, name: &str, user: &str, run: Value) -> usize {
@@ -70,11 +76,6 @@ fn an_operator_can_open_a_repaired_machine_at_once() {
 fn a_gang_and_a_task_that_has_to_wait_for_another_machine_get_past_a_broken_one() {
     let mut local = Local::newest();
     local.machines.all[0].set_fails_starts(true);
-    let whole_machines = |count, run| {
-        let mut job = script(count, run);
-        job["limit"] = json!({ "cpu": 4, "ram": 256 });
-        job
-    };
     local.apply("gang", whole_machines(3, json!({ "gang": true }))).unwrap();
     local.run_until(60_000, |local| local.count("gang", "running") == 3);
     local.apply("short", whole_machines(1, json!({}))).unwrap();
@@ -85,22 +86,24 @@ fn a_gang_and_a_task_that_has_to_wait_for_another_machine_get_past_a_broken_one(
 }
 
 #[test]
-fn a_wrong_path_closes_nothing_and_fails_after_at_most_eight_machines() {
-    for added_count in [0, 16] {
+fn a_wrong_path_closes_nothing_and_fails_after_a_bounded_number_of_machines() {
+    for (added_count, busy_count, tried_count) in [(0, 1, 4), (16, 20, 8), (66, 1, 64)] {
         let mut local = Local::newest();
         (0..added_count).for_each(|_| local.add_machine(0, "r"));
-        start(&mut local, "neighbour", script(4, json!({})));
+        let mut neighbour = script(busy_count, json!({}));
+        neighbour["different_machines"] = json!(true);
+        start(&mut local, "neighbour", neighbour);
         local.apply("typo", script(10, json!({}))).unwrap();
         // Only the first task of this job has a wrong path, as if its output folder were missing.
         local.apply("short", script(10, json!({ "command": ["typo0"] }))).unwrap();
-        local.run_until(120_000, |local| {
+        local.run_until(1_500_000, |local| {
             assert_eq!(local.state().closures().count(), 0);
             local.job("typo").ended.is_some() && local.job("short").ended.is_some()
         });
         let run = local.last_run("typo/0");
         assert_eq!([run.cause, run.caused_by], ["cannot-start", "task"]);
         for task in &local.job("typo").tasks {
-            assert_eq!((task.placed_count, task.failures), (8.min(4 + added_count), 1));
+            assert_eq!((task.placed_count, task.failures), (tried_count, 1));
         }
         assert_eq!(local.last_run("short/1").cause, "finished");
     }
@@ -115,4 +118,50 @@ fn a_full_disk_closes_a_machine_for_as_long_as_it_lasts() {
     local.machines.all[0].set_no_room(false);
     local.run_until(10_000, |local| state_of_broken(local) == "open");
     assert!(run_sweep(&mut local, "short-2", "ann", json!({})) > 0);
+}
+
+#[test]
+fn a_broken_rack_beside_busy_machines_fails_neither_a_sweep_nor_a_new_job() {
+    let mut local = Local::newest();
+    local.apply("short-sweep", whole_machines(12, json!({ "command": ["long"] }))).unwrap();
+    local.run_ms(3_000);
+    for machine in 4..14 {
+        local.add_machine(0, "rebooted");
+        local.machines.all[machine].set_fails_starts(true);
+    }
+    local.apply("short", whole_machines(1, json!({}))).unwrap();
+    assert_eq!(local.run_to_end("short-sweep", 300_000), JobEnd::Finished);
+    assert_eq!(local.run_to_end("short", 300_000), JobEnd::Finished);
+}
+
+#[test]
+fn a_job_that_has_run_outlasts_a_drain_of_its_only_working_machine() {
+    let mut local = Local::newest();
+    let drain = |machine: usize| Op::Drain { machine: format!("m{machine}") };
+    let open = |machine: usize| Op::Repair { machine: format!("m{machine}") };
+    (1..4).for_each(|machine| _ = local.ask(drain(machine)).unwrap());
+    start(&mut local, "short", script(4, json!({ "command": ["long"] })));
+    for machine in 1..4 {
+        local.machines.all[machine].set_fails_starts(true);
+        local.ask(open(machine)).unwrap();
+    }
+    local.ask(drain(0)).unwrap();
+    let an_hour_later = local.now().plus_ms(3_600_000);
+    local.run_until(4_000_000, |local| local.now() >= an_hour_later);
+    local.ask(open(0)).unwrap();
+    assert_eq!(local.run_to_end("short", 700_000), JobEnd::Finished);
+}
+
+#[test]
+fn a_job_waits_for_a_file_server_that_boots_after_all_machines() {
+    let mut local = Local::newest();
+    start(&mut local, "short", script(4, json!({ "command": ["long"] })));
+    let now_ms = local.now().0;
+    for borglet in &mut local.machines.all {
+        borglet.reboot(now_ms);
+        borglet.set_fails_starts(true);
+    }
+    local.run_until(400_000, |local| local.now().0 >= now_ms + 300_000);
+    local.machines.all.iter_mut().for_each(|borglet| borglet.set_fails_starts(false));
+    assert_eq!(local.run_to_end("short", 700_000), JobEnd::Finished);
 }

@@ -157,3 +157,17 @@ fn a_recovered_cell_starts_no_placement_that_a_machine_may_have_run_and_forgotte
     assert_eq!(local.count("stays", "running"), 2);
     assert!(local.job("stays").tasks.iter().all(|task| task.placed_count == 1));
 }
+
+#[test]
+fn a_stop_for_lack_of_a_master_is_an_eviction_but_an_ordered_stop_is_not() {
+    let mut local = Local::newest();
+    start(&mut local, "cautious", script(1, json!({ "stop_after_disconnect_seconds": 5 })));
+    local.machines.cut_off.fill(true);
+    local.run_ms(6_000);
+    cut_power(&mut local);
+    local.machines.cut_off.fill(false);
+    local.run_until(20_000, |local| local.job("cautious").tasks[0].placed_count == 2);
+    assert_eq!(local.last_run("cautious/0").cause, "disconnected");
+    crate::queue::kill(&mut local, "cautious");
+    assert_eq!(local.last_run("cautious/0").cause, "killed");
+}

@@ -13,9 +13,17 @@ use crate::id::{MachineId, TaskId};
 use crate::job::TaskState;
 use crate::live::past::FailedStarts;
 use crate::live::{Change, Health, Left, Phase, Place, State};
+use crate::spec::RestartPolicy;
 
-/// Number of machines in working order on which a start has to fail before the task is to blame, in a cell that has more.
-const MACHINE_COUNT_MAX: usize = 8;
+/// Number of machines on which a start has to fail before the task is to blame, in a cell that has more. It exceeds a rack,
+/// because the machines of a rack tend to break together.
+const MACHINE_COUNT_MAX: usize = 64;
+
+/// That number for a job that has never started, counting only machines that run other tasks. A broken machine is soon idle.
+const BUSY_MACHINE_COUNT_MAX: usize = 8;
+
+/// Number of a job's first tasks that are searched for one that has started.
+const SEARCHED_TASK_COUNT: usize = 256;
 
 /// Number of machines that a task tries without a pause. Later attempts leave the leader time to close broken machines.
 const QUICK_MACHINE_COUNT: usize = 3;
@@ -28,14 +36,18 @@ const REPEAT_PAUSE_MAX_MS: u64 = 600_000;
 /// Number of repetitions after which a task gives up, which takes about a day.
 const REPEAT_COUNT_MAX: u32 = 150;
 
-/// Time for which a machine that is down or closed is expected to come back.
+/// Number of repetitions for a job that has started before and now fails on all machines, as when a file server boots after
+/// the machines. They take about a quarter of an hour.
+const OUTAGE_REPEAT_COUNT: u32 = 6;
+
+/// Time for which a job that has never started waits for a machine that is down or closed.
 const ABSENCE_MS_MAX: u64 = 600_000;
 
 /// The machines that a task has not tried yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Untried {
     None,
-    /// Some have been down or closed for a short time.
+    /// Some are down, closed or drained, and worth waiting for.
     Absent,
     /// Some are open, though perhaps busy.
     Open,
@@ -66,8 +78,9 @@ impl State {
         failed.repeat_count += u32::from(failed.machines.contains(&place.machine));
         failed.machines.retain(|&machine| machine != place.machine);
         failed.machines.push(place.machine);
-        let untried = self.untried_machines(id, &failed);
-        if self.is_task_to_blame(id, &failed, untried) {
+        let is_proven = self.is_proven(id);
+        let untried = self.untried_machines(id, &failed, is_proven);
+        if self.is_task_to_blame(id, &failed, untried, is_proven) {
             return false;
         }
 
@@ -90,23 +103,53 @@ impl State {
         true
     }
 
-    fn is_task_to_blame(&self, id: TaskId, failed: &FailedStarts, untried: Untried) -> bool {
-        let owner = &self.job_at(id.job).spec.user;
-        let is_working = |machine: &&MachineId| {
-            self.closure(**machine).is_none_or(|closure| !closure.concerns(owner))
+    /// Returns whether this task, or another one of its job and version, has been started successfully.
+    fn is_proven(&self, id: TaskId) -> bool {
+        let record = self.record(id);
+        let first_tasks = self.job_at(id.job).tasks.iter().take(SEARCHED_TASK_COUNT);
+        first_tasks.chain([record]).any(|task| task.started_version() == Some(record.version))
+    }
+
+    /// Returns whether a machine runs a task that could have gone elsewhere.
+    fn is_busy(&self, machine: MachineId) -> bool {
+        self.machine_at(machine).tasks().iter().any(|&(_, id)| {
+            matches!(self.record(id).phase, Phase::Running { started_at: Some(_), .. })
+                && self.is_task(id)
+                && !self.has_homes(id.job)
+        })
+    }
+
+    fn is_task_to_blame(
+        &self,
+        id: TaskId,
+        failed: &FailedStarts,
+        untried: Untried,
+        is_proven: bool,
+    ) -> bool {
+        let spec = &self.job_at(id.job).spec;
+        // A failure on a machine that is known to be broken says nothing about the task.
+        let is_trusted = |&machine: &MachineId| {
+            self.closure(machine).is_none_or(|closure| !closure.concerns(&spec.user))
         };
-        let working_count = failed.machines.iter().filter(is_working).count();
-        let has_tried_long_enough = failed.repeat_count >= REPEAT_COUNT_MAX;
+        let trusted: Vec<MachineId> = failed.machines.iter().copied().filter(is_trusted).collect();
+        let busy_count = trusted.iter().filter(|&&machine| self.is_busy(machine)).count();
+        let has_tried_for_a_day = failed.repeat_count >= REPEAT_COUNT_MAX;
         match untried {
-            Untried::Open => {
-                working_count >= MACHINE_COUNT_MAX || (working_count > 0 && has_tried_long_enough)
+            _ if trusted.len() >= MACHINE_COUNT_MAX => true,
+            // A gang may need all machines, so that its task never gets its turn on an untried one.
+            Untried::Open if spec.run.gang && has_tried_for_a_day => true,
+            Untried::Open if is_proven || trusted.is_empty() => false,
+            Untried::Open => busy_count >= BUSY_MACHINE_COUNT_MAX || has_tried_for_a_day,
+            Untried::Absent => (!is_proven && busy_count > 1) || has_tried_for_a_day,
+            Untried::None if trusted.is_empty() => has_tried_for_a_day,
+            Untried::None if is_proven && spec.run.restart != RestartPolicy::Always => {
+                failed.repeat_count >= OUTAGE_REPEAT_COUNT
             }
-            Untried::Absent => working_count > 1 || has_tried_long_enough,
-            Untried::None => working_count > 0 || has_tried_long_enough,
+            Untried::None => true,
         }
     }
 
-    fn untried_machines(&self, id: TaskId, failed: &FailedStarts) -> Untried {
+    fn untried_machines(&self, id: TaskId, failed: &FailedStarts, is_proven: bool) -> Untried {
         if self.home(id).is_some() {
             return Untried::None;
         }
@@ -118,7 +161,7 @@ impl State {
                 .alloc_set
                 .is_none_or(|set| record.tasks().iter().any(|(_, task)| task.job == set));
             if record.is_removed
-                || record.is_drained
+                || (record.is_drained && !is_proven)
                 || !has_host
                 || failed.machines.contains(&machine)
             {
@@ -128,12 +171,13 @@ impl State {
             let closure =
                 closure.filter(|closure| closure.concerns(&self.job_at(id.job).spec.user));
             let absent_since = match (record.health, closure) {
+                (Health::Up, None) if record.is_drained => self.now,
                 (Health::Up, None) => return Untried::Open,
                 (Health::Up, Some(closure)) => closure.since,
                 (Health::Down { since }, _) => since,
                 (Health::Unknown, _) => continue,
             };
-            if self.now.since_ms(absent_since) < ABSENCE_MS_MAX {
+            if is_proven || self.now.since_ms(absent_since) < ABSENCE_MS_MAX {
                 best = Untried::Absent;
             }
         }

@@ -34,26 +34,28 @@ impl State {
             return;
         }
         let facts = context.facts_of(&place);
-        let started_at = if let Phase::Running { started_at, .. } = self.record(id).phase {
-            started_at
-        } else {
-            None
-        };
+        let has_started = facts.ran_ms.is_some()
+            || matches!(self.record(id).phase, Phase::Running { started_at: Some(_), .. });
+        // The tasks of a gang take turns on a broken machine, and have to remember that in between.
+        let keeps_failed_starts = matches!(
+            cause,
+            EndCause::Fault(CellFault::StartFailed) | EndCause::Evicted(EvictCause::GangBroken)
+        );
         let run = LastRun {
             incarnation: place.incarnation,
             machine: place.machine,
             placed_at: place.since,
             cause,
-            ran_ms: facts.ran_ms.or(started_at.map(|at| self.now.since_ms(at))),
+            ran_ms: facts.ran_ms,
             peak_ram_bytes: facts.peak_ram_bytes,
         };
         self.change_task(id, |record| {
-            if cause != EndCause::Fault(CellFault::StartFailed)
-                && (run.ran_ms.is_some() || !cause.is_of_cell())
-            {
+            if !keeps_failed_starts && (has_started || !cause.is_of_cell()) {
                 record.forget_failed_starts();
             }
+            let started_version = has_started.then_some(record.version);
             let past = record.past_mut();
+            past.started_version = started_version.or(past.started_version);
             past.last_run = Some(run);
             if !cause.is_of_cell() {
                 past.shortage_count = 0;

@@ -84,6 +84,9 @@ pub fn describe_exit(cause: &ExitCause) -> String {
         ExitCause::Unhealthy => "failed its health check".to_owned(),
         ExitCause::Stopped => "stopped at its time limit".to_owned(),
         ExitCause::Disconnected => "its machine heard from no master for too long".to_owned(),
+        ExitCause::StartFailed { reason } if reason.starts_with("it runs at most once") => {
+            format!("was not started again: {reason}")
+        }
         ExitCause::StartFailed { reason } => format!("could not be started: {reason}"),
         ExitCause::Lost => "unknown cause: no borglet was watching".to_owned(),
     }
