@@ -4,6 +4,8 @@ use borglet_agent::fake::{Behaviour, OnSigterm};
 use cell::borglet::{ExitCause, Usage, WantedTask};
 use scheduler::mix;
 
+use crate::probes::{self, Probe};
+
 /// Returns a task's behaviour: most finish after a while, some run for ever, some fail, some ignore
 /// SIGTERM.
 pub(crate) fn of(seed: u64, task: &WantedTask) -> Behaviour {
@@ -18,6 +20,16 @@ pub(crate) fn of(seed: u64, task: &WantedTask) -> Behaviour {
         0 => ExitCause::Failed { code: 1 },
         1 => ExitCause::OutOfMemory,
         _ => ExitCause::Finished,
+    };
+    let (runtime_ms, exit) = match Probe::of(&task.name) {
+        Some(Probe::Succeeds | Probe::RunsOnce) => {
+            (Some(1 + draw(2) % probes::RUN_MS_MAX), ExitCause::Finished)
+        }
+        Some(Probe::Overruns) => (None, ExitCause::Finished),
+        Some(Probe::HasWrongPath) => {
+            (None, ExitCause::StartFailed { reason: "No such file or directory".to_owned() })
+        }
+        None => (runtime_ms, exit),
     };
     let share = 1 + draw(4) % 4;
     Behaviour {

@@ -2,7 +2,7 @@
 //! and repeats the request under the same number until it is answered.
 
 use borgmaster_replica::replica::Answer;
-use cell::live::{Done, Op, ReleaseStep, Request};
+use cell::live::{Done, Op, Rejected, ReleaseStep, Request};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -213,6 +213,16 @@ impl Client {
     /// Takes in an answer, and returns how the client reacts.
     pub(crate) fn answered(&mut self, answer: &Answer) -> Next {
         match answer {
+            Answer::Outcome(Err(Rejected::NoSession(_))) => {
+                self.session = None;
+                // The administrator's operations have to be carried out, and may be repeated.
+                if let Some(Current { ask: Ask::Mutate(_, op), .. }) = self.current.take()
+                    && self.number == 0
+                {
+                    self.script.push(op);
+                }
+                Next::Done
+            }
             Answer::Outcome(outcome) => {
                 if self.session.is_none()
                     && let Ok(Done::Session(session)) = outcome

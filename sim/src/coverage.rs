@@ -119,6 +119,9 @@ pub(crate) fn op_row(op: &Op) -> &'static str {
     match op.extended() {
         Some(ExtendedOp::Migrate(_)) => return "op move",
         Some(ExtendedOp::Reassign(_)) => return "op assign",
+        Some(ExtendedOp::DescribeEnds(_)) => return "op observe",
+        Some(ExtendedOp::TimeOut(_)) => return "op evict",
+        Some(ExtendedOp::Close(_)) => return "op health",
         Some(_) => return "op configure",
         None => {}
     }

@@ -31,6 +31,8 @@ pub enum Fault {
     FullDisk,
     /// A replica's clock is wrong.
     ClockSkew,
+    /// The clock of a replica, often the leader, jumps by up to two hours, and later back.
+    ClockJump,
     /// A replica, often the leader, is frozen for a while and then continues as if nothing had
     /// happened.
     FrozenLeader,
@@ -42,8 +44,10 @@ pub enum Fault {
     MachineReboot,
     /// A borglet is restarted while its tasks continue.
     BorgletRestart,
-    /// A borglet's disk is full.
+    /// A borglet's disk is full, so that no task can start. At times its journal cannot be written either.
     BorgletDiskFull,
+    /// Every start fails on a machine, as if it lacked a shared file system.
+    BrokenMachine,
     /// A client is restarted, and loses its session and its current request.
     ClientRestart,
     /// A client asks for more at once than a replica takes, and waits for no answer.
@@ -58,7 +62,7 @@ pub enum Fault {
 
 impl Fault {
     /// All faults.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 25] = [
         Self::Loss,
         Self::Delay,
         Self::Repeat,
@@ -71,12 +75,14 @@ impl Fault {
         Self::SlowDisk,
         Self::FullDisk,
         Self::ClockSkew,
+        Self::ClockJump,
         Self::FrozenLeader,
         Self::Transfer,
         Self::MachineCutOff,
         Self::MachineReboot,
         Self::BorgletRestart,
         Self::BorgletDiskFull,
+        Self::BrokenMachine,
         Self::ClientRestart,
         Self::Flood,
         Self::MassLoss,
@@ -100,6 +106,8 @@ impl Fault {
             Self::SlowDisk => "slow disk",
             Self::FullDisk => "full disk",
             Self::ClockSkew => "clock skew",
+            Self::ClockJump => "clock jump",
+            Self::BrokenMachine => "machine fails every start",
             Self::FrozenLeader => "frozen leader",
             Self::Transfer => "leadership transfer",
             Self::MachineCutOff => "machine lost",
@@ -117,6 +125,8 @@ impl Fault {
     /// Draws the next fault and its duration in milliseconds.
     pub(crate) fn draw(random: &mut ChaCha8Rng) -> (Self, u64) {
         let fault = Self::ALL[random.random_range(0..Self::ALL.len())];
-        (fault, random.random_range(500..25_000))
+        // A broken machine has to last until it is closed, and for some of its trials.
+        let longest_ms = if fault == Self::BrokenMachine { 150_000 } else { 25_000 };
+        (fault, random.random_range(500..longest_ms))
     }
 }

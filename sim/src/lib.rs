@@ -16,6 +16,7 @@
 //!   convergence), and `met` (the effects of crashes, and crashes that wait for a rare operation).
 //! - `masters`, `machines`, `clients`, `network`: the parts of the cell, each with its own faults.
 //! - `behaviour`, `tasks`: what simulated tasks do, and which jobs clients submit.
+//! - `probes`: jobs whose right end is known, whatever faults strike.
 //! - `members`: how clients change who belongs to the cell.
 //! - `faults`: the list of faults.
 //! - `restores`: in one seed of four, an administrator takes cell files and restores the cell from
@@ -42,6 +43,7 @@ mod masters;
 mod members;
 mod network;
 mod oracle;
+mod probes;
 mod queue;
 mod restores;
 mod tasks;
@@ -62,6 +64,7 @@ enum Stream {
     Clients,
     Restores,
     Trespasses,
+    Probes,
 }
 
 fn stream(seed: u64, purpose: Stream) -> rand_chacha::ChaCha8Rng {

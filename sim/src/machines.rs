@@ -10,12 +10,14 @@ use cell::{Bytes, MilliCpu};
 
 use crate::behaviour;
 use crate::invariant::fencing::Fencing;
+use crate::invariant::survival::Starts;
 
 #[derive(Debug)]
 pub(crate) struct Machines {
     seed: u64,
     pub borglets: Vec<FakeBorglet>,
     pub fencing: Fencing,
+    pub starts: Starts,
 }
 
 impl Machines {
@@ -25,7 +27,12 @@ impl Machines {
                 MachineCapacity { cpu_milli: 4_000, ram_bytes: 4_096, disk_bytes: 0, gpu_count: 0 };
             FakeBorglet::new(Config { machine: name(i), capacity }, 0)
         };
-        Self { seed, borglets: (0..count).map(borglet).collect(), fencing: Fencing::default() }
+        Self {
+            seed,
+            borglets: (0..count).map(borglet).collect(),
+            fencing: Fencing::default(),
+            starts: Starts::default(),
+        }
     }
 
     /// Returns the operation that adds the machines to the cell.
@@ -73,12 +80,24 @@ impl Machines {
         self.fencing.accepts(machine, fence)?;
         for action in actions {
             self.fencing.acted(machine, action)?;
+            if let Action::Start(task) = action
+                && self.borglets[machine as usize].machine().runs_program_of(task.incarnation)
+            {
+                self.starts.note(task)?;
+            }
         }
         if actions.iter().any(|action| matches!(action, Action::Start(_))) {
             self.fencing.runs(machine, &self.borglets[machine as usize])?;
         }
         Ok(())
     }
+}
+
+/// Ends the faults of a machine's disk and of its starts.
+pub(crate) const fn repair(borglet: &mut FakeBorglet) {
+    borglet.disk_is_full = false;
+    borglet.set_no_room(false);
+    borglet.set_fails_starts(false);
 }
 
 pub(crate) fn name(machine: u32) -> String {

@@ -70,7 +70,7 @@ impl Master {
     fn rules_max(&self, seed: u64) -> u32 {
         let is_older = self.id == 2 && self.start == 0 && seed.is_multiple_of(4);
         if is_older {
-            1 + u32::from(seed.is_multiple_of(8)) + u32::from(seed.is_multiple_of(16))
+            1 + u32::try_from(seed / 4 % u64::from(RULES_NEWEST - 1)).expect("a version")
         } else {
             RULES_NEWEST
         }
@@ -91,7 +91,7 @@ impl Master {
         let mut core = borgmaster_core::Config {
             seed,
             scheduler_count: 1 + u32::from(seed.is_multiple_of(3)),
-            rules_max: self.rules_max(seed),
+            rules_max: self.rules_max(seed).min(mutations.rules_max()),
             ..borgmaster_core::Config::default()
         };
         if seed.is_multiple_of(2) {
@@ -131,12 +131,14 @@ pub struct Mutations {
     state: std::collections::BTreeSet<cell::live::Mutation>,
     #[cfg(debug_assertions)]
     skips_term_check: bool,
+    /// Whether all replicas keep to version 4 of the rules, under which faults of the cell end jobs.
+    keeps_rules_4: bool,
 }
 
 impl Mutations {
     /// The names of all known bugs.
     #[cfg(debug_assertions)]
-    pub const NAMES: [&'static str; 13] = [
+    pub const NAMES: [&'static str; 14] = [
         "ignore-fsync",
         "skip-term-check",
         "apply-twice",
@@ -150,7 +152,13 @@ impl Mutations {
         "skip-owner-check",
         "share-sessions",
         "split-gangs",
+        "keep-rules-4",
     ];
+
+    /// Returns the newest version of the rules that the cell can adopt.
+    pub(crate) const fn rules_max(&self) -> u32 {
+        if self.keeps_rules_4 { 4 } else { RULES_NEWEST }
+    }
 
     /// Returns the bug of this name; `None` if the name is unknown.
     #[cfg(debug_assertions)]
@@ -159,6 +167,7 @@ impl Mutations {
         let mut mutations = Self::default();
         let _is_new = match name {
             "skip-term-check" => std::mem::replace(&mut mutations.skips_term_check, true),
+            "keep-rules-4" => std::mem::replace(&mut mutations.keeps_rules_4, true),
             "ignore-fsync" => mutations.node.insert(node::Mutation::IgnoreFsync),
             "apply-twice" => mutations.state.insert(cell::live::Mutation::ApplyTwice),
             "forget-quota-on-update" => {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use borgmaster_core::decode;
 use borgmaster_replica::EntryKind;
 use borgmaster_replica::replica::Replica;
-use cell::live::{Applied, Entry, Event, Op, Rejected, State, What};
+use cell::live::{Applied, Entry, Event, Op, Rejected, State, TaskStep, What};
 
 use crate::coverage::op_name;
 use crate::history::History;
@@ -24,6 +24,12 @@ pub(crate) struct Oracle {
     pub ops: BTreeMap<&'static str, u64>,
     /// Number of restores of the cell.
     pub restored_count: u64,
+    /// Number of placements.
+    pub placed_count: u64,
+    /// Number of the first placement after the latest restore.
+    pub placed_since_restore: u64,
+    /// Number of entries after which a machine was closed because starts had failed there.
+    pub closed_count: u64,
     /// Number of requests in the log that were refused for lack of a right.
     pub forbidden_count: u64,
     /// The latest operation of each kind, except for the opening of sessions.
@@ -44,6 +50,9 @@ impl Oracle {
             history: History::default(),
             ops: BTreeMap::new(),
             restored_count: 0,
+            placed_count: 0,
+            placed_since_restore: 0,
+            closed_count: 0,
             forbidden_count: 0,
             latest_ops: BTreeMap::new(),
             first_owned_session: None,
@@ -128,8 +137,17 @@ impl Oracle {
         if self.state.rules() >= 2 {
             self.first_owned_session.get_or_insert(self.state.next_numbers().1);
         }
-        let is_restored = |event: &&Event| matches!(event.what, What::Restored { .. });
-        self.restored_count += applied.events.iter().filter(is_restored).count() as u64;
+        let is_placement = |event: &&Event| {
+            matches!(event.what, What::Task { step: TaskStep::Scheduled | TaskStep::Chosen(_), .. })
+        };
+        self.placed_count += applied.events.iter().filter(is_placement).count() as u64;
+        let is_restored = |event: &Event| matches!(event.what, What::Restored { .. });
+        if applied.events.iter().any(is_restored) {
+            self.restored_count += 1;
+            self.placed_since_restore = self.state.next_numbers().0;
+        }
+        self.closed_count +=
+            u64::from(self.state.closures().any(|(_, closure)| !closure.users.is_empty()));
         self.agreement.first(index, self.state.hash());
         let step = Step { index, entry, applied: &applied, before: &before, state: &self.state };
         for invariant in &mut self.invariants {

@@ -45,6 +45,10 @@ fn invariants_hold_for_200_seeds_and_they_meet_everything() {
     let restored: u64 = summaries.iter().map(|summary| summary.restored_count).sum();
     assert!(restored > 0, "no seed restored its cell");
     assert!(summaries.iter().any(|summary| summary.migrated_count > 0), "no seed migrated a task");
+    assert!(
+        summaries.iter().any(|summary| summary.has_closed_machine),
+        "no seed closed a broken machine"
+    );
     let busy: u64 = summaries.iter().map(|summary| summary.busy_count).sum();
     assert!(busy > 0, "no flood was too much for a replica");
     let (_, empty) = coverage.table();
@@ -84,6 +88,7 @@ fn each_known_bug_is_found_by_the_check_that_is_meant_for_it() {
         ("skip-owner-check", 1, "nothing is done without the right to it"),
         ("share-sessions", 1, "used session"),
         ("split-gangs", 1, "no gang is placed in part"),
+        ("keep-rules-4", 1, "a fault of the cell ends no job"),
     ];
     assert_eq!(checks.map(|(name, ..)| name), sim::Mutations::NAMES);
     for (name, likely, words) in checks {

@@ -24,6 +24,9 @@ pub fn missing(
         if machine.health != Health::Up {
             return Some(format!("machine {name} is {:?}", machine.health));
         }
+        if let Some(closure) = state.closure(id).filter(|closure| !closure.is_on_trial) {
+            return Some(format!("machine {name} is {}", closure.text()));
+        }
         if machine.is_drained {
             continue;
         }

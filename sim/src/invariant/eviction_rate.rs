@@ -26,6 +26,10 @@ impl Invariant for EvictionRate {
             else {
                 continue;
             };
+            // A machine that reports a reboot is not lost, and its tasks are gone in any case.
+            if step.state.fault_behind(event).is_some() {
+                continue;
+            }
             if step.before.is_mass_loss {
                 return Err(format!(
                     "{job} was evicted from a lost machine during a mass loss; machines and lost \

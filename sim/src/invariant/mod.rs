@@ -18,6 +18,7 @@ pub mod restore;
 pub mod rights;
 pub mod rollout;
 pub mod sound;
+pub mod survival;
 
 use cell::live::{Applied, Assignment, Entry, ExtendedOp, State};
 
@@ -87,6 +88,7 @@ pub fn all(mutations: &Mutations) -> Vec<Box<dyn Invariant>> {
         Box::new(eviction_rate::EvictionRate::default()),
         Box::new(incarnation::OnePlacement::default()),
         Box::new(life::NoTaskLost::default()),
+        Box::new(survival::Survival),
         Box::new(belonging::Belonging::default()),
         Box::new(rights::Rights::default()),
         Box::new(restore::Restore::default()),

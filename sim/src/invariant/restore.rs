@@ -153,7 +153,11 @@ fn compare(before: &State, saved: &State, step: &Step<'_>) -> Result<(), String>
     must(after.now() >= before.now(), "the time goes back")?;
     let (numbers, old) = (before.next_numbers(), saved.next_numbers());
     let highest = (numbers.0.max(old.0), numbers.1.max(old.1));
-    must(after.next_numbers() == highest, "numbers of placements or jobs would be used twice")?;
+    let next = after.next_numbers();
+    must(
+        next.0 >= highest.0 && next.1 >= highest.1,
+        "numbers of placements or jobs would be used twice",
+    )?;
     compare_machines(before, saved, after)?;
 
     let slots = |state: &State| state.jobs().map(|(slot, job)| (slot, job.uid)).collect::<Vec<_>>();
@@ -182,7 +186,7 @@ fn compare(before: &State, saved: &State, step: &Step<'_>) -> Result<(), String>
         for (index, (then, now)) in (0..).zip(job.tasks.iter().zip(&now.tasks)) {
             let id = before.task_id(TaskKey { job: job.uid, index });
             let own = id.map(|id| (before.job_at(id.job), before.record(id)));
-            if !is_settled(job, then, own, now) {
+            if !is_settled(job, then, own, now, saved.rules()) {
                 return Err(format!(
                     "{}/{index} was {:?} before the restore and {then:?} in the saved state, but \
                      is now {now:?}",
@@ -236,6 +240,7 @@ fn is_settled(
     then: &TaskRecord,
     own: Option<(&JobRecord, &TaskRecord)>,
     now: &TaskRecord,
+    rules: u32,
 ) -> bool {
     let (then_running, place) = match &then.phase {
         Phase::Waiting { .. } | Phase::Dead { .. } => {
@@ -246,8 +251,9 @@ fn is_settled(
             if matches!(now.phase, Phase::Waiting { .. }) =>
         {
             let limit_ms = job.spec.run.time_limit_seconds.map(|it| u64::from(it) * 1000);
+            // From version 5 of the rules on, the machine's clock decides, which may be ahead of the log's.
             return !job.is_killed
-                && limit_ms.is_some_and(|it| deadline.since_ms(place.since) >= it);
+                && limit_ms.is_some_and(|it| rules >= 5 || deadline.since_ms(place.since) >= it);
         }
         Phase::Stopping { then: AfterStop::Die, .. } => {
             return matches!(now.phase, Phase::Dead { cause: DeathCause::Killed, .. })
@@ -287,6 +293,9 @@ fn is_settled(
                     && is_prod(own_job) == is_prod(job)
             });
             !goes_on && now.is_disrupted == (then.is_disrupted || then_running)
+        }
+        Phase::Dead { cause: DeathCause::Failed(_), .. } => {
+            job.spec.run.extended().at_most_once && here.is_none()
         }
         Phase::Waiting { .. }
         | Phase::Assigned(_)

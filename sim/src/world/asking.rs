@@ -21,6 +21,10 @@ impl World {
                     self.push(wait, Event::Client { client, what: ToClient::Think });
                     return Ok(());
                 }
+                if client == probing::CLIENT && !self.probe() {
+                    self.push(5_000, Event::Client { client, what: ToClient::Think });
+                    return Ok(());
+                }
                 if client == trespassing::CLIENT {
                     self.trespass();
                 }
@@ -64,6 +68,8 @@ impl World {
         match (&current.ask, answer) {
             // A sign of life is not in the log.
             (Ask::Mutate(_, Op::Propose(proposal)), _) if proposal.assignments.is_empty() => {}
+            // A clock that jumps ahead ends sessions. This answer says that the outcome is unknown.
+            (_, Answer::Outcome(Err(cell::live::Rejected::NoSession(_)))) => {}
             (Ask::Mutate(request, op), Answer::Outcome(outcome)) => {
                 self.trace.note(
                     self.now,

@@ -9,7 +9,7 @@ impl World {
         self.network.heal();
         self.cut_off.clear();
         for borglet in &mut self.machines.borglets {
-            borglet.disk_is_full = false;
+            machines::repair(borglet);
         }
         for id in self.masters.keys().copied().collect::<Vec<_>>() {
             if let Some(master) = self.masters.get_mut(&id) {

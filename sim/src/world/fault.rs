@@ -105,9 +105,12 @@ impl World {
                 }
                 vec![Place::Master(id)]
             }
-            Fault::ClockSkew => {
-                let id = self.any_master();
-                let skew = self.random.random_range(-300_000..300_000);
+            Fault::ClockSkew | Fault::ClockJump => {
+                let (id, most_ms) = match fault == Fault::ClockJump {
+                    true => (self.likely_leader(), 7_200_000),
+                    false => (self.any_master(), 300_000),
+                };
+                let skew = self.random.random_range(-most_ms..most_ms);
                 if let Some(master) = self.masters.get_mut(&id) {
                     master.skew_ms = skew;
                 }
@@ -155,7 +158,14 @@ impl World {
             }
             Fault::BorgletDiskFull => {
                 let machine = self.any_machine();
-                self.machines.borglets[machine as usize].disk_is_full = true;
+                let borglet = &mut self.machines.borglets[machine as usize];
+                borglet.set_no_room(true);
+                borglet.disk_is_full = self.random.random_bool(0.5);
+                vec![Place::Machine(machine)]
+            }
+            Fault::BrokenMachine => {
+                let machine = self.any_machine();
+                self.machines.borglets[machine as usize].set_fails_starts(true);
                 vec![Place::Machine(machine)]
             }
             Fault::ClientRestart => {
@@ -279,23 +289,23 @@ impl World {
                     }
                 }
             }
-            Fault::SlowDisk | Fault::FullDisk | Fault::ClockSkew => {
+            Fault::SlowDisk | Fault::FullDisk | Fault::ClockSkew | Fault::ClockJump => {
                 for place in places {
                     if let Place::Master(id) = place
                         && let Some(master) = self.masters.get_mut(id)
                     {
                         master.disk.is_slow &= fault != Fault::SlowDisk;
                         master.engine.is_full &= fault != Fault::FullDisk;
-                        if fault == Fault::ClockSkew {
+                        if matches!(fault, Fault::ClockSkew | Fault::ClockJump) {
                             master.skew_ms = 0;
                         }
                     }
                 }
             }
-            Fault::BorgletDiskFull => {
+            Fault::BorgletDiskFull | Fault::BrokenMachine => {
                 for place in places {
                     if let Place::Machine(machine) = place {
-                        self.machines.borglets[*machine as usize].disk_is_full = false;
+                        machines::repair(&mut self.machines.borglets[*machine as usize]);
                     }
                 }
             }

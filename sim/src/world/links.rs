@@ -5,7 +5,8 @@ use super::*;
 impl World {
     pub(super) fn shard(&mut self, id: u64, input: ShardInput) -> Result<(), String> {
         let Some(master) = self.masters.get_mut(&id) else { return Ok(()) };
-        let clock = master.clock(self.now);
+        // As in the daemon, a link shard has a monotonic clock.
+        let clock = cell::live::Timestamp(crate::masters::EPOCH_MS + self.now);
         let start = master.start;
         let Some(shard) = &mut master.shard else { return Ok(()) };
         let outputs = shard.step(clock, input);

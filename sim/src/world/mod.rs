@@ -6,6 +6,7 @@ mod fault;
 mod links;
 mod met;
 mod optimizing;
+mod probing;
 mod restoring;
 mod trespassing;
 
@@ -19,7 +20,8 @@ use borgmaster_replica::engine::Engine;
 use borgmaster_replica::node::Membership;
 use borgmaster_replica::replica::{Answer, Input, Output, first_write};
 use cell::MachineId;
-use cell::borglet::{Refusal, Report};
+use cell::borglet::Refusal;
+use cell::internal::ExtendedReport;
 use cell::live::{Amounts, Done, Op, Quota, Settings};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -93,6 +95,8 @@ pub struct Summary {
     pub restored_count: u64,
     /// Number of tasks that migration moved.
     pub migrated_count: u64,
+    /// Whether a machine was closed because starts had failed there.
+    pub has_closed_machine: bool,
     /// Number of requests that replicas refused because there were too many.
     pub busy_count: u64,
     /// Number of requests in the log that were refused for lack of a right.
@@ -171,7 +175,7 @@ enum ToMaster {
         attempt: u64,
         ask: Ask,
     },
-    Report(MachineId, Report),
+    Report(MachineId, ExtendedReport),
     Refusal(MachineId, Refusal),
     /// The leader of a new cell proposes its settings.
     Settings,
@@ -212,6 +216,7 @@ struct World {
     random: ChaCha8Rng,
     disk_random: ChaCha8Rng,
     trespass_random: ChaCha8Rng,
+    probe_random: ChaCha8Rng,
     /// Requests without an answer: the replica that was asked, the client, and its attempt.
     asked: BTreeMap<Token, (u64, u32, u64)>,
     next_token: u64,
@@ -245,8 +250,9 @@ pub fn run(options: &Options) -> Result<Summary, Failure> {
             summary.acknowledged_count = world.oracle.history.acknowledged_count;
             summary.read_count = world.oracle.history.read_count;
             summary.entry_count = world.oracle.state.index();
-            summary.placed_count = world.oracle.state.next_numbers().0 - 1;
+            summary.placed_count = world.oracle.placed_count;
             summary.restored_count = world.oracle.restored_count;
+            summary.has_closed_machine = world.oracle.closed_count > 0;
             summary.migrated_count = world.oracle.state.extended_status().migration.move_count;
             summary.forbidden_count = world.oracle.forbidden_count;
             summary.ops = std::mem::take(&mut world.oracle.ops);
@@ -281,13 +287,13 @@ impl World {
         for borglet in &mut machines.borglets {
             options.mutations.switch_borglet(borglet);
         }
-        let clients = (0..=trespassing::CLIENT).map(|number| {
+        let clients = (0..=probing::CLIENT).map(|number| {
             let random = stream(scheduler::mix(seed ^ u64::from(number)), Stream::Clients);
             let script = if number == 0 { beginning(&machines) } else { Vec::new() };
             let (user, think_ms_max) = match number {
                 0 => (tasks::USERS[0], 6_000),
                 optimizing::CLIENT => (tasks::USERS[0], 1_000),
-                trespassing::CLIENT => (tasks::USERS[0], 20_000),
+                trespassing::CLIENT | probing::CLIENT => (tasks::USERS[0], 20_000),
                 _ => (tasks::USERS[1 + number as usize % 2], 6_000),
             };
             Client::new(
@@ -314,6 +320,7 @@ impl World {
             random,
             disk_random: stream(seed, Stream::Disk),
             trespass_random: stream(seed, Stream::Trespasses),
+            probe_random: stream(seed, Stream::Probes),
             asked: BTreeMap::new(),
             next_token: 1,
             is_healing: false,
@@ -346,6 +353,7 @@ impl World {
             self.push(9_000, Event::Client { client: optimizing::CLIENT, what: ToClient::Think });
         }
         self.push(10_000, Event::Client { client: trespassing::CLIENT, what: ToClient::Think });
+        self.push(11_000, Event::Client { client: probing::CLIENT, what: ToClient::Think });
         self.push(15_000, Event::Fault);
         if self.restores.is_on {
             self.push(30_000, Event::Restoring);
@@ -360,6 +368,16 @@ impl World {
             self.next()?;
         }
         self.heal()?;
+        self.run_until_nothing_is(Self::missing)?;
+        self.make_room_for_probes();
+        self.run_until_nothing_is(Self::unfinished_probe)
+    }
+
+    /// Runs the healed cell until `missing` finds nothing.
+    fn run_until_nothing_is(
+        &mut self,
+        missing: fn(&mut Self) -> Option<String>,
+    ) -> Result<(), String> {
         let deadline = self.now + CONVERGE_MS;
         let mut look_at = self.now + 10_000;
         loop {
@@ -368,7 +386,7 @@ impl World {
                 continue;
             }
             look_at = self.now + 2_000;
-            match self.missing() {
+            match missing(self) {
                 None => return Ok(()),
                 Some(what) if self.now > deadline => {
                     return Err(format!("the cell does not converge: {what}"));
@@ -486,6 +504,7 @@ impl World {
         replica.drain(clock, &mut out);
         let has_sent = was_sending && !replica.node().is_sending_snapshot();
         self.oracle.follow(id, replica)?;
+        self.machines.starts.counted_from = self.oracle.placed_since_restore;
         if has_sent {
             self.done.insert((Place::Master(id), "timer transfer"), self.now);
         }
