@@ -83,7 +83,8 @@ def command(program: Path, words: list[str], seen: dict[tuple[str, str], str]) -
             first = seen.setdefault((head, meaning), name)
             if first == name:
                 rows.append(f"| {cell(f'`{head}`')} | {meaning} |")
-            elif first != program.name:
+            # The other programs' own options are global, and would be repeated below every command.
+            elif first != program.name or program.name in ("borglet", "borgmaster"):
                 repeated.setdefault(first, []).append(re.findall(r"--[\w-]+|^[<\[]\S+", head)[0])
         if rows:
             yield "\n".join([f"| {heading} | Meaning |", "|---|---|", *rows])
