@@ -60,7 +60,9 @@ async fn ask(
         });
         replica_count -= 1;
         match login.await {
-            Err(Error::Failed(_)) if replica_count > 0 => client.switch_replica(),
+            Err(Error::Failed(_) | Error::Refused(_)) if replica_count > 0 => {
+                client.switch_replica()
+            }
             login => return login.map(|it| it.credential),
         }
     }
