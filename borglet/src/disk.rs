@@ -102,26 +102,38 @@ impl LastFull {
     /// Time for which a program may go on after a failed write before it gives up. Our choice.
     const AFTERMATH: Duration = Duration::from_secs(60);
 
-    /// Removes an ended task's files from the disk of `folder`. Returns whether files of others have filled that disk, now or
-    /// during the last part of the task's run.
+    /// Measures the room on the disk of a folder, and remembers if there is none.
+    pub(crate) fn measure(&self, folder: &Path) -> Space {
+        let space = Space::of(folder);
+        if space == Space::Full {
+            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
+        space
+    }
+
+    /// Returns whether others have filled the disk during the last part of a task's run. The task's files must still be in
+    /// `task_folder`, which lies in `tasks`.
     pub(crate) fn is_due_to_others(
         &self,
-        folder: &Path,
+        tasks: &Path,
+        task_folder: &Path,
         run_time: Duration,
-        remove_files: impl FnOnce(),
     ) -> bool {
-        // On a full disk, tasks take turns, so that it is clear whose files have made the difference.
-        let mut full_at = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if Space::of(folder) == Space::Full {
-            remove_files();
-            *full_at = Some(Instant::now());
-            return Space::of(folder) == Space::Full;
+        if self.measure(tasks) == Space::Full {
+            return !is_hog(tasks, task_folder);
         }
-        let was_full = full_at.is_some_and(|at| at.elapsed() < run_time.min(Self::AFTERMATH));
-        drop(full_at);
-        remove_files();
-        was_full
+        let full_at = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        full_at.is_some_and(|at| at.elapsed() < run_time.min(Self::AFTERMATH))
     }
+}
+
+/// Returns whether a task has a twentieth of the disk in its `/tmp`, and no other task has more. Our choice.
+fn is_hog(tasks: &Path, task_folder: &Path) -> bool {
+    let Ok(disk) = rustix::fs::statvfs(tasks) else { return false };
+    let own_bytes = used(&task_folder.join("home"));
+    let mut folders = fs::read_dir(tasks).into_iter().flatten().flatten();
+    own_bytes >= disk.f_blocks.saturating_mul(disk.f_frsize) / 20
+        && folders.all(|folder| used(&folder.path().join("home")) <= own_bytes)
 }
 
 pub(crate) fn left_if_nearly_full(folder: &Path) -> Option<u64> {

@@ -68,7 +68,10 @@ impl Ending {
             && (seen.was_displaced || task.group.has_stayed_below_ram_limit())
             && peak_ram_bytes.unwrap_or(0) < machine_ram_bytes / 100 * hog_percent;
         let fault = if !seen.has_started_it && was_ended_by_reboot(&task.folder, exit) {
-            Some(CellFault::Reboot) } else if task.folder.join(STOPPED_FILE).exists() { Some(CellFault::Disconnected) } else {
+            Some(CellFault::Reboot)
+        } else if task.folder.join(STOPPED_FILE).exists() {
+            Some(CellFault::Disconnected)
+        } else {
             is_reclaimed.then_some(CellFault::MemoryReclaimed)
         };
 

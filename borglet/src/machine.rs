@@ -525,9 +525,9 @@ impl Machine {
         let Some(live) = self.live.get(&incarnation) else { return };
         live.is_over.store(true, Ordering::Release);
         if live.record.task.stop_after_disconnect_ms.is_some() {
-let _ = std::fs::write(self.host.folder.task(incarnation).join(STOPPED_FILE), "");
-}
-if let Some(contained) = live.contained.clone() {
+            let _ = std::fs::write(self.host.folder.task(incarnation).join(STOPPED_FILE), "");
+        }
+        if let Some(contained) = live.contained.clone() {
             let host = Arc::clone(&self.host);
             tokio::spawn(async move { terminate(&host, contained).await });
         }
@@ -614,9 +614,9 @@ if let Some(contained) = live.contained.clone() {
             .map(|(&incarnation, live)| (incarnation, live.group.clone()))
             .collect();
         let events = self.events.clone();
-        let folder = self.host.folder.tasks();
+        let host = Arc::clone(&self.host);
         spawn_blocking(move || {
-            let _ = events.send(Event::Space(Space::of(&folder)));
+            let _ = events.send(Event::Space(host.last_full.measure(&host.folder.tasks())));
             let samples = groups.into_iter().filter_map(|(incarnation, group)| {
                 // A task that has just ended has no control group any more.
                 group.sample().ok().map(|sample| (incarnation, sample))

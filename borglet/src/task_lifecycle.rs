@@ -243,14 +243,13 @@ pub(crate) async fn end(
         let noted = kept.folder.keep_end_facts(incarnation, &why.facts);
         let noted = noted.and(kept.folder.keep_end(incarnation, &why.cause));
         let ended = own.group.end().context("cgroup");
-        let mut removed = Ok(());
-        let remove_home = || removed = folder::remove(&own.folder.join("home"));
         let run_time = Duration::from_millis(why.facts.ran_ms.unwrap_or(0));
         let _ = disk_verdict.send(kept.last_full.is_due_to_others(
             &kept.folder.tasks(),
+            &own.folder,
             run_time,
-            remove_home,
         ));
+        let removed = folder::remove(&own.folder.join("home"));
         files::remove(&own);
         let forgotten =
             own.secrets.iter().chain(&own.shared_memory).try_for_each(|it| folder::remove(it));

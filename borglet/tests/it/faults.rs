@@ -125,6 +125,22 @@ fn a_full_disk_keeps_a_success_evicts_a_failure_and_closes_the_machine_until_the
     assert_eq!(lab.cell.wait("hog", "failed")[0]["placed_count"], 1);
     fs::write(lab.work.path().join("freed"), "").unwrap();
     assert_eq!(lab.cell.wait("victim", "finished")[0]["placed_count"], 2);
+
+    // Scratch files do not put the blame on a task while a neighbour has more.
+    let has_scratch = "#SBATCH -J scratch --mem=32M\ntest -e filled && exit; head -c 4000000 /dev/zero > /tmp/some\n\
+                       touch wrote; until test -e filled; do sleep 0.1; done; exit 7";
+    lab.submit(has_scratch, &[]).out();
+    until("the scratch file is written", || lab.work.path().join("wrote").exists().then_some(()));
+    lab.submit(
+        "#SBATCH -J keeper --mem=128M\ncat /dev/zero > /tmp/all; touch filled; sleep infinity",
+        &[],
+    )
+    .out();
+    until("the first run has ended", || {
+        lab.cell.tasks("scratch")[0]["last_run"].is_object().then_some(())
+    });
+    lab.cell.borgcfg(&["kill", "keeper"]).out();
+    assert_eq!(lab.cell.wait("scratch", "finished")[0]["failures"], 0);
 }
 
 #[test]
@@ -174,7 +190,9 @@ fn a_stop_for_lack_of_a_master_stays_an_eviction_across_a_restart_of_the_borglet
     lab.cell.machines[0].kill();
     lab.cell.start_masters();
     lab.cell.machines[0].start();
-    let task = until("the master knows of the end", || lab.cell.tasks("cautious").pop().filter(|task| task["last_run"].is_object()));
+    let task = until("the master knows of the end", || {
+        lab.cell.tasks("cautious").pop().filter(|task| task["last_run"].is_object())
+    });
     assert!(task["last_run"]["cause"] == "disconnected" && task["failures"] == 0, "{task}");
 }
 

@@ -113,9 +113,11 @@ impl FakeMachine {
             }
             Action::Terminate(incarnation) => {
                 let Some(record) = self.records.get_mut(incarnation) else { return };
-// Like a real borglet, it notes a stop that no master may know of.
-if record.task.stop_after_disconnect_ms.is_some() { record.facts.fault = Some(CellFault::Disconnected); }
-match record.on_sigterm {
+                // Like a real borglet, it notes a stop that no master may know of.
+                if record.task.stop_after_disconnect_ms.is_some() {
+                    record.facts.fault = Some(CellFault::Disconnected);
+                }
+                match record.on_sigterm {
                     OnSigterm::Ends { after_ms } => {
                         self.end(*incarnation, now_ms.saturating_add(after_ms), SIGTERM);
                     }
