@@ -87,6 +87,18 @@ impl TaskRecord {
         self.past.as_ref()?.started_version
     }
 
+    /// Keeps the task away from the machines of its failed starts, and from no others.
+    pub(super) fn avoid_failed_starts(&mut self) {
+        self.avoid = self.failed_start_machines().to_vec();
+        self.avoid.sort_unstable();
+    }
+
+    /// Returns whether the task waits for the time of its next attempt, and not for quota or for its schedule.
+    pub(super) fn pauses_after_failed_start(&self, now: Timestamp) -> bool {
+        let retry_at = self.past.as_ref().and_then(|past| past.failed_starts.retry_at);
+        matches!(self.phase, Phase::Waiting { not_before, .. } if not_before > now && Some(not_before) == retry_at)
+    }
+
     /// Forgets the failed starts, and lets the task use their machines again.
     pub(super) fn forget_failed_starts(&mut self) {
         if !self.failed_start_machines().is_empty() {

@@ -108,11 +108,12 @@ impl BrokenMachines {
             }
         } else if run.cause == EndCause::Fault(CellFault::StartFailed) {
             match state.closure(run.machine).filter(|closure| closure.concerns(&job.spec.user)) {
-                Some(closure) if closure.is_on_trial => {
+                Some(closure) if !closure.is_on_trial => {}
+                Some(_) if state.is_proven_to_start(id) => {
                     _ = self.news.entry(run.machine).or_insert(News::TrialFailed)
                 }
-                Some(_) => {}
-                None => self.evidence.start_failed(state, id, run, error, steady_ms),
+                // The job may have a wrong path, so its failure ends a trial only once it is confirmed.
+                Some(_) | None => self.evidence.start_failed(state, id, run, error, steady_ms),
             }
         }
     }
@@ -194,10 +195,12 @@ fn add_finding(
         is_for_everyone: false,
         ..Closure::new(ClosureReason::FailedStarts, now)
     });
-    if closure.reason != ClosureReason::FailedStarts || closure.users.len() == USER_COUNT_MAX {
+    if closure.reason != ClosureReason::FailedStarts {
         return;
     }
-    closure.users.insert(finding.user);
+    if closure.users.len() < USER_COUNT_MAX {
+        closure.users.insert(finding.user);
+    }
     closure.error = Some(finding.error.chars().take(ERROR_CHAR_COUNT_MAX).collect());
     if closure.users.len() > 1 && !closure.is_for_everyone && *closable_count > 0 {
         closure.is_for_everyone = true;

@@ -134,11 +134,62 @@ fn a_broken_rack_beside_busy_machines_fails_neither_a_sweep_nor_a_new_job() {
     assert_eq!(local.run_to_end("short", 300_000), JobEnd::Finished);
 }
 
+fn drain(machine: usize) -> Op {
+    Op::Drain { machine: format!("m{machine}") }
+}
+
+fn open(machine: usize) -> Op {
+    Op::Repair { machine: format!("m{machine}") }
+}
+
+fn run_minutes(local: &mut Local, minutes: u64) {
+    let end = local.now().plus_ms(minutes * 60_000);
+    local.run_until((minutes + 1) * 60_000, |local| local.now() >= end);
+}
+
+#[test]
+fn a_new_job_waits_for_a_drained_machine_and_starts_as_soon_as_that_returns() {
+    for is_gang in [false, true] {
+        let mut local = Local::newest();
+        local.ask(drain(0)).unwrap();
+        local.machines.all[1..].iter_mut().for_each(|borglet| borglet.set_fails_starts(true));
+        local.apply("short", script(2, json!({ "gang": is_gang }))).unwrap();
+        run_minutes(&mut local, 9);
+        local.ask(open(0)).unwrap();
+        assert_eq!(local.run_to_end("short", 30_000), JobEnd::Finished);
+    }
+}
+
+#[test]
+fn a_wrong_path_waits_a_quarter_of_an_hour_for_a_drained_machine() {
+    let mut local = Local::newest();
+    local.ask(drain(0)).unwrap();
+    local.apply("typo", script(1, json!({}))).unwrap();
+    run_minutes(&mut local, 14);
+    assert!(local.job("typo").ended.is_none());
+    assert_eq!(local.run_to_end("typo", 240_000), JobEnd::Failed);
+}
+
+#[test]
+fn a_wrong_path_does_not_use_up_the_trial_of_a_repaired_machine() {
+    let mut local = Local::newest();
+    local.machines.all[0].set_fails_starts(true);
+    run_sweep(&mut local, "short-1", "ann", json!({}));
+    local.machines.all[0].set_fails_starts(false);
+    let is_on_trial = |local: &Local| state_of_broken(local).starts_with("on trial");
+    local.run_until(60_000, is_on_trial);
+    local.apply("typo", script(10, json!({}))).unwrap();
+    local.run_until(60_000, |local| {
+        assert!(is_on_trial(local));
+        local.job("typo").ended.is_some()
+    });
+    assert!(run_sweep(&mut local, "short-2", "ann", json!({})) > 0);
+    assert_eq!(state_of_broken(&local), "open");
+}
+
 #[test]
 fn a_job_that_has_run_outlasts_a_drain_of_its_only_working_machine() {
     let mut local = Local::newest();
-    let drain = |machine: usize| Op::Drain { machine: format!("m{machine}") };
-    let open = |machine: usize| Op::Repair { machine: format!("m{machine}") };
     (1..4).for_each(|machine| _ = local.ask(drain(machine)).unwrap());
     start(&mut local, "short", script(4, json!({ "command": ["long"] })));
     for machine in 1..4 {
@@ -146,8 +197,7 @@ fn a_job_that_has_run_outlasts_a_drain_of_its_only_working_machine() {
         local.ask(open(machine)).unwrap();
     }
     local.ask(drain(0)).unwrap();
-    let an_hour_later = local.now().plus_ms(3_600_000);
-    local.run_until(4_000_000, |local| local.now() >= an_hour_later);
+    run_minutes(&mut local, 60);
     local.ask(open(0)).unwrap();
     assert_eq!(local.run_to_end("short", 700_000), JobEnd::Finished);
 }

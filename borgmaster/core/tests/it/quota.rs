@@ -11,7 +11,13 @@ use crate::local::Local;
 use crate::queue::{explain, kill, listed, running, start_with};
 
 fn grant(local: &mut Local, cores: u64) {
-    let amounts = Amounts { cpu_milli: cores * 1000, ram_bytes: 4096, ..Amounts::default() };
+    grant_amounts(
+        local,
+        Amounts { cpu_milli: cores * 1000, ram_bytes: 4096, ..Amounts::default() },
+    );
+}
+
+fn grant_amounts(local: &mut Local, amounts: Amounts) {
     local
         .ask(Op::SetQuota(Quota {
             user: "ann".to_owned(),
@@ -314,14 +320,7 @@ fn a_job_that_waits_for_gpu_quota_holds_up_only_jobs_with_gpus() {
     let mut local = Local::newest();
     local.add_machine(4, "r");
     let amounts = Amounts { cpu_milli: 4000, ram_bytes: 4096, disk_bytes: 0, gpu_milli: 2000 };
-    local
-        .ask(Op::SetQuota(Quota {
-            user: "ann".to_owned(),
-            band: Band::Batch,
-            amounts,
-            until: None,
-        }))
-        .unwrap();
+    grant_amounts(&mut local, amounts);
     local.run_ms(3_000);
     let job = |cpu, gpu_count: u32| {
         let mut job = batch(1, cpu, json!({ "wait_for_quota": true }));

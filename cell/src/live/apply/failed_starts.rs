@@ -6,6 +6,8 @@
 //!
 //! All numbers in this module are our choice.
 
+use std::collections::BTreeSet;
+
 use super::Context;
 use crate::borglet::ExitCause;
 use crate::ending::{CellFault, EndCause};
@@ -20,7 +22,7 @@ use crate::spec::RestartPolicy;
 const MACHINE_COUNT_MAX: usize = 64;
 
 /// That number for a job that has never started, counting only machines that run other tasks. A broken machine is soon idle.
-const BUSY_MACHINE_COUNT_MAX: usize = 8;
+const WORKING_MACHINE_COUNT_MAX: usize = 8;
 
 /// Number of a job's first tasks that are searched for one that has started.
 const SEARCHED_TASK_COUNT: usize = 256;
@@ -37,7 +39,7 @@ const REPEAT_PAUSE_MAX_MS: u64 = 600_000;
 const REPEAT_COUNT_MAX: u32 = 150;
 
 /// Number of repetitions for a job that has started before and now fails on all machines, as when a file server boots after
-/// the machines. They take about a quarter of an hour.
+/// the machines. They take about a quarter of an hour. A job that has never started waits as long for a drained machine.
 const OUTAGE_REPEAT_COUNT: u32 = 6;
 
 /// Time for which a job that has never started waits for a machine that is down or closed.
@@ -78,7 +80,7 @@ impl State {
         failed.repeat_count += u32::from(failed.machines.contains(&place.machine));
         failed.machines.retain(|&machine| machine != place.machine);
         failed.machines.push(place.machine);
-        let is_proven = self.is_proven(id);
+        let is_proven = self.is_proven_to_start(id);
         let untried = self.untried_machines(id, &failed, is_proven);
         if self.is_task_to_blame(id, &failed, untried, is_proven) {
             return false;
@@ -93,9 +95,8 @@ impl State {
         };
         failed.retry_at = Some(self.now.plus_ms(pause_ms));
         self.change_task(id, |record| {
-            record.avoid.clone_from(&failed.machines);
-            record.avoid.sort_unstable();
             record.past_mut().failed_starts = failed;
+            record.avoid_failed_starts();
         });
         self.note_end(context, id, place, EndCause::Fault(CellFault::StartFailed));
         self.requeue(context, id, Left::Exited(exit.clone()), wait_ms, false);
@@ -104,14 +105,16 @@ impl State {
     }
 
     /// Returns whether this task, or another one of its job and version, has been started successfully.
-    fn is_proven(&self, id: TaskId) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_proven_to_start(&self, id: TaskId) -> bool {
         let record = self.record(id);
         let first_tasks = self.job_at(id.job).tasks.iter().take(SEARCHED_TASK_COUNT);
         first_tasks.chain([record]).any(|task| task.started_version() == Some(record.version))
     }
 
     /// Returns whether a machine runs a task that could have gone elsewhere.
-    fn is_busy(&self, machine: MachineId) -> bool {
+    fn is_evidently_working(&self, machine: MachineId) -> bool {
         self.machine_at(machine).tasks().iter().any(|&(_, id)| {
             matches!(self.record(id).phase, Phase::Running { started_at: Some(_), .. })
                 && self.is_task(id)
@@ -132,15 +135,16 @@ impl State {
             self.closure(machine).is_none_or(|closure| !closure.concerns(&spec.user))
         };
         let trusted: Vec<MachineId> = failed.machines.iter().copied().filter(is_trusted).collect();
-        let busy_count = trusted.iter().filter(|&&machine| self.is_busy(machine)).count();
+        let working_count =
+            trusted.iter().filter(|&&machine| self.is_evidently_working(machine)).count();
         let has_tried_for_a_day = failed.repeat_count >= REPEAT_COUNT_MAX;
         match untried {
             _ if trusted.len() >= MACHINE_COUNT_MAX => true,
             // A gang may need all machines, so that its task never gets its turn on an untried one.
             Untried::Open if spec.run.gang && has_tried_for_a_day => true,
             Untried::Open if is_proven || trusted.is_empty() => false,
-            Untried::Open => busy_count >= BUSY_MACHINE_COUNT_MAX || has_tried_for_a_day,
-            Untried::Absent => (!is_proven && busy_count > 1) || has_tried_for_a_day,
+            Untried::Open => working_count >= WORKING_MACHINE_COUNT_MAX || has_tried_for_a_day,
+            Untried::Absent => (!is_proven && working_count > 1) || has_tried_for_a_day,
             Untried::None if trusted.is_empty() => has_tried_for_a_day,
             Untried::None if is_proven && spec.run.restart != RestartPolicy::Always => {
                 failed.repeat_count >= OUTAGE_REPEAT_COUNT
@@ -154,6 +158,7 @@ impl State {
             return Untried::None;
         }
         let job = self.cell.job(id.job);
+        let waits_for_drained = is_proven || failed.repeat_count < OUTAGE_REPEAT_COUNT;
         let mut best = Untried::None;
         for machine in self.possible_machines(id) {
             let record = self.machine_at(machine);
@@ -161,7 +166,7 @@ impl State {
                 .alloc_set
                 .is_none_or(|set| record.tasks().iter().any(|(_, task)| task.job == set));
             if record.is_removed
-                || (record.is_drained && !is_proven)
+                || (record.is_drained && !waits_for_drained)
                 || !has_host
                 || failed.machines.contains(&machine)
             {
@@ -184,12 +189,25 @@ impl State {
         best
     }
 
-    /// Lets the waiting tasks whose pause is over try the machines of their failed starts again.
+    /// Lets the waiting tasks whose pause is over try the machines of their failed starts again. Ends the pause of a task
+    /// early if a machine has opened that the task has not tried.
     pub(super) fn retry_failed_starts(&mut self, context: &mut Context) {
+        // The tasks of a sweep fail on the same machines, so one search of the cell answers for all of them.
+        let mut searched_in_vain = BTreeSet::new();
         for id in self.waiting_after_failed_starts() {
-            let retry_at =
-                self.record(id).past.as_ref().and_then(|past| past.failed_starts.retry_at);
-            if retry_at.is_none_or(|at| at > self.now) {
+            let Some(past) = self.record(id).past.clone() else { continue };
+            let failed = &past.failed_starts;
+            if self.record(id).pauses_after_failed_start(self.now) {
+                let search = (id.job, failed.machines.iter().copied().collect::<BTreeSet<_>>());
+                if !searched_in_vain.contains(&search)
+                    && self.untried_machines(id, failed, false) == Untried::Open
+                {
+                    self.try_untried_machines(context, id);
+                } else {
+                    searched_in_vain.insert(search);
+                }
+            }
+            if failed.retry_at.is_none_or(|at| at > self.now) {
                 continue;
             }
             // One more machine becomes available in each round, beginning with the one that was tried longest ago.
@@ -210,13 +228,26 @@ impl State {
         for id in self.waiting_after_failed_starts() {
             if self.record(id).failed_start_machines().contains(&repaired) {
                 self.change_task(id, |record| {
-                    record.avoid.retain(|&machine| machine != repaired);
                     record.past_mut().failed_starts.machines.retain(|&machine| machine != repaired);
                 });
-                self.update_view(id, TaskState::Pending);
-                context.change(Change::Waits(id));
+                self.try_untried_machines(context, id);
             }
         }
+    }
+
+    /// Lets a waiting task start at once on any machine on which its start has not failed.
+    fn try_untried_machines(&mut self, context: &mut Context, id: TaskId) {
+        let now = self.now;
+        self.change_task(id, |record| {
+            record.avoid_failed_starts();
+            if record.pauses_after_failed_start(now)
+                && let Phase::Waiting { not_before, .. } = &mut record.phase
+            {
+                *not_before = now;
+            }
+        });
+        self.update_view(id, TaskState::Pending);
+        context.change(Change::Waits(id));
     }
 
     fn waiting_after_failed_starts(&self) -> Vec<TaskId> {
