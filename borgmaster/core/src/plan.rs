@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cell::borglet::{Incarnation, TaskKey};
+use cell::live::Needs;
 use cell::live::{
     Applied, Assignment, Change, Entry, EvictCause, ExtendedOp, Op, Refusal, State, Target,
     Timestamp,
@@ -236,7 +237,8 @@ impl Planner {
         };
         let configures = entry.commands.iter().any(|it| {
             matches!(it.op, Op::ConfigureQueue(_))
-                || matches!(it.op.extended(), Some(ExtendedOp::Set(_)))
+                // The master's own envelopes are frequent, and hold no settings.
+|| (it.op.needs() != Needs::Master && matches!(it.op.extended(), Some(ExtendedOp::Set(_))))
         });
         if configures || applied.changes.iter().any(queues) {
             (self.batch.looked, self.batch.is_unused) = (None, false);

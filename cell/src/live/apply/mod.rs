@@ -131,18 +131,20 @@ impl State {
         #[cfg(debug_assertions)]
         let earlier = earlier.filter(|_| !self.is_mutated(super::Mutation::ApplyTwice));
         earlier.or_else(|| {
+            let extended = op.extended();
             let form = self.check_user(&request.user).err().map(Rejected::from);
-            let form = form.or_else(|| check_form(Some(&request.user), op).err());
-            form.or_else(|| self.check_rules(op).err()).map(Err)
+            let form =
+                form.or_else(|| check_form(Some(&request.user), op, extended.as_ref()).err());
+            form.or_else(|| self.check_rules(op, extended.as_ref()).err()).map(Err)
         })
     }
 
     /// Checks that the operation exists under the present rules. If it does not, some replicas could not
     /// read it in the log.
-    fn check_rules(&self, op: &Op) -> Result<(), Rejected> {
+    fn check_rules(&self, op: &Op, extended: Option<&ExtendedOp>) -> Result<(), Rejected> {
         let new = if let Op::Submit { spec, .. } | Op::Update { spec } = op {
             new_field(spec, self.rules)
-        } else if let Some(op) = op.extended() {
+        } else if let Some(op) = extended {
             (self.rules < op.rules()).then_some(op.name())
         } else if let Op::ConfigureQueue(_) = op {
             (!self.has_rules_3()).then_some("queue")
@@ -213,14 +215,15 @@ impl State {
     /// Carries out an operation for a user, or for the master itself (`None`), who may do anything.
     fn operate(&mut self, context: &mut Context, user: Option<&str>, op: &Op) -> Outcome {
         user.map_or(Ok(()), |user| self.check_user(user))?;
-        let job = check_form(user, op)?;
-        self.check_rules(op)?;
+        let extended = op.extended();
+        let job = check_form(user, op, extended.as_ref())?;
+        self.check_rules(op, extended.as_ref())?;
         if let Needs::Capability(capability) = op.needs()
             && !user.is_some_and(|user| self.is_about_itself(user, op))
         {
             self.require(user, capability)?;
         }
-        if let Some(op) = op.extended() {
+        if let Some(op) = extended {
             match op {
                 ExtendedOp::Set(changes) => self.set_extended(&changes)?,
                 ExtendedOp::Migrate(migration) => self.migrate(context, &migration)?,
@@ -405,8 +408,13 @@ impl State {
 }
 
 /// Checks an operation as far as that does not depend on the state. Returns the job that its spec
-/// describes, if it has one; only the job's user and alloc set are still missing.
-fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
+/// describes, if it has one; only the job's user and alloc set are still missing. `extended` is the result of
+/// [`Op::extended`], which is too costly to repeat.
+fn check_form(
+    user: Option<&str>,
+    op: &Op,
+    extended: Option<&ExtendedOp>,
+) -> Result<Option<Job>, Rejected> {
     if let Some(user) = user
         && op.needs() == Needs::Master
     {
@@ -442,8 +450,8 @@ fn check_form(user: Option<&str>, op: &Op) -> Result<Option<Job>, Rejected> {
             settings.weights.keys().try_for_each(|user| check_name("weights", user))?;
         }
         Op::Members(change) => change.check()?,
-        Op::RestorePart { offset, data, .. } => match op.extended() {
-            Some(ExtendedOp::Set(changes)) => _ = ExtendedSettings::default().with(&changes)?,
+        Op::RestorePart { offset, data, .. } => match extended {
+            Some(ExtendedOp::Set(changes)) => _ = ExtendedSettings::default().with(changes)?,
             Some(_) => {}
             None => check_part(*offset, data)?,
         },
