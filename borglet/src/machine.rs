@@ -20,9 +20,9 @@ use tokio::task::{AbortHandle, spawn_blocking};
 
 use crate::cgroup::{Group, Hierarchy, Limits, Sample};
 use crate::container::{self, Contained, Containers, Spares};
-use crate::disk::{LastFull, Space};
 use crate::ending::{Ending, STOPPED_FILE, Witnessed};
 use crate::folder::{Folder, Grants, Record};
+use crate::full_disk::{LastFull, Space};
 use crate::gpus::Gpus;
 use crate::grants::{Granter, is_port_free};
 use crate::health;

@@ -51,6 +51,7 @@ mod ending;
 mod enter;
 mod files;
 mod folder;
+mod full_disk;
 mod gpus;
 mod grants;
 mod health;
@@ -268,7 +269,7 @@ async fn serve(
         tracing::warn!(problem, "CUDA will fail in tasks until the device nvidia-uvm exists");
     }
     let surroundings = Host {
-        last_full: disk::LastFull::default(),
+        last_full: full_disk::LastFull::default(),
         hierarchy,
         spares,
         cri: Arc::new(Cri::new(&socket, &name, &settings)?),
