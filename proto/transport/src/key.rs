@@ -49,9 +49,10 @@ impl Key {
         match fs::read(path) {
             Ok(text) => {
                 let private = PrivatePkcs8KeyDer::from_pem_slice(&text);
-                Self::read(private.map_err(|error| {
-                    io::Error::new(ErrorKind::InvalidData, format!("no key: {error}"))
-                })?)
+                Self::read(private.map_err(|_| {
+let problem = if text.trim_ascii().is_empty() { "the file is empty" } else {
+"the file is damaged, or is not a PEM file with the line `-----BEGIN PRIVATE KEY-----`" };
+no_key(problem) })?)
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let key = Self::random()?;
@@ -91,7 +92,11 @@ impl Key {
 
 pub(crate) fn pair_of(private: &PrivatePkcs8KeyDer<'_>) -> io::Result<Ed25519KeyPair> {
     Ed25519KeyPair::from_pkcs8_maybe_unchecked(private.secret_pkcs8_der())
-        .map_err(|error| io::Error::new(ErrorKind::InvalidData, format!("no key: {error}")))
+        .map_err(|_| no_key("the key is damaged, or is not an Ed25519 key"))
+}
+
+fn no_key(problem: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, format!("no key: {problem}"))
 }
 
 /// Returns the text of a public key that the other end of a connection sent.
@@ -136,7 +141,26 @@ mod tests {
         assert_eq!(key.public().len(), KEY_CHAR_COUNT);
         assert_eq!(hash("secret").len(), KEY_CHAR_COUNT);
         assert_ne!(secret().unwrap(), secret().unwrap());
-        fs::write(&path, "hello").unwrap();
-        assert_eq!(Key::open(&path).unwrap_err().kind(), ErrorKind::InvalidData);
+    }
+
+    #[test]
+    fn a_file_without_a_key_is_refused_and_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("key.pem");
+        for (text, problem) in [
+            ("\n", "the file is empty"),
+            ("hello", "is not a PEM file"),
+            ("-----BEGIN PRIVATE KEY-----\nAAAA", "the file is damaged"),
+            (
+                "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n",
+                "is not an Ed25519 key",
+            ),
+        ] {
+            fs::write(&path, text).unwrap();
+            let error = Key::open(&path).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::InvalidData);
+            assert!(error.to_string().contains(problem), "{error}");
+            assert_eq!(fs::read_to_string(&path).unwrap(), text);
+        }
     }
 }
