@@ -65,7 +65,7 @@ pub struct MachineStatus {
     /// The machine.
     #[serde(flatten)]
     pub machine: view::MachineStatus,
-    /// `up`, `down`, `drained` or `unknown` (the master has not heard from it yet).
+    /// `up`, `down`, `drained`, `closed` (it does not work) or `unknown` (the master has not heard from it yet).
     pub state: &'static str,
     /// Number of tasks and allocs on the machine.
     pub tasks: usize,
@@ -132,6 +132,7 @@ fn status_of_machine(state: &State, snapshot: &Snapshot<'_>, row: usize) -> Opti
             Health::Down { .. } => "down",
             Health::Unknown => "unknown",
             Health::Up if machine.is_drained => "drained",
+            Health::Up if !state.machine_at(snapshot.slot(row).machine).is_open() => "closed",
             Health::Up => "up",
         },
         tasks: machine.task_count as usize,
