@@ -85,7 +85,7 @@ use crate::identity::{Identity, KEY, MEMBERSHIP, ROSTER};
 use crate::links::Links;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
-use crate::replica_thread::{Message, ReplicaThread, Surroundings};
+use crate::replica_thread::{Ending, Message, ReplicaThread, Surroundings};
 
 /// Allocator of the daemon. With thousands of connections it takes less time than that of the C library.
 #[global_allocator]
@@ -93,6 +93,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Exit code for bad input, such as a wrong option.
 const BAD_INPUT: u8 = 2;
+
+/// Exit code of a replica whose cell was recovered without it. `deploy/borgmaster.service` does not restart such a replica.
+const SUPERSEDED: u8 = 3;
 
 /// Longest wait for the replica that `--join` names: a handshake and some elections.
 const JOIN_MAX: Duration = Duration::from_secs(10);
@@ -129,7 +132,11 @@ fn main() -> ExitCode {
         Err(error) => return fail(&error, BAD_INPUT),
     };
     match run(config) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(Ending::Stopped) => ExitCode::SUCCESS,
+        Ok(Ending::Superseded) => {
+            let advice = recover::ADVICE_IF_SUPERSEDED;
+            fail(&anyhow::anyhow!("most machines obey a recovered cell; {advice}"), SUPERSEDED)
+        }
         Err(error) => fail(&error, 1),
     }
 }
@@ -140,7 +147,7 @@ fn say(done: &str) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn run(config: Config) -> anyhow::Result<()> {
+fn run(config: Config) -> anyhow::Result<Ending> {
     let Config {
         id,
         data,
@@ -318,9 +325,9 @@ fn run(config: Config) -> anyhow::Result<()> {
     // The disk's queue has ended with the replica. Waiting for the thread puts the rest of it on
     // disk.
     disk.join().map_err(|_| anyhow::anyhow!("a bug: the disk's thread panicked"))?;
-    ended.map_err(|reason| anyhow::anyhow!("{}: {reason}", data.display()))?;
+    let ending = ended.map_err(|reason| anyhow::anyhow!("{}: {reason}", data.display()))?;
     tracing::info!("stopped");
-    Ok(())
+    Ok(ending)
 }
 
 /// Catches SIGTERM and SIGINT from now on, and returns a future that ends with the first of them.

@@ -65,6 +65,10 @@ impl RecoverArgs {
     }
 }
 
+/// What an operator should do with a replica whose machines obey a recovered cell.
+pub(crate) const ADVICE_IF_SUPERSEDED: &str =
+    "stop this replica for good, or run `borgmaster recover` on it if this is the cell to keep";
+
 /// Recovers a cell, or only works the recovery out. Returns the report.
 ///
 /// # Errors

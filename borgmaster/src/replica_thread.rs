@@ -17,7 +17,8 @@ use borgmaster_replica::{CheckpointRequest, Write};
 use callers::Trust;
 use cell::MachineId;
 use cell::internal::Closure;
-use cell::live::{Event, Member, MemberChange, Op, Request, Settings, Timestamp};
+use cell::internal::ExtendedEvent;
+use cell::live::{Member, MemberChange, Op, Request, Settings, Timestamp};
 use crossbeam_channel::{Receiver, Sender, TryRecvError, select};
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 
@@ -74,6 +75,17 @@ pub(crate) enum Message {
     Stop,
     /// End at once, for this reason.
     Broken(String),
+    /// End at once, because the machines obey a recovered cell.
+    Superseded,
+}
+
+/// Why the replica's thread has ended, if it did not fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// It was asked to stop.
+    Stopped,
+    /// The cell was recovered without this replica, which must not be started again.
+    Superseded,
 }
 
 /// Receivers of an answer.
@@ -123,7 +135,7 @@ pub(crate) struct ReplicaThread {
 /// Recent events, in order.
 #[derive(Debug)]
 pub(crate) struct Events {
-    events: VecDeque<Event>,
+    events: VecDeque<ExtendedEvent>,
     /// Index of the first log entry whose events are kept.
     from: u64,
     newest: watch::Sender<u64>,
@@ -134,7 +146,7 @@ impl Events {
         Self { events: VecDeque::new(), from, newest: watch::Sender::new(from) }
     }
 
-    fn push(&mut self, event: Event) {
+    fn push(&mut self, event: ExtendedEvent) {
         self.events.push_back(event);
         while self.events.len() > EVENT_COUNT_MAX {
             let Some(gone) = self.events.pop_front() else { return };
@@ -159,9 +171,9 @@ impl Events {
 
     /// Returns events of entries from an index on. Events of one entry stay together, so that a
     /// reader can go on at the next index.
-    pub(crate) fn since(&self, index: u64, count_max: usize) -> Vec<Event> {
+    pub(crate) fn since(&self, index: u64, count_max: usize) -> Vec<ExtendedEvent> {
         let begin = self.events.partition_point(|event| event.index < index);
-        let mut found: Vec<Event> = Vec::new();
+        let mut found: Vec<ExtendedEvent> = Vec::new();
         for event in self.events.range(begin..) {
             if found.len() >= count_max && found.last().is_some_and(|it| it.index != event.index) {
                 break;
@@ -241,7 +253,7 @@ impl ReplicaThread {
         mut self,
         messages: &Receiver<Message>,
         heard: &Receiver<Heard>,
-    ) -> Result<(), String> {
+    ) -> Result<Ending, String> {
         let mut out = Vec::new();
         let mut next_tick = Instant::now() + TICK;
         let mut end_by: Option<Instant> = None;
@@ -263,9 +275,10 @@ impl ReplicaThread {
                         end_by.get_or_insert_with(|| self.hand_over(&mut out));
                     }
                     Ok(Message::Broken(reason)) => return Err(reason),
+                    Ok(Message::Superseded) => return Ok(Ending::Superseded),
                     Ok(message) => self.take(message, &mut out),
                     Err(TryRecvError::Empty) => break,
-                    Err(TryRecvError::Disconnected) => return Ok(()),
+                    Err(TryRecvError::Disconnected) => return Ok(Ending::Stopped),
                 }
             }
             for heard in first_heard.into_iter().chain(heard.try_iter()).take(HEARD_COUNT_MAX) {
@@ -284,7 +297,7 @@ impl ReplicaThread {
             has_more = self.replica.advance(self.clock.now(), &mut out);
             self.follow(&mut out)?;
             if end_by.is_some_and(|by| self.replica.node().leads().is_none() || at >= by) {
-                return Ok(());
+                return Ok(Ending::Stopped);
             }
         }
     }
@@ -349,7 +362,7 @@ impl ReplicaThread {
             }
             Message::Read(question) => Input::Read { token: self.token(Waiting::Read(question)) },
             Message::Peek(question) => return question(Ok(self)),
-            Message::Stop | Message::Broken(_) => return,
+            Message::Stop | Message::Broken(_) | Message::Superseded => return,
         };
         self.replica.input(self.clock.now(), input, out);
     }
@@ -401,7 +414,7 @@ impl ReplicaThread {
                 Output::Event(event) => {
                     let is_leader = self.replica.core().term().is_some();
                     self.metrics.count(&event, self.replica.state(), is_leader);
-                    self.events.push(event);
+                    self.events.push(ExtendedEvent::new(self.replica.state(), event));
                 }
                 Output::Wanted(wanted) => self.links.wanted(wanted),
                 Output::Plan(request) => drop(self.planners.send(request)),

@@ -140,3 +140,22 @@ def test_each_line_of_a_borglets_log_is_json(cell, tmp_path):
         line = next(it for it in map(json.loads, process.stderr) if it["message"] == "listening")
     assert (line["level"], line["source"], line["cpu_milli"]) == ("INFO", f"machine/{borglet['name']}", 1000)
     assert re.fullmatch(r"[-\d]{10}T[:.\d]+Z", line["timestamp"])
+
+
+def test_a_broken_machine_is_counted_and_its_failed_starts_are_listed_as_evictions(tmp_path):
+    with LocalCell(tmp_path, "--masters=1", "--web") as cell:
+        cell.metrics_token = cell("web", "--metrics-token").strip()
+        closed = 'borgmaster_closed_machines{reason="failed-starts"}'
+        assert total(cell, "web", closed) == 0
+        tasks_folder = min(cell.state.glob("*/tasks"))
+        tasks_folder.rmdir()
+        tasks_folder.touch()
+        limit = {"cpu": "250m", "ram": "64MiB"}
+        cell.submit("sweep", "true", count=12, limit=limit, run={"restart": "never"})
+        cell.wait("sweep", "finished", 12)
+        until(lambda: total(cell, "web", closed) == 1)
+
+        events, token = f"http://{cell.described()['web'][0]}/events", cell.token("ann")
+        until(lambda: "finished" in fetch(f"{events}?kind=jobs", token)[1])
+        assert "could not be started" in fetch(f"{events}?kind=evictions", token)[1]
+        assert "No events." in fetch(f"{events}?kind=failures", token)[1]

@@ -111,7 +111,7 @@ def test_a_dead_task_shows_its_cause_its_logs_and_its_machine(cell, visit):
     page.get_by_role("list", name="Needs attention").get_by_role("link", name="crash/0").click()
     expect(page.get_by_role("region", name="Why")).to_contain_text("exit code 3")
     expect(page.get_by_role("group", name="Logs")).to_have_text("no such file")
-    last_run = rf"on py{cell.port}\S* for [\d.]+ s.*cause of its end: exit-code \(the task's\)"
+    last_run = rf"on py{cell.port}\S* for [\d.]+ s.*The task caused its end: exit-code"
     expect(page.get_by_role("main")).to_contain_text(re.compile(last_run))
     placements = page.get_by_role("table", name="Placements: 1")
     expect(placements).to_contain_text("failed: exit code 3")

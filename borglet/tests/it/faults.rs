@@ -116,6 +116,7 @@ fn a_full_disk_keeps_a_success_evicts_a_failure_and_closes_the_machine_until_the
     mount.empty();
     assert_eq!(lab.cell.wait("writer", "finished")[0]["failures"], 0);
     assert_eq!(closure_of_last_machine(&lab.cell), Value::Null);
+    assert!(lab.cell.borgcfg(&["events"]).out().contains("its machine's disk was full"));
 
     // A task that fills the disk is to blame itself. Its neighbour is not, even if it fails after the files are gone.
     let fails_once = "#SBATCH -J victim --mem=32M\ntest -e freed && exit; touch waits; until test -e freed; do sleep 0.1; done; exit 7";

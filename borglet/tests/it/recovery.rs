@@ -174,7 +174,7 @@ fn the_replica_whose_key_was_taken_over_exits_when_it_returns() {
     returned.args(["--listen", &address_of(9), "--security", "required", "--data", text(&lost)]);
     let ended = said(&mut returned);
     assert!(
-        ended.code == Some(1) && ended.err.contains("most machines obey a recovered cell"),
+        ended.code == Some(3) && ended.err.contains("most machines obey a recovered cell"),
         "{ended:?}"
     );
     run_job(&cell, "after");

@@ -26,6 +26,7 @@ use tokio::task::JoinHandle;
 
 use self::later_terms::LaterTerms;
 use self::stream::{At, Places, Stream, open};
+use crate::recover::ADVICE_IF_SUPERSEDED;
 use crate::replica_thread::{Message, now};
 
 /// Number of shards, and of the threads that run them. Two are enough, because their work is cheap.
@@ -286,15 +287,14 @@ impl Task {
     /// Ends the replica once most machines obey a recovered cell, because it would accept jobs that never run. One machine
     /// alone must not be able to do that.
     fn note_later_era(&self, machine: MachineId) {
-        const ADVICE: &str = "stop this replica for good, or run `borgmaster recover` on it if this is the cell to keep";
         let mut machines = self.in_later_era.lock().unwrap_or_else(PoisonError::into_inner);
         if machines.insert(machine) && machines.len() == 1 {
-            tracing::error!("a machine obeys a recovered cell, and ignores this replica; {ADVICE}");
+            tracing::error!(
+                "a machine obeys a recovered cell, and ignores this replica; {ADVICE_IF_SUPERSEDED}"
+            );
         }
         if machines.len() > (self.machines.len() / 2).max(1) {
-            let _ = self
-                .outranked
-                .send(Message::Broken(format!("most machines obey a recovered cell; {ADVICE}")));
+            let _ = self.outranked.send(Message::Superseded);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cell::internal::ExtendedEvent;
 use proto::event::{Events, Told, Watch};
 use proto::reply::Unserved;
 use proto::wire;
@@ -89,7 +90,11 @@ impl Service {
             let next_index =
                 if is_all { newest_index + 1 } else { last.unwrap_or(newest_index) + 1 };
             let state = thread.replica.state();
-            let mut told = events.into_iter().map(|event| Told::new(state, event)).peekable();
+            let tell = |kept: ExtendedEvent| Told {
+                text: kept.describe(state),
+                ..Told::new(state, kept.event)
+            };
+            let mut told = events.into_iter().map(tell).peekable();
             let mut replies = Vec::new();
             while told.peek().is_some() {
                 let events: Vec<Told> = told.by_ref().take(COUNT_MAX).collect();

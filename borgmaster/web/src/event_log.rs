@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use cell::live::{Event, Timestamp};
+use cell::internal::ExtendedEvent;
+use cell::live::Timestamp;
 
 /// Time for which a failure needs attention.
 const RECENT_MS: u64 = 3_600_000;
@@ -14,30 +15,31 @@ const FIRST_INDEX_MAX: u64 = 2;
 /// Events in chunks, one for each reading, which snapshots share.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventLog {
-    chunks: VecDeque<Arc<[Event]>>,
+    chunks: VecDeque<Arc<[ExtendedEvent]>>,
     oldest_index: u64,
 }
 
 impl EventLog {
     /// Adds newer events, and forgets what the replica has forgotten.
-    pub(crate) fn extend(&mut self, events: Vec<Event>, oldest_index: u64) {
+    pub(crate) fn extend(&mut self, events: Vec<ExtendedEvent>, oldest_index: u64) {
         self.oldest_index = oldest_index;
         if !events.is_empty() {
             self.chunks.push_back(events.into());
         }
-        let is_old = |chunk: &Arc<[Event]>| chunk.last().is_none_or(|it| it.index < oldest_index);
+        let is_old =
+            |chunk: &Arc<[ExtendedEvent]>| chunk.last().is_none_or(|it| it.index < oldest_index);
         while self.chunks.front().is_some_and(is_old) {
             self.chunks.pop_front();
         }
     }
 
-    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Event> {
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &ExtendedEvent> {
         let events = self.chunks.iter().rev().flat_map(|chunk| chunk.iter().rev());
         events.take_while(|event| event.index >= self.oldest_index)
     }
 
     /// Iterates over the events of the last hour, newest first.
-    pub(crate) fn recent(&self, now: Timestamp) -> impl Iterator<Item = &Event> {
+    pub(crate) fn recent(&self, now: Timestamp) -> impl Iterator<Item = &ExtendedEvent> {
         self.newest_first().take_while(move |event| now.since_ms(event.at) < RECENT_MS)
     }
 
@@ -48,23 +50,26 @@ impl EventLog {
         if is_whole { "in the last hour" } else { "in the events that this replica still has" }
     }
 
-    pub(crate) fn oldest(&self) -> Option<&Event> {
+    pub(crate) fn oldest(&self) -> Option<&ExtendedEvent> {
         self.chunks.front()?.iter().find(|event| event.index >= self.oldest_index)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use cell::live::What;
+    use cell::live::{Event, What};
 
     use super::*;
 
     #[test]
     fn the_log_holds_what_the_replica_holds() {
-        let event = |index| Event {
-            index,
-            at: Timestamp(0),
-            what: What::Submitted { job: "a".into(), uid: index },
+        let event = |index| ExtendedEvent {
+            fault: None,
+            event: Event {
+                index,
+                at: Timestamp(0),
+                what: What::Submitted { job: "a".into(), uid: index },
+            },
         };
         let indexes = |log: &EventLog| log.newest_first().map(|it| it.index).collect::<Vec<_>>();
         let mut log = EventLog::default();

@@ -31,7 +31,8 @@ mod table;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use cell::live::{Event, State, Timestamp};
+use cell::internal::ExtendedEvent;
+use cell::live::{State, Timestamp};
 pub use login::Logins;
 use proto::web::PlacementUsage;
 use scheduler::Policy;
@@ -81,7 +82,7 @@ pub struct Reading {
     /// The policy that the cell plans by.
     pub policy: Policy,
     /// The events that were asked for, as far as the replica has them.
-    pub events: Vec<Event>,
+    pub events: Vec<ExtendedEvent>,
     /// First log index whose events the replica has.
     pub oldest_event_index: u64,
     /// Usage of tasks by ascending placement; `None` if no leader has told it lately.

@@ -2,7 +2,7 @@
 
 use cell::MachineId;
 use cell::borglet::ExitCause;
-use cell::live::view::describe;
+use cell::internal::ExtendedEvent;
 use cell::live::{DeathCause, Event, State, TaskStep, What};
 use maud::{Markup, html};
 
@@ -32,14 +32,14 @@ impl Kind {
         ["failures", "evictions", "jobs", "tasks", "machines"][self as usize]
     }
 
-    pub(super) fn has(self, event: &Event) -> bool {
+    pub(super) fn has(self, event: &ExtendedEvent) -> bool {
         let step = if let What::Task { step, .. } = &event.what { Some(step) } else { None };
         match self {
             Self::Failures => {
                 matches!(step, Some(TaskStep::Exited(cause) | TaskStep::Died(DeathCause::Failed(cause)))
-                    if *cause != ExitCause::Finished)
+                    if *cause != ExitCause::Finished && event.fault.is_none())
             }
-            Self::Evictions => matches!(step, Some(TaskStep::Evicted(_))),
+            Self::Evictions => event.fault.is_some() || matches!(step, Some(TaskStep::Evicted(_))),
             Self::Jobs => step.is_none() && job_of(event).is_some(),
             Self::Tasks => step.is_some(),
             Self::Machines => matches!(event.what, What::Machine { .. }),
@@ -59,7 +59,7 @@ pub(super) fn page(view: &View<'_>) -> Result<Page, Problem> {
     let machine = query.text("machine").map(named);
     // Later pages count from a fixed log index, so that new events do not shift them.
     let until = query.number("until")?.unwrap_or(snapshot.state.index());
-    let is_wanted = |event: &&Event| {
+    let is_wanted = |event: &&ExtendedEvent| {
         event.index <= until
             && kind.is_none_or(|kind| kind.has(event))
             && job.is_none_or(|job| job_of(event) == Some(job))
@@ -69,7 +69,7 @@ pub(super) fn page(view: &View<'_>) -> Result<Page, Problem> {
     let page = table::page_number(query)?;
     let mut events =
         snapshot.events.newest_first().filter(is_wanted).skip((page - 1).saturating_mul(ROW_COUNT));
-    let shown: Vec<&Event> = events.by_ref().take(ROW_COUNT).collect();
+    let shown: Vec<&ExtendedEvent> = events.by_ref().take(ROW_COUNT).collect();
     let link = |page: usize| match page {
         1 => query.with(&[("page", ""), ("until", "")]),
         _ => query.with(&[("page", &page.to_string()), ("until", &until.to_string())]),
@@ -96,7 +96,7 @@ pub(super) fn latest(
     is_wanted: impl Fn(&Event) -> bool,
 ) -> Markup {
     let mut events = view.snapshot.events.newest_first().filter(|it| is_wanted(it));
-    let shown: Vec<&Event> = events.by_ref().take(LATEST_COUNT).collect();
+    let shown: Vec<&ExtendedEvent> = events.by_ref().take(LATEST_COUNT).collect();
     html! {
         (list(&view.snapshot.state, &shown))
         @if events.next().is_some() {
@@ -113,23 +113,20 @@ fn kept(view: &View<'_>) -> Markup {
     }
 }
 
-fn list(state: &State, events: &[&Event]) -> Markup {
+fn list(state: &State, events: &[&ExtendedEvent]) -> Markup {
     let columns =
         [Column::text("time (UTC)"), Column::prose("event"), Column::text("machine").minor()];
-    let of_event = |event: &&Event| {
+    let of_event = |event: &&ExtendedEvent| {
         let machine = machine_of(event).map(|id| machine_link(&state.cell().machine(id).name));
-        row![
-            time(event.at),
-            linked(state, event, &describe(state, event)),
-            machine.unwrap_or_default()
-        ]
+        row![time(event.at), linked(state, event), machine.unwrap_or_default()]
     };
     let caption = if events.is_empty() { "No events." } else { "Events, newest first" };
     html! { div.events { (table::plain(caption, &columns, events.iter().map(of_event))) } }
 }
 
 /// Renders the description of an event, with the name at its head as a link.
-pub(super) fn linked(state: &State, event: &Event, text: &str) -> Markup {
+pub(super) fn linked(state: &State, event: &ExtendedEvent) -> Markup {
+    let text = event.describe(state);
     let (before, name, link) = match (&event.what, job_of(event), machine_of(event)) {
         (What::Task { job, task, .. }, ..) => {
             ("", format!("{job}/{}", task.index), task_link(job, task.index))

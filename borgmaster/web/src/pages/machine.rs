@@ -1,6 +1,6 @@
 //! `/machine/NAME`: what is wrong with this machine?
 
-use cell::live::view::{MachineStatus, describe};
+use cell::live::view::MachineStatus;
 use cell::live::{Amounts, Health};
 use cell::{MachineId, TaskId};
 use client::show::{self, count};
@@ -134,7 +134,7 @@ fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Mark
             let href = address("/events", [("machine", &*machine.name), ("kind", kind.name())]);
             all.push(html! {
                 a href=(href) { (count(1 + found.count(), noun)) } " here " (view.snapshot.events.recent_span(view.now)) ". The latest: "
-                (events::linked(state, last, &describe(state, last))) "."
+                (events::linked(state, last)) "."
             });
         }
     }

@@ -1,6 +1,6 @@
 //! `/`: is the cell well, and is there room?
 
-use cell::live::view::{PhaseKind, describe};
+use cell::live::view::PhaseKind;
 use cell::{Band, TaskId};
 use client::show::{self, count, grouped};
 use maud::{Markup, html};
@@ -90,7 +90,7 @@ fn findings(view: &View<'_>) -> Vec<Markup> {
     if let Some(last) = failures.next() {
         all.push(html! {
             a href="/events?kind=failures" { (count(1 + failures.count(), "failure")) } " " (view.snapshot.events.recent_span(view.now)) ". The latest: "
-            (events::linked(state, last, &describe(state, last))) "."
+            (events::linked(state, last)) "."
         });
     }
     all

@@ -188,7 +188,7 @@ fn last_run(run: &LastRunStatus) -> Markup {
         "on " (machine_link(&run.machine))
         @if let Some(ms) = run.run_time_ms { " for " (show::run_time(ms)) }
         @if let Some(bytes) = run.peak_ram_bytes { ", peak memory " (show::bytes(bytes)) }
-        "; cause of its end: " (run.cause) " (the " (run.caused_by) "'s)"
+        ". The " (run.caused_by) " caused its end: " code { (run.cause) }
     }
 }
 
@@ -224,10 +224,9 @@ fn runs(view: &View<'_>, id: TaskId) -> Vec<Run> {
                 continue;
             }
             TaskStep::Started | TaskStep::Notified(_) | TaskStep::Health(_) => continue,
-            TaskStep::Evicted(cause) => format!(
-                "evicted: {}",
-                state.fault_behind(event).map_or(cause.name(), CellFault::text)
-            ),
+            TaskStep::Evicted(cause) => {
+                format!("evicted: {}", event.fault.map_or(cause.name(), CellFault::text))
+            }
             TaskStep::Exited(cause) => describe_exit(cause),
             TaskStep::Died(cause) => describe_death(cause),
             TaskStep::Unassigned => "was unassigned from its machine before it started".to_owned(),

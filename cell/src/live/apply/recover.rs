@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::Context;
 use crate::borglet::ExitCause;
+use crate::ending::AT_MOST_ONCE;
 use crate::id::{MachineId, TaskId};
 use crate::live::closure::{Closure, ClosureReason};
 use crate::live::{AfterStop, DeathCause, EvictCause, Phase, State, Timestamp};
@@ -58,8 +59,8 @@ impl State {
             let run = &self.job_at(id.job).spec.run;
             let still_waits = matches!(self.record(id).phase, Phase::Waiting { .. });
             if still_waits && run.extended().at_most_once && run.schedule.is_none() {
-                let reason = "it runs at most once, and may have run before the cell was recovered"
-                    .to_owned();
+                let reason =
+                    format!("{AT_MOST_ONCE}, and may have run before the cell was recovered");
                 self.die_at(
                     context,
                     id,

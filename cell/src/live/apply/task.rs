@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::Context;
 use crate::borglet::{ExitCause, Incarnation};
+use crate::ending::AT_MOST_ONCE;
 use crate::ending::EndCause;
 use crate::id::{MachineId, TaskId};
 use crate::job::{Host, JobKind, TaskState};
@@ -15,7 +16,7 @@ use crate::live::{Choice, Envelope, GRACE_MS_MAX_IN_THE_WAY, State, has_own_rule
 
 /// Returns the end of a task with `run.at_most_once` that has lost its place.
 pub(super) fn not_again(how: &str) -> DeathCause {
-    let reason = format!("it runs at most once, and was evicted: {how}");
+    let reason = format!("{AT_MOST_ONCE}, and was evicted: {how}");
     DeathCause::Failed(ExitCause::StartFailed { reason })
 }
 

@@ -1,14 +1,52 @@
 //! Describes events and causes in words, one line each, without a full stop.
 
+use crate::ending::AT_MOST_ONCE;
+use std::ops::Deref;
+
 use crate::borglet::ExitCause;
 use crate::ending::CellFault;
 use crate::id::MachineId;
 use crate::live::{DeathCause, Event, JobEnd, Left, MachineStep, State, TaskStep, What};
 
+/// An [`Event`] with the fault of the cell behind it. The state forgets that fault when the task's next run ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExtendedEvent {
+    /// The part that all versions know.
+    pub event: Event,
+    /// The fault that ended the run, if the event is such an end.
+    pub fault: Option<CellFault>,
+}
+
+impl ExtendedEvent {
+    /// Looks up the fault behind an event that has just happened.
+    #[must_use]
+    pub fn new(state: &State, event: Event) -> Self {
+        Self { fault: state.fault_behind(&event), event }
+    }
+
+    /// Describes the event for people, like [`describe`].
+    #[must_use]
+    pub fn describe(&self, state: &State) -> String {
+        describe_with(state, &self.event, self.fault)
+    }
+}
+
+impl Deref for ExtendedEvent {
+    type Target = Event;
+
+    fn deref(&self) -> &Event {
+        &self.event
+    }
+}
+
 /// Describes an event for people: `web/3 scheduled on m-17`. The state only provides the names of
 /// machines, so any state since the event will do.
 #[must_use]
 pub fn describe(state: &State, event: &Event) -> String {
+    describe_with(state, event, state.fault_behind(event))
+}
+
+fn describe_with(state: &State, event: &Event, fault: Option<CellFault>) -> String {
     match &event.what {
         What::Submitted { job, uid } => format!("{job} submitted as job {uid}"),
         What::Updated { job, version } => format!("{job} updated to version {version}"),
@@ -35,7 +73,7 @@ pub fn describe(state: &State, event: &Event) -> String {
                     format!("{name} told to stop{}: {}", at("on"), cause.name())
                 }
                 TaskStep::Evicted(cause) => {
-                    let cause = state.fault_behind(event).map_or(cause.name(), CellFault::text);
+                    let cause = fault.map_or(cause.name(), CellFault::text);
                     format!("{name} evicted{}: {cause}", at("from"))
                 }
                 TaskStep::Exited(cause) => {
@@ -84,7 +122,7 @@ pub fn describe_exit(cause: &ExitCause) -> String {
         ExitCause::Unhealthy => "failed its health check".to_owned(),
         ExitCause::Stopped => "stopped at its time limit".to_owned(),
         ExitCause::Disconnected => "its machine heard from no master for too long".to_owned(),
-        ExitCause::StartFailed { reason } if reason.starts_with("it runs at most once") => {
+        ExitCause::StartFailed { reason } if reason.starts_with(AT_MOST_ONCE) => {
             format!("was not started again: {reason}")
         }
         ExitCause::StartFailed { reason } => format!("could not be started: {reason}"),

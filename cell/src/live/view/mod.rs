@@ -10,7 +10,7 @@
 //! must not change.
 
 mod ask;
-mod describe;
+pub(crate) mod describe;
 pub(crate) mod extended;
 mod json;
 mod list;
