@@ -65,7 +65,8 @@ pub struct MachineStatus {
     /// The machine.
     #[serde(flatten)]
     pub machine: view::MachineStatus,
-    /// `up`, `down`, `drained`, `closed` (it does not work) or `unknown` (the master has not heard from it yet).
+    /// `up`, `down`, `drained` or `unknown` (the master has not heard from it yet). A machine that does not work is
+    /// `closed`, `closed-to-some` users, or `on-trial`.
     pub state: &'static str,
     /// Number of tasks and allocs on the machine.
     pub tasks: usize,
@@ -132,8 +133,12 @@ fn status_of_machine(state: &State, snapshot: &Snapshot<'_>, row: usize) -> Opti
             Health::Down { .. } => "down",
             Health::Unknown => "unknown",
             Health::Up if machine.is_drained => "drained",
-            Health::Up if !state.machine_at(snapshot.slot(row).machine).is_open() => "closed",
-            Health::Up => "up",
+            Health::Up => match state.closure(snapshot.slot(row).machine) {
+                Some(closure) if closure.is_on_trial => "on-trial",
+                Some(closure) if closure.is_for_everyone => "closed",
+                Some(_) => "closed-to-some",
+                None => "up",
+            },
         },
         tasks: machine.task_count as usize,
         cpu: used(cpu),

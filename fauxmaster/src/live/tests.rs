@@ -1,8 +1,9 @@
 use std::path::PathBuf;
 
-use cell::JobKind;
 use cell::borglet::ExitCause;
-use cell::live::Op;
+use cell::internal::{Closure, ClosureChange, ClosureReason};
+use cell::live::{ExtendedOp, Op};
+use cell::{JobKind, MachineId};
 use scheduler::Policy;
 
 use super::testing::{Recorder, example, job};
@@ -121,4 +122,23 @@ fn removed_machines_are_no_hosts() {
     let machines = status(&cell.state).machines;
     let loads = machines.iter().map(|it| (it.machine.name.as_str(), it.tasks, it.cpu));
     assert_eq!(loads.collect::<Vec<_>>(), [("m1", 1, 1.0), ("m2", 1, 1.0), ("m3", 1, 1.0)]);
+}
+
+#[test]
+fn the_status_shows_machines_that_do_not_work() {
+    let mut cell = Recorder::new("borg-hybrid", 4);
+    cell.run(Op::Adopt { rules: 5 }).unwrap();
+    let closed = Closure::new(ClosureReason::FailedStarts, cell.state.now());
+    let closures = [
+        closed.clone(),
+        Closure { is_for_everyone: false, ..closed.clone() },
+        Closure { is_on_trial: true, ..closed },
+    ];
+    let changes = (0..)
+        .zip(closures)
+        .map(|(id, closure)| ClosureChange { machine: MachineId(id), closure: Some(closure) });
+    cell.run(ExtendedOp::Close(changes.collect()).into()).unwrap();
+    let states: Vec<&str> =
+        status(&cell.state).machines.iter().map(|machine| machine.state).collect();
+    assert_eq!(states, ["closed", "closed-to-some", "on-trial", "up"]);
 }
