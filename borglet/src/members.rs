@@ -58,7 +58,8 @@ impl Members {
         ticket: Option<&Ticket>,
     ) -> anyhow::Result<Self> {
         let at = |file: &str| data.join(file);
-        let key = Key::open(&at("key.pem")).context("key.pem")?;
+        let key_file = at("key.pem");
+        let key = Key::open(&key_file).with_context(|| key_file.display().to_string())?;
         let note = at("membership.json");
         let mut membership = Membership::read(&note).context("membership.json")?;
         let roster = at("roster.json");

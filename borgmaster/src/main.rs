@@ -193,7 +193,8 @@ fn run(config: Config) -> anyhow::Result<Ending> {
         "{} holds no log yet: start replica {id} with --join and the address of a running replica",
         data.display()
     );
-    let key = Key::open(&folder.join(KEY)).context(KEY)?;
+    let key_file = folder.join(KEY);
+    let key = Key::open(&key_file).with_context(|| key_file.display().to_string())?;
     let seed = RandomState::new().hash_one(id);
     let time_zones = borgmaster_core::TimeZones { newer: time_zones::newer };
     let core = borgmaster_core::Config { seed, scheduler_count, time_zones, ..Default::default() };

@@ -104,7 +104,8 @@ fn from_survivor(args: &RecoverArgs) -> anyhow::Result<Vec<String>> {
     let address = args.address().or_else(|| remains.addresses.get(&identity.id).cloned());
     let address =
         address.context("the log does not have this replica's address: add --advertise")?;
-    let key = Key::open(&folder.join(KEY)).context(KEY)?;
+    let key_file = folder.join(KEY);
+    let key = Key::open(&key_file).with_context(|| key_file.display().to_string())?;
     let before = remains.state.clone();
     let heir = Heir { id: identity.id, address, key: key.public() };
     let recovered = remains.recover(heir.clone(), now());

@@ -47,12 +47,11 @@ impl Key {
     /// If the file cannot be read or written, or holds something else.
     pub fn open(path: &Path) -> io::Result<Self> {
         match fs::read(path) {
+            Ok(text) if text.trim_ascii().is_empty() => Err(no_key("the file is empty")),
             Ok(text) => {
                 let private = PrivatePkcs8KeyDer::from_pem_slice(&text);
-                Self::read(private.map_err(|_| {
-let problem = if text.trim_ascii().is_empty() { "the file is empty" } else {
-"the file is damaged, or is not a PEM file with the line `-----BEGIN PRIVATE KEY-----`" };
-no_key(problem) })?)
+                let problem = "the file is damaged, or is not a PEM file with a PRIVATE KEY";
+                Self::read(private.map_err(|_| no_key(problem))?)
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let key = Self::random()?;
