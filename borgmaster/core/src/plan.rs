@@ -236,9 +236,10 @@ impl Planner {
             state.has_task(TaskId { job, position: 0 }) && state.is_queued(job)
         };
         let configures = entry.commands.iter().any(|it| {
+            // The master's own envelopes are frequent, and hold no settings.
+            let may_set = it.op.needs() != Needs::Master;
             matches!(it.op, Op::ConfigureQueue(_))
-                // The master's own envelopes are frequent, and hold no settings.
-|| (it.op.needs() != Needs::Master && matches!(it.op.extended(), Some(ExtendedOp::Set(_))))
+                || (may_set && matches!(it.op.extended(), Some(ExtendedOp::Set(_))))
         });
         if configures || applied.changes.iter().any(queues) {
             (self.batch.looked, self.batch.is_unused) = (None, false);

@@ -42,6 +42,8 @@ pub struct Start {
 pub(crate) struct FailedStarts {
     /// The machines, ordered by their latest failure.
     pub machines: Vec<MachineId>,
+    /// Time of the first failure.
+    pub since: Timestamp,
     /// Number of failures on a machine that was in the list already.
     pub repeat_count: u32,
     /// Time at which the task may try the first machine of the list again.

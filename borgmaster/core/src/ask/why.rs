@@ -412,7 +412,8 @@ fn broken_machines(state: &State, id: TaskId) -> Vec<String> {
         state.record(id).failed_start_machines().iter().map(|&machine| name(machine)).collect();
     if !failed.is_empty() {
         notes.push(format!(
-            "its start has failed on {}; another machine has to show whether the task is to blame",
+            "its start has failed on {}; another machine has to show whether the task is to blame, \
+             so the task also waits for machines that are full, or that were recently drained, closed or lost",
             failed.join(", ")
         ));
     }

@@ -9,7 +9,7 @@ use cell::internal::{LastRun, Start};
 use cell::live::{State, Timestamp};
 use cell::{MachineId, TaskId};
 
-/// Number of confirmed failures of one user's tasks that close a machine. Our choice.
+/// Number of confirmed failures of one user's tasks that close a machine. One is enough to end a trial. Our choice.
 const CONFIRMED_COUNT_MIN: u32 = 3;
 
 /// Time before a suspicion is judged, in which the other machines report how the same job has fared there.
@@ -36,6 +36,8 @@ struct Suspicion {
     /// Steady time of the latest failure.
     latest_ms: u64,
     is_confirmed: bool,
+    /// Whether the machine was on trial for the owner at the latest failure.
+    is_from_trial: bool,
 }
 
 /// The finding that a machine does not work for a user.
@@ -81,9 +83,13 @@ impl Evidence {
             first_ms: steady_ms,
             latest_ms: steady_ms,
             is_confirmed: false,
+            is_from_trial: false,
         });
         suspicion.failure_count += 1;
         suspicion.latest_ms = steady_ms;
+        suspicion.is_from_trial = state
+            .closure(run.machine)
+            .is_some_and(|closure| closure.is_on_trial && closure.concerns(&job.spec.user));
     }
 
     /// Drops the suspicions that a successful start of their owner's refutes.
@@ -132,8 +138,10 @@ impl Evidence {
                 suspicion.failure_count;
         }
         let is_enough = |case: &Case, suspicion: &mut Suspicion| {
+            let ends_trial = suspicion.is_from_trial && state.closure(case.machine).is_some();
             suspicion.is_confirmed
-                && counts[&(case.machine, suspicion.owner.clone())] >= CONFIRMED_COUNT_MIN
+                && (ends_trial
+                    || counts[&(case.machine, suspicion.owner.clone())] >= CONFIRMED_COUNT_MIN)
         };
         let mut findings = Vec::new();
         for (case, suspicion) in self.suspicions.extract_if(.., is_enough) {

@@ -47,7 +47,6 @@ enum News {
     DiskFull,
     /// This reason for a closure no longer holds.
     Over(ClosureReason),
-    TrialFailed,
     /// A user's failed starts were not the machine's fault after all.
     Cleared(String),
 }
@@ -107,13 +106,10 @@ impl BrokenMachines {
                 self.news.insert(machine, News::Cleared(job.spec.user.clone()));
             }
         } else if run.cause == EndCause::Fault(CellFault::StartFailed) {
-            match state.closure(run.machine).filter(|closure| closure.concerns(&job.spec.user)) {
-                Some(closure) if !closure.is_on_trial => {}
-                Some(_) if state.is_proven_to_start(id) => {
-                    _ = self.news.entry(run.machine).or_insert(News::TrialFailed)
-                }
-                // The job may have a wrong path, so its failure ends a trial only once it is confirmed.
-                Some(_) | None => self.evidence.start_failed(state, id, run, error, steady_ms),
+            let closure =
+                state.closure(run.machine).filter(|closure| closure.concerns(&job.spec.user));
+            if closure.is_none_or(|closure| closure.is_on_trial) {
+                self.evidence.start_failed(state, id, run, error, steady_ms);
             }
         }
     }
@@ -167,13 +163,6 @@ fn after_news(closure: Option<&Closure>, news: News, now: Timestamp) -> Option<C
     match news {
         News::DiskFull => Some(Closure::new(ClosureReason::DiskFull, now)),
         News::Over(reason) => closure.filter(|closure| closure.reason != reason).cloned(),
-        News::TrialFailed => {
-            let mut closure = closure?.clone();
-            if closure.is_on_trial {
-                pause(&mut closure, now);
-            }
-            Some(closure)
-        }
         News::Cleared(user) => {
             let mut closure = closure?.clone();
             if closure.users.remove(&user) {

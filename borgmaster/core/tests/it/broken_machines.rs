@@ -161,13 +161,55 @@ fn a_new_job_waits_for_a_drained_machine_and_starts_as_soon_as_that_returns() {
 }
 
 #[test]
-fn a_wrong_path_waits_a_quarter_of_an_hour_for_a_drained_machine() {
+fn a_wrong_path_waits_for_a_drained_machine_only_if_the_drain_is_recent() {
     let mut local = Local::newest();
     local.ask(drain(0)).unwrap();
     local.apply("typo", script(1, json!({}))).unwrap();
-    run_minutes(&mut local, 14);
+    run_minutes(&mut local, 10);
     assert!(local.job("typo").ended.is_none());
-    assert_eq!(local.run_to_end("typo", 240_000), JobEnd::Failed);
+    assert_eq!(local.run_to_end("typo", 480_000), JobEnd::Failed);
+    local.apply("typo-later", script(1, json!({}))).unwrap();
+    assert_eq!(local.run_to_end("typo-later", 20_000), JobEnd::Failed);
+}
+
+#[test]
+fn a_new_job_that_waits_for_busy_machines_outlasts_their_maintenance() {
+    let mut local = Local::newest();
+    local.ask(drain(0)).unwrap();
+    start(&mut local, "neighbour", whole_machines(3, json!({})));
+    local.machines.all[0].set_fails_starts(true);
+    local.ask(open(0)).unwrap();
+    local.apply("short", script(1, json!({}))).unwrap();
+    run_minutes(&mut local, 20);
+    assert_eq!(local.last_run("short/0").cause, "start-failed");
+    (1..4).for_each(|machine| _ = local.ask(drain(machine)).unwrap());
+    crate::queue::kill(&mut local, "neighbour");
+    run_minutes(&mut local, 45);
+    local.ask(open(1)).unwrap();
+    assert_eq!(local.run_to_end("short", 30_000), JobEnd::Finished);
+}
+
+#[test]
+fn a_failed_start_ends_a_trial_only_once_its_job_starts_elsewhere() {
+    let mut local = Local::newest();
+    local.machines.all[0].set_fails_starts(true);
+    run_sweep(&mut local, "short", "ann", json!({}));
+    start(&mut local, "old", script(1, json!({})));
+    let is_on_trial = |local: &Local| state_of_broken(local).starts_with("on trial");
+    local.run_until(60_000, is_on_trial);
+
+    // The job has started before, but now its program is missing on all machines.
+    let now_ms = local.now().0;
+    for borglet in &mut local.machines.all[1..] {
+        borglet.reboot(now_ms);
+        borglet.set_fails_starts(true);
+    }
+    local.run_until(60_000, |local| local.job("old").tasks[0].failed_start_machines().len() == 4);
+    local.run_ms(5_000);
+    assert!(is_on_trial(&local));
+
+    local.add_machine(0, "r");
+    local.run_until(30_000, |local| state_of_broken(local).starts_with("closed to ann"));
 }
 
 #[test]

@@ -39,10 +39,11 @@ const REPEAT_PAUSE_MAX_MS: u64 = 600_000;
 const REPEAT_COUNT_MAX: u32 = 150;
 
 /// Number of repetitions for a job that has started before and now fails on all machines, as when a file server boots after
-/// the machines. They take about a quarter of an hour. A job that has never started waits as long for a drained machine.
+/// the machines. They take about a quarter of an hour.
 const OUTAGE_REPEAT_COUNT: u32 = 6;
 
-/// Time for which a job that has never started waits for a machine that is down or closed.
+/// Time for which a job that has never started waits for a machine that was already down, closed or drained at the
+/// first failure. It counts from the machine's departure.
 const ABSENCE_MS_MAX: u64 = 600_000;
 
 /// The machines that a task has not tried yet.
@@ -77,10 +78,13 @@ impl State {
 
         let mut failed =
             record.past.as_ref().map(|past| past.failed_starts.clone()).unwrap_or_default();
+        if failed.machines.is_empty() {
+            failed.since = self.now;
+        }
         failed.repeat_count += u32::from(failed.machines.contains(&place.machine));
         failed.machines.retain(|&machine| machine != place.machine);
         failed.machines.push(place.machine);
-        let is_proven = self.is_proven_to_start(id);
+        let is_proven = self.is_proven(id);
         let untried = self.untried_machines(id, &failed, is_proven);
         if self.is_task_to_blame(id, &failed, untried, is_proven) {
             return false;
@@ -105,9 +109,7 @@ impl State {
     }
 
     /// Returns whether this task, or another one of its job and version, has been started successfully.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_proven_to_start(&self, id: TaskId) -> bool {
+    fn is_proven(&self, id: TaskId) -> bool {
         let record = self.record(id);
         let first_tasks = self.job_at(id.job).tasks.iter().take(SEARCHED_TASK_COUNT);
         first_tasks.chain([record]).any(|task| task.started_version() == Some(record.version))
@@ -158,31 +160,30 @@ impl State {
             return Untried::None;
         }
         let job = self.cell.job(id.job);
-        let waits_for_drained = is_proven || failed.repeat_count < OUTAGE_REPEAT_COUNT;
+
         let mut best = Untried::None;
         for machine in self.possible_machines(id) {
             let record = self.machine_at(machine);
             let has_host = job
                 .alloc_set
                 .is_none_or(|set| record.tasks().iter().any(|(_, task)| task.job == set));
-            if record.is_removed
-                || (record.is_drained && !waits_for_drained)
-                || !has_host
-                || failed.machines.contains(&machine)
-            {
+            if record.is_removed || !has_host || failed.machines.contains(&machine) {
                 continue;
             }
             let closure = self.closure(machine).filter(|closure| !closure.is_on_trial);
             let closure =
                 closure.filter(|closure| closure.concerns(&self.job_at(id.job).spec.user));
             let absent_since = match (record.health, closure) {
-                (Health::Up, None) if record.is_drained => self.now,
+                (Health::Up, None) if record.is_drained => {
+                    self.extended.drained_at.get(&machine.0).copied().unwrap_or_default()
+                }
                 (Health::Up, None) => return Untried::Open,
                 (Health::Up, Some(closure)) => closure.since,
                 (Health::Down { since }, _) => since,
                 (Health::Unknown, _) => continue,
             };
-            if is_proven || self.now.since_ms(absent_since) < ABSENCE_MS_MAX {
+            let was_waited_for = absent_since > failed.since;
+            if is_proven || was_waited_for || self.now.since_ms(absent_since) < ABSENCE_MS_MAX {
                 best = Untried::Absent;
             }
         }

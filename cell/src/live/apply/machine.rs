@@ -250,10 +250,19 @@ impl State {
             return Ok(Done::Done);
         }
         self.change_machine(id, |machine| machine.is_drained = is_drained);
+        self.note_drain(id, is_drained);
         context.change(Change::Open(id, self.machines[id.index()].is_open()));
         let step = if is_drained { MachineStep::Drained } else { MachineStep::Repaired };
         self.machine_event(context, id, step);
         Ok(Done::Done)
+    }
+
+    fn note_drain(&mut self, id: MachineId, is_drained: bool) {
+        if is_drained && self.has_rules_5() {
+            Arc::make_mut(&mut self.extended).drained_at.insert(id.0, self.now);
+        } else if self.extended.drained_at.contains_key(&id.0) {
+            Arc::make_mut(&mut self.extended).drained_at.remove(&id.0);
+        }
     }
 
     pub(super) fn remove_machine(&mut self, context: &mut Context, name: &str) -> Outcome {
@@ -266,6 +275,7 @@ impl State {
             return Err(Rejected::InUse { machine: name.to_owned(), count });
         }
         self.give_data_up(id)?;
+        self.note_drain(id, false);
         self.put_closure(context, id, None);
         let jobs = self.jobs_on_every_machine();
         let was_taken: Vec<bool> =

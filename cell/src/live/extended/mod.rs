@@ -65,6 +65,9 @@ pub(crate) struct ExtendedRecord {
     /// The closed machines, by their ids.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub closures: BTreeMap<u32, Closure>,
+    /// The times at which the drained machines were drained, by their ids. Drains under earlier rules are missing.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub drained_at: BTreeMap<u32, Timestamp>,
     /// Time at which the cell adopted version 5 of the rules, or was last recovered. It tells this cell's saved states from
     /// those of another cell.
     #[serde(skip_serializing_if = "Option::is_none")]
