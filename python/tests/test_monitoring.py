@@ -5,6 +5,7 @@ import math
 import re
 import shutil
 import subprocess
+from contextlib import ExitStack
 from itertools import count
 from urllib.parse import urlencode
 
@@ -143,13 +144,14 @@ def test_each_line_of_a_borglets_log_is_json(cell, tmp_path):
 
 
 def test_a_broken_machine_is_counted_and_its_failed_starts_are_listed_as_evictions(tmp_path):
-    with LocalCell(tmp_path, "--masters=1", "--web") as cell:
+    with LocalCell(tmp_path, "--masters=1", "--web") as cell, ExitStack() as repairs:
         cell.metrics_token = cell("web", "--metrics-token").strip()
         closed = 'borgmaster_closed_machines{reason="failed-starts"}'
         assert total(cell, "web", closed) == 0
         tasks_folder = min(cell.state.glob("*/tasks"))
         tasks_folder.rmdir()
         tasks_folder.touch()
+        repairs.callback(tasks_folder.unlink)
         limit = {"cpu": "250m", "ram": "64MiB"}
         cell.submit("sweep", "true", count=12, limit=limit, run={"restart": "never"})
         cell.wait("sweep", "finished", 12)
