@@ -96,7 +96,8 @@ pub struct WantedTask {
 
 /// Attribute by which a borglet tells which tasks it understands, as a number. The first released borglets
 /// have none; 2 stands for those that know [`ContainerSpec::kept`], and 3 for [`ContainerSpec::files`]. An
-/// older one would refuse every message that contains such a task. 4 stands for those that heed [`PATH_VARIABLES`].
+/// older one would refuse every message that contains such a task. 4 stands for those that heed [`PATH_VARIABLES`],
+/// and 5 for those that provide the launcher of batch scripts.
 pub const FORMAT_ATTRIBUTE: &str = "borglet";
 
 /// Attribute by which a borglet tells the IP address of its tasks, if that is not the one of the borglet.
@@ -106,7 +107,7 @@ pub const TASK_ADDRESS_ATTRIBUTE: &str = "task-address";
 pub const METRIC_MILLI_MAX: u64 = 1 << 43;
 
 /// The value of [`FORMAT_ATTRIBUTE`] of this version's borglet.
-pub const FORMAT: i64 = 4;
+pub const FORMAT: i64 = 5;
 
 /// Variables in which a master tells a task's working directory, output file and error file. A [`WantedTask`] has no
 /// fields for them.

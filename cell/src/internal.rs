@@ -1,11 +1,13 @@
 //! Items that the programs of a live cell share. They may change in any release.
 
 pub use crate::ending::{CellFault, EndCause, EndFacts, ExtendedReport};
+pub use crate::host_list::expand_host_list;
 pub use crate::live::closure::{Closure, ClosureChange, ClosureReason};
 pub use crate::live::past::{LastRun, Start};
+pub use crate::live::script::{NODES_VARIABLE, ScriptRun, StepEndpoint, TIME_LIMIT_VARIABLE};
 pub use crate::live::view::describe::ExtendedEvent;
 pub use crate::live::view::extended::{ExtendedAnswer, ExtendedTaskStatus, LastRunStatus};
 pub use crate::live::view::script::{
-    ARRAY_IDS_VARIABLE, ArrayIds, OutputFiles, RunNames, SCRIPT_ERROR_VARIABLE,
-    SCRIPT_OUTPUT_VARIABLE,
+    ARRAY_IDS_VARIABLE, ArrayIds, NO_ARRAY_ID, OutputFiles, RunNames, fill_file_pattern,
 };
+pub use crate::spec::script::{ScriptOn, ScriptSpec, has_step_nodes};

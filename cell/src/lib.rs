@@ -35,6 +35,7 @@
 //!   any index in the file can be replayed from it.
 //! - [`borglet`]: the messages between a master and a borglet: wanted state with its fence, reports
 //!   and refusals.
+//! - `host_list`: Slurm's notation for lists of machines.
 //! - `ending`: why a run of a task ended, and whether the task or the cell caused that.
 //!
 //! Source: Verma et al., "Large-scale cluster management at Google with Borg", EuroSys '15, §2.
@@ -49,6 +50,7 @@ mod cow;
 pub mod directory;
 mod ending;
 pub mod file;
+mod host_list;
 mod id;
 #[doc(hidden)]
 pub mod internal;

@@ -10,8 +10,9 @@
 mod auto;
 mod builder;
 mod extended;
-mod run;
+pub(crate) mod run;
 mod scale;
+pub(crate) mod script;
 mod service;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cell::borglet::{FORMAT_ATTRIBUTE, Incarnation, PATH_VARIABLES, Stop, WantedTask};
 use cell::container::ContainerSpec;
-use cell::internal::ClosureReason;
+use cell::internal::{ClosureReason, has_step_nodes};
 use cell::live::{GRACE_MS_MAX_IN_THE_WAY, Phase, State};
 use cell::spec::RunSpec;
 use cell::{JobKind, MachineId, TaskId};
@@ -97,7 +97,7 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
         container => container.clone(),
     };
     let container = if run.gang { Some(with_rank(state, id, container).into()) } else { container };
-    let container = with_paths(&program.run, container);
+    let container = with_run_variables(state, id, &program.run, container);
     Some(WantedTask {
         key: state.key(id),
         incarnation,
@@ -122,12 +122,17 @@ fn task(state: &State, incarnation: Incarnation, id: TaskId) -> Option<WantedTas
     })
 }
 
-/// Adds the variables that tell a borglet the program's working directory and output files.
-fn with_paths(
+/// Adds the variables that tell a borglet the program's working directory and output files, and those of a batch script.
+fn with_run_variables(
+    state: &State,
+    id: TaskId,
     run: &RunSpec,
     mut container: Option<Arc<ContainerSpec>>,
 ) -> Option<Arc<ContainerSpec>> {
     let run = run.extended();
+    for (name, value) in run.script.iter().flat_map(|script| state.script_variables(id, script)) {
+        Arc::make_mut(container.get_or_insert_default()).env.insert(name.to_owned(), value);
+    }
     for (name, path) in
         PATH_VARIABLES.into_iter().zip([run.working_directory, run.output, run.error_output])
     {
@@ -146,11 +151,13 @@ fn with_rank(state: &State, id: TaskId, container: Option<Arc<ContainerSpec>>) -
     let first = state.record(TaskId { position: 0, ..id }).phase.place();
     let host =
         first.map(|it| state.machine_at(it.machine).host().trim_matches(['[', ']']).to_owned());
+    // The processes of job steps have ranks of their own.
+    let is_rank = !has_step_nodes(&job.spec);
     let variables = [
-        ("RANK", Some(id.position.to_string())),
-        ("WORLD_SIZE", Some(job.spec.count.to_string())),
+        ("RANK", is_rank.then(|| id.position.to_string())),
+        ("WORLD_SIZE", is_rank.then(|| job.spec.count.to_string())),
         // A task sees only its own GPUs.
-        ("LOCAL_RANK", Some("0".to_owned())),
+        ("LOCAL_RANK", is_rank.then(|| "0".to_owned())),
         ("MASTER_ADDR", host),
         (
             "MASTER_PORT",

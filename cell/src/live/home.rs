@@ -32,7 +32,7 @@ pub struct DataOf {
 }
 
 /// Keeps tasks off machines whose borglet does not know all fields of their container, tells no ports,
-/// does not drain, or opens no working directory and output files.
+/// does not drain, opens no working directory and output files, or has no launcher for batch scripts.
 pub(super) fn with_format(spec: &JobSpec, mut job: Job) -> Job {
     let has_new = spec.container.as_ref().is_some_and(|container| container.new_field().is_some());
     let has_files = spec.container.as_ref().is_some_and(|container| !container.files.is_empty());
@@ -41,7 +41,13 @@ pub(super) fn with_format(spec: &JobSpec, mut job: Job) -> Job {
     if has_paths || has_new || spec.service.is_some() || spec.run.drain_seconds.is_some() {
         job.constraints.push(Constraint {
             attribute: FORMAT_ATTRIBUTE.to_owned(),
-            predicate: Predicate::Greater(if has_paths { 3 } else { 1 + i64::from(has_files) }),
+            predicate: Predicate::Greater(if run.script.is_some() {
+                4
+            } else if has_paths {
+                3
+            } else {
+                1 + i64::from(has_files)
+            }),
             strength: Strength::Hard,
         });
     }

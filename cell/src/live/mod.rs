@@ -56,6 +56,7 @@ mod record;
 mod rules;
 mod saved;
 mod schedule;
+pub(crate) mod script;
 mod services;
 mod session;
 mod settings;

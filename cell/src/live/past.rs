@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::script::StepEndpoint;
 use super::{Phase, State, TaskRecord, Timestamp};
 use crate::borglet::Incarnation;
 use crate::ending::{CellFault, EndCause};
@@ -60,6 +61,10 @@ pub(crate) struct Past {
     pub shortage_count: u32,
     /// The placement that was stopped at the job's time limit.
     pub timed_out: Option<Incarnation>,
+    /// Number of ended runs whose program was started.
+    pub run_count: u32,
+    /// Where the present run accepts job steps, if it is a node of a batch script.
+    pub step_endpoint: Option<(Incarnation, StepEndpoint)>,
 }
 
 impl Past {

@@ -311,14 +311,21 @@ impl JobRecord {
     }
 
     /// Returns how the job ended, once all its tasks have.
-    pub(super) fn end(&self) -> JobEnd {
+    pub(super) fn end(&self, rules: u32) -> JobEnd {
         let has_failed = self
             .tasks
             .iter()
             .any(|task| matches!(task.phase, Phase::Dead { cause: DeathCause::Failed(_), .. }));
+        // Tasks beyond the count were removed by scaling, so their work is not missing.
+        let misses_work = || {
+            let mut wanted = self.tasks.iter().take(self.spec.count as usize);
+            wanted.any(|task| matches!(task.phase, Phase::Dead { cause: DeathCause::Killed, .. }))
+                && !self.has_finished_script()
+        };
         match (self.is_killed, has_failed) {
             (true, _) => JobEnd::Killed,
             (false, true) => JobEnd::Failed,
+            (false, false) if rules >= 5 && misses_work() => JobEnd::Killed,
             (false, false) => JobEnd::Finished,
         }
     }

@@ -53,6 +53,8 @@
 //! - The leader decides when a time limit is reached, by the run time that the machine has measured.
 //! - A job passes the jobs that wait for quota of a resource which it does not ask for.
 //! - A restore from another cell's state skips numbers, and a cell can be recovered.
+//! - A job of which a task was killed ends as killed, and so does not release the jobs of `start_after`.
+//! - Jobs may be batch scripts, with a number for each task of an array, nodes for job steps, and requeueing.
 //!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart

@@ -69,13 +69,17 @@ macro_rules! run_types {
         pub struct ExtendedRun { $($(#[$new_meta])* pub $new: $new_type,)* }
 
         impl ExtendedRun {
+            /// The paths of the fields that release 0.4 has. The length is a part of the released type.
+            pub const FIELDS: [&str; 6] = *Self::ALL_FIELDS.first_chunk().expect("no field is ever removed");
+
             /// The paths of all fields in a job.
-            pub const FIELDS: [&str; [$(stringify!($new)),*].len()] = [$(concat!("run.", stringify!($new))),*];
+            #[doc(hidden)]
+            pub const ALL_FIELDS: [&str; [$(stringify!($new)),*].len()] = [$(concat!("run.", stringify!($new))),*];
 
             /// Iterates over the paths of the fields that are not left out.
             pub fn stated(&self) -> impl Iterator<Item = &'static str> + use<> {
                 let are_stated = [$(self.$new != <$new_type>::default()),*];
-                Self::FIELDS.into_iter().zip(are_stated).filter_map(|(field, is)| is.then_some(field))
+                Self::ALL_FIELDS.into_iter().zip(are_stated).filter_map(|(field, is)| is.then_some(field))
             }
         }
 

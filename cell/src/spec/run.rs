@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::extended::run_types;
+use super::script::ScriptSpec;
 use super::{JOB_TASK_COUNT_MAX, JobSpec, SpecError, check_name, truth};
 use crate::job::JobKind;
 use crate::queue::Rack;
@@ -120,6 +121,11 @@ run_types! {
         /// default, standard error goes to the same place as standard output.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub error_output: Option<String>,
+        /// Marks the job as a Slurm batch script. `borgcfg submit` fills this field in, together
+        /// with a `command` that starts the script, so you do not write it yourself.
+        #[doc(hidden)]
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub script: Option<ScriptSpec>,
     }
 }
 
@@ -297,7 +303,7 @@ pub(super) fn check_queueing(spec: &JobSpec, kind: JobKind) -> Result<(), SpecEr
 }
 
 /// Longest path, in bytes: `PATH_MAX` of Linux.
-const PATH_BYTES_MAX: usize = 4096;
+pub(crate) const PATH_BYTES_MAX: usize = 4096;
 
 /// Checks the fields of [`ExtendedRun`] against the rest of a job.
 pub(super) fn check_extended(spec: &JobSpec, kind: JobKind) -> Result<(), SpecError> {
@@ -350,5 +356,5 @@ pub(super) fn check_extended(spec: &JobSpec, kind: JobKind) -> Result<(), SpecEr
             return refuse(field, "a relative path needs `run.working_directory`");
         }
     }
-    Ok(())
+    extended.script.map_or(Ok(()), |script| script.check(spec))
 }

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cell::internal::expand_host_list;
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 
 use super::Pairs;
 use crate::error::TraceError;
 use crate::input::Place;
 use crate::jobs::features;
-use crate::jobs::infer::expand;
 use crate::jobs::machines::{COUNT_MAX, gpus_in, gpus_of_a_node, join_partition};
 
 const READ_OF_A_NODE: &str = "cpus procs boards sockets socketsperboard corespersocket threadspercore realmemory gres feature features";
@@ -105,7 +105,7 @@ impl Nodes {
         let listed = ["feature", "features"].into_iter().filter_map(|it| values.get(it));
         let listed: Vec<String> = listed.flat_map(|it| it.split(',')).map(str::to_owned).collect();
         let wrong = |problem: &str| place.field("NodeName", format!("{list:?} {problem}"));
-        let names = expand(list).ok_or_else(|| wrong("is no list of nodes"))?;
+        let names = expand_host_list(list).ok_or_else(|| wrong("is no list of nodes"))?;
         if (self.all.len() + names.len()) as u64 > COUNT_MAX {
             return Err(wrong(&format!("makes more than {COUNT_MAX} nodes")));
         }
@@ -129,7 +129,8 @@ impl Nodes {
         if list.eq_ignore_ascii_case("all") {
             return Ok((0..self.all.len()).collect());
         }
-        let names = if list.trim().is_empty() { Vec::new() } else { expand(list).ok_or(list)? };
+        let names =
+            if list.trim().is_empty() { Vec::new() } else { expand_host_list(list).ok_or(list)? };
         let mut members = Vec::new();
         for name in names {
             let Some(set) = self.sets.get(&name).filter(|_| has_sets) else {

@@ -15,6 +15,7 @@ mod queue;
 mod quota;
 mod releases;
 mod scaling;
+mod scripts;
 mod search;
 mod services;
 mod sharing;

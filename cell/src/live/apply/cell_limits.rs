@@ -6,6 +6,7 @@ use crate::container::{ARGUMENT_BYTES_MAX, COMMAND_COUNT_MAX, PARTS_COUNT_MAX, i
 use crate::job::JobKind;
 use crate::live::State;
 use crate::live::charge::band_of;
+use crate::live::script::SCRIPT_VARIABLE_COUNT;
 use crate::spec::{JobSpec, RestartPolicy, SpecError};
 
 /// Number of the variables by which the tasks of a gang find each other.
@@ -29,7 +30,9 @@ fn has_gpu_share(spec: &JobSpec) -> bool {
 fn check_variables(spec: &JobSpec) -> Result<(), SpecError> {
     let run = spec.run.extended();
     let paths = [run.working_directory, run.output, run.error_output].into_iter().flatten().count();
-    let most = PARTS_COUNT_MAX - paths - if spec.run.gang { GANG_VARIABLE_COUNT } else { 0 };
+    let of_script = if run.script.is_some() { SCRIPT_VARIABLE_COUNT } else { 0 };
+    let most =
+        PARTS_COUNT_MAX - paths - of_script - if spec.run.gang { GANG_VARIABLE_COUNT } else { 0 };
     let count = spec.container.as_ref().map_or(0, |it| it.env.len());
     in_range("container.env", count as u64, 0, most as u64)
 }

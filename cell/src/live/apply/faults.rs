@@ -57,6 +57,8 @@ impl State {
             let past = record.past_mut();
             past.started_version = started_version.or(past.started_version);
             past.last_run = Some(run);
+            past.run_count = past.run_count.saturating_add(has_started.into());
+            past.step_endpoint = None;
             if !cause.is_of_cell() {
                 past.shortage_count = 0;
             }

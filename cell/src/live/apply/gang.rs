@@ -127,7 +127,7 @@ impl State {
         }
         for slot in touched {
             let job = self.job_at(slot);
-            if job.is_lost_gang() {
+            if job.is_lost_gang() || job.has_released_its_nodes() {
                 for position in (0..).take(job.tasks.len()) {
                     self.stop(context, TaskId { job: slot, position }, AfterStop::Die);
                 }

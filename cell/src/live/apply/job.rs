@@ -50,7 +50,9 @@ impl State {
             self.hand_over_dependents(context, self.job_at(slot).uid, uid);
             self.drop_job(context, slot);
         }
-        self.next_uid += 1;
+        // The tasks of a job array get the numbers that follow their job's.
+        let array_size = spec.run.extended().script.and_then(|script| script.array_size);
+        self.next_uid += 1 + u64::from(array_size.unwrap_or(0));
         let first = self.first_time(spec);
         let is_there =
             |index: u32| !spec.run.every_machine || self.is_taken(&job.constraints, index);

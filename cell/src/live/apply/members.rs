@@ -30,6 +30,13 @@ impl State {
             MemberChange::Revoke { member } => {
                 self.revoke(member)?;
                 self.set_revoked(context, member, true);
+                if let Member::User(user) = member
+                    && self.has_rules_5()
+                {
+                    std::sync::Arc::make_mut(&mut self.extended)
+                        .revoked_below
+                        .insert(user.clone(), self.next_uid);
+                }
             }
             MemberChange::NeedProof(needs_proof) => self.put_needs_proof(*needs_proof),
         }

@@ -21,6 +21,7 @@ mod release;
 mod restart;
 mod restore;
 mod scale;
+mod script;
 mod surge;
 mod task;
 mod time_limit;
@@ -232,6 +233,8 @@ impl State {
                 ExtendedOp::TimeOut(tasks) => self.stop_at_time_limit(context, &tasks),
                 ExtendedOp::Close(changes) => self.change_closures(context, changes),
                 ExtendedOp::Recover { saved_at } => self.recover(context, saved_at),
+                ExtendedOp::Requeue(run) => return self.requeue_script(context, user, run),
+                ExtendedOp::OfferSteps(run, endpoint) => self.offer_steps(user, run, endpoint)?,
             }
             return Ok(Done::Done);
         }
@@ -452,6 +455,7 @@ fn check_form(
         Op::Members(change) => change.check()?,
         Op::RestorePart { offset, data, .. } => match extended {
             Some(ExtendedOp::Set(changes)) => _ = ExtendedSettings::default().with(changes)?,
+            Some(ExtendedOp::OfferSteps(_, endpoint)) => endpoint.check()?,
             Some(_) => {}
             None => check_part(*offset, data)?,
         },
@@ -487,6 +491,7 @@ fn new_field(spec: &JobSpec, rules: u32) -> Option<&'static str> {
         ("run.gang", 3, spec.run.gang),
         ("run.wait_for_quota", 3, spec.run.wait_for_quota),
         ("run.max_surge", 3, spec.run.max_surge.is_some()),
+        ("run.script", 5, rules < 5 && spec.run.extended().script.is_some()),
         ("container.files", 3, spec.container.as_ref().is_some_and(|it| !it.files.is_empty())),
     ];
     let is_new = |(field, since, is_there)| (is_there && since > rules).then_some(field);

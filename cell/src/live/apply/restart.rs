@@ -99,7 +99,7 @@ impl State {
         self.restart_tasks(context, slot, indexes, leaves_data)
     }
 
-    fn restart_tasks(
+    pub(super) fn restart_tasks(
         &mut self,
         context: &mut Context,
         slot: JobId,

@@ -347,7 +347,7 @@ impl State {
             if !job.waits_for_tasks()
                 && job.tasks.iter().all(|task| matches!(task.phase, Phase::Dead { .. }))
             {
-                job.ended = Some((self.now, job.end()));
+                job.ended = Some((self.now, job.end(self.rules)));
                 ended.insert(job.uid, job.clone());
             }
         }

@@ -290,6 +290,10 @@ impl State {
         then: AfterStop,
         has_run: bool,
     ) {
+        if then == AfterStop::Die && self.job_at(id.job).has_finished_script() {
+            self.note_end(context, id, place, EndCause::of_exit(&ExitCause::Finished));
+            return self.die_at(context, id, Some(place), DeathCause::Finished);
+        }
         let is_overdue = has_run && self.is_at_time_limit(id, &place);
         if has_run {
             let cause = match then {
@@ -456,7 +460,7 @@ impl State {
     pub(super) fn end_job(&mut self, context: &mut Context, slot: crate::id::JobId) {
         let at = self.now;
         let job = self.job_at(slot);
-        let end = job.end();
+        let end = job.end(self.rules);
         let (uid, name) = (job.uid, job.name.clone());
         self.change_job(slot, |job| job.ended = Some((at, end)));
         self.dead.insert((at, uid));

@@ -65,6 +65,7 @@ impl State {
             ("different_machines", spec.different_machines == old.different_machines),
             ("spread", spec.spread == old.spread),
             ("run.gang", spec.run.gang == old.run.gang),
+            ("run.script", spec.run.extended().script == old.run.extended().script),
             ("run.every_machine", spec.run.every_machine == old.run.every_machine),
         ];
         if let Some((field, _)) = fixed.iter().find(|(_, is_same)| !is_same) {

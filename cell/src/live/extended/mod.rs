@@ -72,6 +72,9 @@ pub(crate) struct ExtendedRecord {
     /// those of another cell.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lineage: Option<Timestamp>,
+    /// The next job number at the time of each user's latest revocation.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub revoked_below: BTreeMap<String, u64>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

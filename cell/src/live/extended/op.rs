@@ -12,6 +12,7 @@ use super::{ExtendedSettings, NamedSettings};
 use crate::borglet::{Incarnation, TaskKey};
 use crate::ending::EndFacts;
 use crate::live::closure::ClosureChange;
+use crate::live::script::{ScriptRun, StepEndpoint};
 use crate::live::{Assignment, Blob, Capability, Destination, Needs, Op, Timestamp};
 
 /// Operation on a cell that [`Op`] has no variant for. `Op::from` wraps it, and [`Op::extended`] unwraps it.
@@ -41,6 +42,12 @@ pub enum ExtendedOp {
         /// Time of the state's last entry before the recovery.
         saved_at: Timestamp,
     },
+    /// Stops a batch script, and lets it wait for another run.
+    #[doc(hidden)]
+    Requeue(ScriptRun),
+    /// Publishes where a node of a batch script accepts job steps.
+    #[doc(hidden)]
+    OfferSteps(ScriptRun, StepEndpoint),
 }
 
 /// Moves, and the task or the gang that starts in the room that they free.
@@ -66,6 +73,8 @@ impl ExtendedOp {
             Self::TimeOut(_) => "time-out",
             Self::Close(_) => "close",
             Self::Recover { .. } => "recover",
+            Self::Requeue(_) => "requeue",
+            Self::OfferSteps(..) => "offer-steps",
         }
     }
 
@@ -77,7 +86,12 @@ impl ExtendedOp {
                 changes.keys().filter_map(|it| ExtendedSettings::rules_of(it)).fold(4, u32::max)
             }
             Self::Migrate(_) | Self::Reassign(_) => 4,
-            Self::DescribeEnds(_) | Self::TimeOut(_) | Self::Close(_) | Self::Recover { .. } => 5,
+            Self::DescribeEnds(_)
+            | Self::TimeOut(_)
+            | Self::Close(_)
+            | Self::Recover { .. }
+            | Self::Requeue(_)
+            | Self::OfferSteps(..) => 5,
         }
     }
 
@@ -86,6 +100,7 @@ impl ExtendedOp {
     pub const fn needs(&self) -> Needs {
         match self {
             Self::Set(_) => Needs::Capability(Capability::Cell),
+            Self::Requeue(_) | Self::OfferSteps(..) => Needs::Nothing,
             Self::Migrate(_)
             | Self::Reassign(_)
             | Self::DescribeEnds(_)
@@ -99,7 +114,7 @@ impl ExtendedOp {
 pub(in crate::live) const ENVELOPE_OFFSET: u64 = u64::MAX;
 
 /// Permissions by the number of an envelope. Logs store that number, so new ones come last.
-const NEEDS: [Needs; 2] = [Needs::Master, Needs::Capability(Capability::Cell)];
+const NEEDS: [Needs; 3] = [Needs::Master, Needs::Capability(Capability::Cell), Needs::Nothing];
 
 /// Returns the permission that an envelope names. [`Op::needs`] is a `const fn`, and cannot parse the bytes.
 #[expect(clippy::cast_possible_truncation, reason = "the number is an index of `NEEDS`")]

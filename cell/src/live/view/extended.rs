@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Answer;
-use super::script::ArrayIds;
-use crate::borglet::Incarnation;
+use super::script::{ArrayIds, job_number};
+use crate::borglet::{ExitCause, Incarnation};
+use crate::constraint::Attributes;
 use crate::id::TaskId;
-use crate::live::State;
 use crate::live::closure::Closure;
+use crate::live::script::StepEndpoint;
+use crate::live::{DeathCause, Phase, State};
+use crate::machine::Machine;
 
 /// The latest run of a task that has ended, as users see it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +41,15 @@ pub struct ExtendedTaskStatus {
     /// The task's id in a Slurm job array.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub array_id: Option<u32>,
+    /// The job number of a task of a Slurm job array.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub job_number: Option<u64>,
+    /// The exit code with which the task has failed for good.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    /// Where the task accepts job steps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step_endpoint: Option<StepEndpoint>,
 }
 
 /// Additions to the items of an [`Answer`], by the items' names.
@@ -48,6 +60,24 @@ pub struct ExtendedAnswer {
     pub tasks: BTreeMap<String, ExtendedTaskStatus>,
     /// The machines that are closed or on trial.
     pub closures: BTreeMap<String, Closure>,
+    /// The attributes of machines that batch scripts can ask for: partitions, features and types.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, Attributes>,
+}
+
+fn is_label(attribute: &str) -> bool {
+    attribute == "partition"
+        || attribute.starts_with("partition/")
+        || attribute.starts_with("feature/")
+        || Machine::TYPE_ATTRIBUTES.contains(&attribute)
+}
+
+const fn exit_code(phase: &Phase) -> Option<i32> {
+    if let Phase::Dead { cause: DeathCause::Failed(ExitCause::Failed { code }), .. } = phase {
+        Some(*code)
+    } else {
+        None
+    }
 }
 
 impl State {
@@ -75,11 +105,19 @@ impl State {
             let mut arrays = BTreeMap::new();
             for task in &page.items {
                 let Some(id) = self.task_named(&task.name) else { continue };
-                let array =
-                    arrays.entry(id.job).or_insert_with(|| ArrayIds::of(&self.job_at(id.job).spec));
+                let job = self.job_at(id.job);
+                let (array, script) = arrays.entry(id.job).or_insert_with(|| {
+                    let script = job.spec.run.extended().script;
+                    (ArrayIds::of(&job.spec), script.filter(|script| script.array_size.is_some()))
+                });
                 let status = ExtendedTaskStatus {
                     last_run: self.last_run_status(id),
                     array_id: array.get(id.position),
+                    job_number: script
+                        .as_ref()
+                        .map(|script| job_number(job.uid, script, id.position)),
+                    exit_code: exit_code(&self.record(id).phase),
+                    step_endpoint: self.record(id).step_endpoint().cloned(),
                 };
                 if status != ExtendedTaskStatus::default() {
                     extended.tasks.insert(task.name.clone(), status);
@@ -87,7 +125,13 @@ impl State {
             }
         } else if let Answer::Machines(page) = answer {
             for machine in &page.items {
-                if let Some(closure) = self.machine(&machine.name).and_then(|id| self.closure(id)) {
+                let Some(id) = self.machine(&machine.name) else { continue };
+                let mut labels = self.cell.machine(id).attributes.clone();
+                labels.retain(|attribute, _| is_label(attribute));
+                if !labels.is_empty() {
+                    extended.labels.insert(machine.name.clone(), labels);
+                }
+                if let Some(closure) = self.closure(id) {
                     extended.closures.insert(machine.name.clone(), closure.clone());
                 }
             }

@@ -1,16 +1,86 @@
 //! The array ids and the output files of a job's tasks, as users know them from their batch scripts.
 
-use crate::spec::JobSpec;
+use crate::spec::run::PATH_BYTES_MAX;
+use crate::spec::script::{ScriptOn, ScriptSpec};
+use crate::spec::{JOB_TASK_COUNT_MAX, JobSpec};
 
 /// Variable with the comma-separated ids of a job array that has no common step.
 pub const ARRAY_IDS_VARIABLE: &str = "BORG_ARRAY_IDS";
 
-/// Variable with the name of the output file of a script that opens this file itself. The name may contain `${NAME}`, or
-/// `${NAME:DIGITS}` for a number that is padded with zeros.
-pub const SCRIPT_OUTPUT_VARIABLE: &str = "BORG_SCRIPT_OUTPUT";
+/// The array id that Slurm puts into the file names of a job that is no array.
+pub const NO_ARRAY_ID: u32 = u32::MAX - 1;
 
-/// Variable with the name of a script's error file, in the form of [`SCRIPT_OUTPUT_VARIABLE`].
-pub const SCRIPT_ERROR_VARIABLE: &str = "BORG_SCRIPT_ERROR";
+/// The first of the job numbers for tasks that were added to an array by scaling. No cell counts that far.
+const ADDED_TASK_NUMBERS: u64 = 1_000_000_000_000_000;
+
+/// Returns the `SLURM_JOB_ID` of a task. The tasks of an array have the numbers that follow their job's.
+pub(in crate::live) fn job_number(job: u64, script: &ScriptSpec, index: u32) -> u64 {
+    match script.array_size {
+        None => job,
+        Some(size) if index < size => job.saturating_add(1 + u64::from(index)),
+        Some(_) => job
+            .saturating_mul(JOB_TASK_COUNT_MAX.into())
+            .saturating_add(ADDED_TASK_NUMBERS + u64::from(index)),
+    }
+}
+
+/// Replaces the placeholders in a Slurm file name, such as `%j` or `%3a`. A placeholder stays if `value_of` has no value for
+/// its letter. Source: "filename pattern" in sbatch(1).
+pub fn fill_file_pattern(
+    pattern: &str,
+    mut value_of: impl FnMut(char) -> Option<String>,
+) -> String {
+    let (mut name, mut rest) = (String::new(), pattern);
+    while let Some((before, after)) = rest.split_once('%') {
+        name.push_str(before);
+        let (digits, after_digits) =
+            after.split_at(after.find(|c: char| !c.is_ascii_digit()).unwrap_or(after.len()));
+        let mut letters = after_digits.chars();
+        let letter = letters.next();
+        rest = letters.as_str();
+        let is_text = matches!(letter, Some('%' | 'N' | 'u' | 'x'));
+        let width = if is_text { 0 } else { digits.parse().unwrap_or(0).min(10) };
+        match letter.and_then(&mut value_of) {
+            Some(value) => name.push_str(&format!("{value:0>width$}")),
+            None => name.extend(["%", &after[..after.len() - rest.len()]]),
+        }
+    }
+    name + rest
+}
+
+/// Returns the name of an output file of a script.
+pub(in crate::live) fn script_file(
+    pattern: &str,
+    spec: &JobSpec,
+    script: &ScriptSpec,
+    names: RunNames<'_>,
+) -> String {
+    let is_array = script.array_size.is_some();
+    let is_on_each_node = spec.run.gang && script.runs_on == ScriptOn::Each;
+    let node = if is_on_each_node { names.index } else { Some(0) };
+    let array_id = if is_array {
+        names.index.and_then(|index| ArrayIds::of(spec).get(index))
+    } else {
+        Some(NO_ARRAY_ID)
+    };
+    let first_rank = |node: u32| {
+        let node_count = spec.count.max(1);
+        node.saturating_mul(script.process_count / node_count)
+            .saturating_add(node.min(script.process_count % node_count))
+    };
+    let name = fill_file_pattern(pattern, |letter| match letter {
+        '%' => Some("%".to_owned()),
+        'j' | 'J' if is_array => Some(job_number(names.job, script, names.index?).to_string()),
+        'j' | 'J' | 'A' => Some(names.job.to_string()),
+        'a' => Some(array_id?.to_string()),
+        'n' => Some(node?.to_string()),
+        't' => Some(first_rank(node?).to_string()),
+        'N' if !spec.run.gang || node == names.index => names.machine.map(str::to_owned),
+        _ => None,
+    });
+    // The rest of a longer name does not matter, because no file can have that name.
+    name.chars().take(PATH_BYTES_MAX + 1).collect()
+}
 
 fn variable<'a>(spec: &'a JobSpec, name: &str) -> Option<&'a String> {
     spec.container.as_ref()?.env.get(name)
@@ -77,26 +147,28 @@ impl OutputFiles {
     #[must_use]
     pub fn of(spec: &JobSpec, names: RunNames<'_>) -> Self {
         let run = spec.run.extended();
-        let array_id = names.index.and_then(|index| ArrayIds::of(spec).get(index));
         let value_of = |name: &str| match name {
             "BORG_JOB" => Some(spec.name.clone()),
             "BORG_JOB_ID" => Some(names.job.to_string()),
             "BORG_MACHINE" => names.machine.map(str::to_owned),
-            "SLURM_ARRAY_TASK_ID" => array_id.map(|id| id.to_string()),
-            "SLURM_NODEID" if array_id.is_some() => Some("0".to_owned()),
-            "BORG_INDEX" | "SLURM_NODEID" => names.index.map(|index| index.to_string()),
+            "BORG_INDEX" => names.index.map(|index| index.to_string()),
             _ => None,
         };
         let directory = std::path::Path::new(run.working_directory.as_deref().unwrap_or("/tmp"));
-        let path = |field: &Option<String>, script_variable| {
-            let pattern =
-                directory.join(field.as_ref().or_else(|| variable(spec, script_variable))?);
-            Some(filled(&pattern.to_string_lossy(), value_of))
-        };
-        Self {
-            output: path(&run.output, SCRIPT_OUTPUT_VARIABLE),
-            errors: path(&run.error_output, SCRIPT_ERROR_VARIABLE),
+        if let Some(script) = &run.script {
+            let path = |pattern: &String| {
+                directory
+                    .join(script_file(pattern, spec, script, names))
+                    .to_string_lossy()
+                    .into_owned()
+            };
+            return Self {
+                output: Some(path(&script.output)),
+                errors: script.error_output.as_ref().map(path),
+            };
         }
+        let path = |pattern: &String| filled(&directory.join(pattern).to_string_lossy(), value_of);
+        Self { output: run.output.as_ref().map(path), errors: run.error_output.as_ref().map(path) }
     }
 
     /// Names the files for people, such as `writes its output to /home/ann/slurm-7.out`; `None` if there are none.
@@ -113,16 +185,12 @@ impl OutputFiles {
     }
 }
 
-/// Replaces each `${NAME}` and `${NAME:DIGITS}` whose value is known.
+/// Replaces each `${NAME}`  whose value is known.
 fn filled(pattern: &str, value_of: impl Fn(&str) -> Option<String>) -> String {
     let mut parts = pattern.split("${");
     let mut path = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let replaced = part.split_once('}').and_then(|(variable, rest)| {
-            let (name, digits) = variable.split_once(':').unwrap_or((variable, "0"));
-            let width = usize::from(digits.parse::<u8>().ok()?);
-            Some(format!("{:0>width$}{rest}", value_of(name)?))
-        });
+        let replaced = part.split_once('}').and_then(|(name, rest)| Some(value_of(name)? + rest));
         path.push_str(&replaced.unwrap_or_else(|| format!("${{{part}")));
     }
     path

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cell::container::{ContainerSpec, Control, HealthSpec, IoSpec, PackageSpec, SecretSpec};
+use cell::internal::{ScriptOn, ScriptSpec};
 use cell::live::State;
 use cell::quantity::Scalar;
 use cell::queue::Rack;
@@ -68,7 +69,24 @@ impl Draw {
     /// Returns a job that is valid by itself. The cell may still refuse it.
     pub(super) fn job(&mut self, state: &State, name: &str, user: &str, kind: JobKind) -> JobSpec {
         let is_valid = |spec: &JobSpec| read_job(spec, kind, UserId(0), None).is_ok();
-        std::iter::repeat_with(|| self.any_job(state, name, user)).find(is_valid).unwrap()
+        let spec =
+            std::iter::repeat_with(|| self.any_job(state, name, user)).find(is_valid).unwrap();
+        let likes_scripts = state.rules() >= 5 && self.habit([0, 0, 1], 3) == 0;
+        likes_scripts.then(|| self.as_script(spec.clone())).filter(is_valid).unwrap_or(spec)
+    }
+
+    fn as_script(&mut self, mut spec: JobSpec) -> JobSpec {
+        let mut extended = spec.run.extended();
+        extended.working_directory = Some("/work".to_owned());
+        extended.script = Some(ScriptSpec {
+            runs_on: self.of(&[ScriptOn::First, ScriptOn::Each]),
+            process_count: 4,
+            array_size: self.rarely(3, &[2]),
+            output: "%j-%t".to_owned(),
+            error_output: None,
+        });
+        spec.run.set_extended(&extended);
+        spec
     }
 
     fn any_job(&mut self, state: &State, name: &str, user: &str) -> JobSpec {
@@ -206,7 +224,7 @@ impl Draw {
             stop_after_disconnect_seconds: self.rarely(12, &[5]),
         };
         // No other crate can write this type out, so the number of its fields stands in for that.
-        let [_, _, _, _, _, _] = ExtendedRun::FIELDS;
+        let [_, _, _, _, _, _, _] = ExtendedRun::ALL_FIELDS;
         let mut extended = ExtendedRun::default();
         extended.max_running = self.rarely(5, &[1, 2, 3]);
         extended.at_most_once = run.restart == RestartPolicy::Never && self.one_in(2);

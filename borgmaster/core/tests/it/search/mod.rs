@@ -9,6 +9,8 @@ mod room;
 
 use std::collections::BTreeSet;
 
+use cell::borglet::TaskKey;
+use cell::internal::ScriptRun;
 use cell::live::{
     Amounts, ExtendedOp, KnownSpecs, Op, Quota, RULES_NEWEST, ReleaseStep, Settings, State,
 };
@@ -105,6 +107,13 @@ impl Episode {
         let record = draw.of(&jobs);
         let (job, indexes) =
             (record.name().to_owned(), draw.rarely(3, &[0, 1, 2]).map(|it| BTreeSet::from([it])));
+        if record.spec.run.extended().script.is_some()
+            && let Some(place) = record.tasks.first().and_then(|task| task.phase.place())
+            && draw.below(2) == 0
+        {
+            let task = TaskKey { job: record.uid, index: 0 };
+            return ExtendedOp::Requeue(ScriptRun { task, incarnation: place.incarnation }).into();
+        }
         match draw.below(14) {
             0..5 => Op::Update { spec: Box::new(draw.update(state, &record.spec, record.kind)) },
             5..8 => Op::Scale { job, count: draw.of(&[0, 1, 2, 3, 5]), why: String::new() },
