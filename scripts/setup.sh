@@ -99,10 +99,11 @@ look_for_test_programs() {
     for need in ip:iproute2 nsenter:util-linux mount:mount ps:procps python3:python3 runc:runc crun:crun \
         containerd:containerd busybox:busybox-static nft:nftables faketime:faketime curl:curl ssh:openssh-client \
         slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge pdffonts:poppler-utils chromium:chromium \
-        prometheus:prometheus openssl:openssl pdflatex:texlive-latex-recommended; do
+        prometheus:prometheus openssl:openssl pdflatex:texlive-latex-recommended mpiexec.openmpi:openmpi-bin; do
         # Search the `PATH` that tasks have.
         PATH=/usr/sbin:/usr/bin:/sbin:/bin command -v "${need%%:*}" >/dev/null || tests_lack+=("${need##*:}")
     done
+    compgen -G '/usr/lib/*/openmpi/include/mpi.h' >/dev/null || tests_lack+=(libopenmpi-dev)
 }
 cache=${XDG_CACHE_HOME:-${HOME:-}/.cache}/cell-manager
 has_kube_scheduler() { [[ -n ${KUBE_SCHEDULER:-} || -x $cache/kube-scheduler-1.34 ]]; }

@@ -27,6 +27,9 @@ pub(crate) enum Failure {
     /// No replica can be reached, or none answers in time; or the same of a machine.
     #[error("{0}")]
     Unanswered(String),
+    /// A job that the command has waited for did not succeed. The command ends with the job's exit code.
+    #[error("{message}")]
+    OfJob { message: String, code: u8 },
     /// Any other failure.
     #[error("{0}")]
     Failed(String),
@@ -37,6 +40,7 @@ impl Failure {
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
             Self::BadInput(_) => ExitCode::from(2),
+            Self::OfJob { code, .. } => ExitCode::from(*code),
             Self::Rejected(_) | Self::NotInLog(_) | Self::Unanswered(_) | Self::Failed(_) => {
                 ExitCode::from(1)
             }
@@ -48,6 +52,7 @@ impl Failure {
         let text = format!("{self}; {more}");
         match self {
             Self::BadInput(_) => Self::BadInput(text),
+            Self::OfJob { code, .. } => Self::OfJob { message: text, code },
             Self::Rejected(_) | Self::NotInLog(_) | Self::Unanswered(_) | Self::Failed(_) => {
                 Self::Failed(text)
             }
@@ -60,7 +65,7 @@ impl Failure {
             Self::Rejected(rejected) => Self::Failed(format!("{what}: {}", rejection(&rejected))),
             Self::Failed(problem) => Self::Failed(format!("{what}: {problem}")),
             Self::BadInput(problem) => Self::BadInput(format!("{what}: {problem}")),
-            Self::NotInLog(_) | Self::Unanswered(_) => self,
+            Self::NotInLog(_) | Self::Unanswered(_) | Self::OfJob { .. } => self,
         }
     }
 }

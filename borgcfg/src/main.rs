@@ -8,6 +8,7 @@
 //! - `command`: the commands, one file each.
 //! - `failure`: everything that can go wrong, as one line and an exit code. `nearest` adds the
 //!   existing name that the user may have meant.
+//! - `job_numbers`: job numbers in the place of names.
 //! - `jsonnet`: job files that compute.
 //! - `sbatch`: batch scripts of Slurm as jobs. `submitter`: what such a job takes from its user.
 //! - `node`: client of a machine's borglet, for `logs`, `exec` and `top`.
@@ -20,6 +21,7 @@ mod args;
 mod command;
 mod failure;
 mod help;
+mod job_numbers;
 mod jsonnet;
 mod nearest;
 mod node;
@@ -69,7 +71,8 @@ async fn run(cli: Cli) -> Result<(), Failure> {
     if !is_local {
         options.check_login()?;
     }
-    let mut client = Client::new(options.config());
+    let of_script = options.script_config().filter(|_| matches!(command, Command::Submit(_)));
+    let mut client = Client::new(of_script.unwrap_or_else(|| options.config()));
     match command::run(command, &options, &mut client).await {
         Err(Failure::Rejected(rejected)) => Err(nearest::hint(rejected, &mut client).await),
         done => done,

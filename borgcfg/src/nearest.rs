@@ -38,12 +38,6 @@ pub(crate) async fn hint(rejected: Rejected, client: &mut Client) -> Failure {
     }
     let Rejected::Unknown { kind, name } = &rejected else { return Failure::Rejected(rejected) };
     let job = name.rsplit_once('/').map_or(name.as_str(), |(job, _)| job);
-    if let Some(uid) = job.parse::<u64>().ok().filter(|_| kind == "job" || kind == "task")
-        && let Ok((jobs, _)) = client.list::<JobStatus>(&Filter::default(), NAME_COUNT_MAX).await
-        && let Some(numbered) = jobs.iter().find(|it| it.uid == uid)
-    {
-        return Failure::Failed(format!("{rejected}; job {uid} is called {:?}", numbered.name));
-    }
     if duration(name).is_ok() {
         return Failure::Failed(format!("{rejected}; to wait that long, write --wait={name}"));
     }

@@ -93,6 +93,17 @@ impl Options {
         }
     }
 
+    /// Returns how to ask with the credential of the batch script that has started this program. `None` outside of a script, and
+    /// if the user has chosen a cell, a login or a name, which may give other rights.
+    pub(crate) fn script_config(&self) -> Option<Config> {
+        let socket = std::env::var_os(borglet_script::CELL_SOCKET_VARIABLE)?;
+        let has_chosen = self.cell.is_some() || self.user.is_some() || login::user().is_some();
+        (!has_chosen).then(|| Config {
+            timeout: self.timeout,
+            ..borglet_script::client_config(socket.as_ref())
+        })
+    }
+
     /// Returns the maximum time to wait for an answer.
     pub(crate) const fn timeout(&self) -> Duration {
         self.timeout

@@ -98,6 +98,8 @@ pub(crate) struct Host {
     pub trust: Arc<callers::Trust>,
     /// Hosts files of tasks; `None`: the borglet follows no services.
     pub names: Option<Arc<Names>>,
+    /// Addresses of the master's replicas.
+    pub masters: Vec<String>,
     pub name: String,
     pub capacity: MachineCapacity,
     pub sample_every: Duration,

@@ -31,6 +31,7 @@
 //! - `names`: lets tasks find services, by their hosts files and the machine's proxy.
 //! - `packages`: unpacks packages, once for each hash.
 //! - `secrets`: copies secrets to where a single task can read them.
+//! - `script`: the launcher and the credential of a batch script.
 //! - `hidden`: folders that tasks see as empty.
 //! - `members`: this machine's key, and who commands it.
 //! - `register`: registers the machine and its packages with the master.
@@ -70,6 +71,7 @@ mod probe;
 mod pty;
 mod register;
 mod retention;
+mod script;
 mod secrets;
 mod service;
 mod task_lifecycle;
@@ -131,6 +133,9 @@ const SPARES_AFTER: Duration = Duration::from_millis(10);
 const SPARES_AGAIN: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
+    if let Some(code) = borglet_script::run_by_name() {
+        return code;
+    }
     let cli: Cli = terminal::parse(&help::LAYOUT);
     let format = cli.run.log_format;
     // The proxy's standard error is a pipe to the borglet that started it, and a log line after that one's end
@@ -236,6 +241,7 @@ async fn serve(
     };
     let settings = Settings {
         init: init.clone(),
+        borglet: std::env::current_exe()?,
         oci_runtime: args.oci_runtime.clone().or_else(|| in_path(&["runc", "crun"])),
         log_bytes_max: args.log_size.0,
         log_file_count: args.log_files,
@@ -279,6 +285,7 @@ async fn serve(
         gpus,
         trust: Arc::clone(&members.trust),
         names: names.map(Arc::new),
+        masters: masters.clone(),
         name: name.clone(),
         capacity,
         sample_every: args.sample_every(),

@@ -29,7 +29,7 @@ use crate::folder::{self, Record};
 use crate::gpus::{DRIVER_FOLDER, Gpus, TOOLKIT_VARIABLE};
 use crate::machine::{Event, Events, Host};
 use crate::users::Reader;
-use crate::{disk, files, health, kept};
+use crate::{disk, files, health, kept, script};
 
 const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
@@ -188,6 +188,7 @@ fn make(contained: &Contained, limits: &Limits, is_begun: bool) -> anyhow::Resul
     }
     contained.group.limit_all_but_cpu(limits).context("cgroup")?;
     files::write(contained).context("files of the task")?;
+    script::prepare(contained).context("commands of the batch script")?;
     kept::prepare(contained)
 }
 
@@ -204,6 +205,7 @@ pub(crate) async fn watch(host: Arc<Host>, contained: Arc<Contained>, events: Ev
         exit = ended => exit,
         never = health => match never {},
         never = disk => match never {},
+        never = script::relay::serve(&host, &contained) => match never {},
     };
     let exit = exit.unwrap_or_else(|error| {
         tracing::error!(incarnation = incarnation.0, %error, "cannot watch a task; how it ended is unknown");
@@ -249,7 +251,8 @@ pub(crate) async fn end(
             &own.folder,
             run_time,
         ));
-        let removed = folder::remove(&own.folder.join("home"));
+        let removed = folder::remove(&own.folder.join("home"))
+            .and(folder::remove(&script::private_folder(&own)));
         files::remove(&own);
         let forgotten =
             own.secrets.iter().chain(&own.shared_memory).try_for_each(|it| folder::remove(it));

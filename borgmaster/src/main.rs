@@ -73,6 +73,7 @@ use proto::wire::cell_client::CellClient;
 use proto::wire::cell_server::CellServer;
 use proto::wire::entrance_server::EntranceServer;
 use proto::wire::replica_server::ReplicaServer;
+use proto::wire::script_server::ScriptServer;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
@@ -374,11 +375,17 @@ impl Listeners {
         metrics: &Metrics,
     ) {
         let (entrance, turns) = (EntranceServer::new(clients.clone()), clients.turns());
+        let scripts = ScriptServer::new(clients.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
         let clients = CellServer::new(clients)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
         let trust = Arc::clone(&self.trust);
         let entrance = Fair::new(entrance, Arc::clone(&trust), Arc::default(), rpc::busy().into());
+        let scripts = Fair::new(scripts, Arc::clone(&trust), Arc::default(), rpc::busy().into());
+        let scripts =
+            InterceptedService::new(scripts, Door::for_users(Arc::clone(&trust), audit.clone()));
         let clients = Fair::new(clients, Arc::clone(&trust), turns, rpc::busy().into());
         let clients = InterceptedService::new(clients, Door::for_users(trust, audit.clone()));
         let clients = metrics.requests.measure(clients);
@@ -388,9 +395,12 @@ impl Listeners {
             let ping = Some(Duration::from_secs(10));
             tonic::transport::Server::builder().http2_keepalive_interval(ping)
         };
-        let for_crowd = server().add_service(clients.clone()).add_service(entrance.clone());
+        let for_crowd = server()
+            .add_service(clients.clone())
+            .add_service(entrance.clone())
+            .add_service(scripts.clone());
         crowd.spawn(for_crowd.serve_with_incoming(self.clients.crowd()));
-        let first = server().add_service(clients).add_service(entrance);
+        let first = server().add_service(clients).add_service(entrance).add_service(scripts);
         let first = match self.peers {
             None => first.add_service(peers),
             Some(at) => {

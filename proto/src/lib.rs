@@ -23,6 +23,7 @@
 //! Other services:
 //! - [`node`] (`Node`): usage, logs and commands, for users of a borglet.
 //! - [`link`] (`Borglet`): wanted states and reports, between a master and borglets.
+//! - [`script`] (`Script`): the calls of running batch scripts, which their borglets forward.
 //! - [`peer`] (`Replica`): consensus messages between replicas.
 //!
 //! Shared modules:
@@ -48,6 +49,7 @@ pub mod peer;
 pub mod plan;
 pub mod propose;
 pub mod reply;
+pub mod script;
 pub mod status;
 pub mod web;
 

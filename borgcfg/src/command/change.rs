@@ -52,7 +52,7 @@ pub(crate) struct UpdateArgs {
     libraries: Libraries,
     /// Roll back to the spec that this job had before its last update
     #[arg(long, visible_alias = "rollback", value_name = "JOB", conflicts_with = "file")]
-    undo: Option<String>,
+    pub(super) undo: Option<String>,
     /// Roll back to this version from `borgcfg history`
     ///
     /// The job keeps its current number of tasks.
@@ -66,7 +66,7 @@ pub(crate) struct UpdateArgs {
 pub(crate) struct KillArgs {
     /// Jobs, or tasks as JOB/INDEX
     #[arg(value_name = "JOB[/INDEX]", required = true)]
-    names: Vec<String>,
+    pub(super) names: Vec<String>,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -132,15 +132,27 @@ pub(crate) async fn submit(
     let read = (!is_program(&args.file)).then(|| jobfile::read_text(&args.file));
     let jobs = match read.transpose().map_err(Failure::BadInput)? {
         Some((file, text)) if is_script(&args.file, &text) => {
-            let spec = script::job(&file, &text, &args.script, user, client).await?;
+            let script::Prepared { spec, is_parsable, waits_for_end } =
+                script::prepare(&file, &text, &args.script, user, client).await?;
             let tasks = show::count(spec.count, "task");
             let (name, uid) = submitter::submit(&file, spec, client).await?;
             let mut report = Report::new(options);
-            let text = format!("{name}: submitted as job {uid}, {tasks}");
+            let text = match is_parsable {
+                true => uid.to_string(),
+                false => format!("{name}: submitted as job {uid}, {tasks}"),
+            };
             report.add(Changed { name: name.clone(), uid, version: 1 }, &text)?;
             report.end()?;
-            let Some(most) = args.wait.most else { return Ok(()) };
-            return wait(client, &[name], most, options.json).await;
+            if let Some(most) = args.wait.most {
+                let waited =
+                    wait(client, std::slice::from_ref(&name), most, options.json || is_parsable)
+                        .await;
+                // The exit code of a job that has ended says more than this failure.
+                if !waits_for_end || client.job(&name).await?.ended.is_none() {
+                    waited?;
+                }
+            }
+            return if waits_for_end { script::wait_for_exit(&name, client).await } else { Ok(()) };
         }
         read => {
             args.script.check_unused()?;

@@ -37,6 +37,12 @@ pub(crate) struct EventsArgs {
     from: Option<u64>,
 }
 
+impl EventsArgs {
+    pub(super) fn job_mut(&mut self) -> Option<&mut String> {
+        self.about.as_mut().map(|about| &mut about.job)
+    }
+}
+
 /// Job or task whose events are printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct About {

@@ -41,7 +41,7 @@ pub(crate) struct ExecArgs {
     stdin: bool,
     /// Task to run the command in
     #[arg(value_name = "JOB/INDEX")]
-    task: String,
+    pub(super) task: String,
     /// Program and its arguments
     #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
     command: Vec<String>,

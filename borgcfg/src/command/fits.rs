@@ -20,7 +20,7 @@ use crate::show::{Column, count, grouped, table};
 pub(crate) struct FitsArgs {
     /// Job name, file with one job, or `-` for standard input
     #[arg(value_name = "JOB|JOB.yaml")]
-    job: String,
+    pub(super) job: String,
     #[command(flatten)]
     libraries: Libraries,
 }

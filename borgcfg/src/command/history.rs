@@ -19,14 +19,14 @@ use crate::show;
 pub(crate) struct HistoryArgs {
     /// Job to show
     #[arg(value_name = "JOB")]
-    job: String,
+    pub(super) job: String,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct PromoteArgs {
     /// Job whose update to continue
     #[arg(value_name = "JOB")]
-    job: String,
+    pub(super) job: String,
     #[command(flatten)]
     wait: WaitArgs,
 }

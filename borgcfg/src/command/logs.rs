@@ -36,7 +36,7 @@ use crate::output::{note, say};
 pub(crate) struct LogsArgs {
     /// Task whose output to print, or a job for all its tasks
     #[arg(value_name = "JOB[/INDEX]")]
-    name: String,
+    pub(super) name: String,
     /// Keep printing new output until the task or job ends
     ///
     /// The output continues across restarts and moves to other machines.
@@ -65,7 +65,7 @@ pub(crate) struct LogsArgs {
     /// longer lists that job, or another user now has a job with that name.
     #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "1",
         conflicts_with_all = ["follow", "previous", "incarnation"], value_parser = clap::value_parser!(u32).range(1..))]
-    earlier: Option<u32>,
+    pub(super) earlier: Option<u32>,
 }
 
 /// Piece of a log in JSON, one a line.

@@ -44,14 +44,44 @@ use client::Client;
 
 use crate::args::Command;
 use crate::failure::Failure;
+use crate::job_numbers::{self, ArrayTask};
 use crate::options::Options;
+
+/// Replaces job numbers in a command's arguments by the jobs' names.
+#[expect(clippy::wildcard_enum_match_arm, reason = "most commands name no job")]
+async fn resolve_job_numbers(command: &mut Command, client: &mut Client) -> Result<(), Failure> {
+    use ArrayTask::{Itself, Refused, WholeArray};
+    let (arguments, array_task) = match command {
+        Command::Kill(args) => (args.names.iter_mut().collect(), Itself),
+        Command::Restart(args) => (args.names.iter_mut().collect(), Itself),
+        Command::Why(args) => (vec![&mut args.task], Itself),
+        Command::Exec(args) => (vec![&mut args.task], Itself),
+        Command::Logs(args) if args.earlier.is_none() => (vec![&mut args.name], Itself),
+        Command::Status(args) => (args.job.iter_mut().collect(), WholeArray),
+        // A job that is still to come can only be known by its name.
+        Command::Wait(args) if !args.appear => (args.names.iter_mut().collect(), WholeArray),
+        Command::Events(args) => (args.job_mut().into_iter().collect(), WholeArray),
+        Command::History(args) => (vec![&mut args.job], WholeArray),
+        Command::WhyScale(args) => (vec![&mut args.job], WholeArray),
+        Command::Endpoints(args) => (vec![&mut args.name], WholeArray),
+        Command::Fits(args) if !std::path::Path::new(&args.job).is_file() => {
+            (vec![&mut args.job], WholeArray)
+        }
+        Command::Update(args) => (args.undo.iter_mut().collect(), Refused),
+        Command::Scale(args) => (vec![&mut args.job], Refused),
+        Command::Promote(args) => (vec![&mut args.job], Refused),
+        _ => return Ok(()),
+    };
+    job_numbers::resolve(arguments, array_task, client).await
+}
 
 /// Runs a command.
 pub(crate) async fn run(
-    command: Command,
+    mut command: Command,
     options: &Options,
     client: &mut Client,
 ) -> Result<(), Failure> {
+    resolve_job_numbers(&mut command, client).await?;
     match command {
         Command::Submit(args) => change::submit(&args, options, client).await,
         Command::Run(args) => run::run(args, options, client).await,

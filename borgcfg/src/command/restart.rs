@@ -18,7 +18,7 @@ pub(crate) struct RestartArgs {
     ///
     /// For a job that has ended, only the tasks that did not finish successfully run again.
     #[arg(value_name = "JOB[/INDEX]", required = true)]
-    names: Vec<String>,
+    pub(super) names: Vec<String>,
     /// Let tasks change machines, leaving local persistent volumes behind
     #[arg(long)]
     leave_data: bool,

@@ -18,7 +18,7 @@ use crate::show::{self, Column};
 pub(crate) struct ScaleArgs {
     /// Job or alloc set to change
     #[arg(value_name = "JOB")]
-    job: String,
+    pub(super) job: String,
     /// New number of tasks; 0 pauses the job
     #[arg(value_name = "COUNT")]
     count: u32,
@@ -30,7 +30,7 @@ pub(crate) struct ScaleArgs {
 pub(crate) struct WhyScaleArgs {
     /// Autoscaled job (one whose spec has `scale` or `auto`)
     #[arg(value_name = "JOB")]
-    job: String,
+    pub(super) job: String,
 }
 
 pub(crate) async fn run(

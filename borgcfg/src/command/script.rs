@@ -1,14 +1,36 @@
 //! `submit` for a batch script of Slurm.
 
-use cell::live::view::{Filter, JobStatus};
+use std::time::Duration;
+
+use cell::internal::ScriptOn;
+use cell::live::JobEnd;
+use cell::live::view::{Filter, JobStatus, MachineStatus, PhaseKind, TaskStatus};
 use cell::spec::JobSpec;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use client::Client;
 
+use super::wait::{AGAIN, blocked};
 use crate::failure::Failure;
 use crate::output::note;
 use crate::sbatch::{Script, Submission};
-use crate::submitter;
+use crate::{job_numbers, submitter};
+
+/// Longest pause between two looks at a job whose end is awaited.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// Time for which a cell that has just been started or upgraded may take to adopt the rules for batch scripts.
+const ADOPTION_MAX: Duration = Duration::from_secs(10);
+
+/// The first version of the rules that has `run.script`.
+const SCRIPT_RULES: u32 = 5;
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Nodes {
+    /// Run the script once, on the first node, as Slurm does
+    First,
+    /// Run a copy of the script on each node
+    Each,
+}
 
 /// Options that only a batch script takes.
 #[derive(Args, Debug)]
@@ -22,6 +44,11 @@ pub(crate) struct ScriptArgs {
     /// Priority [default: 100 if you have quota in the batch band, else 99]
     #[arg(long, value_name = "N")]
     priority: Option<u16>,
+    /// Where a script with several nodes runs
+    ///
+    /// The default is `first` if the script names srun, mpirun or mpiexec, and `each` otherwise.
+    #[arg(long, value_name = "NODES", value_enum)]
+    script_on: Option<Nodes>,
     /// Arguments for the script
     #[arg(last = true, value_name = "ARGUMENT")]
     arguments: Vec<String>,
@@ -30,47 +57,144 @@ pub(crate) struct ScriptArgs {
 impl ScriptArgs {
     /// Checks that none is given, because the file is a job file.
     pub(super) fn check_unused(&self) -> Result<(), Failure> {
-        match self.sbatch.is_empty() && self.priority.is_none() && self.arguments.is_empty() {
+        match self.sbatch.is_empty()
+            && self.priority.is_none()
+            && self.script_on.is_none()
+            && self.arguments.is_empty()
+        {
             true => Ok(()),
             false => Err(Failure::BadInput(
-                "--sbatch, --priority and arguments are for a batch script".to_owned(),
+                "--sbatch, --priority, --script-on and arguments are for a batch script".to_owned(),
             )),
         }
     }
 }
 
+/// A script that is ready to be submitted.
+pub(super) struct Prepared {
+    pub spec: Box<JobSpec>,
+    /// `--parsable`: only the job's number is to be printed.
+    pub is_parsable: bool,
+    /// The `--wait` of sbatch: the command is to end with the job.
+    pub waits_for_end: bool,
+}
+
 /// Returns the job of a script, and says what of it is ignored.
-pub(super) async fn job(
+pub(super) async fn prepare(
     file: &str,
     text: &str,
     args: &ScriptArgs,
     user: &str,
     client: &mut Client,
-) -> Result<Box<JobSpec>, Failure> {
+) -> Result<Prepared, Failure> {
     let mut script = Script::read(file, text, &args.sbatch).map_err(Failure::BadInput)?;
+    let (is_parsable, waits_for_end) = (script.take_flag("parsable"), script.take_flag("wait"));
     let mut before = script.take_dependencies().map_err(Failure::BadInput)?;
     if !before.is_empty() {
         let (jobs, _) = client.list::<JobStatus>(&Filter::default(), usize::MAX).await?;
         for (name, _) in &mut before {
-            let found = jobs
-                .iter()
-                .find(|it| it.uid.to_string() == *name)
-                .or(jobs.iter().find(|it| it.name == *name));
-            let unknown =
-                || Failure::BadInput(format!("{file}: --dependency: the cell has no job {name}"));
-            name.clone_from(&found.ok_or_else(unknown)?.name.clone());
+            *name = predecessor(file, name, &jobs, client).await?;
         }
     }
-    let priority = submitter::priority(args.priority, user, client).await?;
-    let (directory, environment) = (submitter::directory()?, submitter::environment());
+    let mut machines = Vec::new();
+    if script.selects_machines() {
+        let list = client.list_extended::<MachineStatus>(&Filter::default(), usize::MAX).await?;
+        machines.extend(list.extended.labels.into_values());
+    }
     let submission = Submission {
         user: user.to_owned(),
-        priority,
-        directory,
-        environment,
+        priority: submitter::priority(args.priority, user, client).await?,
+        directory: submitter::directory()?,
+        environment: submitter::environment(),
         arguments: args.arguments.clone(),
+        host: rustix::system::uname().nodename().to_string_lossy().into_owned(),
+        umask: borglet_script::umask(),
+        runs_on: args.script_on.map(|nodes| match nodes {
+            Nodes::First => ScriptOn::First,
+            Nodes::Each => ScriptOn::Each,
+        }),
+        machines,
     };
     let spec = script.job(submission, &before).map_err(Failure::BadInput)?;
     script.notes.iter().for_each(|it| note(it));
-    submitter::checked(file, &spec)
+    let spec = submitter::checked(file, &spec)?;
+    wait_for_rules(client).await?;
+    Ok(Prepared { spec, is_parsable, waits_for_end })
+}
+
+async fn wait_for_rules(client: &mut Client) -> Result<(), Failure> {
+    let began = tokio::time::Instant::now();
+    while client.extended().await?.is_none_or(|status| status.rules < SCRIPT_RULES) {
+        if began.elapsed() > ADOPTION_MAX {
+            return Err(Failure::Failed(
+                "some replicas of the master run a version before 0.5: until they are upgraded, submit scripts with the \
+                 borgcfg of that version"
+                    .to_owned(),
+            ));
+        }
+        tokio::time::sleep(AGAIN).await;
+    }
+    Ok(())
+}
+
+/// Returns the name of a job in `--dependency`. As in Slurm, a job's number comes first there.
+async fn predecessor(
+    file: &str,
+    given: &str,
+    jobs: &[JobStatus],
+    client: &mut Client,
+) -> Result<String, Failure> {
+    let numbered = jobs.iter().find(|job| job.uid.to_string() == given);
+    if let Some(job) = numbered.or(jobs.iter().find(|job| job.name == given)) {
+        return Ok(job.name.clone());
+    }
+    let task = job_numbers::find(given, jobs, client).await?;
+    let (array, _) = task.as_deref().and_then(|task| task.rsplit_once('/')).ok_or_else(|| {
+        Failure::BadInput(format!("{file}: --dependency: the cell has no job {given}"))
+    })?;
+    note(&format!(
+        "{file}: --dependency: the job waits for all tasks of {array}, not only for {given}"
+    ));
+    Ok(array.to_owned())
+}
+
+/// Waits for the end of a job, however long the master is away. Fails with the highest exit code of the job's tasks, or with 1
+/// if they ended in another way. Source: `--wait` in sbatch(1).
+pub(super) async fn wait_for_exit(name: &str, client: &mut Client) -> Result<(), Failure> {
+    let (mut pause, mut has_told) = (AGAIN, false);
+    loop {
+        match has_finished(name, client).await {
+            Ok(true) => return Ok(()),
+            Ok(false) => has_told = false,
+            Err(Failure::Unanswered(_)) if has_told => {}
+            Err(Failure::Unanswered(_)) => {
+                note(&format!("the cell does not answer; still waiting for {name}"));
+                has_told = true;
+            }
+            Err(failure) => return Err(failure),
+        }
+        // A script's borglet serves only a few connections at once, and many commands may be waiting.
+        client.switch_replica();
+        tokio::time::sleep(pause).await;
+        pause = PAUSE_MAX.min(pause * 5 / 4);
+    }
+}
+
+async fn has_finished(name: &str, client: &mut Client) -> Result<bool, Failure> {
+    let job = client.job(name).await?;
+    let how = match job.ended {
+        None => return blocked(client, &job).await?.map_or(Ok(false), Err),
+        Some((_, JobEnd::Finished)) => return Ok(true),
+        Some((_, JobEnd::Failed)) => "has failed",
+        Some((_, JobEnd::Killed)) => "was killed",
+    };
+    let filter =
+        Filter { job: Some(name.to_owned()), phase: Some(PhaseKind::Failed), ..Filter::default() };
+    let tasks = client.list_extended::<TaskStatus>(&filter, usize::MAX).await?.extended.tasks;
+    let code =
+        tasks.values().filter_map(|task| u8::try_from(task.exit_code?).ok()).fold(1, u8::max);
+    Err(Failure::OfJob {
+        message: format!("job {name} {how}; `borgcfg status {name}` shows how"),
+        code,
+    })
 }

@@ -14,7 +14,7 @@ use crate::show::{self, Column};
 pub(crate) struct EndpointsArgs {
     /// Job name, or a service name that several jobs share
     #[arg(value_name = "JOB")]
-    name: String,
+    pub(super) name: String,
     /// Print the endpoints again after every change
     ///
     /// With --json, each update is one line.

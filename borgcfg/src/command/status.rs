@@ -27,7 +27,7 @@ pub(crate) const COUNT_SHOWN: usize = 50;
 pub(crate) struct StatusArgs {
     /// Job or alloc set whose tasks are shown
     #[arg(value_name = "JOB")]
-    job: Option<String>,
+    pub(super) job: Option<String>,
     /// Only jobs of this user
     #[arg(long, value_name = "NAME", value_parser = user)]
     owner: Option<String>,

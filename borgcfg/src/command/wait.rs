@@ -184,8 +184,11 @@ pub(super) async fn blocked(
     client: &mut Client,
     job: &JobStatus,
 ) -> Result<Option<Failure>, Failure> {
-    let (mut left, mut seen) = (job.waits_for.clone(), BTreeSet::new());
-    while let Some(name) = left.pop() {
+    let links = |job: &JobStatus| {
+        job.waits_for.iter().map(|name| (job.name.clone(), name.clone())).collect::<Vec<_>>()
+    };
+    let (mut left, mut seen) = (links(job), BTreeSet::new());
+    while let Some((waiter, name)) = left.pop() {
         if !seen.insert(name.clone()) {
             continue;
         }
@@ -194,10 +197,14 @@ pub(super) async fn blocked(
             Some((_, JobEnd::Failed)) => "has failed",
             Some((_, JobEnd::Killed)) => "was killed",
             Some((_, JobEnd::Finished)) | None => {
-                left.extend(before.waits_for);
+                left.extend(links(&before));
                 continue;
             }
         };
+        // That job may have ended only just now, and any end is enough for `start_after_end`.
+        if !client.job(&waiter).await?.waits_for.contains(&name) {
+            continue;
+        }
         let what = if job.rollout.is_some() { "the update of job" } else { "job" };
         let text = format!(
             "{what} {} never starts: it comes after {name}, which {how}; `borgcfg restart {name}` runs that again",
@@ -245,7 +252,12 @@ async fn has_run_well(client: &mut Client, job: &JobStatus) -> Result<bool, Fail
     if job.counts.get(PhaseKind::Running) == 0 {
         return Ok(true);
     }
-    let healthy_ms = u64::from(client.spec(&job.name).await?.run.healthy_seconds) * 1000;
+    let run = match client.spec(&job.name).await {
+        // A batch script may submit jobs, but may not read their specs.
+        Err(client::Error::Refused(_)) => cell::spec::RunSpec::default(),
+        spec => spec?.run,
+    };
+    let healthy_ms = u64::from(run.healthy_seconds) * 1000;
     let running = tasks(client, &job.name, Some(PhaseKind::Running), usize::MAX).await?;
     let youngest = running.iter().map(|task| task.since).max();
     Ok(youngest.is_none_or(|since| show::now().since_ms(since) >= healthy_ms))

@@ -17,7 +17,7 @@ use crate::options::duration;
 pub(crate) struct WaitForArgs {
     /// Jobs to wait for
     #[arg(value_name = "JOB", required = true)]
-    names: Vec<String>,
+    pub(super) names: Vec<String>,
     /// State to wait for
     #[arg(long = "for", value_name = "STATE", value_enum, default_value_t = Goal::Healthy)]
     goal: Goal,
@@ -26,7 +26,7 @@ pub(crate) struct WaitForArgs {
     within: Duration,
     /// Wait for jobs that have not been submitted yet, too
     #[arg(long)]
-    appear: bool,
+    pub(super) appear: bool,
 }
 
 /// State that a job is to reach.

@@ -14,7 +14,7 @@ use crate::output;
 pub(crate) struct WhyArgs {
     /// Task to explain
     #[arg(value_name = "JOB/INDEX")]
-    task: String,
+    pub(super) task: String,
 }
 
 pub(crate) async fn run(

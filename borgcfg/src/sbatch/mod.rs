@@ -4,23 +4,26 @@
 //! option that is ignored. An option whose neglect would run the job too early is refused.
 //!
 //! - `options`: finds the options and reads their values.
-//! - `launcher`: the shell program that starts the script.
+//! - `shape`: nodes, cores, memory and GPUs.
+//! - `constraints`: partitions, features and types of GPU.
+//!
+//! The crate `borglet-script` runs the script on its machines.
 
-mod launcher;
+mod constraints;
 mod options;
+mod shape;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use cell::container::PARTS_COUNT_MAX;
-use cell::internal::{ARRAY_IDS_VARIABLE, SCRIPT_ERROR_VARIABLE, SCRIPT_OUTPUT_VARIABLE};
+use borglet_script::{Settings, syntax};
+use cell::Attributes;
+use cell::internal::{ARRAY_IDS_VARIABLE, ScriptOn, ScriptSpec, fill_file_pattern};
 use cell::spec::JobSpec;
 use proto::limits::ARGUMENT_BYTES_MAX;
 use serde_json::json;
 
-use self::launcher::{FileName, Files};
-use self::options::{Array, Directive, count};
-use crate::submitter::shell_for;
+use self::options::{Array, Directive};
 
 /// Returns whether a text is a script, and no job file. A job file may begin with `#!`, too, and have a mistake.
 pub(crate) fn is_script(path: &Path, text: &str) -> bool {
@@ -33,13 +36,19 @@ pub(crate) fn is_script(path: &Path, text: &str) -> bool {
 }
 
 /// What a script's job takes from elsewhere.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Submission {
     pub user: String,
     pub priority: u16,
     pub directory: String,
     pub environment: BTreeMap<String, String>,
     pub arguments: Vec<String>,
+    pub host: String,
+    pub umask: u32,
+    /// The value of `--script-on`.
+    pub runs_on: Option<ScriptOn>,
+    /// The partitions, features and types of the cell's machines.
+    pub machines: Vec<Attributes>,
 }
 
 /// A script whose options were found.
@@ -51,16 +60,6 @@ pub(crate) struct Script {
     options: Vec<Directive>,
     /// What the job does otherwise than under Slurm.
     pub notes: Vec<String>,
-}
-
-/// What a job asks for on each of its machines.
-struct Shape {
-    node_count: u32,
-    task_count: u32,
-    tasks_per_node: u32,
-    cpus: u64,
-    ram_bytes: Option<u64>,
-    gpus: u32,
 }
 
 impl Script {
@@ -100,7 +99,33 @@ impl Script {
         let late = late.into_iter().map(|it| {
             format!("{it}: ignored, as by Slurm: #SBATCH is indented, or follows a command")
         });
-        Ok(Self { file: file.to_owned(), text: text.to_owned(), options, notes: late.collect() })
+        let notes = late.chain(options::foreign_directives(file, text)).collect();
+        Ok(Self { file: file.to_owned(), text: text.to_owned(), options, notes })
+    }
+
+    fn find(&self, name: &str) -> Option<&Directive> {
+        self.options.iter().rfind(|directive| directive.name == name)
+    }
+
+    fn remove(&mut self, name: &str) -> Option<Directive> {
+        self.options.extract_if(.., |directive| directive.name == name).last()
+    }
+
+    /// Takes out an option without a value, and returns whether it was there.
+    pub(crate) fn take_flag(&mut self, name: &str) -> bool {
+        self.remove(name).is_some()
+    }
+
+    /// Takes out an option that release 0.4 has ignored. A wrong value must therefore not fail the submission.
+    fn take_leniently<T>(
+        &mut self,
+        name: &str,
+        read: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Option<T> {
+        self.take(name, read).unwrap_or_else(|problem| {
+            self.notes.push(format!("{problem}; the option is ignored"));
+            None
+        })
     }
 
     /// Takes an option out, and reads its value.
@@ -109,9 +134,7 @@ impl Script {
         name: &str,
         read: impl FnOnce(&str) -> Result<T, String>,
     ) -> Result<Option<T>, String> {
-        let Some(Directive { place, value, .. }) =
-            self.options.extract_if(.., |it| it.name == name).last()
-        else {
+        let Some(Directive { place, value, .. }) = self.remove(name) else {
             return Ok(None);
         };
         let value = value
@@ -127,76 +150,6 @@ impl Script {
     /// Takes out the jobs to wait for, by number or name, each with whether it has to succeed.
     pub(crate) fn take_dependencies(&mut self) -> Result<Vec<(String, bool)>, String> {
         Ok(self.take("dependency", options::dependencies)?.unwrap_or_default())
-    }
-
-    /// Takes out a number of GPUs, `[TYPE:]COUNT`.
-    fn take_gpus(&mut self, name: &str) -> Result<Option<u32>, String> {
-        let place = self
-            .options
-            .iter()
-            .rfind(|it| it.name == name)
-            .map(|it| it.place.clone())
-            .unwrap_or_default();
-        let mut ignored = Vec::new();
-        let found = self.take(name, |text| {
-            let mut sum = 0;
-            for item in text.split(',') {
-                let mut parts: Vec<&str> = item.split(':').collect();
-                if name == "gres" && parts.remove(0) != "gpu" {
-                    ignored.push(item.to_owned());
-                    continue;
-                }
-                let is_count =
-                    |it: &mut &str| name != "gres" || it.bytes().all(|it| it.is_ascii_digit());
-                sum += parts
-                    .pop_if(is_count)
-                    .map_or(Ok(1), |it| if it == "0" { Ok(0) } else { count(it) })?;
-                ignored.extend(parts.first().map(|kind| format!("the type {kind}")));
-            }
-            Ok(sum)
-        })?;
-        self.notes
-            .extend(ignored.into_iter().map(|it| format!("{place}: ignored: {it} in --{name}")));
-        Ok(found.filter(|&it| it > 0))
-    }
-
-    fn take_shape(&mut self) -> Result<Shape, String> {
-        // Of a range of nodes the least is enough.
-        let nodes =
-            self.take("nodes", |text| count(text.split_once('-').map_or(text, |it| it.0)))?;
-        let (tasks, each) = (self.take("ntasks", count)?, self.take("ntasks-per-node", count)?);
-        let node_count =
-            nodes.or(tasks.zip(each).map(|(all, each)| all.div_ceil(each))).unwrap_or(1);
-        let task_count = tasks.unwrap_or(node_count.saturating_mul(each.unwrap_or(1)));
-        let tasks_per_node = task_count.div_ceil(node_count);
-        if task_count < node_count || each.is_some_and(|it| it < tasks_per_node) {
-            return Err(format!(
-                "{}: --nodes, --ntasks and --ntasks-per-node contradict each other",
-                self.file
-            ));
-        }
-        let all = [
-            self.take_gpus("gres")?,
-            self.take_gpus("gpus-per-node")?,
-            self.take_gpus("gpus")?.map(|it| it.div_ceil(node_count)),
-            self.take_gpus("gpus-per-task")?.map(|it| it.saturating_mul(tasks_per_node)),
-        ];
-        let gpus = all.into_iter().flatten().max().unwrap_or(0);
-        let times = |each: Option<u32>, count: u32| each.map(|it| u64::from(it) * u64::from(count));
-        let cpus = times(self.take("cpus-per-task", count)?, tasks_per_node)
-            .max(times(self.take("cpus-per-gpu", count)?, gpus));
-        let cpus = cpus.unwrap_or(0).max(tasks_per_node.into());
-        let mut sizes = Vec::new();
-        for (name, count) in [("mem", 1), ("mem-per-cpu", cpus), ("mem-per-gpu", gpus.into())] {
-            sizes.extend(self.take(name, options::memory)?.map(|it| it.saturating_mul(count)));
-        }
-        if sizes.len() > 1 {
-            return Err(format!(
-                "{}: --mem, --mem-per-cpu and --mem-per-gpu exclude each other",
-                self.file
-            ));
-        }
-        Ok(Shape { node_count, task_count, tasks_per_node, cpus, ram_bytes: sizes.pop(), gpus })
     }
 
     /// Takes `--export` out, and returns the variables that the script gets of its submitter's.
@@ -218,34 +171,9 @@ impl Script {
         Ok(all)
     }
 
-    /// Makes the job. `before` are the names for [`Script::take_dependencies`].
-    pub(crate) fn job(
-        &mut self,
-        submission: Submission,
-        before: &[(String, bool)],
-    ) -> Result<JobSpec, String> {
-        let Submission { user, priority, directory: here, environment, arguments } = submission;
-        let of_file = Path::new(&self.file).file_name().map(|it| it.to_string_lossy().into_owned());
-        let title = self.take_text("job-name")?.or(of_file).unwrap_or_default();
-        let names_nodes =
-            self.options.iter().any(|it| it.name == "nodes" || it.name == "ntasks-per-node");
-        let (shape, array) = (self.take_shape()?, self.take("array", Array::read)?);
-        if shape.node_count > 1 && array.is_some() {
-            return Err(format!("{}: each task of an --array has one node", self.file));
-        }
-        if shape.task_count > 1 && !names_nodes {
-            self.notes.push(format!(
-                "{}: without --nodes, all tasks need one machine with {} cores",
-                self.file, shape.cpus
-            ));
-        }
-        if shape.node_count > 1 {
-            self.notes.push(format!(
-                "{}: the script runs on each node, and `srun` starts the tasks of that node",
-                self.file
-            ));
-        }
-        let directory = Path::new(&here).join(self.take_text("chdir")?.unwrap_or_default());
+    /// Takes `--chdir` out, and returns the working directory.
+    fn take_directory(&mut self, here: &str) -> Result<String, String> {
+        let directory = Path::new(here).join(self.take_text("chdir")?.unwrap_or_default());
         let directory =
             directory.components().collect::<std::path::PathBuf>().to_string_lossy().into_owned();
         if ["/tmp", "/var/tmp", "/dev/shm"].iter().any(|it| Path::new(&directory).starts_with(it)) {
@@ -254,70 +182,129 @@ impl Script {
                 self.file
             ));
         }
-        let file_name = |text: &str| FileName::read(text, &title, &user, array.is_some());
-        let usual = if array.is_some() { "slurm-%A_%a.out" } else { "slurm-%j.out" };
-        let output = self.take("output", file_name)?.map_or_else(|| file_name(usual), Ok)?;
-        let errors = self.take("error", file_name)?;
-        for folder in
-            errors.iter().chain([&output]).filter_map(FileName::folder).collect::<BTreeSet<_>>()
-        {
-            if !Path::new(&directory).join(folder).is_dir() {
-                self.notes.push(format!(
-                    "{}: the job will fail unless its output folder {folder} exists",
-                    self.file
-                ));
-            }
+        Ok(directory)
+    }
+
+    /// Decides on which nodes the script runs, unless the user has chosen.
+    fn runs_on(&mut self, node_count: u32, chosen: Option<ScriptOn>) -> ScriptOn {
+        if chosen.is_none() && node_count > 1 && !options::starts_steps(&self.text) {
+            self.notes.push(format!(
+                "{}: the script runs on each node, because it names neither srun, mpirun nor mpiexec; \
+                 with --script-on first it runs once, as under Slurm",
+                self.file
+            ));
+            return ScriptOn::Each;
         }
-        let files =
-            output.for_job().zip(errors.as_ref().map_or(Some(None), |it| it.for_job().map(Some)));
-        // A node that starts later must not empty a file to which another has written.
-        let appends = self.take("open-mode", options::appends)?.unwrap_or(shape.node_count > 1);
-        let files = files.filter(|_| !appends);
-        let of_launcher = files.is_none().then_some(Files { output, errors, appends });
+        chosen.unwrap_or(ScriptOn::First)
+    }
+
+    /// Makes the job. `before` are the names for [`Script::take_dependencies`].
+    pub(crate) fn job(
+        &mut self,
+        submission: Submission,
+        before: &[(String, bool)],
+    ) -> Result<JobSpec, String> {
+        let Submission {
+            user,
+            priority,
+            directory: here,
+            environment,
+            arguments,
+            host,
+            umask,
+            runs_on,
+            machines,
+        } = submission;
+        for name in environment.keys().filter(|name| name.starts_with("SBATCH_")) {
+            self.notes.push(format!("ignored: the variable {name}; give its option with --sbatch"));
+        }
+        let of_file = Path::new(&self.file).file_name().map(|it| it.to_string_lossy().into_owned());
+        let title = self.take_text("job-name")?.or(of_file).unwrap_or_default();
+        let (shape, array) = (self.take_shape()?, self.take("array", Array::read)?);
+        if shape.node_count > 1 && array.is_some() {
+            return Err(format!("{}: each task of an --array has one node", self.file));
+        }
+        let constraints = self.take_constraints(&shape.gpu_types, &machines);
+        let runs_on = self.runs_on(shape.node_count, runs_on);
+        let directory = self.take_directory(&here)?;
+
+        let file_name = |text: &str| file_pattern(text, &title, &user);
+        let usual = if array.is_some() { "slurm-%A_%a.out" } else { "slurm-%j.out" };
+        let script = ScriptSpec {
+            runs_on,
+            process_count: shape.task_count,
+            array_size: array
+                .as_ref()
+                .map(|array| u32::try_from(array.ids.len()).unwrap_or(u32::MAX)),
+            output: self.take("output", file_name)?.unwrap_or_else(|| usual.to_owned()),
+            error_output: self.take("error", file_name)?,
+        };
+        let appends = self.take("open-mode", syntax::appends)?;
+
+        let mut variables = shape.variables;
+        let texts = [
+            ("SLURM_JOB_NAME", &title),
+            ("SLURM_SUBMIT_DIR", &here),
+            ("SLURM_SUBMIT_HOST", &host),
+            ("SLURM_JOB_USER", &user),
+        ];
+        variables.extend(texts.map(|(name, value)| (name.to_owned(), value.clone())));
+        if let Some(appends) = appends {
+            variables
+                .insert("SLURM_OPEN_MODE".to_owned(), if appends { "a" } else { "t" }.to_owned());
+        }
+        let settings = Settings {
+            owner: user.clone(),
+            runs_on,
+            process_count: shape.task_count,
+            cpus_per_node: shape.cpus,
+            gpus_per_node: shape.gpus,
+            umask,
+            // A node that starts later must not empty a file to which another has written.
+            appends: appends.unwrap_or(shape.node_count > 1 && runs_on == ScriptOn::Each),
+            input: self.take_leniently("input", file_name).filter(|name| name != "none"),
+            warning: self.take_leniently("signal", syntax::warning),
+            variables,
+        };
+        let command = [settings.command(&self.text), arguments].concat();
+
         let mut env = self.take_environment(environment)?;
-        let descriptions = descriptions(of_launcher.as_ref(), array.as_ref());
-        let mut command =
-            launcher::command(shell_for(&env), &self.text, array.as_ref(), of_launcher);
-        command.extend(arguments);
-        if command.iter().any(|it| it.len() >= ARGUMENT_BYTES_MAX) {
+        env.extend(array.iter().flat_map(array_variables));
+        if env
+            .get(ARRAY_IDS_VARIABLE)
+            .is_some_and(|ids| ARRAY_IDS_VARIABLE.len() + ids.len() + 2 > ARGUMENT_BYTES_MAX)
+        {
             return Err(format!(
                 "{}: the ids of --array are too many without a common step",
                 self.file
             ));
         }
-        env.extend(variables(&shape, array.as_ref()));
-        let texts =
-            [("SLURM_JOB_NAME", &title), ("SLURM_SUBMIT_DIR", &here), ("SLURM_JOB_USER", &user)];
-        env.extend(texts.map(|(name, value)| (name.to_owned(), value.clone())));
-        // These only inform, so they must not push a script over the limit on variables.
-        let free_count = PARTS_COUNT_MAX.saturating_sub(env.len());
-        env.extend(descriptions.into_iter().take(free_count));
         let requeues =
             self.options.extract_if(.., |it| ["requeue", "no-requeue"].contains(&&*it.name)).last();
         let named = |needs_success| {
             before.iter().filter(|it| it.1 == needs_success).map(|it| &it.0).collect::<Vec<_>>()
         };
-        let (output, error_output) = files.unzip();
+
         let job = json!({
             "name": title.replace(|c: char| c.is_whitespace() || c.is_control() || c == '/', "_"),
             "user": user,
             "priority": priority,
             "count": array.as_ref().map_or(shape.node_count as usize, |it| it.ids.len()),
             "limit": { "cpu": shape.cpus, "ram": shape.ram_bytes, "gpu": (shape.gpus > 0).then(|| json!({ "count": shape.gpus })) },
+            "constraints": constraints,
             "different_machines": shape.node_count > 1,
             "run": {
                 "command": command,
                 "restart": "never",
                 "wait_for_quota": true,
                 "gang": shape.node_count > 1,
-                "time_limit_seconds": self.take("time", options::time)?.flatten(),
+                "time_limit_seconds": self.take("time", syntax::time)?.flatten(),
                 "max_running": array.and_then(|it| it.max_running),
                 "at_most_once": requeues.is_some_and(|it| it.name == "no-requeue"),
                 "start_after": named(true),
                 "start_after_end": named(false),
                 "working_directory": directory,
-                "output": output,
-                "error_output": error_output.flatten(),
+                "script": script,
             },
             "container": { "env": env },
         });
@@ -333,42 +320,34 @@ impl Script {
     }
 }
 
-/// Returns the variables from which `status`, `logs` and the web page learn what only the launcher would know.
-fn descriptions(files: Option<&Files>, array: Option<&Array>) -> BTreeMap<String, String> {
-    let mut variables = BTreeMap::new();
-    if let Some(Files { output, errors, .. }) = files {
-        variables.insert(SCRIPT_OUTPUT_VARIABLE.to_owned(), output.pattern());
-        variables.extend(
-            errors.as_ref().map(|errors| (SCRIPT_ERROR_VARIABLE.to_owned(), errors.pattern())),
-        );
+/// Checks the placeholders of a file name, and fills in those that only the submitter knows.
+fn file_pattern(pattern: &str, title: &str, user: &str) -> Result<String, String> {
+    if fill_file_pattern(pattern, |letter| "jJAaxuNnt%".contains(letter).then(String::new))
+        .contains('%')
+    {
+        return Err("expected one of %j, %A, %a, %x, %u, %N, %n, %t and %%".to_owned());
     }
-    if let Some(array) = array.filter(|array| array.step().is_none()) {
-        let ids: Vec<String> = array.ids.iter().map(u32::to_string).collect();
-        variables.insert(ARRAY_IDS_VARIABLE.to_owned(), ids.join(","));
-    }
-    variables
+    Ok(fill_file_pattern(pattern, |letter| match letter {
+        'x' => Some(title.replace('%', "%%")),
+        'u' => Some(user.replace('%', "%%")),
+        _ => None,
+    }))
 }
 
-/// Returns the numbers among Slurm's variables that are the same for all tasks.
-fn variables(shape: &Shape, array: Option<&Array>) -> impl Iterator<Item = (String, String)> {
-    let ids = array.map(|it| &it.ids[..]);
-    let all: [(&str, Option<u64>); 14] = [
-        ("NNODES", Some(shape.node_count.into())),
-        ("JOB_NUM_NODES", Some(shape.node_count.into())),
-        ("NTASKS", Some(shape.task_count.into())),
-        ("NPROCS", Some(shape.task_count.into())),
-        ("NTASKS_PER_NODE", Some(shape.tasks_per_node.into())),
-        ("CPUS_PER_TASK", Some(shape.cpus / u64::from(shape.tasks_per_node))),
-        ("CPUS_ON_NODE", Some(shape.cpus)),
-        ("JOB_CPUS_PER_NODE", Some(shape.cpus)),
-        ("MEM_PER_NODE", shape.ram_bytes.map(|it| it >> 20)),
-        ("GPUS_ON_NODE", (shape.gpus > 0).then_some(shape.gpus.into())),
-        ("ARRAY_TASK_COUNT", ids.map(|it| it.len() as u64)),
-        ("ARRAY_TASK_MIN", ids.and_then(<[u32]>::first).map(|&it| it.into())),
-        ("ARRAY_TASK_MAX", ids.and_then(<[u32]>::last).map(|&it| it.into())),
-        ("ARRAY_TASK_STEP", array.and_then(Array::step).map(u64::from)),
+/// Returns the variables that describe an array. The master reads each task's id from them.
+fn array_variables(array: &Array) -> [(String, String); 4] {
+    let ids = &array.ids;
+    let spacing = match array.step() {
+        Some(step) => ("SLURM_ARRAY_TASK_STEP", step.to_string()),
+        None => (ARRAY_IDS_VARIABLE, ids.iter().map(u32::to_string).collect::<Vec<_>>().join(",")),
+    };
+    let variables = [
+        ("SLURM_ARRAY_TASK_COUNT", ids.len().to_string()),
+        ("SLURM_ARRAY_TASK_MIN", ids[0].to_string()),
+        ("SLURM_ARRAY_TASK_MAX", ids[ids.len() - 1].to_string()),
+        spacing,
     ];
-    all.into_iter().filter_map(|(name, value)| Some((format!("SLURM_{name}"), value?.to_string())))
+    variables.map(|(name, value)| (name.to_owned(), value))
 }
 
 #[cfg(test)]

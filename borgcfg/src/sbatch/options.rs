@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use borglet_script::syntax::count;
+
 /// Short options, each with its long name and whether it has a value.
 const SHORT: [(char, &str, bool); 30] = [
     ('A', "account", true),
@@ -55,6 +57,10 @@ const LONG: [&str; 13] = [
     "test-only",
 ];
 
+/// Further long options that a job honours. They do not make an abbreviation of the others ambiguous, because release 0.4 has
+/// accepted that abbreviation.
+const LATER_LONG: [&str; 3] = ["parsable", "signal", "gpu-bind"];
+
 /// Most tasks of an array: those of a job.
 const ARRAY_COUNT_MAX: u32 = cell::spec::JOB_TASK_COUNT_MAX;
 
@@ -85,6 +91,30 @@ pub(super) fn in_script(file: &str, script: &str) -> Result<(Vec<Directive>, Vec
         }
     }
     Ok((all, late))
+}
+
+/// Returns notes on the directives of other batch systems, which `sbatch` translates.
+pub(super) fn foreign_directives(file: &str, script: &str) -> Vec<String> {
+    let note = |prefix: &str| {
+        let number = script.lines().position(|line| line.starts_with(prefix))? + 1;
+        Some(format!("{file}:{number}: ignored: all {prefix} lines; write them as #SBATCH lines"))
+    };
+    ["#PBS", "#BSUB"].into_iter().filter_map(note).collect()
+}
+
+/// Returns whether a script names a program that starts processes on the job's other nodes, outside of comments.
+pub(super) fn starts_steps(script: &str) -> bool {
+    let words = script
+        .lines()
+        .flat_map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')));
+    let mut names = words
+        .flat_map(|word| word.split(":-"))
+        .flat_map(|word| word.split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c)));
+    names.any(|name| {
+        let (program, variant) = name.split_once('.').unwrap_or((name, ""));
+        ["srun", "mpirun", "mpiexec"].contains(&program)
+            && ["", "hydra", "mpich", "openmpi"].contains(&variant)
+    })
 }
 
 /// Returns the options in the words of a line, which end at a comment.
@@ -126,22 +156,12 @@ fn in_full<'n>(place: &str, name: &'n str) -> Result<&'n str, String> {
         ("tasks-per-node", _) => Ok("ntasks-per-node"),
         ("workdir", _) => Ok("chdir"),
         (_, [one]) => Ok(one),
-        _ if meant.is_empty() || meant.contains(&name) => Ok(name),
+        (_, []) => Ok(LATER_LONG
+            .into_iter()
+            .find(|long| name.len() > 2 && long.starts_with(name))
+            .unwrap_or(name)),
+        _ if meant.contains(&name) => Ok(name),
         _ => Err(format!("{place}: --{name} may mean --{}", meant.join(" or --"))),
-    }
-}
-
-pub(super) fn count(text: &str) -> Result<u32, String> {
-    let number = text.parse().ok().filter(|it| (1..=1_000_000).contains(it));
-    number.ok_or_else(|| "expected a whole number from 1 to 1000000".to_owned())
-}
-
-/// Reads whether output files keep what they have.
-pub(super) fn appends(mode: &str) -> Result<bool, String> {
-    match mode {
-        "append" => Ok(true),
-        "truncate" => Ok(false),
-        _ => Err("expected append or truncate".to_owned()),
     }
 }
 
@@ -166,29 +186,6 @@ pub(super) fn memory(text: &str) -> Result<u64, String> {
         Some(bytes) => Ok(bytes),
         None => Err("expected a size, such as 500M or 4G".to_owned()),
     }
-}
-
-/// Reads a time limit in seconds; `None`: there is none.
-pub(super) fn time(text: &str) -> Result<Option<u32>, String> {
-    if ["unlimited", "infinite"].contains(&text.to_ascii_lowercase().as_str()) {
-        return Ok(None);
-    }
-    let (days, clock) =
-        text.split_once('-').map_or((None, text), |(days, clock)| (Some(days), clock));
-    let parts: Vec<&str> = days.into_iter().chain(clock.split(':')).collect();
-    let units: &[u32] = match (days, parts.len()) {
-        (Some(_), 2..=4) => &[86_400, 3600, 60, 1],
-        (None, 1 | 2) => &[60, 1],
-        (None, 3) => &[3600, 60, 1],
-        _ => &[],
-    };
-    let add = |sum: u32, (part, unit): (&&str, &u32)| {
-        sum.checked_add(part.parse::<u32>().ok()?.checked_mul(*unit)?)
-    };
-    let seconds = parts.iter().zip(units).try_fold(0, add).filter(|_| !units.is_empty());
-    let seconds =
-        seconds.ok_or("expected MINUTES, MINUTES:SECONDS, HOURS:MINUTES:SECONDS or DAYS-HOURS")?;
-    Ok((seconds > 0).then_some(seconds))
 }
 
 /// The ids of a job array.

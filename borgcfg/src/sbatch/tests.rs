@@ -2,6 +2,14 @@ use serde_json::Value;
 
 use super::*;
 
+fn machines() -> Vec<Attributes> {
+    let labels = json!([
+        { "partition": "short", "gpu_model": "T4", "feature/fast": "true" },
+        { "partition": "long", "gpu_model": "A100", "partition/night": "true", "feature/amd": "true" },
+    ]);
+    serde_json::from_value(labels).unwrap()
+}
+
 /// Returns the job of a script with these `#SBATCH` lines, and the notes.
 fn translated(lines: &[&str]) -> Result<(Value, Vec<String>), String> {
     let lines: String = lines.iter().map(|it| ["#SBATCH ", it, "\n"].concat()).collect();
@@ -12,7 +20,14 @@ fn translated(lines: &[&str]) -> Result<(Value, Vec<String>), String> {
     let (user, directory) = ("ann".to_owned(), "/home/ann".to_owned());
     let before = script.take_dependencies()?;
     let job = script.job(
-        Submission { user, priority: 100, directory, environment, arguments: Vec::new() },
+        Submission {
+            user,
+            priority: 100,
+            directory,
+            environment,
+            machines: machines(),
+            ..Submission::default()
+        },
         &before,
     )?;
     cell::spec::read_job(&job, cell::JobKind::Job, cell::UserId(0), None)
@@ -31,9 +46,9 @@ fn a_script_without_options_runs_once_on_one_core_where_it_was_submitted() {
         json!([job["name"], job["count"], job["limit"]["cpu"]]),
         json!(["job.sh", 1, "1000m"])
     );
-    let run =
-        ["restart", "wait_for_quota", "working_directory", "output"].map(|it| &job["run"][it]);
-    assert_eq!(json!(run), json!(["never", true, "/home/ann", "slurm-${BORG_JOB_ID}.out"]));
+    let run = ["restart", "wait_for_quota", "working_directory"].map(|it| &job["run"][it]);
+    assert_eq!(json!(run), json!(["never", true, "/home/ann"]));
+    assert_eq!(job["run"]["script"]["output"], "slurm-%j.out");
     assert_eq!(
         notes,
         ["in/job.sh:4: ignored, as by Slurm: #SBATCH is indented, or follows a command"]
@@ -68,15 +83,15 @@ fn each_option_reaches_its_field_in_all_its_spellings() {
         (&["-d afterok:1:2,afterany:b"], "/run/start_after", json!(["1", "2"])),
         (&["-d afterok:1:2,afterany:b"], "/run/start_after_end", json!(["b"])),
         (&["--depend=afterok:1"], "/run/start_after", json!(["1"])),
-        (&["--out log"], "/run/output", json!("log")),
+        (&["--out log"], "/run/script/output", json!("log")),
         (&["--tasks-per-node=3"], "/limit/cpu", json!("3000m")),
         (&["-J 'my run'"], "/name", json!("my_run")),
         (
             &["-J 'my run' -o logs/%x-%u-%j%%.txt"],
-            "/run/output",
-            json!("logs/my run-ann-${BORG_JOB_ID}%.txt"),
+            "/run/script/output",
+            json!("logs/my run-ann-%j%%.txt"),
         ),
-        (&["-e /logs/%N"], "/run/error_output", json!("/logs/${BORG_MACHINE}")),
+        (&["-e /logs/%N"], "/run/script/error_output", json!("/logs/%N")),
         (&["-D work/"], "/run/working_directory", json!("/home/ann/work")),
         (&["--no-requeue"], "/run/at_most_once", json!(true)),
         (&[], "/container/env/MODE", json!("a")),
@@ -94,9 +109,9 @@ fn each_ignored_option_is_named_with_its_line() {
         .unwrap()
         .1;
     let expected = [
-        "in/job.sh:4: ignored: the type v100 in --gres",
         "in/job.sh:4: ignored: tmp:5G in --gres",
-        "in/job.sh:2: ignored: --partition",
+        "in/job.sh:2: ignored: --partition=gpu, which no machine has",
+        "in/job.sh:4: ignored: the type v100 in --gres, which no machine has",
         "in/job.sh:2: ignored: --exclusive",
         "in/job.sh:3: ignored: --mail-type",
     ];
@@ -155,21 +170,68 @@ fn memory_on_the_command_line_replaces_that_of_the_script() {
 }
 
 #[test]
-fn srun_deals_the_ranks_to_the_nodes() {
-    let ranks = |options: &str| {
-        ["0", "1", "2"].map(|node| {
-            let mut shell = std::process::Command::new("sh");
-            shell.args(["-c", launcher::SRUN, "srun"]).args(options.split_whitespace());
-            shell.envs([("SLURM_NNODES", "3"), ("SLURM_NTASKS", "4"), ("SLURM_NODEID", node)]);
-            let mut said = shell.args(["printenv", "SLURM_PROCID"]).output().unwrap().stdout;
-            said.sort_unstable();
-            String::from_utf8(said).unwrap().trim().to_owned()
-        })
-    };
-    assert_eq!(ranks(""), ["01", "2", "3"]);
-    assert_eq!(ranks("-n 1 -c 2"), ["0", "", ""]);
-    assert_eq!(ranks("--ntasks=4 -N2 -l"), ["01", "23", ""]);
-    assert_eq!(ranks("-n many"), ["", "", ""]);
+fn names_that_the_cell_knows_become_constraints() {
+    for (line, expected, note) in [
+        ("-p short,other", "partition = short", None),
+        ("-p short,long", "partition in {long, short}", None),
+        ("-p night --gpus=a100:1", "partition/night exists; gpu_model = A100", None),
+        ("-C 'fast&(t4|a100)'", "feature/fast exists; gpu_model = T4", None),
+        (
+            "-C fast|amd",
+            "feature/amd exists",
+            Some("only the machines with the attribute feature/amd"),
+        ),
+        ("-C fast,ib", "feature/fast exists", Some("ignored: ib in --constraint")),
+        ("-p long -C fast", "partition = long; feature/fast exists", Some("the job will wait")),
+    ] {
+        let (job, notes) = translated(&[line]).unwrap();
+        let job = cell::spec::read_job(
+            &serde_json::from_value(job).unwrap(),
+            cell::JobKind::Job,
+            cell::UserId(0),
+            None,
+        )
+        .unwrap();
+        assert_eq!(
+            job.constraints.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "),
+            expected
+        );
+        assert!(note.map_or(notes.len() == 1, |note| notes[1].contains(note)), "{line}: {notes:?}");
+    }
+}
+
+#[test]
+fn what_release_0_4_has_ignored_is_never_refused() {
+    for line in [
+        "--signal=B:NOPE@x",
+        "--signal",
+        "--sig=999",
+        "--par x",
+        "-p",
+        "-C '[a*2&b]'",
+        "-C ''",
+        "-i %q",
+        "--gpu-bind=closest",
+    ] {
+        let notes = translated(&[line]).unwrap().1;
+        assert!(notes.len() == 2 && notes[1].contains("ignored"), "{line}: {notes:?}");
+    }
+}
+
+#[test]
+fn only_the_name_of_a_launcher_makes_a_script_run_once() {
+    for text in [
+        "srun a",
+        "x=$(/opt/bin/mpirun -n $# a)",
+        "time mpiexec.hydra a",
+        "${RUN:-srun} a",
+        "run([\"srun\", \"a\"])",
+    ] {
+        assert!(options::starts_steps(text), "{text}");
+    }
+    for text in ["# srun a", "a # mpirun", "a --srun > srun.log", "jsrun a", "my_mpiexec"] {
+        assert!(!options::starts_steps(text), "{text}");
+    }
 }
 
 #[test]
@@ -180,11 +242,14 @@ fn a_directive_needs_no_plain_blank_but_a_script_needs_line_feeds() {
 }
 
 #[test]
-fn likely_surprises_get_a_note_and_each_task_of_an_array_its_own_file() {
-    let notes = translated(&["-n 8 -o no-logs/%j"]).unwrap().1;
+fn likely_surprises_get_a_note() {
+    assert!(translated(&["-n 8"]).unwrap().1[1].ends_with("one machine with 8 cores"));
+    assert!(translated(&["-N 2"]).unwrap().1[1].contains("--script-on first"));
+    let mut script = Script::read("a", "#!/bin/sh\n#PBS -l nodes=2\n", &[]).unwrap();
+    let environment = [("SBATCH_GRES".to_owned(), "gpu:1".to_owned())].into();
+    script.job(Submission { environment, ..Submission::default() }, &[]).unwrap();
     assert!(
-        notes[1].ends_with("one machine with 8 cores") && notes[2].contains("folder no-logs"),
-        "{notes:?}"
+        script.notes[0].starts_with("a:2: ignored: all #PBS")
+            && script.notes[1].contains("SBATCH_GRES")
     );
-    assert_eq!(FileName::read("%J", "", "", true), FileName::read("%A_%a", "", "", true));
 }

@@ -160,6 +160,24 @@ pub struct Process {
     /// Where the program starts and writes.
     #[serde(default)]
     pub paths: Paths,
+    /// What a batch script needs in addition.
+    #[serde(default)]
+    pub script: Option<Script>,
+}
+
+/// Settings of a program that is the launcher of a batch script. Missing folders of its output files are created.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Script {
+    /// Folder of the machine that appears as `/tmp/.slurm`.
+    pub tools: PathBuf,
+    /// Program of the machine that appears as `/tmp/.slurm/script-launcher`.
+    pub launcher: PathBuf,
+    /// Host name inside the container; `None`: that of the machine.
+    pub host_name: Option<String>,
+    /// File mode creation mask.
+    pub umask: u32,
+    /// Whether the output files keep their contents.
+    pub appends: bool,
 }
 
 /// Paths that a job names, as the program sees them. They are opened with the program's rights.
@@ -171,9 +189,6 @@ pub struct Paths {
     pub output: Option<PathBuf>,
     /// File for the standard error; `None`: that of the output, or else the log.
     pub errors: Option<PathBuf>,
-    /// Folders in which a batch script is going to open its output files by itself.
-    #[serde(default)]
-    pub output_folders: Vec<PathBuf>,
 }
 
 /// The answer to a [`Launch`] or a [`Spare`].

@@ -1,9 +1,11 @@
 //! Refuses system calls that no task needs and that affect the kernel or the whole machine.
 //!
 //! Refused calls fail with EPERM; all others are allowed. The list follows the defaults of
-//! container runtimes: kernel modules, loading another kernel, mounts and namespaces, memory of
-//! other processes, keys, tracing and profiling of the kernel, clocks, quotas, swap, and I/O ports.
+//! container runtimes: kernel modules, loading another kernel, mounts and namespaces,
+//! keys, tracing and profiling of the kernel, clocks, quotas, swap, and I/O ports.
 //! The same goes for 32-bit programs on a 64-bit machine, whose calls have numbers of their own.
+//! MPI libraries copy large messages with process_vm_readv(2) and process_vm_writev(2), so these are allowed: the kernel
+//! checks them like ptrace(2), and a task sees only its own processes.
 //! Source: seccomp(2).
 
 mod bits_32;
@@ -22,7 +24,7 @@ const OWN_ARCH: u32 = 0xC000_00B7;
 #[cfg(target_arch = "riscv64")]
 const OWN_ARCH: u32 = 0xC000_00F3;
 
-const REFUSED: [i64; 49] = [
+const REFUSED: [i64; 47] = [
     libc::SYS_acct,
     libc::SYS_add_key,
     libc::SYS_bpf,
@@ -55,8 +57,6 @@ const REFUSED: [i64; 49] = [
     libc::SYS_perf_event_open,
     libc::SYS_personality,
     libc::SYS_pivot_root,
-    libc::SYS_process_vm_readv,
-    libc::SYS_process_vm_writev,
     libc::SYS_quotactl,
     libc::SYS_quotactl_fd,
     libc::SYS_reboot,

@@ -93,6 +93,15 @@ pub(crate) fn enter(process: &Process, cgroups: &[PathBuf], program: Pid) -> Ste
         let flags = flags | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | NO_DEVICES;
         mount(none, &to, none, flags, none).at(&to.to_string_lossy())?;
     }
+    if let Some(script) = &process.script {
+        let tools = process.home.join(".slurm");
+        fs::create_dir_all(&tools).at(&tools.to_string_lossy())?;
+        bind(&script.tools, &tools)?;
+        bind(&script.launcher, &tools.join("script-launcher"))?;
+        if let Some(name) = &script.host_name {
+            rustix::system::sethostname(name.as_bytes()).at("host name")?;
+        }
+    }
     let hosts = Path::new("/etc/hosts");
     if let Some(from) = process.hosts.as_ref().filter(|_| hosts.is_file()) {
         bind(from, hosts)?;
@@ -120,7 +129,8 @@ pub(crate) fn enter(process: &Process, cgroups: &[PathBuf], program: Pid) -> Ste
     let flags = NO_DEVICES | MsFlags::MS_NOEXEC;
     // A folder is gone already if it lies in one that was hidden before.
     // The cache of the machine's user database does not know the task's user.
-    let cache = (!process.files.is_empty()).then_some(Path::new("/run/nscd"));
+    let cache =
+        process.files.iter().any(|(_, to)| to == "/etc/passwd").then_some(Path::new("/run/nscd"));
     let hidden = process.hidden.iter().map(PathBuf::as_path).chain(cache);
     for folder in hidden.filter(|folder| folder.is_dir()) {
         mount(Some("tmpfs"), folder, Some("tmpfs"), flags | MsFlags::MS_RDONLY, none)

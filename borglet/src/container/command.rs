@@ -5,7 +5,6 @@
 use borglet_init::Paths;
 use cell::borglet::{PATH_VARIABLES, WantedTask};
 use cell::container::variable;
-use cell::internal::{SCRIPT_ERROR_VARIABLE, SCRIPT_OUTPUT_VARIABLE};
 
 /// Returns the command with the values of the borglet's variables (`PORT_…`, `BORG_…`, `PACKAGE_…`, `KEPT_…`,
 /// `SECRET_…`) in place of `$NAME` and `${NAME}`. All else stays as it is, and so do words with blanks in them,
@@ -20,13 +19,7 @@ pub(super) fn paths(task: &WantedTask, value_of: impl Fn(&str) -> Option<String>
     let own = |name: &str| value_of(name).filter(|_| is_borglets(task, name));
     let [directory, output, errors] =
         PATH_VARIABLES.map(|name| Some(replaced(&value_of(name)?, &own).into()));
-    let folder_of = |pattern: String| {
-        let fixed_part = pattern.split("${").next().unwrap_or_default();
-        fixed_part.rfind('/').map_or(".", |slash| &fixed_part[..=slash]).into()
-    };
-    let patterns =
-        [SCRIPT_OUTPUT_VARIABLE, SCRIPT_ERROR_VARIABLE].into_iter().filter_map(&value_of);
-    Paths { directory, output, errors, output_folders: patterns.map(folder_of).collect() }
+    Paths { directory, output, errors }
 }
 
 /// Returns the reason why a task could not start without the words that only its owner may read: they are replaced by

@@ -31,6 +31,8 @@ use crate::limits::memory_priority;
 pub(crate) struct Settings {
     /// The path of `borglet-init`.
     pub init: PathBuf,
+    /// The path of this program.
+    pub borglet: PathBuf,
     /// The path of the OCI runtime, if the machine has one.
     pub oci_runtime: Option<PathBuf>,
     /// Size at which a log file is rotated, in bytes.
@@ -80,7 +82,8 @@ impl Shim {
                 let value_of = |name: &str| {
                     task.env.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone())
                 };
-                let process = Process {
+                let mut process = Process {
+                    script: None,
                     paths: paths(wanted, value_of),
                     ids: task.record.given.ids,
                     groups: task
@@ -101,6 +104,7 @@ impl Shim {
                     hidden: self.settings.hidden.iter().flat_map(Hidden::folders).collect(),
                     files_max: files_max.unwrap_or(FILES_DEFAULT).into(),
                 };
+                crate::script::adapt(&mut process, task, &self.settings.borglet);
                 if wanted.command.is_empty() {
                     return Err("field `run.command`: must not be empty".to_owned());
                 }

@@ -39,12 +39,14 @@ pub(super) fn addresses<'a>(directory: &'a Directory, served: &Served) -> Addres
     all.collect()
 }
 
-/// The hosts file of the tasks of one user that have the same `container.hosts`.
+/// The hosts file of the tasks of one user that have the same `container.hosts` and the same nodes.
 #[derive(Debug)]
 pub(crate) struct HostsFile {
     pub path: PathBuf,
     user: String,
     more: BTreeMap<String, String>,
+    /// The lines for the nodes of a batch script.
+    node_lines: Vec<String>,
     /// Held while the file is written.
     writing: Mutex<()>,
     /// Whether this borglet has written the services into the file.
@@ -54,7 +56,10 @@ pub(crate) struct HostsFile {
 impl HostsFile {
     pub(super) fn new(folder: &Path, task: &WantedTask) -> Self {
         let more = task.container.as_ref().map(|it| it.hosts.clone()).unwrap_or_default();
-        let hash = Sha256::digest(serde_json::to_vec(&(&task.user, &more)).unwrap_or_default());
+        let node_lines = crate::script::host_lines(task);
+        let identity = serde_json::to_string(&(&task.user, &more)).unwrap_or_default()
+            + &node_lines.join("\n");
+        let hash = Sha256::digest(identity);
         let path = folder.join(format!(
             "{:032x}",
             hash[..16].iter().fold(0, |all, &it| all << 8 | u128::from(it))
@@ -63,6 +68,7 @@ impl HostsFile {
             path,
             user: task.user.clone(),
             more,
+            node_lines,
             writing: Mutex::default(),
             is_filled: watch::Sender::default(),
         }
@@ -120,7 +126,8 @@ impl HostsFile {
             .lines()
             .filter_map(|line| line.split('#').next())
             .map(str::trim)
-            .filter(|it| !it.is_empty());
+            .filter(|it| !it.is_empty())
+            .chain(self.node_lines.iter().map(String::as_str));
         let taken: BTreeSet<&str> = lines.clone().flat_map(str::split_whitespace).collect();
         let own = services.keys().filter(|(user, _)| *user == self.user).map(|&key| (key.1, key));
         let names: BTreeMap<&str, (&str, &str)> =
@@ -172,6 +179,7 @@ mod tests {
             path: PathBuf::new(),
             user: "ann".to_owned(),
             more: [("db".to_owned(), "big.ben".to_owned())].into(),
+            node_lines: Vec::new(),
             writing: Mutex::default(),
             is_filled: watch::Sender::default(),
         };

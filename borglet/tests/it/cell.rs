@@ -72,6 +72,11 @@ impl Machine {
         self.start();
     }
 
+    /// Returns the range of user ids of the machine's tasks.
+    pub(crate) fn uids(&self) -> String {
+        self.arguments.iter().skip_while(|word| *word != "--uids").nth(1).unwrap().clone()
+    }
+
     /// Kills the machine's borglet, but not its tasks.
     pub(crate) fn kill(&mut self) {
         self.process.take().unwrap().kill();
@@ -189,10 +194,10 @@ impl Cell {
         let mut arguments: Vec<String> = ["--name", &name, "--data", data.to_str().unwrap()]
             .into_iter()
             .chain(["--listen", address, "--insecure", "--master", &self.addresses.join(",")])
-            .chain(["--uids", &uids, "--ports", &ports, "--sample-ms", "200"])
+            .chain(["--ports", &ports, "--sample-ms", "200"])
             .map(str::to_owned)
             .collect();
-        for (usual, value) in [("--cpu", "1"), ("--ram", "1GiB")] {
+        for (usual, value) in [("--cpu", "1"), ("--ram", "1GiB"), ("--uids", &uids)] {
             if !more.contains(&usual) {
                 arguments.extend([usual.to_owned(), value.to_owned()]);
             }

@@ -33,11 +33,10 @@ fn a_machine_without_the_shared_folder_is_closed_and_fails_no_task() {
     lab.cell.add_machine(&free_address(), &["--cpu", "4"], before.map(str::to_owned).to_vec());
     lab.cell.wait_for_machines();
 
-    lab.submit("#SBATCH -J typo --mem=32M -o no-folder/out\ntrue", &[]).out();
+    lab.submit("#SBATCH -J typo --mem=32M -D no-folder\ntrue", &[]).out();
     assert!(lab.cell.cause("typo").contains("No such file"));
     assert!(!lab.cell.borgcfg(&["machines"]).out().contains("closed"));
 
-    // The launcher of an array opens the output files itself.
     lab.submit("#SBATCH -J sweep --mem=32M -a 1-12 -o %a.out\necho done", &[]).out();
     let tasks = lab.cell.wait("sweep", "finished");
     assert!(tasks.iter().all(|task| task["failures"] == 0));

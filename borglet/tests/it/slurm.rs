@@ -3,12 +3,14 @@
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::cell::{Cell, Said, can_run, once, said, until};
+use crate::address::free_address;
+use crate::cell::{Cell, Said, can_run, once, program, said, until};
 
 /// A cell, and a directory that its tasks see and may write to.
 pub(crate) struct Lab {
@@ -18,17 +20,56 @@ pub(crate) struct Lab {
 
 impl Lab {
     pub(crate) fn new(machine_count: usize) -> Option<Self> {
-        can_run().then(|| {
-            // Tasks have a `/tmp` and a `/var/tmp` of their own.
-            let work = tempfile::Builder::new().prefix("work ").tempdir_in("/var/lib").unwrap();
-            fs::set_permissions(work.path(), Permissions::from_mode(0o777)).unwrap();
-            let cell = Cell::new(machine_count);
-            cell.wait_for_newest_rules();
-            Self { cell, work }
-        })
+        can_run().then(|| Self::of(Cell::new(machine_count)))
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn of(cell: Cell) -> Self {
+        // Tasks have a `/tmp` and a `/var/tmp` of their own.
+        let work = tempfile::Builder::new().prefix("work ").tempdir_in("/var/lib").unwrap();
+        fs::set_permissions(work.path(), Permissions::from_mode(0o777)).unwrap();
+        cell.wait_for_newest_rules();
+        Self { cell, work }
+    }
+
+    /// Starts machines with these options. They give a user the same id, as machines with a shared file system do.
+    pub(crate) fn with_machines(options: &[&[&str]]) -> Option<Self> {
+        let mut lab = Self::new(0)?;
+        for options in options {
+            let uids = lab.cell.machines.first().map(|first| first.uids());
+            let shared = uids.iter().flat_map(|uids| ["--uids", uids]);
+            lab.cell.add_machine(
+                &free_address(),
+                &options.iter().copied().chain(shared).collect::<Vec<_>>(),
+                Vec::new(),
+            );
+        }
+        lab.cell.wait_for_machines();
+        Some(lab)
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.work.path().join(name)
+    }
+
+    /// Puts `borgcfg` where tasks can run it.
+    pub(crate) fn share_borgcfg(&self) {
+        said(Command::new("cp").arg(program("borgcfg")).arg(self.work.path())).out();
+    }
+
+    pub(crate) fn wait_for_file(&self, name: &str) {
+        until(&format!("{name} exists"), || self.path(name).exists().then_some(()));
+    }
+
+    /// Runs a script to its successful end, and returns its output.
+    pub(crate) fn output_of(&self, script: &str, more: &[&str]) -> String {
+        let ended = self.submit(script, &[&["--sbatch=--wait -o output"], more].concat());
+        let output = fs::read_to_string(self.path("output")).unwrap_or_default();
+        assert_eq!(ended.code, Some(0), "{}{output}", ended.err);
+        fs::remove_file(self.path("output")).unwrap();
+        output
+    }
+
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = self.cell.command("borgcfg");
         command
             .args(arguments)
@@ -87,7 +128,6 @@ fn a_batch_script_runs_once_where_it_was_submitted_and_others_follow_its_end() {
     );
     assert!(name.starts_with("first-") && lab.read("then.txt") == format!("{name}\n"));
     assert_eq!(lab.submit("#SBATCH -d afterok:999", &[]).code, Some(2));
-    assert!(said(&mut lab.command(&["kill", &number])).err.contains("is called \"first\""));
 }
 
 #[test]
@@ -109,8 +149,8 @@ fn an_array_has_its_ids_and_files_and_a_job_of_two_nodes_its_ranks() {
         (["2/3\n", "5/3\n", "11/3\n"].map(str::to_owned), "done\n".to_owned())
     );
     lab.submit(
-        "#SBATCH -J ranks -N 2 -o rank-%n\nsrun sh -c 'echo $SLURM_PROCID/$SLURM_NTASKS $RANK'",
-        &[],
+        "#SBATCH -J ranks -N 2 -o rank-%n\nsrun -Q sh -c 'echo $SLURM_PROCID/$SLURM_NTASKS $RANK'",
+        &["--script-on=each"],
     )
     .out();
     lab.cell.wait("ranks", "finished");
@@ -210,4 +250,93 @@ fn exported_functions_reach_scripts_and_commands_and_run_names_its_time_limit() 
     let crowded =
         said(lab.command(&["submit", "job.sh"]).envs((0..300).map(|it| (format!("V{it}"), ""))));
     assert!(crowded.err.contains("--export=NONE"), "{}", crowded.err);
+}
+
+#[test]
+fn commands_take_job_numbers_unless_a_job_has_that_name() {
+    let Some(lab) = Lab::with_machines(&[&["--cpu", "3"]]) else { return };
+    let script = "#!/bin/sh\n#SBATCH -J parts -a 5-7 --parsable -o logs/%j/out\nuntil [ -e go ]; do sleep 0.1; done";
+    fs::write(lab.path("parts.sh"), script).unwrap();
+    let number: u64 = said(&mut lab.command(&["submit", "parts.sh"])).out().trim().parse().unwrap();
+    let of_last_task = lab.cell.wait(&number.to_string(), "running")[2]["job_number"].to_string();
+    assert!(lab.path(&format!("logs/{of_last_task}/out")).exists());
+    lab.submit(&format!("#SBATCH -J merge -d afterok:{number}"), &[]).out();
+
+    assert_eq!(lab.cell.borgcfg(&["scale", &of_last_task, "1"]).code, Some(2));
+    lab.cell.borgcfg(&["kill", &format!("{number}_6"), &of_last_task, "--wait"]).out();
+    assert!(lab.cell.borgcfg(&["why", &format!("{number}/0")]).out().contains("parts/0"));
+    fs::write(lab.path("go"), "").unwrap();
+    assert!(
+        lab.cell
+            .borgcfg(&["wait", "merge", "--for", "finished"])
+            .err
+            .contains("parts, which was killed")
+    );
+    let phases: Vec<_> = lab.cell.tasks("parts").iter().map(|task| task["phase"].clone()).collect();
+    assert_eq!(phases, ["finished", "killed", "killed"]);
+
+    lab.cell.submit(&once(&number.to_string(), &["true"]));
+    assert_eq!(lab.cell.tasks(&number.to_string()).len(), 1);
+}
+
+#[test]
+fn a_script_runs_in_its_partition_and_on_its_type_of_gpu() {
+    let gpus = ["--gpus", "/dev/full,/dev/random", "--cpu", "2", "--attribute"];
+    let machines = [
+        [&gpus[..], &["gpu_model=T4", "--attribute", "partition=short"]].concat(),
+        [&gpus[..], &["gpu_model=A100"]].concat(),
+    ];
+    let Some(lab) = Lab::with_machines(&[&machines[0], &machines[1]]) else { return };
+    for (options, machine) in [("-p short", 0), ("--gres=gpu:a100:1", 1), ("-C t4 -p elsewhere", 0)]
+    {
+        let output = lab.output_of(&format!("#SBATCH {options}\necho $SLURMD_NODENAME"), &[]);
+        assert_eq!(output.trim(), lab.cell.machines[machine].name, "{options}");
+    }
+    let script = "#SBATCH -N1 -n2 --gpus-per-task=1\nfor bind in '' --gpu-bind=none; do srun -Ql $bind printenv CUDA_VISIBLE_DEVICES | sort; done";
+    assert_eq!(lab.output_of(script, &[]), "0: 0\n1: 1\n0: 0,1\n1: 0,1\n");
+}
+
+#[test]
+fn a_study_on_a_cell_gives_the_bytes_of_a_local_one_although_a_task_is_killed() {
+    let Some(lab) = Lab::with_machines(&[&[], &[]]) else { return };
+    let workload = "machines: [{name: m, count: 8, cpu: 8, ram: 16GiB}]\njobs: [{name: a, user: ann, priority: 100, count: 20, limit: {cpu: 1500m, ram: 3GiB}}]";
+    fs::write(lab.path("cell.yaml"), workload).unwrap();
+    let study = "run: pack\noptions: {trace: 'cell:cell.yaml'}\nvary: {policy: [best-fit, random-fit]}\nseeds: 3";
+    fs::write(lab.path("study.yaml"), study).unwrap();
+    let experiments = |line: &str, cell: &str| {
+        // The tasks do not run as the folder's owner.
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", "umask 0; exec \"$@\"", "sh"])
+            .arg(program("experiments"))
+            .args(line.split(' '));
+        command.env_clear().envs([
+            ("PATH", "/usr/bin:/bin"),
+            ("USER", "admin"),
+            ("BORGCFG_CELL", cell),
+        ]);
+        said(command.current_dir(lab.work.path()))
+    };
+    let address = &lab.cell.addresses[0];
+    experiments("run study.yaml --out local", address).out();
+
+    lab.submit("#SBATCH -J gate\nexec sleep infinity", &[]).out();
+    let submit = "run study.yaml --out spread --on cell --bundle 2 --detach -- -d afterany:gate";
+    assert!(experiments(submit, address).out().contains("6 of 6 runs wait or run on the cell"));
+    assert!(!experiments(submit, address).err.contains("submitted"));
+    lab.cell.borgcfg(&["kill", "study/1"]).out();
+    lab.cell.borgcfg(&["kill", "gate"]).out();
+
+    // The folder remembers its cell.
+    let gathered = experiments("gather spread", &free_address());
+    assert!(
+        gathered.code == Some(0) && gathered.err.contains(": 2 runs in 1 task"),
+        "{gathered:?}"
+    );
+    assert_eq!(lab.read("spread/results.csv"), lab.read("local/results.csv"));
+    assert!(
+        experiments("run study.yaml --out /dev/shm/study --on cell", address)
+            .err
+            .contains("cannot see")
+    );
 }

@@ -12,6 +12,7 @@
 //!
 //! - `checkpoint`: streams a cell file, written as fast as the client reads.
 //! - `rights`: checks what a caller may ask and read.
+//! - `script`: the few calls that a running batch script may make.
 //! - `deed`: names requests for the audit log.
 //! - `restore`: reads a cell file as it arrives, and brings its state through the log in parts.
 //! - `events`: streams events. A replica that restored a snapshot has none of the entries before
@@ -35,6 +36,7 @@ mod members;
 mod replicas;
 mod restore;
 mod rights;
+mod script;
 mod services;
 #[cfg(test)]
 mod tests;

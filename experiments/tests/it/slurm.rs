@@ -1,146 +1,25 @@
-//! Studies on a real Slurm: a controller and two nodes on loopback, without accounting.
+//! Studies on a real Slurm.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+#[path = "slurm_cluster.rs"]
+mod cluster;
+
 use std::fs;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::process::{Child, Command};
+use std::os::unix::fs::MetadataExt;
+use std::process::Command;
 
-use tempfile::TempDir;
-
+use self::cluster::Cluster;
 use crate::site::{Site, wait_until};
 
-/// The file with the output of all daemons, which a failed test prints.
-const LOG: &str = "daemons.log";
-
-/// Returns a slurm.conf(5) for a controller and two nodes, which listen on loopback and keep their files in `folder`.
-fn slurm_conf(folder: &str) -> String {
-    let controller = test_support::reserve_ports();
-    let first_node = controller + 1;
-    let second_node = controller + 2;
-    format!(
-        "ClusterName=studies
-SlurmUser=root
-AuthInfo=socket={folder}/munge.socket
-
-# Everything stays on loopback.
-CommunicationParameters=NoInAddrAny,NoCtldInAddrAny
-SlurmctldHost=localhost(127.0.0.1)
-SlurmctldPort={controller}
-NodeName=n1 CPUs=4 Port={first_node} NodeAddr=127.0.0.1 NodeHostname=localhost
-NodeName=n2 CPUs=4 Port={second_node} NodeAddr=127.0.0.1 NodeHostname=localhost
-PartitionName=all Default=YES Nodes=ALL
-
-StateSaveLocation={folder}/state
-SlurmdSpoolDir={folder}/%n
-SlurmctldPidFile={folder}/controller.pid
-SlurmdPidFile={folder}/%n.pid
-
-# The host needs neither eight CPUs, nor cgroups, nor a mail program.
-SlurmdParameters=config_overrides
-ProctrackType=proctrack/linuxproc
-MailProg=/bin/true
-ReturnToService=2
-
-# Jobs share nodes, start at once and end at once. A small limit makes a study need several arrays.
-SelectType=select/cons_tres
-SelectTypeParameters=CR_CPU
-SchedulerParameters=batch_sched_delay=0,sched_min_interval=0
-KillWait=1
-MaxArraySize=3
-"
-    )
-}
-
-struct Cluster {
-    folder: TempDir,
-    daemons: Vec<Child>,
-}
+/// Jobs end at once, and a small limit makes a study need several arrays.
+const SETTINGS: &str = "KillWait=1\nMaxArraySize=3";
 
 impl Cluster {
-    fn start() -> Option<Self> {
-        let is_root = fs::metadata("/proc/self").is_ok_and(|it| it.uid() == 0);
-        if !test_support::requires(
-            "root and Slurm",
-            is_root && Command::new("slurmd").arg("-V").output().is_ok(),
-        ) {
-            return None;
-        }
-        let mut cluster = Self { folder: tempfile::tempdir().unwrap(), daemons: Vec::new() };
-        let folder = cluster.folder.path().to_str().unwrap().to_owned();
-        // munged wants its socket open to all.
-        fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
-        fs::write(format!("{folder}/slurm.conf"), slurm_conf(&folder)).unwrap();
-        cluster.call("mkdir state n1 n2");
-        cluster.call(&format!("mungekey -c -k {folder}/munge.key"));
-        let files =
-            ["key-file key", "socket socket", "pid-file pid", "log-file log", "seed-file seed"];
-        let files = files.map(|it| format!("--{}", it.replace(' ', &format!("={folder}/munge."))));
-        cluster.spawn(&format!("munged --foreground {}", files.join(" ")));
-        wait_until("munged listens", || cluster.folder.path().join("munge.socket").exists());
-        ["slurmctld -D -c", "slurmd -D -N n1", "slurmd -D -N n2"]
-            .into_iter()
-            .for_each(|it| cluster.spawn(it));
-        wait_until("both nodes are idle", || {
-            let all_run =
-                cluster.daemons.iter_mut().all(|daemon| daemon.try_wait().unwrap().is_none());
-            assert!(all_run, "a daemon has ended");
-            cluster.call("sinfo -h -N -o %t") == "idle\nidle\n"
-        });
-        Some(cluster)
-    }
-
-    fn command(&self, line: &str) -> Command {
-        let (program, arguments) = line.split_once(' ').unwrap();
-        let mut command = Command::new(program);
-        command
-            .args(arguments.split(' '))
-            .current_dir(&self.folder)
-            .env("SLURM_CONF", self.folder.path().join("slurm.conf"));
-        command
-    }
-
-    fn spawn(&mut self, line: &str) {
-        let log = fs::File::options()
-            .create(true)
-            .append(true)
-            .open(self.folder.path().join(LOG))
-            .unwrap();
-        self.daemons
-            .push(self.command(line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
-    }
-
-    fn call(&self, line: &str) -> String {
-        String::from_utf8(self.command(line).output().unwrap().stdout).unwrap()
-    }
-
     fn site(&self, study: &str) -> Site {
         Site {
             environment: vec![("SLURM_CONF", self.folder.path().join("slurm.conf"))],
             ..Site::new(study)
-        }
-    }
-
-    fn drain(&self) {
-        wait_until("no job is left", || self.call("squeue -h").is_empty());
-    }
-}
-
-impl Drop for Cluster {
-    #[expect(clippy::print_stderr, reason = "whoever runs the tests reads it")]
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("{}", fs::read_to_string(self.folder.path().join(LOG)).unwrap_or_default());
-        }
-        if self.daemons.len() == 4 {
-            self.call("scancel --partition=all");
-            if !std::thread::panicking() {
-                self.drain();
-            }
-        }
-        for mut daemon in self.daemons.drain(..).rev() {
-            let _ = daemon.kill();
-            let _ = daemon.wait();
         }
     }
 }
@@ -157,7 +36,7 @@ fn workers(site: &Site) -> Vec<String> {
 
 #[test]
 fn killed_runs_and_tasks_are_repeated_while_the_user_is_away_and_give_the_local_bytes() {
-    let Some(cluster) = Cluster::start() else { return };
+    let Some(cluster) = Cluster::start(4, SETTINGS) else { return };
     let mut site = cluster.site(
         "run: replay
 options: { trace: 'swf:log.swf', warm-up: 0s, drain: true }
@@ -218,7 +97,7 @@ seeds: 3",
 
 #[test]
 fn a_run_that_always_fails_is_tried_a_bounded_number_of_times() {
-    let Some(cluster) = Cluster::start() else { return };
+    let Some(cluster) = Cluster::start(4, SETTINGS) else { return };
     let site = cluster.site("run: compact\noptions: { trace: 'cell:cell.yaml', trials: 1 }\nvary: { clone: [1, 2] }\nseeds: 1");
     site.write("cell.yaml", &crate::site::CELL.replace("count: 60", "count: 200"));
     assert!(
@@ -246,11 +125,11 @@ fn a_run_that_always_fails_is_tried_a_bounded_number_of_times() {
 
 #[test]
 fn a_comparison_goes_through_its_rounds_and_gives_the_local_bytes() {
-    let Some(cluster) = Cluster::start() else { return };
+    let Some(cluster) = Cluster::start(4, SETTINGS) else { return };
     let (site, line) = (cluster.site(""), crate::presets::COMPARE);
     site.run(&format!("{line} --out local"));
     let said = site.run(&format!("{line} --out out --on slurm --bundle 9 --detach"));
-    assert!(said.contains("Slurm has") && !site.path("out/manifest.json").exists(), "{said}");
+    assert!(said.contains("left on Slurm") && !site.path("out/manifest.json").exists(), "{said}");
     let (_, noted) = site.ends(0, &format!("{line} --out out --on slurm --bundle 9"));
     assert_eq!(
         noted.matches("submitted").count(),

@@ -461,6 +461,7 @@ impl Client {
             let status = self.status(T::question(filter.clone(), paging)).await?;
             extended.tasks.extend(status.extended.tasks);
             extended.closures.extend(status.extended.closures);
+            extended.labels.extend(status.extended.labels);
             let page = T::page(status.answer).ok_or_else(wrong_answer)?;
             items.extend(page.items);
             match page.next {

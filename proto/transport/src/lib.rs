@@ -15,6 +15,7 @@
 //! - `account`: the names of this machine's users.
 //! - `key`, `tls`: a program's key, and encrypted connections by which both ends prove theirs.
 //! - `trust`: the members that this program knows.
+//! - `peers`: connections between the nodes of a batch job.
 //! - `token`: bearer tokens, by which browsers and Prometheus act for a caller.
 //! - `socket`: a connection of any kind.
 //! - `listener`: the port of a server, and its socket in the file system.
@@ -34,6 +35,7 @@ mod intake;
 mod key;
 mod limit;
 mod listener;
+mod peers;
 mod place;
 mod security;
 mod socket;
@@ -50,6 +52,7 @@ pub use incoming::Incoming;
 pub use key::{Key, hash, secret};
 pub use limit::Fair;
 pub use listener::Listener;
+pub use peers::Peer;
 pub use place::shared_socket_folders;
 pub use security::Security;
 pub use socket::{Connector, Socket};

@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -54,6 +55,8 @@ impl Socket {
 pub struct Connector {
     trust: Option<Arc<Trust>>,
     server: Server,
+    /// A socket that takes the place of every address.
+    relay: Option<PathBuf>,
 }
 
 /// Errors at a socket that has no server for us.
@@ -64,16 +67,25 @@ impl Connector {
     /// Returns a connector that proves who this program is.
     #[must_use]
     pub fn new(trust: Arc<Trust>) -> Self {
-        Self { trust: Some(trust), server: Server::default() }
+        Self { trust: Some(trust), ..Self::default() }
+    }
+
+    /// Returns a connector that always connects to this socket, whose server forwards the calls.
+    #[must_use]
+    pub fn through(relay: PathBuf) -> Self {
+        Self { relay: Some(relay), ..Self::default() }
     }
 
     /// Returns the connector to other servers.
     #[must_use]
     pub fn to(&self, server: Server) -> Self {
-        Self { trust: self.trust.clone(), server }
+        Self { server, ..self.clone() }
     }
 
     async fn connect(self, to: Uri) -> io::Result<Socket> {
+        if let Some(relay) = &self.relay {
+            return UnixStream::connect(relay).await.map(Socket::Local);
+        }
         let host = to.host().unwrap_or_default();
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let addresses: Vec<SocketAddr> =

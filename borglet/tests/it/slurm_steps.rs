@@ -1,0 +1,123 @@
+//! Job steps and checkpoints, where Slurm is no oracle: drains, restarts, limits, and the choice of the script's nodes.
+
+use std::fs;
+use std::process::Command;
+
+use crate::cell::{SHORT_SILENCE, kill_command, program, said};
+use crate::slurm::Lab;
+
+fn two_machines() -> Option<Lab> {
+    Lab::with_machines(&[&[], &["--no-proxy"]])
+}
+
+#[test]
+fn a_script_runs_once_if_it_starts_steps_and_the_user_can_choose() {
+    let Some(lab) = two_machines() else { return };
+    let plain = "#SBATCH -N 2\necho script # srun";
+    let with_steps = "#SBATCH -N 2\necho script; srun true; srun true";
+    for (script, more, run_count) in [
+        (plain, &[][..], 2),
+        (plain, &["--script-on=first"], 1),
+        (with_steps, &[], 1),
+        (with_steps, &["--script-on=each"], 2),
+    ] {
+        let output = lab.output_of(script, more);
+        assert_eq!(output.matches("script\n").count(), run_count, "{output}");
+        assert_eq!(
+            output.matches("MPI programs with mpiexec").count(),
+            usize::from(script == with_steps),
+            "{output}"
+        );
+    }
+}
+
+#[test]
+fn steps_find_their_nodes_by_name_also_from_a_login_shell_and_from_another_node() {
+    let Some(lab) = two_machines() else { return };
+    let script = r#"#SBATCH -N 2
+        sh -lc 'command -v srun'
+        srun -Q sh -c 'getent hosts $(scontrol show hostnames) $(hostname) | wc -l'
+        srun -N1 -n1 -r1 srun -Q -n2 sh -c 'echo $RANK $BORG_INDEX' | sort
+        seq 2 | while read -r line; do srun -N1 -n1 echo "line $line"; done"#;
+    assert_eq!(lab.output_of(script, &[]), "/tmp/.slurm/srun\n3\n3\n0 0\n1 1\nline 1\nline 2\n");
+}
+
+#[test]
+fn ranks_that_ignore_their_input_do_not_hold_up_the_one_that_reads_it() {
+    let Some(lab) = two_machines() else { return };
+    let script = r#"#SBATCH -N 2
+        head -c 500000 /dev/zero | srun -Q sh -c '[ $RANK = 1 ] && wc -c && touch read; until [ -e read ]; do sleep 0.1; done'"#;
+    assert_eq!(lab.output_of(script, &[]), "500000\n");
+}
+
+#[test]
+fn a_step_on_another_node_has_the_jobs_user_and_memory_limit() {
+    let Some(lab) = two_machines() else { return };
+    let script = "#SBATCH -J hog -N 2 --mem=64M\nsrun id -un > users\nsrun -N1 -n1 -r1 tail /dev/zero\nsleep infinity";
+    assert_eq!(lab.submit(script, &["--sbatch=--wait"]).code, Some(1));
+    assert_eq!(lab.read("users"), "admin\nadmin\n");
+    assert_eq!(lab.cell.tasks("hog")[1]["last_cause"], "failed: out of memory");
+}
+
+#[test]
+fn at_a_drain_every_program_gets_one_sigterm_and_outlives_its_shell() {
+    let Some(lab) = two_machines() else { return };
+    let trainer = r#"trap 'echo TERM >> got-$1' TERM
+        touch ready-$1
+        until [ -e got-$1 ] && ! kill -0 $PPID; do sleep 0.1; done 2> /dev/null
+        echo saved $1"#;
+    fs::write(lab.path("trainer"), trainer).unwrap();
+    let script = "#SBATCH -J train -N 2 -o out\nsh trainer own &\nsrun sh -c 'sh trainer $SLURM_PROCID; true'\necho too far";
+    lab.submit(script, &[]).out();
+    let programs = ["own", "0", "1"];
+    programs.iter().for_each(|name| lab.wait_for_file(&format!("ready-{name}")));
+    lab.cell.borgcfg(&["machines", "drain", &lab.cell.machines[1].name]).out();
+    lab.cell.wait("train", "pending");
+    let output = lab.read("out");
+    for name in programs {
+        assert_eq!(lab.read(&format!("got-{name}")), "TERM\n");
+        assert!(
+            output.contains(&format!("saved {name}")) && !output.contains("too far"),
+            "{output}"
+        );
+    }
+}
+
+#[test]
+fn steps_need_no_daemon_and_the_credential_returns_with_the_borglet() {
+    let Some(mut lab) = two_machines() else { return };
+    let script = "#SBATCH -J long -N 2\n[ $SLURM_RESTART_COUNT ] && exit\nset -e\n\
+                  srun sh -c 'touch ready-$SLURM_PROCID; until [ -e go ]; do sleep 0.1; done'\n\
+                  srun touch alone\nscontrol requeue $SLURM_JOB_ID\nsleep infinity";
+    lab.submit(script, &[]).out();
+    lab.wait_for_file("ready-1");
+    lab.cell.wait("long", "running");
+    lab.cell.masters.clear();
+    lab.cell.machines.iter_mut().for_each(|machine| machine.kill());
+    fs::write(lab.path("go"), "").unwrap();
+    lab.wait_for_file("alone");
+    lab.cell.start_masters();
+    lab.cell.machines.iter_mut().for_each(|machine| machine.start());
+    assert_eq!(lab.cell.wait("long", "finished")[0]["placed_count"], 2);
+}
+
+#[test]
+fn the_loss_of_a_node_does_not_become_a_failure_of_the_script() {
+    let Some(mut lab) = Lab::with_machines(&[&[], &[], &[]]) else { return };
+    let script = "#SBATCH -J lost -N 2\n[ $SLURM_RESTART_COUNT ] || srun -N1 -n1 -r1 sh -c 'touch ready; sleep infinity'";
+    lab.submit(script, &[]).out();
+    lab.wait_for_file("ready");
+    let (name, pid) =
+        (lab.cell.wait("lost", "running")[1]["machine"].clone(), lab.cell.pid("lost/1"));
+    lab.cell.machines.iter_mut().find(|machine| name == machine.name).unwrap().kill();
+    said(kill_command().args(["-KILL", &pid.to_string()])).out();
+    lab.cell.start_machine_timeout(SHORT_SILENCE);
+    assert_eq!(lab.cell.wait("lost", "finished")[0]["failures"], 0);
+}
+
+#[test]
+fn the_launcher_does_not_run_outside_of_a_task() {
+    use std::os::unix::process::CommandExt;
+    let refused = said(Command::new(program("borglet")).arg0(borglet_script::LAUNCHER));
+    assert!(refused.code == Some(1) && refused.err.contains("only a borglet"), "{refused:?}");
+}

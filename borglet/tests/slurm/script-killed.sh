@@ -1,0 +1,6 @@
+#!/bin/bash
+source ../helpers.bash
+
+echo before
+kill -USR1 $$
+echo after

@@ -1,0 +1,6 @@
+#!/bin/bash
+source ../helpers.bash
+
+variables
+echo step
+srun bash -c variables
