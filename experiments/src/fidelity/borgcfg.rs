@@ -12,16 +12,16 @@ use serde::Serialize;
 use tempfile::NamedTempFile;
 
 #[derive(Clone, Debug)]
-pub(super) struct Borgcfg {
+pub(crate) struct Borgcfg {
     program: PathBuf,
-    /// Addresses of the replicas, separated by commas; empty before a local cell is up.
+    /// Addresses of the replicas, separated by commas; empty for the default cell, and before a local cell is up.
     pub cell: String,
     pub user: Option<String>,
 }
 
 impl Borgcfg {
     /// Finds the program beside this one, or in the `PATH`.
-    pub(super) fn find(cell: &str, user: Option<&str>) -> anyhow::Result<Self> {
+    pub(crate) fn find(cell: &str, user: Option<&str>) -> anyhow::Result<Self> {
         let own = std::env::current_exe().context("cannot find the path of this program")?;
         let path = std::env::var_os("PATH").unwrap_or_default();
         let others = std::env::split_paths(&path).map(|it| it.join("borgcfg"));
@@ -34,7 +34,7 @@ impl Borgcfg {
     }
 
     /// Returns a command in a process group of its own, so that Ctrl-C leaves no request half done.
-    pub(super) fn command(&self) -> Command {
+    pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         command.arg("--json").stdin(Stdio::null()).process_group(0);
         command.args((!self.cell.is_empty()).then(|| format!("--cell={}", self.cell)));
@@ -42,7 +42,7 @@ impl Borgcfg {
         command
     }
 
-    pub(super) fn ask(&self, arguments: &[&str]) -> anyhow::Result<String> {
+    pub(crate) fn ask(&self, arguments: &[&str]) -> anyhow::Result<String> {
         output_of(self.command().args(arguments))
     }
 

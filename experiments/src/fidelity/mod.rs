@@ -11,7 +11,7 @@
 //!
 //! `play` holds a replay of any trace against a live cell. Both reach the cell by `borgcfg`.
 
-mod borgcfg;
+pub(crate) mod borgcfg;
 pub(crate) mod play;
 pub mod real;
 

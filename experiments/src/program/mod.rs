@@ -58,7 +58,7 @@ struct Cli {
 enum Command {
     /// Run a study from a YAML or JSON file
     ///
-    /// A study runs one fauxmaster command for every combination of factor levels and seeds, locally or on Slurm. It
+    /// A study runs one fauxmaster command for every combination of factor levels and seeds, locally, on Slurm or on a cell. It
     /// writes results.csv, paired differences, figures, tables, an HTML report and a manifest.
     ///
     /// Finished runs are cached, so repeating the command resumes or extends the study. Trace paths are relative to

@@ -96,10 +96,12 @@ pub(super) fn run_preset<T>(
             write(outcome)?;
             unfinished.iter().for_each(Unfinished::remove);
         }
-        Err(Ok(Pending { count: 0, commands })) => print((commands.join("\n") + "\n").as_bytes())?,
-        Err(Ok(Pending { count, .. })) => {
+        Err(Ok(Pending { count: 0, commands, .. })) => {
+            print((commands.join("\n") + "\n").as_bytes())?
+        }
+        Err(Ok(Pending { count, place, .. })) => {
             let text = format!(
-                "Slurm has {}; the same command goes on later\n",
+                "left {place}: {}; the same command goes on later\n",
                 number::counted(count, "run")
             );
             print(text.as_bytes())?;

@@ -67,7 +67,7 @@ pub(super) struct GatherArguments {
     /// Output folder of the study
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Resubmit lost runs, print how many are on Slurm, and exit
+    /// Resubmit lost runs, print how many are left, and exit
     #[arg(long)]
     no_wait: bool,
 }

@@ -8,7 +8,7 @@
 //! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
 //! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
-//! - `runner`: does the runs of studies and of presets. `bundle` and `slurm`: in other processes.
+//! - `runner`: does the runs of studies and of presets. `bundle`, `slurm` and `on_cell`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
 //!   `labels` and `caption`: in which words.
 //! - `metrics`: which metrics there are. `traps`: warnings that belong next to them.
@@ -29,6 +29,7 @@ mod inputs;
 mod lab;
 mod labels;
 mod metrics;
+mod on_cell;
 mod options;
 mod plan;
 pub(crate) mod reads;
@@ -96,7 +97,7 @@ pub struct StudyArgs {
     pub dry_run: bool,
     /// Number of threads [default: one per core]
     ///
-    /// For a bundle of runs, the default is the number of CPUs of its Slurm task, or one thread outside Slurm.
+    /// For a bundle of runs, the default is the number of CPUs of its array task, or else one thread.
     #[arg(long, value_name = "N")]
     pub threads: Option<NonZeroUsize>,
     /// Where to execute the runs
@@ -107,15 +108,15 @@ pub struct StudyArgs {
     /// After the commands have finished, `experiments gather` writes the results.
     #[arg(long, conflicts_with = "on")]
     pub print_commands: bool,
-    /// Number of runs per bundle (one Slurm array task or printed command)
+    /// Number of runs per bundle (one array task or printed command)
     ///
     /// The default is the square root of the number of runs.
     #[arg(long, value_name = "N")]
     pub bundle: Option<NonZeroUsize>,
-    /// Number of retries for a run that fails or is killed on Slurm [default: 2]
+    /// Number of retries for a run that fails or is killed [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     pub retries: Option<u32>,
-    /// Submit the runs to Slurm and exit without waiting
+    /// Submit the runs to Slurm or to the cell, and exit without waiting
     ///
     /// Run `experiments gather` later to write the results.
     #[arg(long)]
@@ -133,6 +134,8 @@ pub enum Engine {
     Local,
     /// Submit Slurm job arrays. The nodes must share a file system with this computer.
     Slurm,
+    /// Submit job arrays to the live cell that borgcfg uses. Its machines must share a file system with this computer.
+    Cell,
 }
 
 /// How far a study is.
@@ -292,15 +295,15 @@ fn conclude(
     let ran = match ran.map_err(anyhow::Error::downcast::<Pending>) {
         Ok(ran) => ran,
         Err(Err(error)) => return Err(error),
-        Err(Ok(Pending { count: 0, commands })) => {
+        Err(Ok(Pending { count: 0, commands, .. })) => {
             let text = commands.iter().map(|command| format!("{command}\n")).collect();
             return Ok(Status { commands, text, ..status });
         }
-        Err(Ok(Pending { count: pending_count, .. })) => {
+        Err(Ok(Pending { count: pending_count, place, .. })) => {
             let (left, all) = (count(pending_count), counted(status.run_count, "run"));
             let folder = crate::page::quoted(&store.folder.to_string_lossy());
             let text = format!(
-                "{left} of {all} wait or run on Slurm; later: experiments gather {folder}\n"
+                "{left} of {all} wait or run {place}; later: experiments gather {folder}\n"
             );
             return Ok(Status { pending_count, text, ..status });
         }

@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::bundle::Bundling;
 use super::code::Code;
 use super::lab::Request;
+use super::on_cell::{self, LiveCell};
 use super::slurm::{self, Slurm};
 use super::store::{Record, Store};
 use super::{Engine, Host, StudyArgs, report};
@@ -36,15 +37,15 @@ pub(crate) struct EngineArgs {
     /// no more.
     #[arg(long, conflicts_with = "on", requires = "out")]
     pub print_commands: bool,
-    /// Number of runs per bundle (one Slurm array task or printed command)
+    /// Number of runs per bundle (one array task or printed command)
     ///
     /// The default is the square root of the number of runs.
     #[arg(long, value_name = "N")]
     bundle: Option<NonZeroUsize>,
-    /// Number of retries for a run that fails or is killed on Slurm [default: 2]
+    /// Number of retries for a run that fails or is killed [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     retries: Option<u32>,
-    /// Submit the runs to Slurm and exit without waiting
+    /// Submit the runs to Slurm or to the cell, and exit without waiting
     ///
     /// Repeat the command later to continue.
     #[arg(long)]
@@ -64,21 +65,33 @@ impl From<&StudyArgs> for EngineArgs {
 impl EngineArgs {
     /// Whether other processes do the runs.
     pub(crate) fn delegates(&self) -> bool {
-        self.on == Some(Engine::Slurm) || self.print_commands
+        self.submits_arrays() || self.print_commands
     }
 
-    /// Refuses options that would have no effect; with `submits` also a Slurm that is not there.
+    fn submits_arrays(&self) -> bool {
+        matches!(self.on, Some(Engine::Slurm | Engine::Cell))
+    }
+
+    fn cell(&self) -> Option<LiveCell> {
+        (self.on == Some(Engine::Cell)).then(LiveCell::usual)
+    }
+
+    /// Refuses options that would have no effect; with `submits` also a Slurm or a cell that is not there.
     pub(crate) fn check(&self, submits: bool) -> anyhow::Result<()> {
-        let is_on_slurm = self.on == Some(Engine::Slurm);
         ensure!(
-            is_on_slurm || self.sbatch.is_empty() && self.retries.is_none() && !self.detach,
-            "--retries, --detach and options after `--` need --on slurm"
+            self.submits_arrays()
+                || self.sbatch.is_empty() && self.retries.is_none() && !self.detach,
+            "--retries, --detach and options after `--` need --on slurm or --on cell"
         );
         ensure!(
             self.delegates() || self.bundle.is_none(),
-            "--bundle needs --on slurm or --print-commands"
+            "--bundle needs --on slurm, --on cell or --print-commands"
         );
-        if is_on_slurm && submits { slurm::check(&self.sbatch) } else { Ok(()) }
+        if self.submits_arrays() && submits {
+            slurm::check(&self.sbatch, self.cell().as_ref())
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -133,7 +146,9 @@ impl Stored for Record {
 #[derive(Debug, Default, thiserror::Error)]
 #[error("runs are pending")]
 pub(crate) struct Pending {
-    /// Number of those that wait or run on Slurm.
+    /// The batch system, such as "on Slurm".
+    pub place: &'static str,
+    /// Number of the runs that wait or run there.
     pub count: usize,
     /// The commands of the bundles, if they were asked for.
     pub commands: Vec<String>,
@@ -167,8 +182,11 @@ impl<'h> Folder<'h> {
         args: EngineArgs,
         host: &'h dyn Host,
     ) -> anyhow::Result<Self> {
+        if args.on == Some(Engine::Cell) {
+            on_cell::check_folder(&absolute(path)?)?;
+        }
         let folder = Self::gather(path, origin, !args.detach, host)?;
-        if args.on != Some(Engine::Slurm) {
+        if !args.submits_arrays() {
             slurm::forget(&folder.store)?;
         }
         Ok(Self { args: Some(args), ..folder })
@@ -219,14 +237,17 @@ impl<'h> Folder<'h> {
                     }
                     let commands =
                         bundling.write(origin, store, missing)?.into_iter().map(|it| it.command);
-                    return Err(Pending { count: 0, commands: commands.collect() }.into());
+                    return Err(
+                        Pending { count: 0, place: "", commands: commands.collect() }.into()
+                    );
                 }
-                Some(Slurm::begin(origin, jobs, store, bundling, args.sbatch.clone())?)
+                Some(Slurm::begin(origin, jobs, store, bundling, args.sbatch.clone(), args.cell())?)
             }
         };
+        let place = slurm.as_ref().map_or("", Slurm::place);
         let count =
             slurm.map_or(Ok(0), |mut it| it.follow(origin, jobs, store, *host, self.waits))?;
-        ensure!(count == 0, Pending { count, commands: Vec::new() });
+        ensure!(count == 0, Pending { count, place, commands: Vec::new() });
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Runs bundles as Slurm job arrays.
+//! Runs bundles as job arrays, on Slurm or on a live cell.
 //!
 //! Result files say what is done; `squeue` only says what still lives, because Slurm forgets ended jobs after
 //! minutes and `sacct` may be off. Slurm does not repeat a failed task, so the script repeats its bundle, also
@@ -6,7 +6,7 @@
 //! No run is begun, or submitted, more than 1 + `retries` times.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::absolute;
+use std::path::{Path, absolute};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bundle::{Bundling, Written};
 use super::host::Host;
+use super::on_cell::LiveCell;
 use super::plan::{VERSION, read_json};
 use super::runner::{Job, Origin};
 use super::store::Store;
@@ -85,19 +86,31 @@ pub(super) struct Slurm {
     /// The site's options for `sbatch`.
     options: Vec<String>,
     tasks: Vec<Task>,
+    /// The cell to which new arrays go; `None` for Slurm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cell: Option<LiveCell>,
 }
 
 /// A task of a job array.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Task {
     job: String,
-    cluster: Option<String>,
+    #[serde(flatten)]
+    system: System,
     index: usize,
     ids: Vec<String>,
 }
 
+/// The batch system that has a task. A folder may still have live tasks of an earlier submission to another system.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct System {
+    cluster: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cell: Option<LiveCell>,
+}
+
 /// Refuses options of `sbatch` that would take the array apart.
-pub(super) fn check(options: &[String]) -> anyhow::Result<()> {
+pub(super) fn check(options: &[String], cell: Option<&LiveCell>) -> anyhow::Result<()> {
     for option in options {
         let name = option.split('=').next().unwrap_or_default();
         let is_ours = ["--array", "--wrap", "--wait", "-W", "--test-only"].contains(&name)
@@ -108,7 +121,7 @@ pub(super) fn check(options: &[String]) -> anyhow::Result<()> {
             "sbatch {name}: that hides the job, which the study has to follow"
         );
     }
-    call("sbatch", &["--version".to_owned()]).map(drop)
+    cell.map_or_else(|| call("sbatch", &["--version".to_owned()]).map(drop), LiveCell::check)
 }
 
 /// Returns what a program of Slurm prints.
@@ -134,6 +147,42 @@ fn call(program: &str, arguments: &[String]) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
+/// Submits a script to Slurm, and returns the job's number and its cluster.
+fn sbatch(script: &Path, options: &[String]) -> anyhow::Result<(String, Option<String>)> {
+    let said = call("sbatch", &[options, &[script.to_string_lossy().into_owned()]].concat())?;
+    let line = said.lines().rfind(|line| line.starts_with(|it: char| it.is_ascii_digit()));
+    let Some(line) = line else { bail!("sbatch named no job: {}", said.trim()) };
+    let (job, cluster) =
+        line.split_once(';').map_or((line, None), |(job, cluster)| (job, Some(cluster)));
+    Ok((job.to_owned(), cluster.map(str::to_owned)))
+}
+
+/// Returns the words that `squeue` prints about these jobs, among them `JOB_INDEX` for each live task. Adds a warning for each
+/// reason for which a task will not start.
+fn squeue(
+    jobs: BTreeSet<&str>,
+    cluster: Option<&String>,
+    warnings: &mut BTreeSet<String>,
+) -> anyhow::Result<BTreeSet<String>> {
+    let jobs = format!("--jobs={}", Vec::from_iter(jobs).join(","));
+    let arguments =
+        ["--noheader", "--array", "--all", "--format=%F_%K %r", &jobs].map(str::to_owned);
+    let arguments: Vec<String> =
+        arguments.into_iter().chain(cluster.map(|it| format!("--clusters={it}"))).collect();
+    let said = match call("squeue", &arguments) {
+        Err(error) if error.to_string().contains("Invalid job id") => String::new(),
+        said => said?,
+    };
+    let words: BTreeSet<String> = said.split_whitespace().map(str::to_owned).collect();
+    for reason in words.iter().filter(|word| LASTING_REASONS.iter().any(|it| word.contains(it))) {
+        warnings.insert(format!(
+            "Slurm holds the tasks back for {reason}, which does not pass by itself: cancel them with \
+             `scancel`, and run again with other options for sbatch"
+        ));
+    }
+    Ok(words)
+}
+
 /// Forgets an earlier submission, so that gathering does not submit runs that another engine has.
 pub(super) fn forget(store: &Store) -> anyhow::Result<()> {
     Ok(remove(&store.work(STATE))?)
@@ -147,6 +196,7 @@ impl Slurm {
         store: &Store,
         bundling: Bundling,
         options: Vec<String>,
+        cell: Option<LiveCell>,
     ) -> anyhow::Result<Self> {
         let tasks = Self::read(store)?
             .map_or(Ok(Vec::new()), |earlier| earlier.live_tasks().map(|it| it.0))?;
@@ -154,8 +204,14 @@ impl Slurm {
         jobs.iter()
             .filter(|unit| !live.contains(&unit.id))
             .try_for_each(|unit| store.forget(&unit.id))?;
-        let slurm =
-            Self { schema_version: VERSION, plan: origin.plan.clone(), bundling, options, tasks };
+        let slurm = Self {
+            schema_version: VERSION,
+            plan: origin.plan.clone(),
+            bundling,
+            options,
+            tasks,
+            cell,
+        };
         slurm.save(store)?;
         Ok(slurm)
     }
@@ -178,33 +234,40 @@ impl Slurm {
         self.bundling.attempts.unwrap_or(1)
     }
 
-    /// Returns the tasks that Slurm still has, and the reasons for which some of them will not start.
+    /// Names the batch system in messages.
+    pub(super) const fn place(&self) -> &'static str {
+        if self.cell.is_some() { "on the cell" } else { "on Slurm" }
+    }
+
+    /// Returns the tasks that have not ended, and warnings about those that do not start.
     fn live_tasks(&self) -> anyhow::Result<(Vec<Task>, BTreeSet<String>)> {
-        let mut jobs: BTreeMap<Option<&String>, BTreeSet<&str>> = BTreeMap::new();
-        self.tasks
-            .iter()
-            .for_each(|task| _ = jobs.entry(task.cluster.as_ref()).or_default().insert(&task.job));
-        let (mut live, mut reasons) = (Vec::new(), BTreeSet::new());
-        for (cluster, jobs) in jobs {
-            let jobs = format!("--jobs={}", Vec::from_iter(jobs).join(","));
-            let arguments =
-                ["--noheader", "--array", "--all", "--format=%F_%K %r", &jobs].map(str::to_owned);
-            let arguments: Vec<String> =
-                arguments.into_iter().chain(cluster.map(|it| format!("--clusters={it}"))).collect();
-            let said = match call("squeue", &arguments) {
-                Err(error) if error.to_string().contains("Invalid job id") => String::new(),
-                said => said?,
+        let mut jobs: BTreeMap<&System, BTreeSet<&str>> = BTreeMap::new();
+        for task in &self.tasks {
+            jobs.entry(&task.system).or_default().insert(&task.job);
+        }
+        let (mut live, mut warnings) = (Vec::new(), BTreeSet::new());
+        for (system, jobs) in jobs {
+            let names = match &system.cell {
+                Some(cell) => cell.live_tasks(&jobs, &mut warnings)?,
+                None => squeue(jobs, system.cluster.as_ref(), &mut warnings)?,
             };
-            let names: BTreeSet<&str> = said.split_whitespace().collect();
-            let is_lasting = |word: &&&str| LASTING_REASONS.iter().any(|it| word.contains(it));
-            reasons.extend(names.iter().filter(is_lasting).map(|it| (*it).to_owned()));
             let lives = |task: &&Task| {
-                task.cluster.as_ref() == cluster
-                    && names.contains(&*format!("{}_{}", task.job, task.index))
+                task.system == *system && names.contains(&format!("{}_{}", task.job, task.index))
             };
             live.extend(self.tasks.iter().filter(lives).cloned());
         }
-        Ok((live, reasons))
+        Ok((live, warnings))
+    }
+
+    /// Returns the most tasks of an array. A cell limits the size of the script instead, which has a line for each bundle.
+    fn array_size(&self, bundles: &[Written]) -> usize {
+        if self.cell.is_none() {
+            return array_size(
+                &call("scontrol", &["show", "config"].map(str::to_owned)).unwrap_or_default(),
+            );
+        }
+        let longest = bundles.iter().map(|bundle| bundle.command.len()).max().unwrap_or(1);
+        (cell::container::ARGUMENT_BYTES_MAX / 2 / longest).clamp(1, ARRAY_SIZE)
     }
 
     fn submit(
@@ -214,11 +277,11 @@ impl Slurm {
         units: &[&Job],
         host: &dyn Host,
     ) -> anyhow::Result<()> {
-        let config = call("scontrol", &["show", "config"].map(str::to_owned)).unwrap_or_default();
         // Slurm fails a job whose folder for output is missing, without a word.
         let logs = absolute(store.work("logs"))?;
         fs::create_dir_all(&logs).with_context(|| format!("cannot make `{}`", logs.display()))?;
-        for bundles in self.bundling.write(origin, store, units)?.chunks(array_size(&config)) {
+        let all = self.bundling.write(origin, store, units)?;
+        for bundles in all.chunks(self.array_size(&all)) {
             let script = self.script(bundles);
             let path =
                 absolute(store.work(&format!("bundles/{}.sh", &sha256(script.as_bytes())[..16])))?;
@@ -226,17 +289,16 @@ impl Slurm {
             let output =
                 format!("--output={}/%A_%a.log", logs.to_string_lossy().replace('%', "%%"));
             let own = ["--parsable".to_owned(), "--open-mode=append".to_owned(), output];
-            let last =
-                [format!("--array=0-{}", bundles.len() - 1), path.to_string_lossy().into_owned()];
-            let said = call("sbatch", &[&own[..], &self.options, &last].concat())
-                .map_err(|it| with_advice(it, bundles.len()))?;
-            let line = said.lines().rfind(|line| line.starts_with(|it: char| it.is_ascii_digit()));
-            let Some(line) = line else { bail!("sbatch named no job: {}", said.trim()) };
-            let (job, cluster) =
-                line.split_once(';').map_or((line, None), |(job, cluster)| (job, Some(cluster)));
+            let options =
+                [&own[..], &self.options, &[format!("--array=0-{}", bundles.len() - 1)]].concat();
+            let (job, cluster) = match &self.cell {
+                Some(cell) => (cell.submit(&path, &options, host)?, None),
+                None => sbatch(&path, &options).map_err(|it| with_advice(it, bundles.len()))?,
+            };
+            let system = System { cluster, cell: self.cell.clone() };
             self.tasks.extend(bundles.iter().enumerate().map(|(index, bundle)| Task {
-                job: job.to_owned(),
-                cluster: cluster.map(str::to_owned),
+                job: job.clone(),
+                system: system.clone(),
                 index,
                 ids: bundle.ids.clone(),
             }));
@@ -277,14 +339,14 @@ impl Slurm {
         let began = Instant::now();
         let mut left: Vec<&Job> = all.iter().collect();
         let (mut told, mut silence_count, mut ask_at) = (BTreeSet::new(), 0, began);
-        let mut told_reasons = BTreeSet::new();
+        let mut told_warnings = BTreeSet::new();
         loop {
             ensure!(!host.is_stopped(), "stopped; the jobs go on");
             Self::look(store, &mut left);
             host.progress(Progress {
                 done: all.len() - left.len(),
                 total: all.len(),
-                row: "on Slurm",
+                row: self.place(),
             });
             let failed = store.failed_ids();
             for unit in
@@ -301,14 +363,11 @@ impl Slurm {
             }
             if Instant::now() >= ask_at {
                 match self.live_tasks() {
-                    Ok((live, reasons)) => {
-                        for reason in
-                            reasons.into_iter().filter(|it| told_reasons.insert(it.clone()))
+                    Ok((live, warnings)) => {
+                        for warning in
+                            warnings.into_iter().filter(|it| told_warnings.insert(it.clone()))
                         {
-                            host.note(&format!(
-                                "Slurm holds the tasks back for {reason}, which does not pass by itself: cancel them with \
-                                 `scancel`, and run again with other options for sbatch"
-                            ));
+                            host.note(&warning);
                         }
                         let open_count = self.renew(origin, store, &live, &mut left, host)?;
                         if open_count == 0 || !waits {
@@ -400,7 +459,7 @@ mod tests {
 
     #[test]
     fn options_and_errors_of_sbatch_get_advice() {
-        assert!(check(&["-Q".to_owned()]).unwrap_err().to_string().contains("hides the job"));
+        assert!(check(&["-Q".to_owned()], None).unwrap_err().to_string().contains("hides the job"));
         let said = |error| with_advice(anyhow::Error::msg(error), 6).to_string();
         assert!(said("sbatch: error: AssocMaxSubmitJobLimit").contains("a larger --bundle"));
         assert_eq!(said("sbatch: no such partition"), "sbatch: no such partition");

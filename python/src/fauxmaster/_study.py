@@ -141,7 +141,8 @@ def study(
     A stored run is reused only if its code, the modules that this code imports and the files that it has read
     are unchanged. The folder keeps the code and the data frames. `with_inputs` also stores the input files.
 
-    The other parameters are options of `experiments run`. `sbatch` is a list of options for Slurm.
+    The other parameters are options of `experiments run`. `sbatch` is a list of options for Slurm
+    or for a cell.
     """
     functions: dict[str, Policy] = {}
     _plain(policies, functions)
