@@ -72,9 +72,13 @@ async fn run(cli: Cli) -> Result<(), Failure> {
         options.check_login()?;
     }
     let of_script = options.script_config().filter(|_| matches!(command, Command::Submit(_)));
+    let lacks_credential = of_script.is_none() && options.script_config().is_some();
     let mut client = Client::new(of_script.unwrap_or_else(|| options.config()));
     match command::run(command, &options, &mut client).await {
         Err(Failure::Rejected(rejected)) => Err(nearest::hint(rejected, &mut client).await),
+        Err(failure @ Failure::Unanswered(_)) if lacks_credential => {
+            Err(failure.and("inside a batch script, only `submit` finds the cell by itself"))
+        }
         done => done,
     }
 }

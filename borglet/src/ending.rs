@@ -55,6 +55,10 @@ impl Ending {
         let cause = match (&seen.verdict, exit, oom_kill_count) {
             // An earlier borglet may have died before it let the program run, or all processes were killed at once.
             (None, None, 0) if !seen.has_started_it => ExitCause::Lost,
+            // A shell goes on after its program was killed. As under Slurm, that must not satisfy `afterok`.
+            (None, _, 1..) if crate::script::settings(&task.record.task).is_some() => {
+                ExitCause::OutOfMemory
+            }
             _ => cause(seen.verdict, exit, oom_kill_count),
         };
         let peak_ram_bytes = task.group.ram_peak().max(seen.sampled_ram_max);

@@ -241,7 +241,7 @@ async fn serve(
     };
     let settings = Settings {
         init: init.clone(),
-        borglet: std::env::current_exe()?,
+        launcher: Arc::new(script::Launcher::new(&place.data)?),
         oci_runtime: args.oci_runtime.clone().or_else(|| in_path(&["runc", "crun"])),
         log_bytes_max: args.log_size.0,
         log_file_count: args.log_files,

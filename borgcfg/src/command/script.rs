@@ -150,7 +150,9 @@ async fn predecessor(
     }
     let task = job_numbers::find(given, jobs, client).await?;
     let (array, _) = task.as_deref().and_then(|task| task.rsplit_once('/')).ok_or_else(|| {
-        Failure::BadInput(format!("{file}: --dependency: the cell has no job {given}"))
+        Failure::BadInput(format!(
+            "{file}: --dependency: the cell has no job {given} that you can see"
+        ))
     })?;
     note(&format!(
         "{file}: --dependency: the job waits for all tasks of {array}, not only for {given}"

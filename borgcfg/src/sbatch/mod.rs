@@ -18,12 +18,16 @@ use std::path::Path;
 
 use borglet_script::{Settings, syntax};
 use cell::Attributes;
+use cell::container::PROCESSES_DEFAULT;
 use cell::internal::{ARRAY_IDS_VARIABLE, ScriptOn, ScriptSpec, fill_file_pattern};
 use cell::spec::JobSpec;
 use proto::limits::ARGUMENT_BYTES_MAX;
 use serde_json::json;
 
 use self::options::{Array, Directive};
+
+/// A script may have the usual number of processes for each of its cores, up to this many cores. Our choice.
+const PROCESS_CPUS_MAX: u32 = 32;
 
 /// Returns whether a text is a script, and no job file. A job file may begin with `#!`, too, and have a mistake.
 pub(crate) fn is_script(path: &Path, text: &str) -> bool {
@@ -306,7 +310,7 @@ impl Script {
                 "working_directory": directory,
                 "script": script,
             },
-            "container": { "env": env },
+            "container": { "env": env, "processes_max": shape.cpus.min(PROCESS_CPUS_MAX) * PROCESSES_DEFAULT },
         });
         for Directive { place, name, .. } in std::mem::take(&mut self.options) {
             if ["hold", "begin", "test-only"].contains(&name.as_str()) {

@@ -97,6 +97,8 @@ pub(crate) fn enter(process: &Process, cgroups: &[PathBuf], program: Pid) -> Ste
         let tools = process.home.join(".slurm");
         fs::create_dir_all(&tools).at(&tools.to_string_lossy())?;
         bind(&script.tools, &tools)?;
+        let flags = no_programs | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | NO_DEVICES;
+        mount(none, &tools, none, flags, none).at(&tools.to_string_lossy())?;
         bind(&script.launcher, &tools.join("script-launcher"))?;
         if let Some(name) = &script.host_name {
             rustix::system::sethostname(name.as_bytes()).at("host name")?;

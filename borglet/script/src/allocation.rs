@@ -135,8 +135,8 @@ impl Allocator {
             && !rivals().flat_map(|rival| &rival.gpus).any(|gpu| part.gpus.contains(gpu))
     }
 
-    /// Returns the nodes that a step may use: first the required ones, whose number is returned too, and then the least used.
-    fn candidates(&self, request: &StepRequest) -> Result<(Vec<usize>, usize), String> {
+    /// Returns the nodes that a step may use: first the required ones, and then the least used.
+    fn candidates(&self, request: &StepRequest) -> Result<Vec<usize>, String> {
         let mut nodes: Vec<usize> = (request.first_node.unwrap_or(0)..self.nodes.len()).collect();
         nodes.retain(|&node| !request.excluded_nodes.contains(&self.nodes[node]));
         if let Some(name) = request
@@ -157,17 +157,14 @@ impl Allocator {
                 (used_gpus, rivals().map(|rival| rival.cpus).sum::<u64>())
             });
         }
-        let is_required = |node: &usize| request.required_nodes.contains(&self.nodes[*node]);
-        nodes.sort_by_key(|node| !is_required(node));
-        let required_count = nodes.partition_point(is_required);
-        Ok((nodes, required_count))
+        nodes.sort_by_key(|&node| !request.required_nodes.contains(&self.nodes[node]));
+        Ok(nodes)
     }
 
     fn parts(&self, request: &StepRequest) -> Result<Vec<Part>, String> {
-        let (mut nodes, required_count) = self.candidates(request)?;
-        let default_count = if required_count > 0 { required_count } else { nodes.len() };
+        let mut nodes = self.candidates(request)?;
         let node_count =
-            request.node_count.unwrap_or(u32::try_from(default_count).unwrap_or(u32::MAX)).max(1);
+            request.node_count.unwrap_or(u32::try_from(nodes.len()).unwrap_or(u32::MAX)).max(1);
         if node_count as usize > nodes.len() {
             return Err(format!(
                 "the step asks for more nodes ({node_count}) than the job has for it ({})",

@@ -52,8 +52,11 @@ pub const CELL_SOCKET: &str = "cell.sock";
 /// Variable that tells `borgcfg` inside a script the path of the [`CELL_SOCKET`].
 pub const CELL_SOCKET_VARIABLE: &str = "BORG_CELL_SOCKET";
 
-/// The launcher's private folder.
-const STATE_FOLDER: &str = "/tmp/.slurm-job";
+/// The launcher's private folder. It is not in `/tmp`, because scripts clean that folder up.
+const STATE_FOLDER: &str = "/var/tmp/.slurm-job";
+
+/// An empty folder on the node's disk. Many sites, though not Slurm itself, give a job such a folder as `SLURM_TMPDIR`.
+const SCRATCH_FOLDER: &str = "/tmp/slurm-scratch";
 
 /// Returns the settings of a client that calls the master through a script's socket.
 #[must_use]

@@ -153,7 +153,8 @@ fn spawn(order: &Order, process: &ProcessOrder) -> Result<Child, StartFailure> {
     command.env_clear().envs(&order.environment).envs(&process.variables);
     command
         .envs(NODE_VARIABLES.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
-    command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let output = if order.inherits_output { Stdio::inherit } else { Stdio::piped };
+    command.stdin(input).stdout(output()).stderr(output());
 
     let (umask, limits) = (order.umask, order.limits.clone());
     let prepare = move || {

@@ -47,6 +47,8 @@ pub(crate) struct Order {
     pub umask: u32,
     /// The soft limits of `processes::PROPAGATED_LIMITS`; `None` is unlimited.
     pub limits: Vec<Option<u64>>,
+    /// Whether a process that `srun` starts itself writes directly to the streams of `srun`.
+    pub inherits_output: bool,
     pub processes: Vec<ProcessOrder>,
 }
 
@@ -73,7 +75,7 @@ pub(crate) enum Input {
 pub(crate) enum Control {
     /// A piece of standard input; an empty piece is its end. The next piece is sent only after [`Report::InputTaken`], so
     /// that unread input never holds up a signal.
-    Input(Vec<u8>),
+    Input(#[serde(with = "as_bytes")] Vec<u8>),
     Signal(i32),
 }
 
@@ -84,6 +86,7 @@ pub(crate) enum Report {
     Output {
         rank: u32,
         stream: Stream,
+        #[serde(with = "as_bytes")]
         data: Vec<u8>,
     },
     /// The last message about a process. `status` is that of wait(2).
@@ -98,6 +101,21 @@ pub(crate) enum Report {
 pub(crate) enum Stream {
     Output,
     Error,
+}
+
+/// Copies data as a whole. By default, serde handles each byte by itself.
+mod as_bytes {
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(data: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(data)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<u8>, D::Error> {
+        <&[u8]>::deserialize(deserializer).map(Vec::from)
+    }
 }
 
 pub(crate) async fn send(

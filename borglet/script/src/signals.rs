@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
@@ -26,20 +27,20 @@ pub(crate) fn catch() -> io::Result<mpsc::UnboundedReceiver<Signal>> {
     Ok(receiver)
 }
 
-/// The launcher removes this file before it passes SIGTERM on. Unlike creating a file, that works on a full disk.
-fn running_file() -> PathBuf {
-    PathBuf::from(STATE_FOLDER).join("running")
-}
+/// Set in the launcher before it passes SIGTERM on.
+static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 
-pub(crate) fn mark_running() -> io::Result<()> {
-    std::fs::write(running_file(), "")
+/// Tells `srun` the same.
+fn stopping_file() -> PathBuf {
+    PathBuf::from(STATE_FOLDER).join("stopping")
 }
 
 pub(crate) fn mark_stopping() {
-    let _ = std::fs::remove_file(running_file());
+    IS_STOPPING.store(true, Ordering::Relaxed);
+    let _ = std::fs::write(stopping_file(), "");
 }
 
 /// Returns whether the grace period has begun on this node.
 pub(crate) fn is_stopping() -> bool {
-    !running_file().exists()
+    IS_STOPPING.load(Ordering::Relaxed) || stopping_file().exists()
 }

@@ -31,8 +31,8 @@ use crate::limits::memory_priority;
 pub(crate) struct Settings {
     /// The path of `borglet-init`.
     pub init: PathBuf,
-    /// The path of this program.
-    pub borglet: PathBuf,
+    /// The program that starts batch scripts.
+    pub launcher: Arc<crate::script::Launcher>,
     /// The path of the OCI runtime, if the machine has one.
     pub oci_runtime: Option<PathBuf>,
     /// Size at which a log file is rotated, in bytes.
@@ -104,7 +104,8 @@ impl Shim {
                     hidden: self.settings.hidden.iter().flat_map(Hidden::folders).collect(),
                     files_max: files_max.unwrap_or(FILES_DEFAULT).into(),
                 };
-                crate::script::adapt(&mut process, task, &self.settings.borglet);
+                crate::script::adapt(&mut process, task, &self.settings.launcher)
+                    .map_err(|error| format!("the launcher of batch scripts: {error}"))?;
                 if wanted.command.is_empty() {
                     return Err("field `run.command`: must not be empty".to_owned());
                 }

@@ -46,14 +46,16 @@ fn an_mpi_program_sends_large_messages_within_and_between_machines() {
     let Some((_host, lab)) = two_hosts() else { return };
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/slurm/ring.c");
     said(Command::new("mpicc.openmpi").args([source, "-o"]).arg(lab.path("ring"))).out();
-    // The test's computer may have fewer cores than the ranks that it has to bind.
-    let output = lab.output_of(
-        "#SBATCH --nodes=2 --ntasks-per-node=2\nmpiexec.openmpi --bind-to none ./ring",
-        &[],
-    );
+
+    let output =
+        lab.output_of("#SBATCH --nodes=2 --ntasks-per-node=2\nmpiexec.openmpi  ./ring", &[]);
     assert!(output.ends_with("4 ranks on 2 hosts, 0 wrong values\n"), "{output}");
     // Open MPI prints this, and copies more slowly, if process_vm_readv(2) is refused.
     assert!(!output.contains("errno") && !output.contains("srun:"), "{output}");
+
+    // A rank may use any core, because other jobs share the machine.
+    let cores = "grep Cpus_allowed_list /proc/self/status";
+    assert_eq!(lab.output_of(&format!("mpiexec.openmpi {cores}"), &[]), lab.output_of(cores, &[]));
 }
 
 fn run_of(lab: &Lab, job: &str) -> ScriptRun {

@@ -51,12 +51,26 @@ fn ranks_that_ignore_their_input_do_not_hold_up_the_one_that_reads_it() {
 }
 
 #[test]
+fn steps_work_after_a_script_has_emptied_its_scratch_space_and_in_a_burst() {
+    let Some(lab) = two_machines() else { return };
+    let script = r#"#SBATCH -N 2
+        ls -A "$SLURM_TMPDIR"
+        srun -Q rm -rf "$TMPDIR" 2> /dev/null
+        srun -Q sleep infinity &
+        for step in $(seq 40); do srun -N1 -n1 -r1 echo & done | wc -l
+        for step in 1 2; do srun --mpi=pmix true; done 2>&1 | grep -c mpiexec"#;
+    assert_eq!(lab.output_of(script, &[]), "40\n2\n");
+}
+
+#[test]
 fn a_step_on_another_node_has_the_jobs_user_and_memory_limit() {
     let Some(lab) = two_machines() else { return };
     let script = "#SBATCH -J hog -N 2 --mem=64M\nsrun id -un > users\nsrun -N1 -n1 -r1 tail /dev/zero\nsleep infinity";
     assert_eq!(lab.submit(script, &["--sbatch=--wait"]).code, Some(1));
     assert_eq!(lab.read("users"), "admin\nadmin\n");
     assert_eq!(lab.cell.tasks("hog")[1]["last_cause"], "failed: out of memory");
+    lab.submit("#SBATCH -J careless --mem=64M\ntail /dev/zero\nexit 0", &[]).out();
+    assert_eq!(lab.cell.cause("careless"), "failed: out of memory");
 }
 
 #[test]

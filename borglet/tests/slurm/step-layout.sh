@@ -7,6 +7,9 @@ layout
 layout -n 2
 layout -n 4 --ntasks-per-node=2
 layout --distribution=cyclic
+layout -w "$(node 1)"
+layout -n2 -w "$(node 1)"
+layout -n1 -w "$(node 1)"
 layout -N1 -n2 -w "$(node 1)"
 layout -N1 -n1 -x "$(node 0)"
 layout -N1 -n1 --relative=1

@@ -61,6 +61,8 @@ pub(crate) struct Past {
     pub shortage_count: u32,
     /// The placement that was stopped at the job's time limit.
     pub timed_out: Option<Incarnation>,
+    /// The placement of a batch script that may not requeue itself, because a user has killed it or another node of its job.
+    pub killed: Option<Incarnation>,
     /// Number of ended runs whose program was started.
     pub run_count: u32,
     /// Where the present run accepts job steps, if it is a node of a batch script.

@@ -14,6 +14,15 @@ use crate::{
     CELL_SOCKET, CELL_SOCKET_VARIABLE, Node, Settings, TOOLS_FOLDER, client_config, variable,
 };
 
+/// Variables that a script gets unless its submitter has set them. A job sees all cores of its machine, so Open MPI 4 and 5
+/// and Intel MPI would bind the ranks of all jobs there to the same first cores.
+const DEFAULT_VARIABLES: [(&str, &str); 4] = [
+    ("ENVIRONMENT", "BATCH"),
+    ("OMPI_MCA_hwloc_base_binding_policy", "none"),
+    ("PRTE_MCA_hwloc_default_binding_policy", "none"),
+    ("I_MPI_PIN", "off"),
+];
+
 pub(super) struct Job {
     pub settings: Settings,
     pub run: ScriptRun,
@@ -95,8 +104,12 @@ impl Job {
         set("SLURM_LOCALID", "0".to_owned());
         set("SLURM_JOB_UID", rustix::process::getuid().as_raw().to_string());
         set("SLURM_JOB_GID", rustix::process::getgid().as_raw().to_string());
-        // Slurm has no such variable, but many sites name a job's local scratch folder so.
-        set("SLURM_TMPDIR", "/tmp".to_owned());
+        set("SLURM_TMPDIR", crate::SCRATCH_FOLDER.to_owned());
+        for (name, value) in DEFAULT_VARIABLES {
+            if std::env::var_os(name).is_none() {
+                set(name, value.to_owned());
+            }
+        }
         if self.array_id.is_some() {
             set("SLURM_ARRAY_JOB_ID", self.run.task.job.to_string());
         }

@@ -31,7 +31,7 @@ use self::peers::Peers;
 use self::server::Server;
 use crate::signals::{self, POLL_EVERY};
 use crate::syntax::job_placeholder;
-use crate::{STATE_FOLDER, Warning, variable};
+use crate::{SCRATCH_FOLDER, STATE_FOLDER, Warning, variable};
 
 /// For kill(2), all processes of the container except its first one and the caller.
 const ALL_OTHERS: Pid = Pid::from_raw(-1);
@@ -48,7 +48,9 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<ExitCode> {
 
     // The submitter's mask is for the script's files, and might lock the launcher out of its own.
     rustix::process::umask(0o077.into());
-    fs::create_dir(STATE_FOLDER).and_then(|()| signals::mark_running()).context(STATE_FOLDER)?;
+    for folder in [STATE_FOLDER, SCRATCH_FOLDER] {
+        fs::create_dir(folder).context(folder)?;
+    }
     let peers = match job.has_step_nodes() {
         true => Some(Peers::meet(&job).await.context("cannot find the job's other nodes")?),
         false => None,
@@ -68,6 +70,8 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<ExitCode> {
             sleep(POLL_EVERY).await;
         }
     }
+    // An `srun` in the background would otherwise report the end of this process as an error.
+    let _ = kill(ALL_OTHERS, Signal::SIGKILL);
     Ok(end_like(status))
 }
 

@@ -14,9 +14,11 @@ use cell::live::view::{Filter, TaskStatus};
 use cell::live::{ExtendedOp, Rejected};
 use client::Error;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::job::{Job, client};
+use crate::protocol::{receive, send};
 use crate::signals::{POLL_EVERY, is_stopping};
 
 /// Longest pause between two attempts.
@@ -30,6 +32,8 @@ pub(super) struct Peers {
     pub listener: TcpListener,
     /// The known endpoints, by the index of their node.
     endpoints: Vec<StepEndpoint>,
+    /// Limits the outgoing handshakes, so that none times out when a script starts hundreds of steps at once.
+    handshakes: Semaphore,
 }
 
 /// Repeats a call to the master until it has a result. An outage of the master or of the borglet must not fail the job.
@@ -78,13 +82,14 @@ impl Peers {
         patiently(|| async { job.change(offer.clone()).await.map(Some) }).await?;
         let count = if job.own_node == 0 { job.nodes.len() } else { 1 };
         let endpoints = patiently(|| endpoints(&job.name, count)).await?;
-        Ok(Self { own: Peer::new(&key)?, listener, endpoints })
+        Ok(Self { own: Peer::new(&key)?, listener, endpoints, handshakes: Semaphore::new(8) })
     }
 
     pub(super) async fn authenticate(&self, stream: TcpStream) -> io::Result<Socket> {
-        self.own
-            .accept(stream, |key| self.endpoints.iter().any(|endpoint| endpoint.key == key))
-            .await
+        let is_known = |key: &str| self.endpoints.iter().any(|endpoint| endpoint.key == key);
+        let mut socket = self.own.accept(stream, is_known).await?;
+        send(&mut socket, &()).await?;
+        Ok(socket)
     }
 
     /// Connects to a node, or to the first node if only that one knows the way.
@@ -96,8 +101,12 @@ impl Peers {
         let give_up = Instant::now() + CONNECT_MAX;
         loop {
             let attempt = async {
+                let _permit = self.handshakes.acquire().await;
                 let stream = timeout(CONNECT_MAX, TcpStream::connect((address, *port))).await??;
-                self.own.connect(stream, key).await
+                let mut socket = self.own.connect(stream, key).await?;
+                // A TLS client is done before the server, which may still give up. No step is sent until the server confirms.
+                timeout(CONNECT_MAX, receive::<()>(&mut socket)).await??;
+                io::Result::Ok(socket)
             };
             match attempt.await {
                 Err(_) if Instant::now() < give_up && !is_stopping() => sleep(PAUSE_MAX).await,

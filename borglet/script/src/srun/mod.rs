@@ -107,7 +107,7 @@ fn write_notes(options: &Options, step: &Step) {
     if step.process_count() > 1
         && !options.starts_mpi_daemons()
         && speaks_for_job
-        && is_first_time()
+        && (is_first_time() || options.asks_for_pmi)
     {
         note("srun: note: this srun does not connect MPI ranks; start MPI programs with mpiexec");
     }

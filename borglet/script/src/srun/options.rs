@@ -71,6 +71,7 @@ pub(super) struct Options {
     pub has_labels: bool,
     pub is_unbuffered: bool,
     pub is_quiet: bool,
+    pub asks_for_pmi: bool,
     pub kills_on_bad_exit: bool,
     pub time_limit_seconds: Option<u32>,
     /// Time from the end of the first process to the end of the step.
@@ -107,6 +108,15 @@ impl Options {
             }
         }
         options.command = words.cloned().collect();
+        // Under Slurm any `:` begins another program. Here it stays an argument, as in `cut -d :`, unless a size follows.
+        let is_size = |word: &OsString| {
+            ["-n", "-N", "--ntasks", "--nodes", "--het"]
+                .iter()
+                .any(|option| word.to_string_lossy().starts_with(option))
+        };
+        if options.command.windows(2).any(|pair| pair[0] == ":" && is_size(&pair[1])) {
+            return Err("heterogeneous steps are not supported in a cell".to_owned());
+        }
         if options.overlaps {
             options.request.sharing = Sharing::Shared;
         }
@@ -152,6 +162,7 @@ impl Options {
                 request.is_cyclic = value.starts_with("cyclic")
             }
             "exact" | "exclusive" => request.sharing = Sharing::Exclusive,
+            "mpi" => self.asks_for_pmi = value != "none",
             "overlap" => self.overlaps = true,
             "chdir" => self.directory = text,
             "export" => self.export = text,
@@ -240,6 +251,7 @@ mod tests {
         assert_eq!(read("--mem 1G -m plane=2 true").unwrap().ignored, ["--mem", "--distribution"]);
         for (line, problem) in [
             ("--multi-prog list", "--multi-prog is not supported"),
+            ("-n1 a : -n2 b", "heterogeneous"),
             ("--ex true", "ambiguous"),
             ("-n many true", "--ntasks=many: expected"),
             ("-n", "needs a value"),

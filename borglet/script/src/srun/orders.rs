@@ -86,7 +86,14 @@ pub(super) fn order(options: &Options, step: &Step, part: &Part) -> anyhow::Resu
     // A single process that does not read its input leaves it to the script, as in `while read …; do srun …; done`.
     let is_alone =
         step.process_count() == 1 || (step.is_started_by_each_node && part.ranks.len() == 1);
-    let own_input = if is_alone && part.is_here() { Input::Inherited } else { Input::Forwarded };
+    let is_direct = is_alone && part.is_here();
+    let own_input = if is_direct {
+        Input::Inherited
+    } else if has_no_input() {
+        Input::File("/dev/null".to_owned())
+    } else {
+        Input::Forwarded
+    };
     let process = |(local_rank, &rank)| ProcessOrder {
         rank,
         variables: process_variables(options, step, part, local_rank),
@@ -99,12 +106,20 @@ pub(super) fn order(options: &Options, step: &Step, part: &Part) -> anyhow::Resu
         arguments: options.command[1..].to_vec(),
         environment,
         directory: directory.into(),
+        inherits_output: is_direct
+            && !options.has_labels
+            && options.output.is_none()
+            && options.error.is_none(),
         umask: crate::umask(),
         limits: PROPAGATED_LIMITS
             .map(|resource| rustix::process::getrlimit(resource).current)
             .into(),
         processes: part.ranks.iter().enumerate().map(process).collect(),
     })
+}
+
+fn has_no_input() -> bool {
+    std::fs::read_link("/proc/self/fd/0").is_ok_and(|input| input == Path::new("/dev/null"))
 }
 
 /// Looks for a program in the `PATH` of `srun` and then, as Slurm does, in the working directory.

@@ -76,10 +76,13 @@ impl Output {
 
     pub(super) fn write(&mut self, rank: u32, stream: Stream, data: &[u8]) -> io::Result<()> {
         let Some(sink) = self.sinks.get_mut(&(rank, stream)) else { return Ok(()) };
+        if !self.holds_lines {
+            return (&*sink.file).write_all(data);
+        }
         sink.unfinished.extend_from_slice(data);
         let lines_end =
             sink.unfinished.iter().rposition(|&byte| byte == b'\n').map_or(0, |at| at + 1);
-        let holds_rest = self.holds_lines && sink.unfinished.len() - lines_end < PIECE_BYTES;
+        let holds_rest = sink.unfinished.len() - lines_end < PIECE_BYTES;
         sink.release(if holds_rest { lines_end } else { sink.unfinished.len() })
     }
 

@@ -38,6 +38,13 @@ fn first_run(local: &Local) -> ScriptRun {
     }
 }
 
+fn reach_time_limit(local: &mut Local) {
+    while local.count("job", "stopping") == 0 {
+        assert!(local.job("job").ended.is_none());
+        local.tick(20);
+    }
+}
+
 fn requeue(local: &mut Local) -> Outcome {
     local.ask(ExtendedOp::Requeue(first_run(local)).into())
 }
@@ -76,9 +83,8 @@ fn a_script_requeues_all_of_its_nodes_once_even_at_its_time_limit() {
     for is_at_limit in [false, true] {
         let mut local = running_script(None, json!({ "time_limit_seconds": 30 }));
         assert_eq!(variable(&local, "job/0", "SLURM_RESTART_COUNT"), None);
-        while is_at_limit && local.count("job", "stopping") == 0 {
-            assert!(local.job("job").ended.is_none());
-            local.tick(20);
+        if is_at_limit {
+            reach_time_limit(&mut local);
         }
         let earlier = first_run(&local);
         requeue(&mut local).unwrap();
@@ -97,6 +103,12 @@ fn requeueing_undoes_neither_a_kill_nor_at_most_once() {
         local.ask(Op::Kill { job: "job".to_owned(), indexes }).unwrap();
         assert!(requeue(&mut local).unwrap_err().to_string().contains("was killed"));
         assert_eq!(local.run_to_end("job", 30_000), JobEnd::Killed);
+    }
+    for index in [0, 1] {
+        let mut local = running_script(None, json!({ "time_limit_seconds": 30 }));
+        reach_time_limit(&mut local);
+        local.ask(Op::Kill { job: "job".to_owned(), indexes: Some([index].into()) }).unwrap();
+        assert!(requeue(&mut local).unwrap_err().to_string().contains("was killed"));
     }
     let mut local = running_script(None, json!({ "at_most_once": true }));
     assert!(requeue(&mut local).unwrap_err().to_string().contains("--no-requeue"));

@@ -370,6 +370,9 @@ impl State {
         if indexes.is_none() {
             self.change_job(slot, |job| job.is_killed = true);
         }
+        if let Some(indexes) = indexes {
+            self.note_killed_scripts(slot, indexes);
+        }
         for position in 0..count {
             if indexes.is_none_or(|indexes| indexes.contains(&position)) {
                 self.stop(context, TaskId { job: slot, position }, AfterStop::Die);

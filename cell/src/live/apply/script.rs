@@ -1,8 +1,10 @@
 //! The operations that a running batch script requests for itself.
 
+use std::collections::BTreeSet;
+
 use super::Context;
 use crate::borglet::ExitCause;
-use crate::id::TaskId;
+use crate::id::{JobId, TaskId};
 use crate::live::script::{ScriptRun, StepEndpoint};
 use crate::live::{AfterStop, DeathCause, Done, Outcome, Phase, Rejected, State};
 use crate::spec::SpecError;
@@ -27,6 +29,21 @@ impl State {
             record.past_mut().step_endpoint = Some((run.incarnation, endpoint))
         });
         Ok(())
+    }
+
+    /// Remembers the kill of some tasks of a script. A task that is stopping at its time limit would show no other trace of it.
+    pub(super) fn note_killed_scripts(&mut self, slot: JobId, indexes: &BTreeSet<u32>) {
+        let spec = &self.job_at(slot).spec;
+        if indexes.is_empty() || spec.run.extended().script.is_none() {
+            return;
+        }
+        let positions = if spec.run.gang { (0..spec.count).collect() } else { indexes.clone() };
+        for id in positions.into_iter().map(|position| TaskId { job: slot, position }) {
+            if let Some(incarnation) = self.record(id).phase.place().map(|place| place.incarnation)
+            {
+                self.change_task(id, |record| record.past_mut().killed = Some(incarnation));
+            }
+        }
     }
 
     /// Lets a script run again, with all of its nodes. A script may still ask for that in the grace period after its time
@@ -55,7 +72,11 @@ impl State {
             if then != AfterStop::Die {
                 return Ok(Done::Done);
             }
-            if job.is_killed || !nodes.clone().any(has_timed_out) {
+            let killed_run = self.record(id).past.as_ref().and_then(|past| past.killed);
+            if job.is_killed
+                || killed_run == Some(run.incarnation)
+                || !nodes.clone().any(has_timed_out)
+            {
                 return refuse("the job was killed, or has ended on another node");
             }
         }

@@ -162,9 +162,11 @@ impl OutputFiles {
                     .to_string_lossy()
                     .into_owned()
             };
+            // These two are the task's log.
+            let is_file = |path: &String| path != "/dev/stdout" && path != "/dev/stderr";
             return Self {
-                output: Some(path(&script.output)),
-                errors: script.error_output.as_ref().map(path),
+                output: Some(path(&script.output)).filter(is_file),
+                errors: script.error_output.as_ref().map(path).filter(is_file),
             };
         }
         let path = |pattern: &String| filled(&directory.join(pattern).to_string_lossy(), value_of);
