@@ -3,12 +3,12 @@
 //! `srun` calls this for its own node, and a launcher calls it for an `srun` on another node.
 
 use std::fs::File;
-use std::future::pending;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
@@ -19,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use crate::protocol::{
     Control, Input, Order, PIECE_BYTES, ProcessOrder, Report, Stream, receive, send,
@@ -45,6 +46,9 @@ const INPUT_BACKLOG: usize = 256;
 /// Time after the end of a process for which the output of its children, such as `tee`, is still carried.
 const LINGER: Duration = Duration::from_secs(1);
 
+/// Time for which the programs of a step may go on after SIGTERM: the default of Slurm's `KillWait`.
+pub(crate) const KILL_WAIT: Duration = Duration::from_secs(30);
+
 type Reports = mpsc::Sender<Report>;
 
 /// A process with the task that watches it.
@@ -58,13 +62,22 @@ pub(crate) async fn run(order: Order, connection: impl AsyncRead + AsyncWrite) {
     let (mut reader, mut writer) = tokio::io::split(connection);
     let (reports, mut unsent) = mpsc::channel(16);
     let (mut processes, mut inputs) = (Vec::new(), Vec::new());
+    let is_terminated = Arc::new(AtomicBool::new(false));
     for process in &order.processes {
         let (rank, reports) = (process.rank, reports.clone());
         processes.push(match spawn(&order, process) {
             Ok(mut child) => {
                 inputs.extend(child.stdin.take().map(queue_for));
                 let group = child.id().map(|id| Pid::from_raw(id.cast_signed()));
-                Watched { group, watcher: tokio::spawn(watch_child(child, rank, reports)) }
+                Watched {
+                    group,
+                    watcher: tokio::spawn(watch_child(
+                        child,
+                        rank,
+                        reports,
+                        Arc::clone(&is_terminated),
+                    )),
+                }
             }
             Err(failure) => {
                 Watched { group: None, watcher: tokio::spawn(failure.report(rank, reports)) }
@@ -94,7 +107,10 @@ pub(crate) async fn run(order: Order, connection: impl AsyncRead + AsyncWrite) {
         while let Ok(control) = receive(&mut reader).await {
             match control {
                 Control::Input(piece) => _ = pieces.send(piece),
-                Control::Signal(number) => signal_all(&processes, Signal::try_from(number).ok()),
+                Control::Signal(number) => {
+                    is_terminated.fetch_or(number == Signal::SIGTERM as i32, Ordering::Relaxed);
+                    signal_all(&processes, Signal::try_from(number).ok());
+                }
             }
         }
         if !is_stopping() {
@@ -153,8 +169,8 @@ fn spawn(order: &Order, process: &ProcessOrder) -> Result<Child, StartFailure> {
     command.env_clear().envs(&order.environment).envs(&process.variables);
     command
         .envs(NODE_VARIABLES.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
-    let output = if order.inherits_output { Stdio::inherit } else { Stdio::piped };
-    command.stdin(input).stdout(output()).stderr(output());
+    // With the job's output file in place of a pipe, `> /dev/stderr` would truncate that file.
+    command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped());
 
     let (umask, limits) = (order.umask, order.limits.clone());
     let prepare = move || {
@@ -184,43 +200,44 @@ fn queue_for(mut pipe: ChildStdin) -> mpsc::Sender<Arc<[u8]>> {
     queue
 }
 
-async fn watch_child(mut child: Child, rank: u32, reports: Reports) {
-    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-    let (ended, has_ended) = watch::channel(false);
+/// Reports a process's output, and then its end. A daemon that it leaves behind does not keep the step alive. After SIGTERM,
+/// however, a program that outlives its wrapper script must be able to write while it saves its state.
+async fn watch_child(
+    mut child: Child,
+    rank: u32,
+    reports: Reports,
+    is_terminated: Arc<AtomicBool>,
+) {
+    let (give_up, is_given_up) = watch::channel(());
+    let output = carry(child.stdout.take(), rank, Stream::Output, &reports, is_given_up.clone());
+    let errors = carry(child.stderr.take(), rank, Stream::Error, &reports, is_given_up);
     let wait = async {
         let status = child.wait().await;
-        ended.send_replace(true);
+        let linger = if is_terminated.load(Ordering::Relaxed) { KILL_WAIT } else { LINGER };
+        if timeout(linger, give_up.closed()).await.is_err() && !is_stopping() {
+            give_up.send_replace(());
+        }
         status.map_or(1 << 8, ExitStatusExt::into_raw)
     };
-    let output = carry(stdout, rank, Stream::Output, &reports, has_ended.clone());
-    let errors = carry(stderr, rank, Stream::Error, &reports, has_ended);
     let (status, (), ()) = tokio::join!(wait, output, errors);
     let _ = reports.send(Report::Ended { rank, status, is_node_stopping: is_stopping() }).await;
 }
 
-/// Reports what a process writes to a stream. A daemon that it leaves behind does not keep the step alive. In the grace
-/// period, however, a program that outlives its wrapper script must be able to write while it saves its state.
+/// Reports what a process writes to a stream, until the stream ends, or is empty after it has been given up.
 async fn carry(
     pipe: Option<impl AsyncRead + Unpin>,
     rank: u32,
     stream: Stream,
     reports: &Reports,
-    mut has_ended: watch::Receiver<bool>,
+    mut is_given_up: watch::Receiver<()>,
 ) {
     let Some(mut pipe) = pipe else { return };
-    let mut give_up = std::pin::pin!(async {
-        let _ = has_ended.changed().await;
-        tokio::time::sleep(LINGER).await;
-        if is_stopping() {
-            pending::<()>().await;
-        }
-    });
     let mut piece = vec![0; PIECE_BYTES];
     loop {
         let read = tokio::select! {
             biased;
             read = pipe.read(&mut piece) => read,
-            () = &mut give_up => return,
+            _ = is_given_up.changed() => return,
         };
         let Ok(count @ 1..) = read else { return };
         let _ = reports.send(Report::Output { rank, stream, data: piece[..count].to_vec() }).await;

@@ -47,8 +47,7 @@ pub(crate) struct Order {
     pub umask: u32,
     /// The soft limits of `processes::PROPAGATED_LIMITS`; `None` is unlimited.
     pub limits: Vec<Option<u64>>,
-    /// Whether a process that `srun` starts itself writes directly to the streams of `srun`.
-    pub inherits_output: bool,
+
     pub processes: Vec<ProcessOrder>,
 }
 

@@ -63,6 +63,18 @@ fn steps_work_after_a_script_has_emptied_its_scratch_space_and_in_a_burst() {
 }
 
 #[test]
+fn srun_waits_for_a_program_that_outlives_its_terminated_wrapper_but_not_for_a_daemon() {
+    let Some(lab) = Lab::with_machines(&[&[]]) else { return };
+    // The step with the daemon takes as long as `srun` usually waits for late output.
+    let trainer = r#"trap 'for i in 1 2; do srun sh -c "sleep infinity &"; done; echo saved; exit' TERM
+        touch ready; while :; do sleep 0.1 & wait; done"#;
+    fs::write(lab.path("trainer"), trainer).unwrap();
+    let script = "srun sh -c 'sh trainer; true' 2> /dev/null &\n\
+                  until [ -e ready ]; do sleep 0.1; done; kill $!; wait; echo ended";
+    assert_eq!(lab.output_of(script, &[]), "saved\nended\n");
+}
+
+#[test]
 fn a_step_on_another_node_has_the_jobs_user_and_memory_limit() {
     let Some(lab) = two_machines() else { return };
     let script = "#SBATCH -J hog -N 2 --mem=64M\nsrun id -un > users\nsrun -N1 -n1 -r1 tail /dev/zero\nsleep infinity";

@@ -12,3 +12,5 @@ srun -N1 -n1 -o %J.log true
 test -f "$SLURM_JOB_ID.6.log" && echo 'named after the step'
 # Lines stay whole.
 srun seq 20000 | sort -n | cksum
+# This must not truncate the job's output file.
+srun -N1 -n1 bash -c 'echo reopened > /dev/stdout'

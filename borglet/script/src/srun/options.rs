@@ -108,14 +108,9 @@ impl Options {
             }
         }
         options.command = words.cloned().collect();
-        // Under Slurm any `:` begins another program. Here it stays an argument, as in `cut -d :`, unless a size follows.
-        let is_size = |word: &OsString| {
-            ["-n", "-N", "--ntasks", "--nodes", "--het"]
-                .iter()
-                .any(|option| word.to_string_lossy().starts_with(option))
-        };
-        if options.command.windows(2).any(|pair| pair[0] == ":" && is_size(&pair[1])) {
-            return Err("heterogeneous steps are not supported in a cell".to_owned());
+        // Under Slurm any `:` begins another program. Here it stays an argument, as in `sort -t : -n`.
+        if options.command.iter().any(|word| word == ":") {
+            options.ignored.push("`:` as a separator of programs; it is an argument".to_owned());
         }
         if options.overlaps {
             options.request.sharing = Sharing::Shared;
@@ -249,9 +244,9 @@ mod tests {
     #[test]
     fn an_option_that_would_change_the_result_is_noted_or_refused() {
         assert_eq!(read("--mem 1G -m plane=2 true").unwrap().ignored, ["--mem", "--distribution"]);
+        assert!(read("-n1 a : -n2 b").unwrap().ignored[0].contains("separator"));
         for (line, problem) in [
             ("--multi-prog list", "--multi-prog is not supported"),
-            ("-n1 a : -n2 b", "heterogeneous"),
             ("--ex true", "ambiguous"),
             ("-n many true", "--ntasks=many: expected"),
             ("-n", "needs a value"),

@@ -106,10 +106,7 @@ pub(super) fn order(options: &Options, step: &Step, part: &Part) -> anyhow::Resu
         arguments: options.command[1..].to_vec(),
         environment,
         directory: directory.into(),
-        inherits_output: is_direct
-            && !options.has_labels
-            && options.output.is_none()
-            && options.error.is_none(),
+
         umask: crate::umask(),
         limits: PROPAGATED_LIMITS
             .map(|resource| rustix::process::getrlimit(resource).current)

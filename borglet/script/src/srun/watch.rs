@@ -16,11 +16,9 @@ use super::options::Options;
 use super::output::Output;
 use crate::allocation::Part;
 use crate::note;
+use crate::processes::KILL_WAIT;
 use crate::protocol::{Control, Report};
 use crate::signals::{POLL_EVERY, is_stopping};
-
-/// Time from SIGTERM to SIGKILL when `srun` ends its step: the default of Slurm's `KillWait`.
-const KILL_WAIT: Duration = Duration::from_secs(30);
 
 /// Time for which `srun` waits for the master to stop the job after a node has gone. If `srun` failed at once, the script
 /// would end with a failure of its own, and the job would not run again.
