@@ -122,3 +122,14 @@ auto_rules:
   tolerance: low
   every_seconds: 300
   advise_only: true
+---
+# `borgcfg submit` writes such a job for a Slurm batch script, with a command that starts the script.
+name: points
+priority: 100
+count: 3
+limit: { cpu: 1 }
+run:
+  command: [/home/ann/points.sh]
+  restart: never
+  working_directory: /home/ann
+  script: { runs_on: first, process_count: 1, array_size: 3, output: "point-%a.out", error_output: "point-%a.err" }
