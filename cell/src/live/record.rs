@@ -10,7 +10,7 @@ use super::op::{EvictCause, Timestamp};
 use super::past::Past;
 use super::quota::Amounts;
 use crate::band::Band;
-use crate::borglet::{ExitCause, Incarnation};
+use crate::borglet::{ExitCause, Incarnation, TASK_ADDRESS_ATTRIBUTE};
 use crate::cow::CowVec;
 use crate::id::{MachineId, TaskId};
 use crate::job::{Host, JobKind};
@@ -386,6 +386,13 @@ impl MachineRecord {
     #[must_use]
     pub fn host(&self) -> &str {
         self.address.rsplit_once(':').map_or(&self.address, |(host, _)| host)
+    }
+
+    /// Returns the address at which the machine's tasks are reached. An IPv6 address has no brackets.
+    pub(super) fn task_address(&self) -> &str {
+        let attribute = self.spec.attributes.get(TASK_ADDRESS_ATTRIBUTE);
+        let attribute = attribute.filter(|address| address.0.parse::<std::net::IpAddr>().is_ok());
+        attribute.map_or(self.host().trim_matches(['[', ']']), |address| &address.0)
     }
 
     /// Returns whether new tasks may be placed on the machine.

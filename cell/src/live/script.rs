@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::queue::has_finished;
 use super::view::script::{ArrayIds, RunNames, job_number, script_file};
 use super::{AfterStop, JobRecord, KEY_CHAR_COUNT, Phase, State, TaskRecord};
-use crate::borglet::{Incarnation, PATH_VARIABLES, TASK_ADDRESS_ATTRIBUTE, TaskKey};
+use crate::borglet::{Incarnation, PATH_VARIABLES, TaskKey};
 use crate::id::TaskId;
 use crate::spec::SpecError;
 use crate::spec::script::{ScriptSpec, has_step_nodes};
@@ -141,11 +141,7 @@ impl State {
                 .place()
                 .map(|place| place.machine)
                 .or(task.last_run().map(|run| run.machine))?;
-            let record = self.machine_at(machine);
-            let of_tasks = record.spec.attributes.get(TASK_ADDRESS_ATTRIBUTE);
-            let of_tasks = of_tasks.filter(|address| address.0.parse::<std::net::IpAddr>().is_ok());
-            let address =
-                of_tasks.map_or(record.host().trim_matches(['[', ']']), |address| &address.0);
+            let address = self.machine_at(machine).task_address();
             nodes.push(format!("{}={address}", self.cell.machine(machine).name));
         }
         Some(nodes.join(" "))

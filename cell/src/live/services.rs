@@ -2,7 +2,6 @@
 
 use super::standing::outranks;
 use super::{AfterStop, Capability, EvictCause, JobRecord, Phase, Rejected, State, TaskRecord};
-use crate::borglet::TASK_ADDRESS_ATTRIBUTE;
 use crate::directory::{Endpoint, Service, ServicePort};
 use crate::id::{JobId, TaskId};
 use crate::spec::{JobSpec, SpecError};
@@ -39,12 +38,10 @@ impl State {
             let told = self.details(TaskId { job: slot, position: index });
             let ports = told.map(|it| &it.ports).filter(|ports| !ports.is_empty())?.clone();
             let machine = self.machine_at(place.machine);
-            let own = machine.spec.attributes.get(TASK_ADDRESS_ATTRIBUTE);
-            let own = own.filter(|it| it.0.parse::<std::net::IpAddr>().is_ok());
             Some(Endpoint {
                 index,
                 incarnation: place.incarnation.0,
-                host: own.map_or(machine.host().trim_matches(['[', ']']), |it| &it.0).to_owned(),
+                host: machine.task_address().to_owned(),
                 ports,
                 is_serving: with_unready
                     || !matches!(task.phase, Phase::Running { is_healthy: false, .. }),
