@@ -395,6 +395,30 @@ impl Service {
             tokio::time::sleep(AGAIN).await;
         }
     }
+
+    /// Carries out a change that the caller `who` may ask for, and notes its outcome in the audit log. A change that another
+    /// replica passed on (`is_last`) is in that replica's audit log already.
+    async fn carry_out_audited(
+        &self,
+        who: &str,
+        message: wire::MutateRequest,
+        Mutation { request, op }: Mutation,
+        is_last: bool,
+    ) -> Result<Response<wire::MutateReply>, Status> {
+        let deed = (!is_last).then(|| deed::of(&op)).flatten();
+        let user = request.user.clone();
+        let attempt = deed.as_ref().map(|(what, on)| self.audit.begin(who, &user, what, on));
+        let reply = match self.is_needed(&op).await? {
+            true => Err(Status::failed_precondition(
+                "that replica takes part in the cell: `borgcfg replicas remove` ends that, and takes its key away",
+            )),
+            false => self.carry_out(message, request, op, is_last).await,
+        };
+        if let Some(attempt) = attempt {
+            attempt.end(deed::outcome::<cell::live::Done, _>(&reply));
+        }
+        reply
+    }
 }
 
 #[tonic::async_trait]
@@ -412,21 +436,9 @@ impl Cell for Service {
         };
         let who = self.trust.name_of(&request);
         let message = request.into_inner();
-        let Mutation { request, op } = Mutation::try_from(message.clone()).map_err(malformed)?;
-        let deed = (!is_last).then(|| deed::of(&op)).flatten();
-        let user = request.user.clone();
-        self.check_speaker(&caller, &who, &user).await?;
-        let attempt = deed.as_ref().map(|(what, on)| self.audit.begin(&who, &user, what, on));
-        let reply = match self.is_needed(&op).await? {
-            true => Err(Status::failed_precondition(
-                "that replica takes part in the cell: `borgcfg replicas remove` ends that, and takes its key away",
-            )),
-            false => self.carry_out(message, request, op, is_last).await,
-        };
-        if let Some(attempt) = attempt {
-            attempt.end(deed::outcome::<cell::live::Done, _>(&reply));
-        }
-        reply
+        let mutation = Mutation::try_from(message.clone()).map_err(malformed)?;
+        self.check_speaker(&caller, &who, &mutation.request.user).await?;
+        self.carry_out_audited(&who, message, mutation, is_last).await
     }
 
     async fn status(

@@ -108,19 +108,14 @@ impl Script for Service {
     ) -> Result<Response<wire::MutateReply>, Status> {
         let (credential, _turn) = self.script_of(&request).await?;
         let message = request.into_inner();
-        let Mutation { request, op } = Mutation::try_from(message.clone()).map_err(malformed)?;
-        let (who, user, deed) = (&credential.who, &request.user.clone(), deed::of(&op));
-        if let Err(denied) = credential.check(user, &op) {
-            let (what, on) = deed.unwrap_or(("act as", user.clone()));
+        let mutation = Mutation::try_from(message.clone()).map_err(malformed)?;
+        let (who, user) = (&credential.who, &mutation.request.user);
+        if let Err(denied) = credential.check(user, &mutation.op) {
+            let (what, on) = deed::of(&mutation.op).unwrap_or(("act as", user.clone()));
             self.audit.note(&Deed { who, user, what, on: &on, outcome: denied.message() });
             return Err(denied);
         }
-        let attempt = deed.as_ref().map(|(what, on)| self.audit.begin(who, user, what, on));
-        let reply = self.carry_out(message, request, op, false).await;
-        if let Some(attempt) = attempt {
-            attempt.end(deed::outcome::<cell::live::Done, _>(&reply));
-        }
-        reply
+        self.carry_out_audited(who, message, mutation, false).await
     }
 
     async fn status(
