@@ -11,3 +11,9 @@ pub use crate::live::view::script::{
     ARRAY_IDS_VARIABLE, ArrayIds, NO_ARRAY_ID, OutputFiles, RunNames, fill_file_pattern,
 };
 pub use crate::spec::script::{ScriptOn, ScriptSpec, has_step_nodes};
+
+/// Returns whether a path lies in a folder of which every task has its own, so that a task cannot see the machine's files there.
+#[must_use]
+pub fn is_hidden_from_tasks(path: &std::path::Path) -> bool {
+    ["/tmp", "/var/tmp", "/dev/shm"].iter().any(|private| path.starts_with(private))
+}

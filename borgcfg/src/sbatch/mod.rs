@@ -180,7 +180,7 @@ impl Script {
         let directory = Path::new(here).join(self.take_text("chdir")?.unwrap_or_default());
         let directory =
             directory.components().collect::<std::path::PathBuf>().to_string_lossy().into_owned();
-        if ["/tmp", "/var/tmp", "/dev/shm"].iter().any(|it| Path::new(&directory).starts_with(it)) {
+        if cell::internal::is_hidden_from_tasks(Path::new(&directory)) {
             return Err(format!(
                 "{}: a task cannot see {directory}, because it has its own: --chdir names another",
                 self.file

@@ -8,7 +8,7 @@
 //! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
 //! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
-//! - `runner`: does the runs of studies and of presets. `bundle`, `slurm` and `on_cell`: in other processes.
+//! - `runner`: does the runs of studies and of presets. `bundle`, `submission` and `on_cell`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
 //!   `labels` and `caption`: in which words.
 //! - `metrics`: which metrics there are. `traps`: warnings that belong next to them.
@@ -37,8 +37,8 @@ mod report;
 mod results;
 pub(crate) mod runner;
 mod schema;
-mod slurm;
 mod store;
+mod submission;
 mod table;
 mod traps;
 mod verify;

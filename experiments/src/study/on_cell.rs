@@ -1,4 +1,4 @@
-//! Submits a study's job arrays to a live cell, and asks which of their tasks are left. `slurm` does everything else.
+//! Submits a study's job arrays to a live cell, and asks which of their tasks are left. `submission` does everything else.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -53,10 +53,8 @@ struct ListedTask {
 
 /// Refuses a folder that the cell's tasks cannot see.
 pub(super) fn check_folder(folder: &Path) -> anyhow::Result<()> {
-    let is_private =
-        ["/tmp", "/var/tmp", "/dev/shm"].iter().any(|private| folder.starts_with(private));
     ensure!(
-        !is_private,
+        !cell::internal::is_hidden_from_tasks(folder),
         "the tasks of a cell cannot see `{}`: use a folder on a shared file system",
         folder.display()
     );

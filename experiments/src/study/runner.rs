@@ -13,8 +13,8 @@ use super::bundle::Bundling;
 use super::code::Code;
 use super::lab::Request;
 use super::on_cell::{self, LiveCell};
-use super::slurm::{self, Slurm};
 use super::store::{Record, Store};
+use super::submission::{self, Submission};
 use super::{Engine, Host, StudyArgs, report};
 use crate::manifest::OwnPolicies;
 use crate::presets::Spec;
@@ -88,7 +88,7 @@ impl EngineArgs {
             "--bundle needs --on slurm, --on cell or --print-commands"
         );
         if self.submits_arrays() && submits {
-            slurm::check(&self.sbatch, self.cell().as_ref())
+            submission::check(&self.sbatch, self.cell().as_ref())
         } else {
             Ok(())
         }
@@ -187,7 +187,7 @@ impl<'h> Folder<'h> {
         }
         let folder = Self::gather(path, origin, !args.detach, host)?;
         if !args.submits_arrays() {
-            slurm::forget(&folder.store)?;
+            submission::forget(&folder.store)?;
         }
         Ok(Self { args: Some(args), ..folder })
     }
@@ -216,8 +216,8 @@ impl<'h> Folder<'h> {
         threads: Option<NonZeroUsize>,
     ) -> anyhow::Result<()> {
         let Self { store, origin, host, .. } = self;
-        let slurm = match &self.args {
-            None => Slurm::of(origin, store)?,
+        let submission = match &self.args {
+            None => Submission::of(origin, store)?,
             Some(args) => {
                 let copy = store.work(&format!("programs/{}", &origin.program[..16]));
                 let bundling = Bundling {
@@ -241,12 +241,19 @@ impl<'h> Folder<'h> {
                         Pending { count: 0, place: "", commands: commands.collect() }.into()
                     );
                 }
-                Some(Slurm::begin(origin, jobs, store, bundling, args.sbatch.clone(), args.cell())?)
+                Some(Submission::begin(
+                    origin,
+                    jobs,
+                    store,
+                    bundling,
+                    args.sbatch.clone(),
+                    args.cell(),
+                )?)
             }
         };
-        let place = slurm.as_ref().map_or("", Slurm::place);
+        let place = submission.as_ref().map_or("", Submission::place);
         let count =
-            slurm.map_or(Ok(0), |mut it| it.follow(origin, jobs, store, *host, self.waits))?;
+            submission.map_or(Ok(0), |mut it| it.follow(origin, jobs, store, *host, self.waits))?;
         ensure!(count == 0, Pending { count, place, commands: Vec::new() });
         Ok(())
     }

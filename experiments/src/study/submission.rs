@@ -25,6 +25,7 @@ use crate::number::counted;
 use crate::output::sha256;
 use crate::run::Progress;
 
+/// The file that records a submission, also one to a cell. Stored study folders have it under this name.
 const STATE: &str = "slurm.json";
 
 /// Slurm's default for `MaxArraySize`, which limits the index.
@@ -78,7 +79,7 @@ fn with_advice(error: anyhow::Error, task_count: usize) -> anyhow::Error {
 
 /// What was submitted.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Slurm {
+pub(super) struct Submission {
     schema_version: u32,
     /// SHA-256 of the plan.
     plan: String,
@@ -188,7 +189,7 @@ pub(super) fn forget(store: &Store) -> anyhow::Result<()> {
     Ok(remove(&store.work(STATE))?)
 }
 
-impl Slurm {
+impl Submission {
     /// Begins a submission. Tasks of an earlier one that still live keep their runs; all others begin anew.
     pub(super) fn begin(
         origin: &Origin,
@@ -204,7 +205,7 @@ impl Slurm {
         jobs.iter()
             .filter(|unit| !live.contains(&unit.id))
             .try_for_each(|unit| store.forget(&unit.id))?;
-        let slurm = Self {
+        let submission = Self {
             schema_version: VERSION,
             plan: origin.plan.clone(),
             bundling,
@@ -212,8 +213,8 @@ impl Slurm {
             tasks,
             cell,
         };
-        slurm.save(store)?;
-        Ok(slurm)
+        submission.save(store)?;
+        Ok(submission)
     }
 
     /// Returns the submission of this plan, if there is one.
@@ -393,7 +394,7 @@ impl Slurm {
         left.retain(|unit| !ids.contains(&unit.id) || store.read(&unit.id).is_none());
     }
 
-    /// Submits the runs that no live task has, or gives them up. Returns the number of those in Slurm's hands.
+    /// Submits the runs that no live task has, or gives them up. Returns the number of runs that the batch system has.
     fn renew(
         &mut self,
         origin: &Origin,
