@@ -177,6 +177,16 @@ impl Cell {
         until("the cell answers", || (self.borgcfg(&["status"]).code == Some(0)).then_some(()));
     }
 
+    pub(crate) fn kill_leader(&mut self) {
+        let id = until("there is a leader", || {
+            let list = self.borgcfg(&["replicas", "--json"]).json();
+            let leader =
+                list["replicas"].as_array()?.iter().find(|replica| replica["role"] == "leader")?;
+            usize::try_from(leader["id"].as_u64()?).ok()
+        });
+        self.masters[id - 1].kill();
+    }
+
     pub(crate) fn command(&self, name: &str) -> Command {
         let mut words = self.before.clone();
         words.push(program(name).to_str().unwrap().to_owned());

@@ -37,6 +37,7 @@ mod sharing;
 mod slurm;
 mod slurm_hosts;
 mod slurm_oracle;
+mod slurm_released;
 mod slurm_steps;
 mod soak;
 mod tasks;

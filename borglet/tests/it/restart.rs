@@ -234,12 +234,7 @@ fn tasks_run_and_start_after_the_leader_is_killed() {
     for number in 0..5 {
         cell.submit(&once(&format!("before-{number}"), &["true"]));
     }
-    let id = until("there is a leader", || {
-        let list = cell.borgcfg(&["replicas", "--json"]).json();
-        let leader = list["replicas"].as_array()?.iter().find(|it| it["role"] == "leader")?;
-        usize::try_from(leader["id"].as_u64()?).ok()
-    });
-    cell.masters[id - 1].kill();
+    cell.kill_leader();
     for number in 0..5 {
         cell.submit(&once(&format!("after-{number}"), &["true"]));
     }

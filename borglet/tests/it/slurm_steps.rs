@@ -147,3 +147,20 @@ fn the_launcher_does_not_run_outside_of_a_task() {
     let refused = said(Command::new(program("borglet")).arg0(borglet_script::LAUNCHER));
     assert!(refused.code == Some(1) && refused.err.contains("only a borglet"), "{refused:?}");
 }
+
+#[test]
+fn a_script_starts_its_first_step_and_requeues_itself_under_a_new_leader() {
+    if !crate::cell::can_run() {
+        return;
+    }
+    let mut lab = Lab::of(crate::cell::Cell::with_masters(3, 2));
+    let script = "#SBATCH -J long -N 2 -o /dev/null\n[ $SLURM_RESTART_COUNT ] && exit\nset -e\n\
+                  touch ready; until [ -e go ]; do sleep 0.1; done\n\
+                  srun printenv SLURM_NODEID | sort > nodes\nscontrol requeue $SLURM_JOB_ID\nsleep infinity";
+    lab.submit(script, &[]).out();
+    lab.wait_for_file("ready");
+    lab.cell.kill_leader();
+    fs::write(lab.path("go"), "").unwrap();
+    assert_eq!(lab.cell.wait("long", "finished")[0]["placed_count"], 2);
+    assert_eq!(lab.read("nodes"), "0\n1\n");
+}
